@@ -17,13 +17,14 @@ from etcd_aws_cluster.api.names import stack_name
 from lab import clock, processes
 from lab.client_tls import CLIENT, ROLE
 from lab.control import ControlError
-from lab.deployment import ACCOUNT, Deployment, aws_environment, create_toolkit_stack, function_platform
+from lab.deployment import ACCOUNT, Deployment, create_toolkit_stack, function_platform
 from lab.etcds import ANY_RELEASE, Etcds
 from lab.fault_injection import FaultInjection
 from lab.loopback_only import sealed
 from lab.old_group import OldGroup, old_group
 from lab.paths import CACHE, DEFAULT_DIRECTORY, ETCDS, ROOT, LabError
 from lab.proxies import proxy_group
+from lab.settings import OPERATOR_ROLE
 from lab.setup import agent_bundle, ministack_python
 from lab.site import LabState, free_cidr
 from lab.starter import AWS_LOG, Starter, can_mount
@@ -197,6 +198,9 @@ class Lab(FaultInjection):
         iam = self.client("iam")
         with suppress(iam.exceptions.EntityAlreadyExistsException):  # after a first deployment that failed
             self.make_role(ROLE)
+            self.make_role(OPERATOR_ROLE)
+            everything = json.dumps({"Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"}]})
+            iam.put_role_policy(RoleName=OPERATOR_ROLE, PolicyName="administrator", PolicyDocument=everything)
             # As in an account that has had a group before. Otherwise the first deployment waits a minute.
             iam.create_service_linked_role(AWSServiceName="autoscaling.amazonaws.com")
 
@@ -268,12 +272,18 @@ class Lab(FaultInjection):
         Raises:
             LabError: it failed; the message has its output.
         """
-        environment = sealed({**os.environ, **aws_environment(self.state.aws_endpoint)})
-        arguments = [sys.executable, "-m", "etcd_aws", command, self.state.cluster, *options]
-        done = subprocess.run(arguments, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
+        done = self.try_etcd_aws(command, *options)
         if done.returncode:
             raise LabError(f"{done.stdout}{done.stderr}")
         return done.stdout
+
+    def try_etcd_aws(self, command: str, *options: str) -> subprocess.CompletedProcess[str]:
+        """Run the operator's command without a terminal, and return its exit code and output."""
+        environment = sealed({**os.environ, **self._as_client(OPERATOR_ROLE)})
+        arguments = [sys.executable, "-m", "etcd_aws", command, self.state.cluster, *options]
+        return subprocess.run(
+            arguments, cwd=ROOT, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
+        )
 
     def refresh(self, **preferences: Any) -> str:
         """Start an instance refresh and return its id. Default: a replacement serves before an old instance goes."""

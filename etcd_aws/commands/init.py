@@ -15,7 +15,7 @@ from boto3.session import Session
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
-from etcd_aws_cluster.api.recommended import NEW_CLUSTER, PRODUCTION
+from etcd_aws_cluster.api.recommended import NEW_CLUSTER, PRODUCTION, for_administrator
 
 from ..console import ask, say
 from ..errors import CommandError
@@ -106,12 +106,8 @@ def _choose(session: Session, options: Namespace, *, asks: bool) -> dict[str, An
     if _yes_or_no(options.new_account, "Is the AWS account new, with low limits?", asks=asks):
         settings |= _NEW_ACCOUNT | ({} if is_production else _FREE_PLAN)
     own = _callers_role(session) if options.admin_role is None else ""
-    add(options.admin_role, f"IAM role of the administrator [{own or 'none'}]", _for_administrator, own)
+    add(options.admin_role, f"IAM role of the administrator [{own or 'none'}]", for_administrator, own)
     return settings
-
-
-def _for_administrator(role: str) -> dict[str, Any]:
-    return {"clients": [{"role": role, "user": "admin", "admin": True}], "backup_operator_role": role}
 
 
 def _yes_or_no(given: bool | None, question: str, *, asks: bool) -> bool:  # noqa: FBT001 - an option's value

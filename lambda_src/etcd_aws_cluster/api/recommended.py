@@ -5,6 +5,7 @@ imported them would have its cluster changed by an upgrade of this package.
 """
 
 from collections.abc import Mapping
+from typing import Any
 
 ETCD_VERSION = "3.7"
 NEW_CLUSTER: Mapping[str, str | bool] = {
@@ -18,6 +19,12 @@ PRODUCTION: Mapping[str, bool] = {"continuous_backup": True, "deletion_protectio
 """In addition to ``NEW_CLUSTER``."""
 
 
-def as_context() -> dict[str, str]:
-    """Return ``NEW_CLUSTER`` as it is passed to the CDK CLI."""
-    return {f"etcd:{name}": str(value).lower() for name, value in NEW_CLUSTER.items()}
+def for_administrator(role: str) -> dict[str, Any]:
+    """Return the settings that let an IAM role administer etcd and its backups."""
+    return {"clients": [{"role": role, "user": "admin", "admin": True}], "backup_operator_role": role}
+
+
+def as_context(*, production: bool = False) -> dict[str, str]:
+    """Return ``NEW_CLUSTER``, and for production also ``PRODUCTION``, as they are passed to the CDK CLI."""
+    settings = {**NEW_CLUSTER, **PRODUCTION} if production else NEW_CLUSTER
+    return {f"etcd:{name}": str(value).lower() for name, value in settings.items()}
