@@ -133,8 +133,11 @@ def settings() -> Promises:
             for word, key in (("min", "ge"), ("max", "le"))
             if hasattr(limit, key)
         ]
-        patterns = [each.pattern.replace(" ", r"\x20") for each in field.metadata if getattr(each, "pattern", None)]
-        words = [f"default={default}", *limits, *(f"pattern={each}" for each in patterns), *get_args(field.annotation)]
+        # The pattern of the marker Spelled says what is rewritten, not what is accepted.
+        constraints = [each for each in field.metadata if not hasattr(each, "replacement")]
+        patterns = [each.pattern.replace(" ", r"\x20") for each in constraints if getattr(each, "pattern", None)]
+        choices = [each for each in get_args(field.annotation) if isinstance(each, str | int)]
+        words = [f"default={default}", *limits, *(f"pattern={each}" for each in patterns), *choices]
         yield f"setting {module.KEY_PREFIX}{name}", words
 
 
