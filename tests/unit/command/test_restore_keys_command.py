@@ -1,0 +1,220 @@
+"""Which data ``etcd-aws restore-keys`` reads, and which keys it writes. tests/contract has the steps with real etcd."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from etcd_aws.__main__ import main
+from etcd_aws.client.functions import Function
+from etcd_aws_cluster.api.snapshots import choose, seconds_of
+
+KEYS = ("/app/1", "/app/10", "/app/2", "/other")
+OLD_CLUSTER, NEW_CLUSTER = "c1", "c2"
+PRESENT = 90
+
+
+def snapshot(clock, key="hourly.db"):
+    return {"time": f"2026-01-17T{clock}+00:00", "key": key, "version": f"{key} {clock}", "bytes": 1}
+
+
+SNAPSHOTS = [  # the newest first. The clusters' revisions overlap, so a revision alone does not name the data
+    (snapshot("06:00:07"), NEW_CLUSTER, 80),
+    (snapshot("05:00:07"), NEW_CLUSTER, 60),
+    (snapshot("04:00:07"), NEW_CLUSTER, 20),
+    (snapshot("03:30:07", "manual.db"), OLD_CLUSTER, 75),
+    (snapshot("03:00:07"), OLD_CLUSTER, 70),
+    (snapshot("02:30:07", "manual.db"), OLD_CLUSTER, 65),
+    (snapshot("02:00:07"), OLD_CLUSTER, 55),
+]
+
+
+def data_of(cluster, revision):
+    """Each value says where it is from."""
+    return dict.fromkeys(KEYS, f"{cluster}@{revision}")
+
+
+class Stack:
+    """The backup function and the repair function of a cluster that was restored once.
+
+    Attributes:
+        data: The keys that the cluster has now.
+        written: The keys that were written, with their values.
+        compacted: The first revision in etcd's history.
+        later_revisions: How many revisions the continuous backup adds to each snapshot.
+        calls: The calls that change something.
+    """
+
+    def __init__(self, capsys):
+        self.data = {"/app/2": "newer", "/app/new": "newer"}
+        self.written = {}
+        self.compacted = 50
+        self.later_revisions = 0
+        self.can_take_snapshot = True
+        self.calls = []
+        self._stored = {each["version"]: data_of(cluster, revision) for each, cluster, revision in SNAPSHOTS}
+        self._capsys = capsys
+
+    def run(self, *arguments, command="restore-keys", exit_code=0):
+        assert main([command, "orders", *arguments]) == exit_code
+        return "".join(self._capsys.readouterr())
+
+    def invoke(self, **event):
+        if "take" in event:
+            self.calls.append("snapshot")
+            return snapshot("07:00:00", "manual.db") | {"bytes": int(self.can_take_snapshot)}
+        if "select" in event:
+            return self._select(event["select"])
+        if "assemble" in event:
+            return self._assemble(event["assemble"])
+        ((step, arguments),) = event.items()
+        return getattr(self, step)(**arguments)
+
+    def _select(self, selection):
+        if "revision" in selection:
+            revision = selection["revision"]
+            base, cluster, _ = next(each for each in SNAPSHOTS if each[2] <= revision)
+            added = 1
+        else:
+            base, is_named = choose([each[0] for each in SNAPSHOTS], selection, lambda _: True)
+            _, cluster, revision = next(each for each in SNAPSHOTS if seconds_of(each[0]) == seconds_of(base))
+            added = 0 if is_named else self.later_revisions
+            revision += added
+        point = {"snapshot": base, "time": base["time"], "cluster": cluster, "revision": revision, "pieces": added}
+        return point | {"notes": [], "doubts": [], "origin": ""}
+
+    def _assemble(self, search):
+        cluster = next(cluster for each, cluster, _ in SNAPSHOTS if each == search["snapshot"])
+        assembled = snapshot("07:00:01", "assembled.db")
+        self._stored[assembled["version"]] = data_of(cluster, search["revision"])
+        return assembled
+
+    def _earlier_values(self, prefix, before, *, exact=False, only_deleted=False, cluster=NEW_CLUSTER, snapshot=None):
+        """Return the keys to write. None if etcd's history does not have them."""
+        if snapshot:
+            earlier = self._stored[snapshot["version"]]
+        elif cluster == NEW_CLUSTER and before > self.compacted:
+            earlier = data_of(cluster, before - 1)
+        else:
+            return None
+        selected = [key for key in earlier if key == prefix or (key.startswith(prefix) and not exact)]
+        return {key: earlier[key] for key in selected if not (only_deleted and key in self.data)}
+
+    def lost(self, **selection):
+        values = self._earlier_values(**selection)
+        if values is None:
+            return {"problem": "etcd's history no longer has it", "is_compacted": True}
+        lists = {"writes": list(values), "newer": [key for key in values if key in self.data]}
+        lists |= {"leased": [], "created": []}
+        return {"source": "history", "revision": PRESENT} | {name: key_names(keys) for name, keys in lists.items()}
+
+    def bring_back(self, revision, after, by, **selection):
+        """Write one key in each call."""
+        assert (revision, by) == (PRESENT, "arn:alice")
+        self.calls.append("write")
+        values = self._earlier_values(**selection)
+        key, *rest = (key for key in values if key.encode() > bytes.fromhex(after))
+        self.written[key] = values[key]
+        return {"written": 1, "changed": key_names([]), "next": key.encode().hex() if rest else ""}
+
+
+def key_names(keys):
+    return {"count": len(keys), "names": keys}
+
+
+@pytest.fixture
+def stack(monkeypatch, capsys):
+    stack = Stack(capsys)
+    client = SimpleNamespace(get_caller_identity=lambda: {"Arn": "arn:alice"})
+    session = SimpleNamespace(region_name="eu-west-1", client=lambda *_, **__: client)
+    monkeypatch.setattr("boto3.session.Session", lambda **_: session)
+    monkeypatch.setattr(Function, "invoke", lambda _, **event: stack.invoke(**event))
+    return stack
+
+
+# Which data is read
+
+
+@pytest.mark.parametrize(
+    ("when", "value", "printed"),
+    [
+        (["--before", "71"], "c2@70", "the values of revision 70 "),
+        (["--at", "revision=70"], "c2@70", "the values of revision 70 "),
+        (["--before", "31"], "c2@30", "Reading hourly.db@2026-01-17T04:00:07"),
+        (["--at", "2026-01-17T05:10"], "c2@60", "the values of 2026-01-17 05:00:07 UTC"),
+        (["--at", "2026-01-17T04:10"], "c2@20", "Reading hourly.db@2026-01-17T04:00:07"),
+        (["--at", "2026-01-17T03:10"], "c1@70", "Reading hourly.db@2026-01-17T03:00:07"),
+        (["--at", "2026-01-17T02:10"], "c1@55", "the values of 2026-01-17 02:00:07 UTC"),
+        (["--at", "manual.db@2026-01-17T02:30:07"], "c1@65", "Reading manual.db@2026-01-17T02:30:07"),
+    ],
+)
+def test_the_values_are_from_the_source_that_is_printed(stack, when, value, printed):
+    assert printed in stack.run("/app/1", *when, "--yes")
+    assert stack.written == {"/app/1": value}
+
+
+@pytest.mark.parametrize(("time", "value"), [("02:10", "c1@58"), ("04:10", "c2@23"), ("05:10", "c2@63")])
+def test_a_time_includes_the_changes_after_its_snapshot(stack, time, value):
+    stack.later_revisions = 3
+    stack.run("/app/1", "--at", f"2026-01-17T{time}", "--yes")
+    assert stack.written == {"/app/1": value}
+
+
+def test_backups_are_not_read_if_etcd_has_the_revision(stack):
+    assert "Reading" not in stack.run("/app/1", "--at", "2026-01-17T05:10", "--yes")
+
+
+def test_a_time_or_a_revision_is_required(stack):
+    assert "give --at TIME, or --before REVISION" in stack.run("/app/1", "--yes", exit_code=2)
+
+
+# Which keys are written
+
+
+@pytest.mark.parametrize("when", [["--before", "71"], ["--at", "2026-01-17T02:10"]])
+@pytest.mark.parametrize(
+    ("selection", "keys"),
+    [
+        (["/app/1"], ["/app/1"]),
+        (["/app/1", "--prefix"], ["/app/1", "/app/10"]),
+        (["/app/", "--prefix"], ["/app/1", "/app/10", "/app/2"]),
+        (["/app/", "--prefix", "--only-deleted"], ["/app/1", "/app/10"]),
+    ],
+)
+def test_only_the_selected_keys_are_written(stack, when, selection, keys):
+    output = stack.run(*selection, *when, "--yes")
+    assert list(stack.written) == keys
+    assert f": {', '.join(keys)}\n" in output
+    assert f"{len(keys)} of {len(keys)} keys are back." in output
+
+
+def test_bring_back_takes_its_argument_as_a_prefix(stack):
+    stack.run("/app/1", "--before", "71", "--yes", command="bring-back")
+    assert stack.written == {"/app/1": "c2@70", "/app/10": "c2@70"}
+
+
+# Before anything is written
+
+
+def test_a_dry_run_names_the_keys_that_would_lose_a_newer_value(stack):
+    assert "lose what they have now: 1 key: /app/2" in stack.run("/app/", "--prefix", "--before=71", "--dry-run", "-y")
+    assert stack.calls == []
+
+
+def test_nothing_is_written_without_consent(stack, monkeypatch):
+    monkeypatch.setattr("builtins.input", lambda _question: "no")
+    stack.run("/app/1", "--before", "71", exit_code=2)
+    assert stack.calls == []
+
+
+def test_a_snapshot_is_stored_before_the_first_write(stack):
+    stack.run("/app/1", "--before", "71", "--yes")
+    assert stack.calls == ["snapshot", "write"]
+
+
+def test_a_failed_snapshot_stops_the_command_unless_it_is_waived(stack):
+    stack.can_take_snapshot = False
+    assert "add --without-snapshot" in stack.run("/app/1", "--before", "71", "--yes", exit_code=2)
+    assert stack.written == {}
+
+    stack.run("/app/1", "--before", "71", "--yes", "--without-snapshot")
+    assert stack.written == {"/app/1": "c2@70"}
