@@ -54,8 +54,8 @@ class Etcdctl:
             files = self._tls.ready()
             names = {"CACERT": files.ca, "CERT": files.certificate, "KEY": files.key}
             environment |= {f"ETCDCTL_{name}": str(path) for name, path in names.items()}
-            if password := self._tls.password():
-                environment["ETCDCTL_USER"] = f"{CLIENT['user']}:{password}"
+        if self._tls is not None and (password := self._tls.password()):
+            environment["ETCDCTL_USER"] = f"{CLIENT['user']}:{password}"
         return subprocess.run(command, capture_output=True, text=True, env=environment, timeout=_TIMEOUT_S, check=False)
 
     def members(self) -> list[dict[str, Any]]:

@@ -64,6 +64,8 @@ class Kv:
         self._session = requests.Session()
         self._session.trust_env = False
         self._tls = tls
+        # By URL. A member of a restored cluster never responds to a request with a token of the earlier cluster.
+        self._tokens: dict[str, str] = {}
 
     def __enter__(self) -> Self:
         return self
@@ -83,10 +85,10 @@ class Kv:
         """
         answer = self._send(url, path, body, timeout_s)
         if not answer.ok and _NEEDS_LOGIN.search(answer.text) and self._tls and (password := self._tls.password()):
-            self._session.headers.pop("Authorization", None)
+            self._tokens.pop(url, None)
             login = self._send(url, "/v3/auth/authenticate", {"name": CLIENT["user"], "password": password}, _LONG_S)
             login.raise_for_status()
-            self._session.headers["Authorization"] = login.json()["token"]
+            self._tokens[url] = login.json()["token"]
             answer = self._send(url, path, body, timeout_s)
         answer.raise_for_status()
         read: dict[str, Any] = answer.json()
@@ -99,8 +101,9 @@ class Kv:
             files = self._tls.ready()
             # The files are read at each new connection, so that renewed ones are used.
             self._session.verify, self._session.cert = str(files.ca), (str(files.certificate), str(files.key))
+        headers = {"Authorization": self._tokens[url]} if url in self._tokens else {}
         try:
-            return self._session.post(f"{url}{path}", json=body, timeout=timeout_s or self._timeout_s)
+            return self._session.post(f"{url}{path}", json=body, headers=headers, timeout=timeout_s or self._timeout_s)
         except requests.exceptions.SSLError:
             if self._tls is not None:
                 with contextlib.suppress(LabError):

@@ -279,11 +279,15 @@ class Lab(FaultInjection):
 
     def try_etcd_aws(self, command: str, *options: str) -> subprocess.CompletedProcess[str]:
         """Run the operator's command without a terminal, and return its exit code and output."""
-        environment = sealed({**os.environ, **self._as_client(OPERATOR_ROLE)})
+        environment = self.operator_environment()
         arguments = [sys.executable, "-m", "etcd_aws", command, self.state.cluster, *options]
         return subprocess.run(
             arguments, cwd=ROOT, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
         )
+
+    def operator_environment(self) -> dict[str, str]:
+        """The variables of a command that the administrator runs."""
+        return sealed({**os.environ, **self._as_client(OPERATOR_ROLE)})
 
     def refresh(self, **preferences: Any) -> str:
         """Start an instance refresh and return its id. Default: a replacement serves before an old instance goes."""

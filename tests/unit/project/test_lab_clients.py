@@ -9,7 +9,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+from lab.client_tls import ClientTls
 from lab.clients import Clients
+from lab.kv import Kv
 
 
 class Member(ThreadingHTTPServer):
@@ -18,9 +20,12 @@ class Member(ThreadingHTTPServer):
     Args:
         is_learner: a learner takes no writes.
         drops: how many of the first writes fail, as in a leadership transfer.
+        token: it requires a login, and issues this token.
     """
 
-    def __init__(self, *, is_learner: bool = False, drops: int = 0) -> None:
+    def __init__(self, *, is_learner: bool = False, drops: int = 0, token: str | None = None) -> None:
+        self.token = token
+        self.received_tokens: list[str | None] = []
         self.is_learner = is_learner
         self.drops = drops
         self.writes = 0
@@ -41,7 +46,12 @@ class Handler(BaseHTTPRequestHandler):
         assert isinstance(member, Member)
         self.rfile.read(int(self.headers["Content-Length"]))
         status, answer = 200, dict[str, object](header={"revision": "7"})
-        if self.path == "/v3/maintenance/status":
+        member.received_tokens.append(self.headers["Authorization"])
+        if self.path == "/v3/auth/authenticate":
+            answer["token"] = member.token
+        elif self.headers["Authorization"] != member.token:
+            status, answer = 400, {"message": "etcdserver: user name is empty"}
+        elif self.path == "/v3/maintenance/status":
             answer |= dict[str, object](isLearner=True) if member.is_learner else {}
         else:
             member.writes += 1
@@ -98,3 +108,13 @@ def test_a_write_that_one_member_drops_is_written_again_by_the_next() -> None:
         write_until(clients, 4)
     assert clients.history.writes[0].attempts > 1
     assert sum(each.attempts - 1 for each in clients.history.writes) == clients.history.failures
+
+
+def test_a_member_of_a_restored_cluster_gets_no_token_of_the_earlier_cluster(tmp_path):
+    # etcd would not respond to it: a simple token contains a raft index that the new cluster has not reached.
+    earlier, restored = Member(token="earlier.900"), Member(token="restored.9")
+    with serving(earlier, restored), Kv(ClientTls("", dict, tmp_path, lambda: "password")) as kv:
+        kv.put(earlier.url, "key", "value")
+        kv.put(restored.url, "key", "value")
+    assert restored.writes == 1
+    assert set(restored.received_tokens) == {None, restored.token}
