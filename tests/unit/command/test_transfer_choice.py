@@ -1,0 +1,144 @@
+"""``restore --from`` and ``backup --out`` read the data that they name, although newer data of each kind exists."""
+
+import json
+from argparse import Namespace
+from datetime import UTC, datetime
+
+import pytest
+
+from etcd_aws.commands.backup import backup
+from etcd_aws.errors import CommandError
+from tests.unit.command.transfer_stack import TransferStack, snapshot_of
+
+HOURS = {"daily.db": 1, "hourly.db": 2, "manual.db": 3, "last.db": 4, "replaced.db": 5, "assembled.db": 6}
+GENERATIONS = {10: "c1", 11: "c1", 12: "c2", 13: "c2"}
+"""The cluster's ID on each day of January."""
+CHOICES = [
+    ("2026-01-10 02:30", "hourly.db", 10),
+    ("2026-01-11 01:30", "daily.db", 11),
+    ("2026-01-11 23:00", "last.db", 11),
+    ("2026-01-12 03:30", "manual.db", 12),
+    ("hourly.db@2026-01-11T02:00:00", "hourly.db", 11),
+    ("replaced.db@2026-01-10T05:00:00", "replaced.db", 10),
+    ("latest", "last.db", 13),
+]
+
+
+@pytest.fixture
+def stack(monkeypatch):
+    """Each cluster has one snapshot of each kind for each day."""
+    stack = TransferStack(monkeypatch)
+    for cluster in ("orders", "users"):
+        for day, cluster_id in GENERATIONS.items():
+            for key, hour in HOURS.items():
+                label = f"{cluster} {key} {day}"
+                metadata = {"owner": cluster, "cluster-id": cluster_id, "revision": f"{day}{hour}", "label": label}
+                stack.s3.add(cluster, key, snapshot_of(label), metadata, datetime(2026, 1, day, hour, tzinfo=UTC))
+    return stack
+
+
+def export(stack, path, at=None):
+    backup.run(stack, Namespace(cluster="orders", out=path, at=at, list=False, output="json"))
+    return path.read_bytes()
+
+
+# restore --from
+
+
+@pytest.mark.parametrize("source", ["cluster:users", "s3://users"])
+@pytest.mark.parametrize(("when", "key", "day"), CHOICES)
+def test_an_import_verifies_and_restores_the_data_that_it_prints(stack, source, when, key, day):
+    stack.restore(when, source=source)
+
+    assert [stack.restored] == stack.inspected == [snapshot_of(f"users {key} {day}")]
+    assert f"will have the data of 2026-01-{day} 0{HOURS[key]}:00:00 UTC" in "\n".join(stack.said)
+    assert stack.request["time"] == f"2026-01-{day}T0{HOURS[key]}:00:00+00:00"
+    assert stack.s3.read("orders", "imported.db").metadata["revision"] == f"{day}{HOURS[key]}"
+
+
+@pytest.mark.parametrize(("when", "day"), [("2026-01-11 23:00", 11), ("latest", 13)])
+def test_a_time_chooses_among_the_versions_of_the_named_object(stack, when, day):
+    stack.s3.add("users", "hourly.db.old", snapshot_of("another key"), time=datetime(2026, 1, 11, 22, tzinfo=UTC))
+    stack.restore(when, source="s3://users/hourly.db")
+    assert stack.restored == snapshot_of(f"users hourly.db {day}")
+
+
+def test_a_clone_has_the_changes_after_its_snapshot(stack):
+    stack.selected["users"] = {"pieces": 2, "revision": 107, "time": "2026-01-10T02:29:00+00:00"}
+    stack.restore("2026-01-10 02:30", source="cluster:users")
+    assert stack.restored == snapshot_of("users hourly.db 10 up to 107")
+    assert "will have the data of 2026-01-10 02:29:00 UTC" in "\n".join(stack.said)
+
+
+def test_a_clone_keeps_the_warnings_of_its_source(stack):
+    stack.selected["users"] = {"doubts": ["hourly.db of then"], "notes": ["Some changes are missing."]}
+    assert stack.refuses("add --force", source="cluster:users")
+    assert {"These failed verification: hourly.db of then", "Some changes are missing."} <= set(stack.said)
+
+
+def test_an_earlier_import_of_another_version_is_not_reused(stack):
+    stack.restore("2026-01-12 02:30", source="cluster:users")
+    stack.new_cluster, stack.calls = iter([{"state": "existing", "generation": 3}]), []
+    stack.restore("2026-01-10 02:30", source="cluster:users")
+    assert stack.restored == snapshot_of("users hourly.db 10")
+
+
+def test_a_file_is_copied_again_only_if_its_content_has_changed(stack, tmp_path):
+    path, copies = tmp_path / "old.db", []
+    for generation, label in enumerate(("first", "first", "second"), 2):
+        path.write_bytes(snapshot_of(label))
+        stack.new_cluster, stack.calls = iter([{"state": "existing", "generation": generation}]), []
+        copies.append(stack.restore(source=str(path)))
+        assert stack.restored == snapshot_of(label)
+    assert copies[0] == copies[1] != copies[2]
+
+
+def test_an_import_is_not_stored_as_the_clusters_own_snapshot(stack):
+    stack.restore(source="s3://orders/daily.db")
+    assert next(stack.backups().own()).metadata["label"] == "orders last.db 13"
+    assert "an import of 's3://orders/daily.db of orders', NOT this cluster" in "\n".join(stack.said)
+
+
+@pytest.mark.parametrize(
+    ("when", "source", "problem"),
+    [
+        ("2026-01-09 12:00", "cluster:users", "no snapshot of this cluster from before that time"),
+        ("2026-01-09 12:00", "s3://users", "no snapshot of this cluster from before that time"),
+        ("revision=102", "s3://users", "only from cluster:NAME"),
+        ("2026-01-11 12:00", "old.db", "a file has only one restore point"),
+    ],
+)
+def test_a_choice_that_the_source_does_not_have_is_refused(stack, when, source, problem):
+    assert stack.refuses(problem, when, source=source, force=True)
+
+
+# backup --out
+
+
+@pytest.mark.parametrize("choice", CHOICES, ids=str)
+def test_an_export_has_the_data_that_it_prints(stack, tmp_path, capsys, choice):
+    when, key, day = choice
+    assert export(stack, tmp_path / "out.db", when) == snapshot_of(f"orders {key} {day}")
+
+    output = capsys.readouterr()
+    (printed,) = json.loads(output.out)
+    assert (printed["key"], printed["time"]) == (key, f"2026-01-{day}T0{HOURS[key]}:00:00+00:00")
+    assert f"The data is that of 2026-01-{day} 0{HOURS[key]}:00:00 UTC" in output.err
+
+
+def test_an_export_has_the_changes_after_its_snapshot_and_their_time(stack, tmp_path, capsys):
+    stack.selected["orders"] = {"pieces": 2, "revision": 107, "time": "2026-01-10T02:29:00+00:00"}
+    assert export(stack, tmp_path / "out.db", "2026-01-10 02:30") == snapshot_of("orders hourly.db 10 up to 107")
+    assert json.loads(capsys.readouterr().out)[0]["time"] == "2026-01-10T02:29:00+00:00"
+
+
+def test_an_export_without_a_time_has_a_new_snapshot_that_only_its_owner_can_read(stack, tmp_path):
+    assert export(stack, tmp_path / "out.db") == snapshot_of("orders now")
+    assert (tmp_path / "out.db").stat().st_mode & 0o777 == 0o600
+
+
+def test_an_export_with_a_wrong_checksum_leaves_no_file(stack, tmp_path):
+    stack.s3.add("orders", "manual.db", snapshot_of("cut")[:-1], {"owner": "orders"})
+    with pytest.raises(CommandError, match="its checksum is wrong"):
+        export(stack, tmp_path / "out.db", "latest")
+    assert not list(tmp_path.iterdir())
