@@ -130,6 +130,15 @@ class FakeEc2(dict[InstanceId, FakeInstance], _Client):
         self._refuse_disrupted(InstanceIds, "DescribeInstanceStatus")
         return {"InstanceStatuses": [_status_checks(self[i]) for i in InstanceIds if self[i].is_up]}
 
+    def describe_launch_templates(self, *, LaunchTemplateIds: list[str]) -> dict[str, Any]:  # noqa: N803
+        """Describe any launch templates. They were created in the order of their IDs: lt-0 before lt-1."""
+        return {
+            "LaunchTemplates": [
+                {"LaunchTemplateId": template_id, "CreateTime": datetime.fromtimestamp(position, UTC)}
+                for position, template_id in enumerate(sorted(LaunchTemplateIds))
+            ]
+        }
+
     def _refuse_unknown(self, named: list[InstanceId], call: str) -> None:
         if unknown := [i for i in named if not self._knows(i)]:
             text = f"ID{'s' * (len(unknown) > 1)} '{', '.join(unknown)}' do{'es' * (len(unknown) == 1)} not exist"

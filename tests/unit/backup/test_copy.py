@@ -4,9 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from etcd_aws_cluster.backup import function
 from etcd_aws_cluster.backup.copy import copied_kinds, seconds_behind
-from etcd_aws_cluster.core.errors import ClusterError
 
 NOW = 1_000_000
 
@@ -35,9 +33,3 @@ def test_the_copy_is_as_far_behind_as_the_oldest_snapshot_that_it_lacks(found, m
 )
 def test_frequent_snapshots_and_wrong_data_are_not_copied(event, is_copied):
     assert set(copied_kinds(event)) == {"daily.db", "manual.db", "last.db", *["hourly.db"] * is_copied}
-
-
-@pytest.mark.parametrize("kind", ["any/name", "last", "hourly", ["manual"], pytest.param("x" * 10**6, id="long")])
-def test_a_caller_cannot_choose_the_key_of_a_snapshot(kind):
-    with pytest.raises(ClusterError, match=r"^take: got .{1,44}, expected manual or replaced"):
-        function._kind(kind)

@@ -1,7 +1,6 @@
 """Of which member the snapshot is taken that has to replace a cluster's data."""
 
 from dataclasses import replace
-from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
@@ -9,16 +8,13 @@ import pytest
 from etcd_aws_cluster.backup.continuous.capture import capture
 from etcd_aws_cluster.backup.divergence import Divergence, take_diverged
 from etcd_aws_cluster.backup.final import take_final
-from etcd_aws_cluster.backup.function import _take
 from etcd_aws_cluster.backup.inspection import UnusableSnapshotError
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.etcd_alarms import write_fence
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberId
-from etcd_aws_cluster.core.policy import Policy
 from etcd_aws_cluster.etcd.snapshot import SnapshotError
 from etcd_aws_cluster.runtime import members
-from tests.builders import SAVING, a_member, a_record, statuses_of
-from tests.fakes.fake_store import FakeStore
+from tests.builders import SAVING, a_member, statuses_of
 
 VOTERS = [a_member(n) for n in (1, 2, 3)]
 
@@ -132,25 +128,6 @@ def test_corruption_is_repaired_only_with_a_verified_snapshot_of_the_right_data(
     etcd.unusable, etcd.skipped = set(), ["a check"]
     final = take_diverged(SAVING, Divergence(right, [wrong]), lambda _: {"key": "k", "version": "v"}, etcd.take)
     assert (final.key, final.version, final.skipped) == ("k", "v", "a check")
-
-
-@pytest.mark.parametrize("newest", [0, 1])
-def test_without_a_quorum_the_member_with_the_newest_log_is_saved(newest, monkeypatch):
-    monkeypatch.setattr("etcd_aws_cluster.backup.function.same_zone", lambda *_: ())
-    monkeypatch.setattr("etcd_aws_cluster.backup.function.publish", Mock())
-    monkeypatch.setattr(members, "ask_while", lambda _is_wanted, ask: ask())
-    etcd, store = Etcd(*"aaa"), FakeStore()
-    store.parameters["record"] = a_record(VOTERS).to_json()
-    for index, raft_index in ((newest, 20), (1 - newest, 10), (2, 0)):
-        etcd.change(index, members=None, raft_index=raft_index)
-    backups = SimpleNamespace(take=lambda _etcd, member, _key: {"bytes": 1, "member": member.endpoint})
-    cluster, settings = SimpleNamespace(etcd=etcd, store=store, group=None), SimpleNamespace(policy=Policy())
-
-    taken = _take(backups, cluster, settings, "replaced.db", without_quorum=True)
-
-    assert (taken["member"], taken["silent"]) == (etcd.endpoints[newest], [VOTERS[2].name])
-    with pytest.raises(members.NoQuorumError):
-        _take(backups, cluster, settings, "manual.db")
 
 
 def test_no_changes_are_stored_while_the_members_data_differ():

@@ -9,7 +9,6 @@ from unittest.mock import Mock
 import pytest
 
 from etcd_aws_cluster.backup.continuous.restore_points import RestorePoints
-from etcd_aws_cluster.backup.function import _find_final
 from etcd_aws_cluster.backup.inspection import Findings
 from etcd_aws_cluster.backup.restores import Restores
 from etcd_aws_cluster.backup.trial_restore import CannotRunError
@@ -119,17 +118,6 @@ def test_an_automatic_restore_inspects_what_it_has_assembled():
     found.points.store = lambda _point: {"key": "assembled.db", "time": "now", "version": "assembled"}
     with pytest.raises(SnapshotError, match="it is damaged"):
         found.newest_of(LOST)
-
-
-@pytest.mark.parametrize(
-    ("unchanged", "counts_from"),
-    [((0, 0), 300), ((300, 9000), 9000), ((600, 9000), 300)],
-    ids=["unknown", "nothing has changed since", "something has changed before"],
-)
-def test_a_snapshot_counts_as_new_if_nothing_has_changed_since(unchanged, counts_from):
-    cluster = SimpleNamespace(store=SimpleNamespace(unchanged=lambda: unchanged))
-    found = _find_final(LOST, restores(("daily.db", 5, OURS)), cluster, None)
-    assert (found.attempt, found.version, found.taken_at) == (SAVING, "v5", counts_from)
 
 
 def test_an_earlier_command_cannot_restore_another_owners_snapshot_by_chance():

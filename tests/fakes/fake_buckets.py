@@ -1,0 +1,103 @@
+"""Versioned S3 buckets in memory, with the calls of boto3 that the backup function makes.
+
+tests/contract/test_fake_buckets.py makes the same calls on the lab's S3.
+"""
+
+import io
+from collections import defaultdict
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from types import SimpleNamespace
+
+from botocore.exceptions import ClientError
+from botocore.response import StreamingBody
+
+
+@dataclass
+class StoredObject:
+    """One version of an object. Tests may change anything."""
+
+    key: str
+    version: str
+    stored_at: datetime
+    content: bytes
+    metadata: dict[str, str]
+    tagging: str = ""
+    replication_status: str = ""
+
+
+class FakeBuckets:
+    """boto3's client for S3.
+
+    Attributes:
+        objects: The versions in each bucket, the oldest first.
+    """
+
+    def __init__(self, clock):
+        self._clock = clock
+        self.objects: dict[str, list[StoredObject]] = defaultdict(list)
+
+    def add(self, bucket, key, content, metadata, tagging=""):
+        """Store a new version of an object."""
+        stored_at = datetime.fromtimestamp(int(self._clock.now()), UTC)
+        version = f"v{len(self.objects[bucket]) + 1}"
+        stored = StoredObject(key, version, stored_at, content, dict(metadata), tagging)
+        self.objects[bucket].append(stored)
+        return stored
+
+    def upload_fileobj(self, file, bucket, key, **options):
+        arguments = options["ExtraArgs"]
+        self.add(bucket, key, file.read(), arguments["Metadata"], arguments.get("Tagging", ""))
+
+    def put_object(self, **request):
+        body = request["Body"]
+        self.add(request["Bucket"], request["Key"], body if isinstance(body, bytes) else body.read(), {})
+
+    def download_fileobj(self, bucket, key, file, **options):
+        request = {"Bucket": bucket, "Key": key, **options["ExtraArgs"]}
+        file.write(self._find(request, "HeadObject", "404").content)
+
+    def get_object(self, **request):
+        content = self._find(request, "GetObject", "NoSuchKey").content
+        return {"Body": StreamingBody(io.BytesIO(content), len(content))}
+
+    def head_object(self, **request):
+        stored = self._find(request, "HeadObject", "404")
+        return {
+            "VersionId": stored.version,
+            "LastModified": stored.stored_at,
+            "ContentLength": len(stored.content),
+            "Metadata": stored.metadata,
+            "ReplicationStatus": stored.replication_status,
+        }
+
+    def list_object_versions(self, **request):
+        versions = [
+            {
+                "Key": stored.key,
+                "VersionId": stored.version,
+                "LastModified": stored.stored_at,
+                "Size": len(stored.content),
+            }
+            for stored in self._matching(request)
+        ]
+        return {"Versions": versions[: request.get("MaxKeys")]}
+
+    def list_objects_v2(self, **request):
+        keys = {stored.key for stored in self._matching(request)}
+        return {"Contents": [{"Key": key} for key in sorted(keys)]}
+
+    def get_paginator(self, call):
+        return SimpleNamespace(paginate=lambda **request: [getattr(self, call)(**request)])
+
+    def _matching(self, request):
+        """Return the versions with a prefix in S3's order: by key, and the newest version of a key first."""
+        newest_first = reversed(self.objects[request["Bucket"]])
+        matching = [stored for stored in newest_first if stored.key.startswith(request.get("Prefix", ""))]
+        return sorted(matching, key=lambda stored: stored.key)
+
+    def _find(self, request, operation, error_code):
+        for stored in reversed(self.objects[request["Bucket"]]):
+            if stored.key == request["Key"] and request.get("VersionId") in {None, stored.version}:
+                return stored
+        raise ClientError({"Error": {"Code": error_code, "Message": "Not Found"}}, operation)

@@ -1,0 +1,398 @@
+"""The guard through its handler: each rule refuses a deployment, and gets its facts from the cluster and from AWS.
+
+The other files in this folder test the details of each rule.
+"""
+
+import io
+import json
+from dataclasses import asdict
+from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+import pytest
+from botocore.exceptions import ClientError, EndpointConnectionError
+
+from etcd_aws_cluster.api.parameters import timed_request
+from etcd_aws_cluster.certificates.ca import CaGeneration, Subject, pem, requested_key
+from etcd_aws_cluster.core.model import EtcdAlarm, MemberId
+from etcd_aws_cluster.core.record import RecordState, Restore
+from etcd_aws_cluster.deployment import guard
+from tests.deployed import MIB, Deployed
+from tests.fakes.fake_auth import StoredUser
+from tests.unit.deployment.test_deployment_rules import PLAIN
+
+CURRENT_TEMPLATE, NEW_TEMPLATE = "lt-1:1", "lt-2:1"
+HTTPS = {"etcd_client_scheme": "https", "etcd_peer_scheme": "https"}
+ACCEPTED = ""
+
+
+def properties(template, *, top=None, **settings):
+    """Return the properties of the guard's resource. ``top`` has changes outside of ``Settings``."""
+    return {
+        "Cluster": "orders",
+        "Code": "first.zip",
+        "Size": "3",
+        "LaunchTemplate": template,
+        "Settings": asdict(PLAIN) | {"quota_mib": "2048"} | settings,
+        **(top or {}),
+    }
+
+
+def current(**changes):
+    return properties(CURRENT_TEMPLATE, **changes)
+
+
+def new(**changes):
+    return properties(NEW_TEMPLATE, **changes)
+
+
+def refusal(deployed, asked, previous=None):
+    """Return why the guard refuses an update from ``previous`` to ``asked``."""
+    problem = deployed.send_request(guard.handle, "Update", asked, previous or current())["problem"]
+    assert not deployed.etcd.is_open
+    return problem
+
+
+@pytest.fixture
+def deployed(monkeypatch):
+    return Deployed(monkeypatch)
+
+
+def stop(deployed):
+    """Stop the cluster with a final snapshot of 100 MiB, on which the next cluster starts."""
+    deployed.terminate_all()
+    restore = Restore(key="last.db", version="final", requested_at=1)
+    deployed.change_record(state=RecordState.RETIRED, restore=restore)
+    deployed.store.write_last_backup({"time": "", "key": "last.db", "version": "final", "bytes": 100 * MIB})
+
+
+def request_for_a_minute(deployed, parameter):
+    until = datetime.fromtimestamp(deployed.clock.now() + 60, UTC)
+    deployed.store.parameters[parameter] = timed_request(until, "a test")
+
+
+def delete_group(deployed):
+    deployed.terminate_all()
+    deployed.group.api.delete_auto_scaling_group(AutoScalingGroupName="orders")
+
+
+# Creation and deletion
+
+
+def test_a_new_stack_is_refused_while_its_group_name_is_taken(deployed):
+    assert "group of this name already" in deployed.send_request(guard.handle, "Create", new())["problem"]
+
+    delete_group(deployed)
+    assert deployed.send_request(guard.handle, "Create", new())["problem"] == ACCEPTED
+
+
+def test_a_new_stack_is_refused_with_an_etcd_that_can_corrupt_data(deployed):
+    delete_group(deployed)
+    response = deployed.send_request(guard.handle, "Create", new(etcd_version="3.5.22"))
+    assert "etcd 3.5.22 can corrupt its data" in response["problem"]
+
+
+def test_the_data_may_be_discarded_only_while_the_stack_is_being_deleted(deployed):
+    def discard_seconds_after(request_type, resource_type):
+        response = deployed.send_request(guard.handle, request_type, new(), resource_type=resource_type)
+        assert response["problem"] == ACCEPTED
+        return max(0, deployed.store.read().discard_until - deployed.clock.now())
+
+    assert discard_seconds_after("Delete", "Custom::EtcdGuard") == 0
+    assert discard_seconds_after("Delete", "Custom::EtcdDeletion") == 30 * 60
+    assert json.loads(deployed.store.parameters["discard"])["reason"] == "the stack is being deleted"
+    assert discard_seconds_after("Create", "Custom::EtcdDeletion") == 0
+    assert json.loads(deployed.store.parameters["discard"])["reason"] == "the stack is in use"
+
+
+def test_a_deletion_continues_if_parameter_store_fails(deployed):
+    deployed.store.fail_next("claim")
+    response = deployed.send_request(guard.handle, "Delete", {}, resource_type="Custom::EtcdDeletion")
+    assert response["problem"] == ACCEPTED
+    assert "discard" not in deployed.store.parameters
+
+
+# Settings
+
+
+def test_a_healthy_cluster_accepts_an_upgrade(deployed):
+    assert refusal(deployed, new(etcd_version="3.5.33")) == ACCEPTED
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        ({"kms_key": "first"}, {"kms_key": "second"}, "etcd:kms_key is first, and cannot be changed"),
+        ({}, {"etcd_client_port": "4001"}, "etcd:etcd_client_port is 2379; with 4001"),
+        ({}, HTTPS, "Deploy etcd:tls_transition=true first"),
+        ({"data_volume_on_termination": "keep"}, {"restore_lost_cluster": "true"}, "termination=delete first"),
+        ({}, {"etcd_version": "3.7.0"}, "one minor version at a time: deploy 3.6 first"),
+        ({}, {"etcd_version": "3.4.40"}, "A member of an older minor version cannot join"),
+    ],
+    ids=["KMS key", "port", "scheme", "volumes", "skipped version", "downgrade"],
+)
+def test_a_harmful_change_of_settings_is_refused_and_its_rollback_is_accepted(deployed, before, after, expected):
+    assert expected in refusal(deployed, new(**after), current(**before))
+    assert refusal(deployed, current(**before), new(**after)) == ACCEPTED
+
+
+def test_the_version_that_members_report_counts_and_not_the_version_in_the_template(deployed):
+    deployed.etcd.version = "3.4.40"
+    assert "The cluster runs etcd 3.4" in refusal(deployed, new(etcd_version="3.6.17"))
+
+
+def test_a_cluster_cannot_be_renamed(deployed):
+    deployed.configure(cluster_name="users")
+    assert "cannot change from orders to users" in refusal(deployed, new(top={"Cluster": "users"}))
+
+
+def test_a_template_without_the_cluster_name_is_no_rename(deployed):
+    unnamed = current()
+    del unnamed["Cluster"], unnamed["Code"]
+    delete_group(deployed)
+    assert refusal(deployed, new(), unnamed) == ACCEPTED
+    assert refusal(deployed, unnamed, new()) == ACCEPTED
+
+
+# The group and its members
+
+
+def test_a_paused_cluster_is_refused_until_the_pause_ends(deployed):
+    request_for_a_minute(deployed, "pause")
+    assert "The controller is paused until 22:14 UTC" in refusal(deployed, new())
+
+    deployed.clock.sleep(60)
+    assert refusal(deployed, new()) == ACCEPTED
+
+
+def test_a_group_that_was_resized_by_hand_is_refused(deployed):
+    deployed.group.desired = 5
+    assert "The group has 5 instances, the template 3." in refusal(deployed, new())
+
+
+def test_a_second_instance_refresh_is_refused(deployed):
+    deployed.group.api.start_instance_refresh(AutoScalingGroupName="orders", Preferences={})
+    assert "An instance refresh is under way" in refusal(deployed, new())
+
+
+def test_instances_of_an_earlier_deployment_are_refused(deployed):
+    problem = refusal(deployed, properties("lt-3:1"), new())
+    assert "do not run what was deployed last: i-0001, i-0002, i-0003." in problem
+    assert "--instance-id i-0001`" in problem
+
+
+def test_a_member_that_does_not_respond_is_refused(deployed):
+    deployed.kill(1)
+    problem = refusal(deployed, new())
+    assert problem.startswith("The member on i-0002 does not answer")
+    assert problem.endswith("connection refused. Deploy when the controller has replaced it.")
+
+
+def test_a_member_that_responds_but_is_cut_off_is_refused(deployed):
+    deployed.etcd.partition(deployed.endpoints[2])
+    assert "The member on i-0003 does not answer" in refusal(deployed, new())
+
+
+def test_a_cluster_without_a_quorum_is_refused(deployed):
+    deployed.kill(0, 1)
+    assert "without a quorum no instance can be replaced" in refusal(deployed, new())
+
+
+def test_a_corrupt_cluster_is_refused(deployed):
+    deployed.corrupt(0)
+    assert "The data of the members differ (etcd has the alarm CORRUPT)" in refusal(deployed, new())
+
+
+def test_an_unhealthy_cluster_accepts_new_code_for_the_functions(deployed):
+    deployed.kill(0, 1)
+    assert refusal(deployed, new(top={"Code": "second.zip"}), new()) == ACCEPTED
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        ({}, {"etcd_peer_port": "7001"}, "etcd:etcd_peer_port is 2380; with 7001"),
+        ({"data_volume_on_termination": "keep"}, {"restore_lost_cluster": "true"}, "termination=delete first"),
+    ],
+    ids=["port", "volumes"],
+)
+def test_settings_are_checked_while_all_members_wait_to_terminate(deployed, before, after, expected):
+    deployed.group.desired = 0
+    deployed.group.advance()
+    assert expected in refusal(deployed, new(**after), current(**before))
+
+
+def test_a_stopped_cluster_refuses_an_etcd_that_cannot_read_its_data(deployed):
+    stop(deployed)
+    assert "starts with data of etcd 3.5, and 3.4.40 cannot read it" in refusal(deployed, new(etcd_version="3.4.40"))
+
+
+def test_an_update_is_refused_if_the_record_cannot_be_read(deployed):
+    deployed.store.fail_next("read")
+    assert refusal(deployed, new()).startswith("The cluster could not be checked, so nothing is changed. AwsError")
+
+
+# The signer
+
+
+def deploy_with_signer(monkeypatch, invoke):
+    deployed = Deployed(monkeypatch, scheme="https")
+    deployed.configure(signer="etcd-signer")
+    deployed.clients["lambda"] = SimpleNamespace(invoke=invoke)
+    deployed.clients["sts"] = Mock(generate_presigned_url=Mock(return_value="?proof"))
+    return deployed
+
+
+def lambda_response(payload, **fields):
+    return {"Payload": io.BytesIO(json.dumps(payload).encode()), **fields}
+
+
+def crash(**_request):
+    return lambda_response({"errorMessage": "Unable to import module"}, FunctionError="Unhandled")
+
+
+def test_a_broken_signer_is_refused_unless_a_new_release_could_fix_it(monkeypatch):
+    deployed = deploy_with_signer(monkeypatch, crash)
+
+    problem = refusal(deployed, new(**HTTPS), current(**HTTPS))
+    assert "the signer issues no certificate: etcd-signer failed: Unable to import module" in problem
+    assert refusal(deployed, new(**HTTPS, top={"Code": "second.zip"}), current(**HTTPS)) == ACCEPTED
+
+
+def test_members_are_checked_over_https_if_the_signer_recovers(monkeypatch):
+    failures = [crash, crash]
+
+    def invoke(**request):
+        if failures:
+            return failures.pop()()
+        now = deployed.clock.now()
+        ca = CaGeneration.new("orders", 1, now=now)
+        key = requested_key(json.loads(request["Payload"])["csr"])
+        certificate = ca.issue(Subject(), key, valid_for=timedelta(hours=1), now=now)
+        return lambda_response({"ca": pem(ca.certificate), "certificate": pem(certificate)})
+
+    deployed = deploy_with_signer(monkeypatch, invoke)
+    deployed.kill(2)
+
+    assert refusal(deployed, new(**HTTPS), current(**HTTPS)).startswith("The member on i-0003 does not answer")
+
+
+def test_the_signer_is_not_blamed_for_an_operators_certificate(monkeypatch):
+    deployed = Deployed(monkeypatch, scheme="https")
+    deployed.configure(tls_source="arn:secret")
+    deployed.clients["secretsmanager"] = Mock(get_secret_value=Mock(return_value={"SecretString": "not JSON"}))
+    deployed.kill(0, 1, 2)
+
+    assert refusal(deployed, new(**HTTPS), current(**HTTPS)).startswith("Most members do not answer")
+
+
+# The maintenance window
+
+
+def with_image(template, image, content="same"):
+    return properties(template, top={"Image": image, "Content": content})
+
+
+def test_the_window_updates_the_image_only_of_a_cluster_without_alarms(deployed):
+    before = with_image(CURRENT_TEMPLATE, "ami-1")
+    assert refusal(deployed, with_image(NEW_TEMPLATE, "ami-2"), before) == ACCEPTED
+
+    deployed.etcd.alarms.add(EtcdAlarm(MemberId(1), "NOSPACE"))
+    assert "has 0 of 3 members that are healthy" in refusal(deployed, with_image(NEW_TEMPLATE, "ami-2"), before)
+    assert refusal(deployed, with_image(NEW_TEMPLATE, "ami-2", "an operator's change"), before) == ACCEPTED
+    assert refusal(deployed, before, with_image(NEW_TEMPLATE, "ami-2")) == ACCEPTED, "a rollback"
+
+
+def test_the_window_does_not_update_a_stopped_cluster(deployed):
+    stop(deployed)
+    problem = refusal(deployed, with_image(NEW_TEMPLATE, "ami-2"), with_image(CURRENT_TEMPLATE, "ami-1"))
+    assert "the cluster is stopped" in problem
+
+
+# The quota
+
+
+def test_a_quota_below_the_size_of_the_database_is_refused(deployed):
+    deployed.etcd.database_bytes = 100 * MIB
+    assert "The database has 100 MiB, so with etcd:quota_mib=99" in refusal(deployed, new(quota_mib="99"))
+    assert refusal(deployed, new(quota_mib="100")) == ACCEPTED
+
+
+def test_a_full_database_accepts_a_higher_quota_and_its_rollback(deployed):
+    deployed.etcd.database_bytes = 100 * MIB
+    assert refusal(deployed, new(quota_mib="90"), current(quota_mib="80")) == ACCEPTED
+    assert refusal(deployed, current(quota_mib="80"), new(quota_mib="90")) == ACCEPTED
+
+
+def test_a_template_without_a_quota_is_accepted(deployed):
+    deployed.etcd.database_bytes = 100 * MIB
+    assert refusal(deployed, new(quota_mib=""), current()) == ACCEPTED
+
+
+def test_a_quota_below_the_final_snapshot_is_refused_unless_the_data_is_discarded(deployed):
+    stop(deployed)
+    assert "The database has 100 MiB" in refusal(deployed, new(quota_mib="64"))
+
+    request_for_a_minute(deployed, "discard")
+    assert refusal(deployed, new(quota_mib="64")) == ACCEPTED
+
+
+def test_the_size_of_a_snapshot_that_will_not_be_restored_does_not_count(deployed):
+    stop(deployed)
+    deployed.change_record(restore=Restore(key="daily.db", version="smaller", requested_at=1))
+    assert refusal(deployed, new(quota_mib="64")) == ACCEPTED
+
+
+# Authentication
+
+
+def with_auth(auth, template=CURRENT_TEMPLATE, *, clients="shop"):
+    users = {"Auth": auth, "Managed": "true", "Secret": "false", "Clients": clients, "Users": ["shop-role:shop"]}
+    return properties(template, top={"Users": users})
+
+
+def test_authentication_is_enabled_only_when_etcd_has_each_clients_user(deployed):
+    assert "would lose access: shop-role." in refusal(deployed, with_auth("true"), with_auth("false"))
+
+    deployed.etcd.auth.users["shop"] = StoredUser(password=None)
+    assert refusal(deployed, with_auth("true"), with_auth("false")) == ACCEPTED
+
+
+@pytest.mark.parametrize(
+    "asked", [with_auth("true", NEW_TEMPLATE), with_auth("true", clients="shop,bank")], ids=["instances", "clients"]
+)
+def test_enabling_authentication_together_with_another_change_is_refused(deployed, asked):
+    deployed.etcd.auth.users["shop"] = StoredUser(password=None)
+    assert "takes a deployment of its own" in refusal(deployed, asked, with_auth("false"))
+
+
+def test_a_stopped_cluster_accepts_authentication(deployed):
+    stop(deployed)
+    assert refusal(deployed, with_auth("true"), with_auth("false")) == ACCEPTED
+
+
+def test_the_functions_keep_their_user_while_etcd_has_authentication_enabled(deployed):
+    assert refusal(deployed, current(), with_auth("false")) == ACCEPTED
+
+    deployed.etcd.auth.is_enabled = True
+    assert "the functions would lose their user" in refusal(deployed, current(), with_auth("false"))
+
+
+def test_only_a_rollback_may_remove_the_setting_auth(deployed):
+    deployed.etcd.auth.is_enabled = True
+    assert "authentication would stay enabled" in refusal(deployed, with_auth(""), with_auth("true"))
+
+    deployed.stack_status = "UPDATE_ROLLBACK_IN_PROGRESS"
+    assert refusal(deployed, with_auth(""), with_auth("true")) == ACCEPTED
+
+
+@pytest.mark.parametrize(
+    "error",
+    [EndpointConnectionError(endpoint_url="CloudFormation"), ClientError({}, "DescribeStacks")],
+    ids=["unreachable", "refused"],
+)
+def test_a_possible_rollback_is_accepted_if_cloudformation_does_not_respond(deployed, error):
+    deployed.etcd.auth.is_enabled = True
+    deployed.clients["cloudformation"] = Mock(describe_stacks=Mock(side_effect=error))
+    assert refusal(deployed, with_auth(""), with_auth("true")) == ACCEPTED
