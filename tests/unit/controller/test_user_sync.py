@@ -1,0 +1,469 @@
+"""The controller's task for users: what a client loses when its declaration changes, and what the task remembers.
+
+tests/contract/test_users.py shows what real etcd then allows.
+"""
+
+from base64 import b64decode
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from etcd_aws_cluster.api.clients import Client
+from etcd_aws_cluster.api.metrics import Metric
+from etcd_aws_cluster.controller.tasks.users import UserSync
+from etcd_aws_cluster.core.errors import AwsError, EtcdError, UserError
+from etcd_aws_cluster.core.model import ClusterId
+from etcd_aws_cluster.core.record import Pause, RecordState
+from etcd_aws_cluster.etcd.users import UserApi
+from tests.builders import NOW, SAVING, a_member, a_record, a_view, statuses_of
+from tests.fakes.fake_auth import FakeAuth, StoredUser
+from tests.fakes.fake_clock import FakeClock
+from tests.fakes.fake_membership import refusal
+from tests.world import RecordingTelemetry
+
+MEMBERS = [a_member(n) for n in (1, 2, 3)]
+SHOP = Client(user="shop", read=["/config/"], write=["/shop/"], password=True)
+BANK = Client(user="bank", write=["/bank/"], password=True)
+WRONG_PASSWORD = "etcdserver: authentication failed, invalid user ID or password"
+ROOT_CERTIFICATE = object()
+
+
+class Controller:
+    """One process of the controller, and the cluster that it manages.
+
+    Attributes:
+        auth: The users in etcd.
+        passwords: The content of the users' secrets.
+        calls: The paths of the calls that etcd has received from the functions' user.
+        recoveries: The endpoints that were called with a certificate for root.
+        call_seconds: How long each call takes.
+    """
+
+    def __init__(self, *clients, auth=True, can_recover=True):
+        self.clients = list(clients)
+        self.auth = FakeAuth()
+        self.generation = 1
+        self.passwords = {user: f"of {user}" for user in ("etcd-aws", "shop", "bank")}
+        self.calls, self.endpoints, self.recoveries = [], set(), []
+        self.call_seconds = 0
+        self.remembered_refusal = None
+        self.clock = FakeClock()
+        self.telemetry = RecordingTelemetry()
+        self.task = UserSync(
+            etcd=SimpleNamespace(call=self._call, users_revision=self._users_revision, close=self._close),
+            clock=self.clock,
+            telemetry=self.telemetry,
+            auth=auth,
+            clients=lambda: self.clients,
+            password=self._password,
+            as_root=(lambda: ROOT_CERTIFICATE) if can_recover else None,
+        )
+
+    def view(self, statuses=None, *, pause_until=0, **record_fields):
+        cluster_id = ClusterId(self.generation)
+        record = replace(a_record(MEMBERS, generation=self.generation), cluster_id=cluster_id)
+        view = a_view(
+            record=replace(record, **record_fields), statuses=statuses or statuses_of(MEMBERS, cluster=cluster_id)
+        )
+        return replace(view, stored=replace(view.stored, pause=Pause(until=pause_until)))
+
+    def run(self, statuses=None, **facts):
+        self.calls.clear()
+        self.task.run(self.view(statuses, **facts))
+
+    def restore(self, auth):
+        """Replace the cluster by its next generation, which has the users of a snapshot."""
+        self.generation += 1
+        self.auth = auth
+
+    def is_protected(self):
+        return self.task.is_protected(self.view())
+
+    def rights_of(self, name):
+        """Return all that a user has in etcd."""
+        user = self.auth.users.get(name)
+        if user is None:
+            return set()
+        rights = {"exists"}
+        if user.password is not None:
+            rights.add(f"password {user.password}")
+        if "root" in user.roles:
+            rights.add("admin")
+        for role in user.roles - {"root"}:
+            rights |= {f"{kind} {b64decode(key).decode()}" for (key, _), kind in self.auth.roles[role].items()}
+        return rights
+
+    def connect_as_root(self, endpoint, certificate):
+        assert certificate is ROOT_CERTIFICATE
+        self.recoveries.append(endpoint)
+        return UserApi(SimpleNamespace(call=lambda _endpoint, path, body, _timeout: self.auth.call(path, body)), "")
+
+    def _password(self, user):
+        if user not in self.passwords:
+            raise AwsError(f"the secret of {user} is missing")
+        return self.passwords[user]
+
+    def _call(self, endpoint, path, body, _timeout):
+        self.endpoints.add(endpoint)
+        self.calls.append(path.removeprefix("/auth/"))
+        self.clock.sleep(self.call_seconds)
+        return self.auth.call(path, body)
+
+    def _users_revision(self, endpoint):
+        self.endpoints.add(endpoint)
+        if self.auth.is_enabled and not {"admin", "password of etcd-aws"} <= self.rights_of("etcd-aws"):
+            self.remembered_refusal = refusal(WRONG_PASSWORD)
+        if self.remembered_refusal:
+            raise self.remembered_refusal
+        return self.auth.users_revision()
+
+    def _close(self):
+        self.remembered_refusal = None
+
+
+def settled(*clients, **options):
+    """Return a controller that has set up the users. After its own changes, it compares them once more."""
+    controller = Controller(*clients, **options)
+    controller.run()
+    controller.run()
+    return controller
+
+
+def redeploy(controller, *clients, auth=True):
+    """Return the controller after a deployment, which starts a new process."""
+    redeployed = Controller(*clients, auth=auth)
+    redeployed.auth = controller.auth
+    redeployed.run()
+    return redeployed
+
+
+def foreign_users():
+    """Return the users of another cluster's snapshot, in which the functions have no user."""
+    return FakeAuth(is_enabled=True, users={"root": StoredUser("unknown", {"root"})})
+
+
+@pytest.fixture
+def recovering(monkeypatch):
+    """A settled controller that can use a certificate for root."""
+    controller = settled(SHOP)
+    monkeypatch.setattr("etcd_aws_cluster.controller.tasks.users.RootApi", controller.connect_as_root)
+    return controller
+
+
+# Taking rights away
+
+EVERYTHING = Client(
+    role="shop-role", user="shop", read=["/config/"], write=["/shop/"], admin=True, password=True, certificate_hours=1
+)
+ALL_RIGHTS = {"exists", "READ /config/", "READWRITE /shop/", "admin", "password of shop"}
+REMOVALS = {
+    "read": (EVERYTHING, {"READ /config/"}),
+    "write": (EVERYTHING, {"READWRITE /shop/"}),
+    "admin": (EVERYTHING, {"admin"}),
+    "password": (EVERYTHING, {"password of shop"}),
+    "secret": (EVERYTHING._replace(password=False, secret=True), {"password of shop"}),
+    # The signer enforces these two.
+    "role": (EVERYTHING, set()),
+    "certificate_hours": (EVERYTHING, set()),
+}
+"""For each field: a client that has it, and what the client's user loses in etcd without it."""
+
+
+@pytest.mark.parametrize("field", [field for field in Client._fields if field != "user"])
+def test_a_client_without_a_field_loses_that_right_and_no_other(field):
+    client, lost = REMOVALS[field]
+    controller = settled(client, BANK)
+    assert controller.rights_of("shop") == ALL_RIGHTS
+
+    controller = redeploy(controller, client._replace(**{field: Client._field_defaults[field]}), BANK)
+
+    assert controller.rights_of("shop") == ALL_RIGHTS - lost
+    assert controller.rights_of("bank") == {"exists", "READWRITE /bank/", "password of bank"}
+
+
+@pytest.mark.parametrize(
+    "right", [{"read": ["/a/"]}, {"write": ["/a/"]}, {"admin": True}, {"password": True}, {"secret": True}], ids=str
+)
+def test_a_client_without_its_last_right_loses_its_user(right):
+    controller = settled(Client(role="shop-role", user="shop", **right))
+    assert "exists" in controller.rights_of("shop")
+
+    controller = redeploy(controller, Client(role="shop-role", user="shop"))
+
+    assert controller.auth.users.keys() == {"root", "etcd-aws"}
+    assert "etcd-aws:shop" not in controller.auth.roles
+
+
+def test_a_renamed_user_keeps_nothing_under_its_old_name():
+    controller = redeploy(settled(EVERYTHING), EVERYTHING._replace(user="bank"))
+    assert controller.auth.users.keys() == {"root", "etcd-aws", "bank"}
+
+
+def test_a_client_loses_one_of_several_prefixes_and_write_access_to_another():
+    before = Client(user="shop", read=["/a/", "/b/"], write=["/c/", "/d/"])
+    controller = redeploy(settled(before), before._replace(read=["/a/", "/c/"], write=["/d/"]))
+    assert controller.rights_of("shop") == {"exists", "READ /a/", "READ /c/", "READWRITE /d/"}
+
+
+def test_a_prefix_that_is_listed_for_reading_and_for_writing_is_writable():
+    assert settled(Client(user="shop", read=["/a/"], write=["/a/"])).rights_of("shop") == {"exists", "READWRITE /a/"}
+
+
+def test_roles_that_were_granted_by_hand_are_revoked_at_once():
+    controller = settled(SHOP)
+    declared = controller.rights_of("shop")
+    controller.auth.call("/auth/user/grant", {"user": "shop", "role": "root"})
+
+    controller.run()
+
+    assert controller.rights_of("shop") == declared
+
+
+def test_users_that_were_created_by_hand_are_not_changed():
+    controller = Controller(SHOP, BANK)
+    controller.auth.users = {"shop": StoredUser("by hand"), "ops": StoredUser("by hand", {"root"})}
+
+    with pytest.raises(UserError, match=r"^the etcd user shop was not created by .* role add etcd-aws:shop$"):
+        controller.run()
+
+    assert controller.rights_of("shop") == {"exists", "password by hand"}
+    assert controller.rights_of("ops") == {"exists", "password by hand", "admin"}
+    assert "READWRITE /bank/" in controller.rights_of("bank")
+    assert controller.is_protected()
+
+
+# Enabling and disabling
+
+
+@pytest.mark.parametrize(("auth", "is_enabled"), [(True, True), (None, True), (False, False)])
+def test_authentication_is_disabled_only_on_request(auth, is_enabled):
+    controller = redeploy(settled(SHOP), SHOP, auth=auth)
+    assert controller.auth.is_enabled is is_enabled
+    assert controller.is_protected()
+    assert controller.rights_of("root") == {"exists", "admin"}
+
+
+@pytest.mark.parametrize("auth", [None, False])
+def test_users_are_created_without_enabling_authentication(auth):
+    controller = settled(SHOP, auth=auth)
+    assert not controller.auth.is_enabled
+    assert controller.auth.users.keys() == {"etcd-aws", "shop"}
+    assert not controller.telemetry.gauges
+
+
+@pytest.mark.parametrize("obstacle", ["etcd-aws", "root", "no secret"])
+def test_authentication_is_not_enabled_if_the_functions_could_not_log_in(obstacle):
+    controller = Controller(SHOP)
+    if obstacle == "no secret":
+        del controller.passwords["etcd-aws"]
+    else:
+        controller.auth.users[obstacle] = StoredUser("by hand")
+
+    with pytest.raises(UserError, match=r"^[^;]*$"):
+        controller.run()
+
+    assert not controller.auth.is_enabled
+    assert not controller.is_protected()
+    assert controller.telemetry.gauges == {Metric.AUTHENTICATION_DISABLED: True}
+
+
+def test_an_administrator_root_that_was_created_by_hand_is_kept():
+    controller = Controller(SHOP)
+    controller.auth.users["root"] = StoredUser("by hand", {"root"})
+    controller.run()
+    assert controller.auth.is_enabled
+    assert controller.rights_of("root") == {"exists", "admin", "password by hand"}
+
+
+# What the task remembers
+
+
+def test_users_are_compared_again_after_a_quarter_of_an_hour_for_new_passwords():
+    controller = settled(SHOP, BANK)
+    controller.passwords["shop"] = "rotated"
+
+    controller.clock.sleep(899)
+    controller.run()
+    assert not controller.calls
+
+    controller.clock.sleep(1)
+    controller.run()
+    assert "password rotated" in controller.rights_of("shop")
+    assert controller.calls.count("user/changepw") == 1, "setting the same password would end that user's sessions"
+
+
+def test_a_user_that_could_not_be_set_up_is_reported_until_a_retry_succeeds():
+    controller = Controller(SHOP, BANK)
+    del controller.passwords["shop"]
+    for _ in range(2):
+        with pytest.raises(UserError, match="ADD_USER failed for the etcd user shop: the secret of shop is missing"):
+            controller.run()
+    assert "READWRITE /bank/" in controller.rights_of("bank")
+    controller.passwords["shop"] = "of shop"
+
+    controller.clock.sleep(29)
+    with pytest.raises(UserError):
+        controller.run()
+    controller.clock.sleep(1)
+    controller.run()
+
+    assert "password of shop" in controller.rights_of("shop")
+
+
+def test_slow_calls_are_spread_over_several_runs():
+    controller = Controller(SHOP, BANK)
+    controller.call_seconds = 0.4
+    controller.run()
+    assert not controller.is_protected()
+
+    for _ in range(5):
+        controller.run()
+
+    assert controller.auth.users == settled(SHOP, BANK).auth.users
+    assert controller.is_protected()
+    assert not controller.calls
+
+
+def test_a_new_generation_is_not_protected_until_its_own_authentication_is_enabled():
+    controller = settled(SHOP)
+    assert controller.is_protected()
+    assert controller.telemetry.gauges == {Metric.AUTHENTICATION_DISABLED: False}
+
+    controller.restore(FakeAuth())
+    assert not controller.is_protected()
+    controller.run(pause_until=NOW + 60)
+    assert not controller.is_protected()
+
+    controller.run()
+    assert controller.auth.is_enabled
+    assert controller.is_protected()
+
+
+def test_a_cluster_whose_authentication_was_disabled_by_hand_is_no_longer_protected():
+    controller = settled(SHOP)
+    controller.auth.call("/auth/disable", {})
+    controller.run(pause_until=NOW + 60)
+    assert not controller.is_protected()
+
+
+def test_a_new_generation_is_compared_although_its_users_have_the_same_revision():
+    controller = settled(SHOP)
+    snapshot = settled(SHOP._replace(admin=True), BANK).auth
+    snapshot.revision = controller.auth.revision
+
+    controller.restore(snapshot)
+    controller.run()
+
+    assert "admin" not in controller.rights_of("shop")
+    assert not controller.rights_of("bank")
+
+
+@pytest.mark.parametrize("is_enabled", [True, False])
+def test_a_new_generation_gets_the_current_passwords(is_enabled):
+    controller = settled(SHOP)
+    snapshot = settled(SHOP).auth
+    snapshot.is_enabled = is_enabled
+    snapshot.users["shop"].password = "before the rotation"
+    if not is_enabled:
+        snapshot.users["etcd-aws"].password = "before the rotation"
+
+    controller.restore(snapshot)
+    controller.run()
+
+    assert "password of shop" in controller.rights_of("shop")
+    assert "password of etcd-aws" in controller.rights_of("etcd-aws")
+
+
+@pytest.mark.parametrize("facts", [{"pause_until": NOW + 60}, {"saving": SAVING}, {"state": RecordState.RETIRED}])
+def test_nothing_changes_during_a_pause_or_while_the_cluster_stops(facts):
+    controller = Controller(SHOP)
+    controller.run(**facts)
+    assert controller.auth == FakeAuth()
+
+
+def test_only_a_healthy_voter_of_the_recorded_cluster_is_called():
+    controller = Controller(SHOP)
+    silent, *_ = statuses_of(MEMBERS, silent=[1], cluster=1)
+    _, of_another_cluster, _ = statuses_of(MEMBERS, cluster=7)
+    (unrecorded,) = statuses_of([a_member(4)], cluster=1)
+    *_, healthy = statuses_of(MEMBERS, cluster=1)
+
+    controller.run([silent, of_another_cluster, unrecorded, healthy])
+
+    assert controller.endpoints == {healthy.endpoint}
+
+
+def test_users_are_set_up_before_the_record_has_the_clusters_id():
+    controller = Controller(SHOP)
+    controller.run(state=RecordState.NEW, cluster_id=None)
+    assert controller.is_protected()
+
+
+# Recovering the functions' user
+
+
+def locked_out_statuses():
+    """Members report no cluster ID to a function that cannot log in."""
+    return [replace(status, error=WRONG_PASSWORD) for status in statuses_of(MEMBERS, silent=[1, 2, 3])]
+
+
+@pytest.mark.parametrize("loss", ["password", "role", "user", "all users"])
+def test_the_functions_user_is_recovered_with_a_certificate_for_root(recovering, loss):
+    if loss == "password":
+        recovering.auth.users["etcd-aws"].password = "changed by hand"
+    elif loss == "role":
+        recovering.auth.users["etcd-aws"].roles.remove("root")
+    elif loss == "user":
+        del recovering.auth.users["etcd-aws"]
+    else:
+        recovering.restore(foreign_users())
+
+    recovering.run()
+    recovering.run()
+
+    assert recovering.recoveries == ["http://10.0.0.1:2379"]
+    assert recovering.rights_of("etcd-aws") == {"exists", "admin", "password of etcd-aws"}
+    assert "READWRITE /shop/" in recovering.rights_of("shop")
+
+
+def test_a_recovery_is_repeated_after_half_a_minute_and_at_once_in_a_new_generation(recovering):
+    def recoveries_after(seconds):
+        recovering.clock.sleep(seconds)
+        recovering.run(locked_out_statuses())
+        return len(recovering.recoveries)
+
+    assert [recoveries_after(seconds) for seconds in (0, 29, 1)] == [1, 1, 2]
+    recovering.restore(foreign_users())
+    assert recoveries_after(0) == 3
+
+
+def test_no_certificate_for_root_is_used_during_a_pause_or_while_another_member_accepts_the_user(recovering):
+    recovering.run(locked_out_statuses(), pause_until=NOW + 60)
+    recovering.run([locked_out_statuses()[0], *statuses_of(MEMBERS, cluster=1)[1:]])
+    recovering.run(statuses_of(MEMBERS, silent=[1, 2, 3]))
+    assert not recovering.recoveries
+
+
+def test_a_recovery_does_not_take_over_another_user_of_the_same_name(recovering):
+    recovering.restore(foreign_users())
+    recovering.auth.users["etcd-aws"] = StoredUser("by hand")
+
+    with pytest.raises(UserError, match="the etcd user etcd-aws was not created by the controller"):
+        recovering.run()
+
+    assert recovering.rights_of("etcd-aws") == {"exists", "password by hand"}
+
+
+def test_a_lockout_is_reported_if_the_stack_cannot_issue_a_certificate():
+    controller = settled(SHOP, can_recover=False)
+    controller.restore(foreign_users())
+    with pytest.raises(EtcdError, match="authentication failed"):
+        controller.run()
+
+
+def test_other_errors_of_etcd_cause_no_recovery(recovering):
+    recovering.remembered_refusal = refusal("etcdserver: request timed out")
+    with pytest.raises(EtcdError, match="timed out"):
+        recovering.run()
+    assert not recovering.recoveries
