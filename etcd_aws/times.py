@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import re
 import time
-from datetime import UTC, date, datetime, timedelta, timezone, tzinfo
-from zoneinfo import ZoneInfo, available_timezones
+from datetime import UTC, date, datetime, timedelta, timezone
 
 from dateutil import parser, tz
 
 from etcd_aws_cluster.api.payloads import Selection
 from etcd_aws_cluster.api.text import read_seconds
+from etcd_aws_cluster.api.time_zones import TimeZone, read_time_zone
 
 from .errors import CommandError
 
@@ -20,13 +20,10 @@ _HAS_SECONDS = re.compile(r"\d:\d\d:\d\d|T\d{6}")
 _CLOCK = re.compile(r"\d:\d\d|\d ?[ap]m\b", re.IGNORECASE)
 _DAY_OR_MONTH_FIRST = re.compile(r"(?<![\d:.-])\d{1,2}([/.-])\d{1,2}(\1\d{2,4}|/)|(?<![\d/])\d{1,2}/\d{1,2}(?![\d/])")
 _ZONE = re.compile(
-    r"(?:\b(?:UTC|GMT))? ?(?P<sign>[+-])(?P<hours>\d\d?)(?::?(?P<minutes>\d\d))?$"
-    r"|(?P<name>[A-Za-z][\w/+-]*)(?= \d{4}$|$)",
+    r"(?:\b(?:UTC|GMT) ?[+-] ?|(?<!-\d\d)(?<!-\d)[+-])\d\d?(?::?\d\d)?$"  # an offset, but not the day of 2026-12-17
+    r"|[A-Z][\w/+-]*(?= \d{4}$|$)",  # a word at the end, or before the year
     re.IGNORECASE,
 )
-_OFFSETS = {"UTC": 0, "GMT": 0, "Z": 0, "WET": 0, "WEST": 1, "CET": 1, "CEST": 2, "EET": 2, "EEST": 3, "JST": 9}
-_OFFSETS |= {"EST": -5, "EDT": -4, "MST": -7, "MDT": -6, "PST": -8, "PDT": -7}
-"""Others, such as CST and IST, mean several zones."""
 _DAYS_BACK = {"today": 0, "yesterday": 1}
 _EXAMPLES = '2026-12-17T03:00, "2 hours ago", "yesterday 17:00 Europe/Berlin" or revision=18301'
 _CLOCK_SKEW_S = 60
@@ -80,20 +77,12 @@ def _read_time(text: str) -> float | None:
     rest, zone = _split_zone(text)
     day, _, clock = rest.partition(" ")
     back = _DAYS_BACK.get(day.lower())
+    today = datetime.fromtimestamp(time.time(), zone.clock).date()
     try:
-        found = _parse(
-            rest if back is None else clock, datetime.fromtimestamp(time.time(), zone).date() - timedelta(back or 0)
-        )
+        wall_time = _parse(rest if back is None else clock, today - timedelta(back or 0))
+        return _in_zone(text, wall_time, zone).timestamp() if wall_time.year > _EPOCH_YEAR else None
     except (ValueError, OverflowError):
         return None
-    if found.year <= _EPOCH_YEAR:
-        return None
-    found = found.replace(tzinfo=zone)
-    if not tz.datetime_exists(found) or tz.datetime_ambiguous(found):
-        raise CommandError(
-            f"{text!r} is ambiguous, because the clocks were changed then: give an offset such as +01:00"
-        )
-    return found.timestamp()
 
 
 def _parse(text: str, today: date) -> datetime:
@@ -109,24 +98,63 @@ def _refuse_zone(name: str | None, offset: int | None) -> None:
         raise ValueError(name)
 
 
-def _split_zone(text: str) -> tuple[str, tzinfo]:
+def _split_zone(text: str) -> tuple[str, TimeZone]:
     """Return a text without its time zone, and that zone. The default is UTC."""
-    found = _ZONE.search(text)
-    if found is None or (found["name"] or "").lower() in {"am", "pm"} or not _CLOCK.search(text[: found.start()]):
-        return text, UTC
-    rest, name = text[: found.start()] + text[found.end() :], (found["name"] or "").upper()
-    if found["sign"] and int(found["hours"]) < 24:  # noqa: PLR2004 - a day
-        offset = timedelta(hours=int(found["hours"]), minutes=int(found["minutes"] or 0) % 60)
-        return rest, timezone(offset if found["sign"] == "+" else -offset)
-    if name in _OFFSETS:
-        return rest, timezone(timedelta(hours=_OFFSETS[name]))
-    if name in {"LOCAL", *time.tzname}:
-        return rest, tz.tzlocal()
-    if known := next((each for each in available_timezones() if each.upper() == name and "/" in each), None):
-        return rest, ZoneInfo(known)
+    match = _ZONE.search(text)
+    if match is None or match[0].lower() in {"am", "pm"} or not _CLOCK.search(text[: match.start()]):
+        return text, TimeZone(None, UTC)
+
+    zone = read_time_zone(match[0]) or _local_zone(match[0])
+    if zone is None:
+        raise CommandError(
+            f"{match[0]!r} is not a time zone, or means several: expected one such as Europe/Berlin or +01:00"
+        )
+    return text[: match.start()] + text[match.end() :], zone
+
+
+def _local_zone(name: str) -> TimeZone | None:
+    """Return this computer's time zone if the name is ``local``, or one of the abbreviations that ``date`` prints."""
+    standard, daylight_saving = time.tzname
+    seconds_west = {daylight_saving.upper(): time.altzone, standard.upper(): time.timezone}
+    if name.upper() in seconds_west:
+        return TimeZone(None, tz.tzlocal(), timedelta(seconds=-seconds_west[name.upper()]))
+    return TimeZone(None, tz.tzlocal()) if name.lower() == "local" else None
+
+
+def _in_zone(text: str, wall_time: datetime, zone: TimeZone) -> datetime:
+    """Return the one moment that a date and a time mean in a zone.
+
+    Raises:
+        CommandError: They can mean two moments.
+    """
+    if zone.stated_offset is None:
+        moment = wall_time.replace(tzinfo=zone.clock)
+        if not tz.datetime_exists(moment) or tz.datetime_ambiguous(moment):
+            raise CommandError(
+                f"{text!r} is ambiguous, because the clocks were changed then: give an offset such as +01:00"
+            )
+        return moment
+
+    as_stated = wall_time.replace(tzinfo=timezone(zone.stated_offset))
+    in_region = as_stated.astimezone(zone.clock)
+    on_this_computer = as_stated.astimezone()
+    # Some places, such as Arizona, use the winter abbreviation all year.
+    is_local = on_this_computer.utcoffset() == zone.stated_offset and on_this_computer.tzname() in text.upper().split()
+    if in_region.utcoffset() == zone.stated_offset or is_local:
+        return as_stated
+
+    on_clocks = wall_time.replace(tzinfo=timezone(in_region.utcoffset() or timedelta()))
+    season = "summer" if in_region.dst() else "winter"
     raise CommandError(
-        f"{found[0]!r} is not a time zone, or means several: expected one such as Europe/Berlin or +01:00"
+        f"{text!r} is ambiguous, because that date is in {season} time ({in_region.tzname()}). Give one of these:\n"
+        f"  {_as_choice(on_clocks)}: what clocks there showed\n"
+        f"  {_as_choice(as_stated)}: what the abbreviation stands for"
     )
+
+
+def _as_choice(moment: datetime) -> str:
+    typed = moment.isoformat(timespec="seconds" if moment.second else "minutes")
+    return f"{typed} ({moment.astimezone(UTC):%H:%M} UTC)"
 
 
 def _read_iso(text: str) -> float | None:

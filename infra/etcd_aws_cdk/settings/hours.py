@@ -1,18 +1,17 @@
 """Times of the week: the hours at which a cluster runs, and its maintenance window."""
 
 import re
-import zoneinfo
 from collections.abc import Iterable
 from importlib import resources
 from typing import NamedTuple, Self
+
+from etcd_aws_cluster.api.time_zones import read_time_zone
 
 _DAYS = ("sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday")
 _NAMED_DAYS = {"weekday": "mon-fri", "workday": "mon-fri", "weekend": "sat-sun", "daily": "sun-sat", "day": "sun-sat"}
 _CLOCK = r"[0-9]{1,2}(?:[:.][0-9]{1,2})?(?: ?[ap]m\b)?"
 _HOURS = re.compile(rf"(?P<days>[^0-9]*)(?P<begin>{_CLOCK})-(?P<end>{_CLOCK})(?:,? (?P<zone>.+))?", re.IGNORECASE)
 _WINDOW = re.compile(rf"(?P<days>[^0-9]+)(?P<begin>{_CLOCK})(?:,? (?P<zone>.+))?", re.IGNORECASE)
-_ZONES = {"UTC": "Etc/UTC", "Z": "Etc/UTC", "PST": "America/Los_Angeles", "PDT": "America/Los_Angeles"}
-_ZONES |= {"PT": "America/Los_Angeles", "ET": "America/New_York", "EDT": "America/New_York", "JST": "Asia/Tokyo"}
 _HOUR, _NOON, _DAY, _WEEK = 60, 12 * 60, 24 * 60, 7 * 24 * 60  # minutes
 _LONGEST = 200
 
@@ -146,10 +145,7 @@ def _day(word: str) -> int:
 
 
 def _time_zone(text: str) -> str:
-    name = _ZONES.get(text.upper(), text)
-    known = {each.lower(): each for each in zoneinfo.available_timezones()}
-    if name.lower() not in known and (offset := re.fullmatch(r"(?i)(?:UTC|GMT) ?([+-]) ?0?([0-9]+)(?::?00)?", name)):
-        name = f"Etc/GMT{'-' if offset[1] == '+' else '+'}{offset[2]}"  # these names have the opposite sign
-    if known and name.lower() not in known:
+    zone = read_time_zone(text)
+    if zone is None or zone.name is None:
         raise HoursError(f"a time zone such as Europe/Berlin, America/Chicago or UTC+1 in place of {text!r}")
-    return known.get(name.lower(), name)
+    return zone.name

@@ -1,0 +1,77 @@
+"""Time zones as people type them, in a setting or after ``--at``."""
+
+from __future__ import annotations
+
+import functools
+import re
+from collections.abc import Mapping
+from datetime import timedelta, timezone, tzinfo
+from typing import NamedTuple
+from zoneinfo import ZoneInfo, available_timezones
+
+_ALIASES = {"UTC": "Etc/UTC", "Z": "Etc/UTC", "PT": "America/Los_Angeles", "ET": "America/New_York"}
+_ABBREVIATIONS = {
+    "WET": ("Europe/Lisbon", 0),
+    "WEST": ("Europe/Lisbon", 1),
+    "CET": ("Europe/Berlin", 1),
+    "CEST": ("Europe/Berlin", 2),
+    "MET": ("Europe/Berlin", 1),
+    "EET": ("Europe/Athens", 2),
+    "EEST": ("Europe/Athens", 3),
+    "JST": ("Asia/Tokyo", 9),
+    "EST": ("America/New_York", -5),
+    "EDT": ("America/New_York", -4),
+    "MST": ("America/Denver", -7),
+    "MDT": ("America/Denver", -6),
+    "PST": ("America/Los_Angeles", -8),
+    "PDT": ("America/Los_Angeles", -7),
+}
+"""A region that uses each abbreviation, and its offset in hours. Others, such as CST and IST, mean several zones."""
+_OFFSET = re.compile(
+    r"(?:UTC|GMT)? ?(?P<sign>[+-]) ?(?P<hours>01[0-4]|[01]?[0-9]|2[0-3])(?::?(?P<minutes>[0-5][0-9]))?", re.IGNORECASE
+)
+
+
+class TimeZone(NamedTuple):
+    """What a typed time zone means.
+
+    Attributes:
+        name: The name in the IANA database that a schedule uses. Offsets such as +05:30 have none.
+        clock: The time that clocks show there, on any date.
+        stated_offset: What an abbreviation such as CET stands for. For half of the year, ``clock`` has another offset.
+    """
+
+    name: str | None
+    clock: tzinfo
+    stated_offset: timedelta | None = None
+
+
+def read_time_zone(text: str) -> TimeZone | None:
+    """Read a name such as Europe/Berlin, an abbreviation such as CET, or an offset. Return None for anything else."""
+    name = _iana_names().get(_ALIASES.get(text.upper(), text).lower())
+
+    if text.upper() in _ABBREVIATIONS:
+        region, hours = _ABBREVIATIONS[text.upper()]
+        # Schedules use IANA's zone of that name if there is one. Its EST and MST have no daylight saving time.
+        return TimeZone(name or region, ZoneInfo(region), timedelta(hours=hours))
+    if name:
+        return TimeZone(name, ZoneInfo(name))
+    return _read_offset(text)
+
+
+def _read_offset(text: str) -> TimeZone | None:
+    match = _OFFSET.fullmatch(text)
+    if match is None:
+        return None
+
+    hours, minutes = int(match["hours"]), int(match["minutes"] or 0)
+    offset = timedelta(hours=hours, minutes=minutes)
+    is_east = match["sign"] == "+"
+    name = f"Etc/GMT-{hours}" if is_east else f"Etc/GMT+{hours}"  # these names have the opposite sign
+    has_name = not minutes and name.lower() in _iana_names()
+    return TimeZone(name if has_name else None, timezone(offset if is_east else -offset))
+
+
+@functools.cache
+def _iana_names() -> Mapping[str, str]:
+    return {name.lower(): name for name in available_timezones()}

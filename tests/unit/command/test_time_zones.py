@@ -1,0 +1,123 @@
+"""The command and the settings read time zones alike, and schedules stay where release 0.4.0 has put them."""
+
+import functools
+import itertools
+import re
+import runpy
+import time
+import zoneinfo
+from datetime import UTC, datetime
+
+import pytest
+
+from etcd_aws.errors import CommandError
+from etcd_aws.times import read_selection
+from etcd_aws_cdk.settings.hours import Hours, HoursError, Window
+from tests.promises.releases import check_out
+
+SUMMER, WINTER = "2026-07-01", "2026-01-14"
+ALL_YEAR = ["Europe/Berlin", "us/eastern", "Japan", "JST", "PT", "et", "UTC", "GMT", "Z", "Etc/GMT+2"]
+OFFSETS = ["UTC+2", "utc + 2", "GMT-5", "UTC+02:00", "+02:00", "+0200"]
+IN_SUMMER = ["WEST", "CEST", "EEST", "EDT", "MDT", "PDT"]
+IN_WINTER = ["WET", "CET", "cet", "MET", "EET", "EST", "MST", "PST"]
+
+
+@pytest.fixture(autouse=True)
+def local_zone():
+    """Sets this computer's time zone, which is UTC at first. It is the end of 2026."""
+    with pytest.MonkeyPatch.context() as patch:
+
+        def set_zone(rule):
+            patch.setenv("TZ", rule)
+            time.tzset()
+
+        patch.setattr(time, "time", datetime(2026, 12, 17, tzinfo=UTC).timestamp)
+        set_zone("UTC")
+        yield set_zone
+    time.tzset()
+
+
+def in_utc(typed):
+    return f"{datetime.fromtimestamp(read_selection(typed)['until'], UTC):%H:%M}"
+
+
+def offered(typed):
+    """Return the readings that the refusal of a time offers, each in UTC after it was typed."""
+    with pytest.raises(CommandError, match="is ambiguous, because that date is in") as refusal:
+        read_selection(typed)
+    readings = re.findall(r"^  (\S+) \((\S+) UTC\)", str(refusal.value), re.MULTILINE)
+    assert all(in_utc(reading) == shown for reading, shown in readings)
+    return [shown for _, shown in readings]
+
+
+@pytest.mark.parametrize(
+    ("day", "zone"),
+    [
+        *itertools.product([SUMMER], ALL_YEAR + OFFSETS + IN_SUMMER),
+        *itertools.product([WINTER], ALL_YEAR + OFFSETS + IN_WINTER),
+    ],
+)
+def test_a_restore_and_a_schedule_mean_the_same_moment(day, zone):
+    name = Window.parse(f"Wed 14:00 {zone}").time_zone
+    scheduled = datetime.fromisoformat(f"{day} 14:00").replace(tzinfo=zoneinfo.ZoneInfo(name))
+    assert read_selection(f"{day} 14:00 {zone}")["until"] == scheduled.timestamp()
+
+
+@pytest.mark.parametrize(
+    ("day", "zone"), [*itertools.product([SUMMER], IN_WINTER), *itertools.product([WINTER], IN_SUMMER)]
+)
+def test_a_restore_refuses_the_abbreviation_of_the_other_season(day, zone):
+    assert len(set(offered(f"{day} 14:00 {zone}"))) == 2
+
+
+def test_the_refusal_says_which_reading_is_which():
+    with pytest.raises(CommandError) as refusal:
+        read_selection("2026-07-01 14:00 CET")
+    assert str(refusal.value).splitlines() == [
+        "'2026-07-01 14:00 CET' is ambiguous, because that date is in summer time (CEST). Give one of these:",
+        "  2026-07-01T14:00+02:00 (12:00 UTC): what clocks there showed",
+        "  2026-07-01T14:00+01:00 (13:00 UTC): what the abbreviation stands for",
+    ]
+
+
+def test_an_abbreviation_chooses_within_the_hour_that_is_repeated_in_autumn():
+    assert (in_utc("2026-10-25 02:30 CEST"), in_utc("2026-10-25 02:30 CET")) == ("00:30", "01:30")
+
+
+def test_this_computers_own_abbreviations_have_seasons_too(local_zone):
+    local_zone("CST6CDT,M3.2.0,M11.1.0")
+    assert in_utc(f"{WINTER} 14:00 CST") == "20:00"
+    assert in_utc(f"{SUMMER} 14:00 CDT") == in_utc(f"{SUMMER} 14:00 local") == "19:00"
+    assert offered(f"{SUMMER} 14:00 CST") == ["19:00", "20:00"]
+
+
+def test_what_date_prints_in_arizona_is_accepted_there(local_zone):
+    local_zone("MST7")
+    assert in_utc("Wed Jul  1 14:00:00 MST 2026") == "21:00"
+
+
+def test_only_a_restore_can_use_an_offset_with_minutes():
+    assert in_utc(f"{SUMMER} 14:00 UTC+5:30") == "08:30"
+    with pytest.raises(HoursError, match=r"in place of 'UTC\+5:30'"):
+        Window.parse("Wed 14:00 UTC+5:30")
+
+
+def test_each_time_zone_that_release_0_4_0_accepted_gives_the_same_schedule(tmp_path, monkeypatch):
+    check_out("0.4.0", tmp_path / "release")
+    released = runpy.run_path(str(tmp_path / "release/infra/etcd_aws_cdk/settings/hours.py"))
+    monkeypatch.setattr(zoneinfo, "available_timezones", functools.cache(zoneinfo.available_timezones))
+
+    hours = [f"{zeros}{hour}" for zeros in ("", "0", "00") for hour in range(16)]
+    offsets = itertools.product(("UTC", "GMT", "UTC "), ("+", "-", "+ ", "\u2212"), hours, ("", "00", ":00"))
+    spellings = {*zoneinfo.available_timezones(), *released["_ZONES"], *map("".join, offsets)}
+
+    accepted = set()
+    for zone in spellings | {spelling.lower() for spelling in spellings if "/" not in spelling}:
+        for kind, text in ((Window, f"Sun 03:00 {zone}"), (Hours, f"Mon-Fri 7:00-19:00 {zone}")):
+            try:
+                before = released[kind.__name__].parse(text)
+            except released["HoursError"]:
+                continue
+            assert kind.parse(text) == before, text
+            accepted.add(zone)
+    assert accepted > {"CET", "est", "PST", "UTC+2", "GMT-05:00", "Europe/Berlin"}
