@@ -1,0 +1,60 @@
+"""The lab's S3 and ``FakeBuckets`` give the backup function the same results."""
+
+import io
+
+import pytest
+
+from etcd_aws_cluster.buckets.chain import Segment
+from etcd_aws_cluster.buckets.changes import ChangeBucket
+from etcd_aws_cluster.buckets.metadata import Owner
+from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
+from etcd_aws_cluster.core.errors import AwsError
+from tests.fakes.fake_buckets import FakeBuckets
+from tests.fakes.fake_clock import FakeClock
+
+
+@pytest.fixture(scope="module", params=["fake", "lab"])
+def s3(request):
+    if request.param == "fake":
+        return FakeBuckets(FakeClock())
+    s3 = request.getfixturevalue("lab").client("s3")
+    s3.create_bucket(Bucket="changes")
+    s3.create_bucket(Bucket="snapshots")
+    s3.put_bucket_versioning(Bucket="snapshots", VersioningConfiguration={"Status": "Enabled"})
+    return s3
+
+
+def test_each_version_of_a_snapshot_keeps_its_content_and_its_metadata(s3):
+    backups = SnapshotBucket(s3, "snapshots", Owner("orders"))
+    assert not backups.newest()
+    for content, owner in [(b"1", "orders"), (b"22", "orders"), (b"333", "users")]:
+        s3.upload_fileobj(io.BytesIO(content), "snapshots", "daily.db", ExtraArgs={"Metadata": {"owner": owner}})
+
+    assert [snapshot["bytes"] for snapshot in backups.list()] == [3, 2, 1]
+    newest_own = backups.newest()["daily.db"]
+    assert newest_own == (backups.list()[1], {"owner": "orders"}, "")
+    assert b"".join(backups.chunks(newest_own.snapshot)) == b"22"
+    with backups.open(newest_own.snapshot) as file:
+        file.seek(0)
+        assert file.read() == b"22"
+    with pytest.raises(AwsError, match="404"):
+        backups.info(newest_own.snapshot | {"key": "manual.db"})
+
+
+def test_segments_are_listed_by_cluster_and_the_newest_first(s3):
+    changes = ChangeBucket(s3, "changes")
+    first, second = Segment("a", 1000, 1, 2), Segment("a", 2000, 2, 3)
+    event = {"kv": {"mod_revision": "2"}}
+    for segment in (first, second, Segment("b", 3000, 1, 2)):
+        changes.add(segment, [{"events": [event]}])
+
+    assert changes.segments("a", since=0) == [second, first]
+    assert list(changes.events([first], {})) == [event]
+
+
+def test_a_state_is_empty_until_it_is_written(s3):
+    changes = ChangeBucket(s3, "changes")
+    assert changes.read_state("proof") == {}
+    for count in (1, 2):
+        changes.write_state("proof", {"count": count})
+    assert changes.read_state("proof") == {"count": 2}
