@@ -20,6 +20,7 @@ from etcd_aws_cluster.core.errors import ClusterError, EtcdError, RecordError
 from etcd_aws_cluster.core.record import RecordState, Restore
 from etcd_aws_cluster.etcd.snapshot import SnapshotError
 from tests.deployed import MIB, Deployed, put_events, snapshot_file, with_damaged_page
+from tests.fakes.fake_auth import FakeAuth
 
 pytestmark = pytest.mark.filterwarnings("ignore:No application metrics to publish")
 
@@ -141,6 +142,14 @@ def test_a_snapshot_is_stored_under_the_key_of_its_kind_and_its_size_is_publishe
     assert (stored.key, stored.content) == (key, snapshot_file(["a", "b"]))
     assert (taken["key"], taken["version"]) == (key, stored.version)
     assert backup.metrics == {"BackupSize": len(stored.content)}
+
+
+def test_a_snapshot_has_the_metadata_that_later_runs_and_earlier_releases_read(backup):
+    backup.etcd.auth = FakeAuth(is_enabled=True, revision=7)
+    backup.invoke({})
+    expected = {"cluster-id": f"{backup.cluster.cluster_id:x}", "etcd-version": "3.5.30"}
+    expected |= {"revision": "3", "users-revision": "7"}
+    assert expected.items() <= backup.snapshots[0].metadata.items()
 
 
 @pytest.mark.parametrize("kind", ["any/name", "last", "hourly", ["manual"], pytest.param("x" * 10**6, id="long")])
@@ -300,6 +309,29 @@ def test_changes_count_as_stored_only_when_they_continue_a_snapshot(backup):
     backup.clock.sleep(60)
     assert backup.invoke({"changes": True}) == {"stored": 1}
     assert backup.metrics == {"ChangesStored": 1}
+
+
+def test_a_change_of_users_needs_a_new_snapshot(backup):
+    backup.configure(changes_bucket="changes")
+    backup.invoke({"changes": True})
+    backup.etcd.auth.revision += 1
+    backup.clock.sleep(60)
+
+    assert backup.invoke({"changes": True}) == {"stored": 0}
+    assert len(backup.snapshots) == 2
+
+
+def test_the_log_of_etcd_3_4_stands_in_for_the_revision_of_users_only_in_the_schedule(backup):
+    """The log grows with each write, so continuous backup would take a snapshot each minute."""
+    backup.configure(changes_bucket="changes")
+    backup.etcd.users_revision = Mock(side_effect=EtcdError("etcd 3.4 has no such call"))
+    backup.invoke({"changes": True})
+    for process in backup.etcd.processes.values():
+        process.applied_index += 1
+    backup.clock.sleep(3600)
+
+    assert backup.invoke({"changes": True}) == {"stored": 1}
+    assert backup.invoke(HOURLY_RUN)["key"] == "hourly.db"
 
 
 def test_an_outage_is_published_as_missing_changes_and_a_stop_is_not(backup):

@@ -63,6 +63,7 @@ def restores(*objects, **findings):
         ({"cluster-id": f"{CLUSTER:x}"}, False, "", ""),
         ({"cluster-id": "abc"}, False, "v2", "an unknown cluster with the ID 'abc'"),
         ({}, True, "", "an upload"),
+        (OURS | {"imported-from": "old.db"}, True, "v1", "an import of 'old.db'"),
     ],
 )
 def test_the_origin_of_a_snapshot(metadata, has_own_bucket, named, origin):

@@ -163,7 +163,7 @@ REMOVALS = {
     "admin": (EVERYTHING, {"admin"}),
     "password": (EVERYTHING, {"password of shop"}),
     "secret": (EVERYTHING._replace(password=False, secret=True), {"password of shop"}),
-    # The signer enforces these two.
+    # The signer enforces these two: see tests/unit/certificates/test_client_credentials.py.
     "role": (EVERYTHING, set()),
     "certificate_hours": (EVERYTHING, set()),
 }
