@@ -132,6 +132,10 @@ class FaultInjection(Observed):
             MessageDeduplicationId=str(uuid.uuid4()),
         )
 
+    def hold_backup_schedules(self) -> None:
+        """Let no schedule invoke a backup function. Call this before the deployment, so that no run is in progress."""
+        self._tell("/rules/hold", name="-Backups")
+
     def start_quick_backup(self) -> None:
         """Send the backup function the event that it gets each minute; does not wait."""
         event = json.dumps({"every_min": 1, "has_nat": False, "list": True})

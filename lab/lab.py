@@ -15,7 +15,7 @@ from acceptance.window import open_window
 from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
 from etcd_aws_cluster.api.names import stack_name
 from lab import clock, processes
-from lab.client_tls import CLIENT, ROLE
+from lab.client_tls import ROLE
 from lab.control import ControlError
 from lab.deployment import ACCOUNT, Deployment, create_toolkit_stack, function_platform
 from lab.etcds import ANY_RELEASE, Etcds
@@ -24,7 +24,7 @@ from lab.loopback_only import sealed
 from lab.old_group import OldGroup, old_group
 from lab.paths import CACHE, DEFAULT_DIRECTORY, ETCDS, ROOT, LabError
 from lab.proxies import proxy_group
-from lab.settings import OPERATOR_ROLE
+from lab.settings import OPERATOR_ROLE, with_lab_client
 from lab.setup import agent_bundle, ministack_python
 from lab.site import LabState, free_cidr
 from lab.starter import AWS_LOG, Starter, can_mount
@@ -174,13 +174,10 @@ class Lab(FaultInjection):
             LabError: synth or deployment failed.
         """
         state = self.state
-        given = dict(context or {})
+        given = with_lab_client(context or {})
         network = {} if "etcd:vpc_id" in given else {"etcd:vpc_cidr": state.cidr}
-        clients = {} if given.get("etcd:pki") == "own" else {"etcd:client_roles": ROLE}
-        if "etcd:auth" in given:
-            clients, given["etcd:clients"] = {}, json.dumps([CLIENT, *json.loads(given.get("etcd:clients", "[]"))])
         version = {} if "etcd:attach" in given or self._etcd else {"etcd:etcd_version": RECOMMENDED}
-        settings = {**network, **clients, **version, **function_platform(), **given}
+        settings = {**network, **version, **function_platform(), **given}
         Etcds(self.directory / ETCDS).fetch(settings)
         deployment = self._deployment
         say("cdk synth builds the function, the agent and the template (the first time up to a minute)")
@@ -220,6 +217,12 @@ class Lab(FaultInjection):
                 functions.update_function_configuration(
                     FunctionName=each["FunctionName"], Environment={"Variables": variables}
                 )
+
+    def disable_deletion_protection(self) -> None:
+        """Allow the deletion of the cluster's stack, which the production settings protect."""
+        self.client("cloudformation").update_termination_protection(
+            StackName=stack_name(self.state.cluster), EnableTerminationProtection=False
+        )
 
     def destroy(self) -> None:
         """Destroy the stack with the real CDK CLI: its instances pass their termination hooks.

@@ -11,13 +11,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from etcd_aws_cluster.api.clients import user_secret_name
-from etcd_aws_cluster.api.names import signer_name
+from etcd_aws_cluster.api.names import signer_name, stack_name
 from lab.client_tls import CLIENT, ROLE, ClientTls
 from lab.control import Control
 from lab.deployment import ACCOUNT, aws_environment
 from lab.etcdctl import Etcdctl
 from lab.hosts.user_data import environment_file
 from lab.paths import LabError
+from lab.settings import OPERATOR_ROLE
 from lab.site import LabState
 
 if TYPE_CHECKING:
@@ -131,6 +132,13 @@ class Observed:
         folder = self.state.plain(self.directory) / "client" / cluster
         return ClientTls(signer_name(cluster), self._as_client, folder, self._password)
 
+    @property
+    def operator_tls(self) -> ClientTls:
+        """The key and certificate of the administrator. The certificate names the user, so gRPC needs no password."""
+        cluster = self.state.cluster
+        folder = self.state.plain(self.directory) / "client" / f"{cluster}-operator"
+        return ClientTls(signer_name(cluster), lambda: self._as_client(OPERATOR_ROLE), folder)
+
     def _password(self) -> str:
         secrets, name = self.client("secretsmanager"), user_secret_name(self.state.cluster, str(CLIENT["user"]))
         try:
@@ -180,6 +188,12 @@ class Observed:
         """All hosts ever started: ``instance_id``, ``address``, ``zone``, ``group``, ``state``, ``powered``."""
         listed: list[dict[str, Any]] = self.control.instances()["instances"]
         return listed
+
+    def backup_bucket(self, cluster: str | None = None) -> str:
+        """The name of the bucket with a cluster's snapshots (default: those of the lab's cluster)."""
+        name = stack_name(cluster or self.state.cluster)
+        (stack,) = self.client("cloudformation").describe_stacks(StackName=name)["Stacks"]
+        return next(str(each["OutputValue"]) for each in stack["Outputs"] if each["OutputKey"] == "BackupBucket")
 
     def queue_url(self) -> str:
         """The URL of the controller's queue."""

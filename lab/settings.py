@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import json
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from etcd_aws_cluster.api.recommended import as_context, for_administrator
+from lab.client_tls import CLIENT, ROLE
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
 
 OPERATOR_ROLE: Final = "lab-operator"
 """The administrator's IAM role. The lab creates it with the permissions of an account's administrator."""
@@ -20,3 +24,23 @@ def _production() -> dict[str, str]:
 
 PRODUCTION: Final = _production()
 """What ``etcd-aws init --production --admin-role lab-operator`` writes, as context for ``Lab.deploy``."""
+
+
+def without(context: Mapping[str, str], *names: str) -> dict[str, str]:
+    """Return the context without these settings, whose names have no prefix. They then have their defaults."""
+    remaining = dict(context)
+    for name in names:
+        del remaining[f"etcd:{name}"]
+    return remaining
+
+
+def with_lab_client(context: Mapping[str, str]) -> dict[str, str]:
+    """Return the context with access for the lab's own client, which ``Lab.etcdctl`` and ``Lab.tls`` use."""
+    if "etcd:auth" in context:
+        clients = json.loads(context.get("etcd:clients", "[]"))
+        if CLIENT not in clients:
+            clients.insert(0, CLIENT)
+        return {**context, "etcd:clients": json.dumps(clients)}
+    if context.get("etcd:pki") == "own":
+        return dict(context)
+    return {"etcd:client_roles": ROLE, **context}

@@ -154,6 +154,8 @@ class Control:
                 self._computers.foreign_boots = int(request["count"])
             case ["zones"]:
                 self._fleet.refused_zones = frozenset(request["refused"])
+            case ["rules", "hold"]:
+                self._faults.held_rules.add(request["name"])
             case ["rollback"]:
                 self._simulator.version_after_rollback = request["version"]
             case ["images"]:

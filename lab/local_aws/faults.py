@@ -48,6 +48,7 @@ class Faults:
     def __init__(self) -> None:
         self.pending: list[Fault] = []
         self.calls: dict[str, int] = {}
+        self.held_rules: set[str] = set()  # parts of the names of EventBridge rules that do not fire
 
     def wrap(self, service: str, handler: Handler, name_action: Callable[..., str | None]) -> Handler:
         """A handler of MiniStack's, with faults.

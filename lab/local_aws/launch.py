@@ -143,6 +143,7 @@ def assemble(metadata_port: int) -> Control:
     alarms = Alarms(scope)
     alarms.install()
     schedules.start(simulator, scope)
+    schedules.hold_rules(faults.held_rules)
     handlers = app.SERVICE_HANDLERS
     for service in handlers:
         handlers[service] = function.wrap(faults.wrap(service, handlers[service], extract_iam_action))

@@ -1,6 +1,7 @@
 """Runs the scheduled actions of Auto Scaling groups that happen once. MiniStack only stores them.
 
-Recurring ones do not run, because a test would then depend on the time of day.
+Recurring ones do not run, because a test would then depend on the time of day. MiniStack runs EventBridge's rules,
+unless a test holds them.
 """
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
@@ -11,14 +12,14 @@ import threading
 import time
 from contextlib import suppress
 from datetime import datetime
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
-from ministack.services import autoscaling
+from ministack.services import autoscaling, eventbridge
 
 from .autoscaling.ports import ApiError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Collection
     from contextlib import AbstractContextManager
 
     from .simulator import Simulator
@@ -36,6 +37,18 @@ def start(simulator: Simulator, scope: Callable[[], AbstractContextManager[None]
                 _run_due(simulator)
 
     threading.Thread(target=run, daemon=True, name="scheduled-actions").start()
+
+
+def hold_rules(held: Collection[str]) -> None:
+    """Let no EventBridge rule fire whose name contains one of these strings. The caller may add strings later."""
+    invoke = eventbridge._invoke_target
+
+    def invoke_target(target: object, event: object, rule: dict[str, Any], *more: object, **named: object) -> object:
+        if any(part in rule.get("Name", "") for part in tuple(held)):
+            return None
+        return invoke(target, event, rule, *more, **named)
+
+    eventbridge._invoke_target = invoke_target
 
 
 def _run_due(simulator: Simulator) -> None:
