@@ -1,4 +1,8 @@
-"""What the end-to-end tests share. Each file deploys its own lab, and its tests run in the order written."""
+"""What the end-to-end tests share. Each file deploys its own lab, and its tests run in the order written.
+
+A test deploys ``SETTINGS``, which are those of ``etcd-aws init --production``. If it differs, a comment says why.
+Backups then run in the background. A test that needs to know which ones exist calls ``lab.hold_backup_schedules()``.
+"""
 
 from __future__ import annotations
 
@@ -12,21 +16,21 @@ import pytest
 
 from lab import Lab
 from lab.paths import LabError
+from lab.settings import PRODUCTION
 
 SETTLE_S = 240.0
 # These timeouts are long enough not to expire in a healthy cluster on a busy machine.
-SETTINGS = {
+TIMEOUTS = {
     "etcd:gather_window_s": "30",
     "etcd:formation_timeout_s": "120",
     "etcd:join_timeout_s": "120",
     "etcd:launch_hook_timeout_s": "240",
     "etcd:replacement_wait_s": "120",
     "etcd:unresponsive_grace_s": "30",
-    # Otherwise there could be a new snapshot at any time.
-    "etcd:backup_interval_min": "60",
     # Short, because after a failed run a test has to wait until SQS delivers the message again.
     "etcd:function_timeout_s": "30",
 }
+SETTINGS = PRODUCTION | TIMEOUTS
 
 
 class Deployed:
@@ -111,4 +115,5 @@ def deployed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Deployed]:
     with Lab(tmp_path_factory.mktemp("lab")) as lab:
         lab.deploy(SETTINGS)
         lab.wait_in_service(3, SETTLE_S)
+        lab.run_now(SETTLE_S)  # this run enables authentication, unless an earlier one has
         yield Deployed(lab)

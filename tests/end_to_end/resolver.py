@@ -10,10 +10,10 @@ from tests.end_to_end.conftest import Deployed
 
 
 class Etcdctl:
-    """etcdctl on a host of the VPC, with the VPC's resolver and a client's certificate."""
+    """etcdctl on a host of the VPC, with the VPC's resolver and the administrator's certificate."""
 
     def __init__(self, deployed: Deployed, resolver: Resolver) -> None:
-        files = deployed.lab.tls.ready()
+        files = deployed.lab.operator_tls.ready()
         program = Path(deployed.lab.state.etcd).with_name("etcdctl")
         certificates = [f"--cacert={files.ca}", f"--cert={files.certificate}", f"--key={files.key}"]
         self._command = ["env", "ETCDCTL_API=3", str(program), "--command-timeout=60s", *certificates]

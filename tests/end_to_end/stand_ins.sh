@@ -3,7 +3,7 @@
 set -euo pipefail
 trap 'echo "${0##*/}, line $LINENO: $BASH_COMMAND" >&2' DEBUG
 
-# With the role that the lab's stack has for clients and for the operator.
+# With the administrator's role.
 # shellcheck disable=SC2086
 as_role() { env $ROLE "$@"; }
 
@@ -31,8 +31,10 @@ aws() {
 
 etcd-aws() {
   case "$1" in
-    # They ask. test_backups.py says yes to a restore, and test_change.py to the end.
-    discard | destroy | free-space | stop | refresh) (! command etcd-aws "$@" 2>&1 <<<no) | tee answer && command grep -q "nothing was changed" answer ;;
+    # They ask. test_backups.py says yes to a restore.
+    discard | free-space | stop | refresh) (! command etcd-aws "$@" 2>&1 <<<no) | tee answer && command grep -q "nothing was changed" answer ;;
+    # The stack has deletion protection. test_change.py runs the command to the end.
+    destroy) (! command etcd-aws "$@" 2>&1 <<<no) | tee answer && command grep -q "is protected" answer ;;
     restore) (! as_role etcd-aws "$@" 2>&1 <<<no) | tee answer && command grep -q "Type the cluster's name" answer ;;
     backup) as_role etcd-aws "$@" ;;
     # Another page may have dropped etcd's history.

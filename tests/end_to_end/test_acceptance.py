@@ -13,6 +13,7 @@ from acceptance.__main__ import BROKEN, NAME
 from lab import Lab
 from lab.deployment import Deployment, aws_environment, function_platform
 from lab.paths import HOME, ROOT
+from lab.settings import without
 from tests.end_to_end import session_manager
 from tests.end_to_end.conftest import SETTINGS
 
@@ -25,7 +26,8 @@ def test_all_steps_pass_and_nothing_is_left(tmp_path: Path) -> None:
         lab.control.tell("/pace", terminate_s=2)  # so that the program can see it
         lab.control.tell("/alarms")
         settings = {
-            **SETTINGS,
+            # The program creates its own clients and operator, and has to delete its stack without help.
+            **without(SETTINGS, "clients", "backup_operator_role", "deletion_protection"),
             **function_platform(),
             "etcd:vpc_cidr": lab.state.cidr,
             "etcd:dns_zone_name": "",  # functions in the lab do not use its DNS

@@ -24,6 +24,7 @@ from lab.clients import Clients
 from lab.deployment import aws_environment
 from lab.old_group import OldGroup
 from lab.paths import LabError
+from lab.settings import without
 from tests.end_to_end.conftest import SETTINGS, SETTLE_S, Deployed
 from tests.real_etcd import find_binary
 
@@ -44,8 +45,10 @@ class Attachment:
     @property
     def settings(self) -> dict[str, str]:
         """What the group's owner gives to ``cdk deploy``."""
+        # The stack refuses these for an attached group, whose owner sets up the hosts and etcd's users.
+        refused = ("etcd_version", "operating_system", "member_logs", "session_manager", "auth")
         return {
-            **{key: value for key, value in SETTINGS.items() if key != "etcd:dns_zone_name"},
+            **without(SETTINGS, *refused, "clients"),  # declared clients need etcd 3.5, and the group has 3.4
             "etcd:attach": "true",
             "etcd:cluster_name": NAME,
             "etcd:vpc_id": self.group.vpc_id,
@@ -218,6 +221,7 @@ def test_a_refresh_to_hosts_with_the_agent_loses_no_write(attachment: Attachment
 def test_destroying_the_stack_leaves_group_and_cluster_alone(attachment: Attachment) -> None:
     lab, before = attachment.lab, attachment.pids()
     seen = lab.newest_transition()
+    lab.disable_deletion_protection()
     with Clients(lab.client_urls) as clients:
         lab.destroy()
     assert not attachment.stacks()

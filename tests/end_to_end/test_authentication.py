@@ -9,8 +9,8 @@ from lab import Lab
 from lab.client_tls import ClientTls
 from lab.etcdctl import Etcdctl
 from lab.paths import LabError
+from lab.settings import PRODUCTION
 from tests.end_to_end.conftest import SETTINGS, SETTLE_S, Deployed
-from tests.end_to_end.test_backups import bucket
 from tests.real_etcd import RealEtcd, eventually
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
@@ -20,14 +20,17 @@ BANK = {"role": "bank", "user": "bank", "write": ["/bank/"], "secret": True}
 
 
 def deploy(lab, *clients, **settings):
-    settings = {"auth": "true", "size": "1", "backup_operator_role": "lab-client", **settings}
-    context = {f"etcd:{name}": value for name, value in settings.items() if value is not None}
-    lab.deploy({**SETTINGS, **context, "etcd:clients": json.dumps(clients)})
+    """Deploy these clients beside the administrator. A setting that is None is left out."""
+    all_clients = [*json.loads(PRODUCTION["etcd:clients"]), *clients]
+    # One member, because three tests replace all instances.
+    context = SETTINGS | {"etcd:size": "1", "etcd:clients": json.dumps(all_clients)}
+    context |= {f"etcd:{name}": value for name, value in settings.items()}
+    lab.deploy({key: value for key, value in context.items() if value is not None})
 
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
-    """A cluster whose clients are declared, with authentication disabled."""
+    """A cluster whose clients are declared, with authentication disabled, because the first tests enable it."""
     with Lab(tmp_path_factory.mktemp("auth")) as lab:
         for role in ("shop", "bank", "legacy"):
             lab.make_role(role)
@@ -145,7 +148,9 @@ def test_a_foreign_snapshot_with_an_unknown_root_password_is_restored(lab, tmp_p
         etcdctl.run("--user=root:unknown", "snapshot", "save", str(tmp_path / "other.db"))
     finally:
         other.close()
-    stored = lab.client("s3").put_object(Bucket=bucket(lab), Key="manual.db", Body=(tmp_path / "other.db").read_bytes())
+    stored = lab.client("s3").put_object(
+        Bucket=lab.backup_bucket(), Key="manual.db", Body=(tmp_path / "other.db").read_bytes()
+    )
 
     lab.etcd_aws("restore", f"manual.db@{stored['VersionId']}", "--yes")
 

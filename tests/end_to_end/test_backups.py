@@ -21,6 +21,7 @@ from lab import Lab
 from lab.client_tls import ClientFiles
 from lab.deployment import ACCOUNT, aws_environment
 from lab.kv import Kv
+from lab.settings import without
 from tests.end_to_end.conftest import SETTINGS, SETTLE_S, Deployed, lose_most_members
 from tests.end_to_end.tls import CLIENT_PORT, addresses, answers
 
@@ -31,8 +32,10 @@ pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     """A deployed cluster, for tests that run in the order written."""
     with Lab(tmp_path_factory.mktemp("backups")) as lab:
+        lab.hold_backup_schedules()  # the tests start each run themselves
         lab.deploy(SETTINGS)
         lab.wait_in_service(3, SETTLE_S)
+        lab.run_now(SETTLE_S)  # it sets up the users, and a change of users causes another snapshot
         yield lab
 
 
@@ -40,13 +43,6 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
 def _aws(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     for name, value in aws_environment(lab.state.aws_endpoint).items():
         monkeypatch.setenv(name, value)
-
-
-def bucket(lab: Lab) -> str:
-    """Return the name of the cluster's bucket."""
-    names = [each["Name"] for each in lab.client("s3").list_buckets()["Buckets"]]
-    (found,) = (name for name in names if "backups" in name and "changes" not in name)
-    return str(found)
 
 
 def revision(lab: Lab) -> int:
@@ -91,11 +87,11 @@ def test_a_role_that_may_read_all_of_s3_cannot_read_a_snapshot(lab: Lab) -> None
     iam.put_role_policy(RoleName="reader", PolicyName="s3", PolicyDocument=json.dumps({"Statement": [everything]}))
     s3 = lab.client("s3", role_arn=f"arn:aws:iam::{ACCOUNT}:role/reader")
 
-    assert s3.list_objects_v2(Bucket=bucket(lab))["KeyCount"] == 3
+    assert s3.list_objects_v2(Bucket=lab.backup_bucket())["KeyCount"] == 3
     with pytest.raises(ClientError, match="AccessDenied"):
-        s3.get_object(Bucket=bucket(lab), Key="hourly.db")
+        s3.get_object(Bucket=lab.backup_bucket(), Key="hourly.db")
     with pytest.raises(ClientError, match="AccessDenied"):
-        s3.put_object(Bucket=bucket(lab), Key="hourly.db", Body=b"another cluster's root user")
+        s3.put_object(Bucket=lab.backup_bucket(), Key="hourly.db", Body=b"another cluster's root user")
 
 
 def test_during_a_pause_the_member_of_a_terminating_instance_stays(
@@ -256,7 +252,7 @@ def test_a_living_cluster_is_not_replaced_without_a_last_snapshot(lab: Lab, caps
 def test_a_snapshot_that_hosts_could_not_restore_is_refused_before_anything_changes(
     lab: Lab, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    uploaded = lab.client("s3").put_object(Bucket=bucket(lab), Key="manual.db", Body=b"no snapshot")
+    uploaded = lab.client("s3").put_object(Bucket=lab.backup_bucket(), Key="manual.db", Body=b"no snapshot")
     members = lab.etcdctl.voters()
 
     assert main(["restore", "etcd", f"manual.db@{uploaded['VersionId']}", "--yes", "--force"]) == 2
@@ -268,23 +264,19 @@ def test_a_snapshot_that_hosts_could_not_restore_is_refused_before_anything_chan
 def test_a_cluster_that_is_deployed_again_restores_its_last_snapshot(
     lab: Lab, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    s3 = lab.client("s3")
-    before, record = s3.head_object(Bucket=bucket(lab), Key="manual.db")["VersionId"], lab.record()
+    s3, bucket = lab.client("s3"), lab.backup_bucket()
+    before, record = s3.head_object(Bucket=bucket, Key="manual.db")["VersionId"], lab.record()
 
+    lab.disable_deletion_protection()
     lab.destroy()
 
-    last = s3.head_object(Bucket=bucket(lab), Key="manual.db")
+    last = s3.head_object(Bucket=bucket, Key="manual.db")
     assert last["VersionId"] != before
     assert not lab.client("route53").list_hosted_zones()["HostedZones"]
-    lab.deploy(
-        SETTINGS
-        | {"etcd:backup_bucket": bucket(lab), "etcd:continuous_backup": "true", "etcd:restore_lost_cluster": "true"}
-    )
+    # An existing bucket keeps its policy, so the stack refuses backup_operator_role together with backup_bucket.
+    settings = without(SETTINGS, "backup_operator_role") | {"etcd:backup_bucket": bucket}
+    lab.deploy(settings | {"etcd:restore_lost_cluster": "true"})  # for the last test
     lab.wait_in_service(3, SETTLE_S)
-    events = lab.client("events")
-    for rule in events.list_rules()["Rules"]:
-        if "Backups" in rule["Name"]:  # the next tests start each run themselves
-            events.disable_rule(Name=rule["Name"])
     after = lab.record()
     assert record
     assert after
@@ -293,10 +285,8 @@ def test_a_cluster_that_is_deployed_again_restores_its_last_snapshot(
     assert not lab.etcdctl.run("get", "orders")
     assert main(["restore", "etcd", last["LastModified"].isoformat(), "--yes"]) == 0
     assert "Origin:   this cluster" in capsys.readouterr().out
+    lab.run_now(SETTLE_S)  # the snapshot has the passwords of the deleted stack, and this run replaces them
     assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "right"
-
-
-# From here on with continuous backup
 
 
 def run_backup_function(**event: object) -> Any:

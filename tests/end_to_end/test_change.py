@@ -19,14 +19,15 @@ from tests.permissions import not_granted, unused
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
 STACK = "etcd-aws-cluster-etcd"
-OLDER = "3.4.37"
+OLDER = "3.5.99"  # the listed releases of 3.5 would be refused earlier, because of etcd:auth
 BROKEN = {"etcd_version": "3.7.99", "etcd_sha256": "0" * 64}
 
 
 def deploy(lab: Lab, **changes: str) -> None:
     """Deploy the usual settings with these changes."""
     # A member that is slow on a busy machine stays.
-    always = {**SETTINGS, "etcd:join_timeout_s": "40", "etcd:unresponsive_grace_s": "60", "etcd:etcd_version": "3.6"}
+    always = {**SETTINGS, "etcd:join_timeout_s": "40", "etcd:unresponsive_grace_s": "60"}
+    always["etcd:etcd_version"] = "3.6"  # so that there is a newer version to upgrade to
     lab.deploy({**always, **{f"etcd:{name}": value for name, value in changes.items()}})
 
 
@@ -45,6 +46,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     with Lab(
         tmp_path_factory.mktemp("lab"), etcds=dict.fromkeys((OLDER, BROKEN["etcd_version"]), Path("/bin/false"))
     ) as started:
+        started.hold_backup_schedules()  # a scheduled run could use up a fault that is meant for a command
         deploy(started)
         yield started
 
@@ -112,7 +114,7 @@ def test_the_guards_role_used_all_its_permissions_and_needed_no_others(lab: Lab)
 
 def test_without_a_snapshot_etcd_is_not_upgraded_and_the_stack_rolls_back(lab: Lab) -> None:
     s3, before = lab.client("s3"), lab.group()
-    (bucket,) = (each["Name"] for each in s3.list_buckets()["Buckets"] if "backups" in each["Name"])
+    bucket = lab.backup_bucket()
     policy = s3.get_bucket_policy(Bucket=bucket)["Policy"]
     deny_writes = {"Effect": "Deny", "Principal": "*", "Action": "s3:PutObject", "Resource": f"arn:aws:s3:::{bucket}/*"}
     s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Version": "2012-10-17", "Statement": [deny_writes]}))
@@ -129,6 +131,9 @@ def test_destroy_works_without_the_controller_and_leaves_only_backups_and_parame
     for each in functions.list_event_source_mappings()["EventSourceMappings"]:
         functions.update_event_source_mapping(UUID=each["UUID"], Enabled=False)
     members = lab.etcdctl.voters()
+    with pytest.raises(LabError, match="is protected"):
+        lab.etcd_aws("destroy", "--yes")
+    lab.disable_deletion_protection()
     lab.control.tell("/faults", action="s3:PutObject", count=1, code="AccessDenied")
     with pytest.raises(LabError, match=r"nothing was changed.*add --force"):
         lab.etcd_aws("destroy", "--yes")

@@ -9,19 +9,19 @@ from etcd_aws.__main__ import main
 from lab import Lab
 from lab.deployment import aws_environment
 from lab.paths import LabError
+from lab.settings import OPERATOR_ROLE
 from tests.end_to_end.conftest import SETTINGS, SETTLE_S
-from tests.end_to_end.test_transfers import EVERYTHING, bucket
 from tests.unit.deployment.test_kms_key import DOCUMENTED
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(1200)]
-SMALL = SETTINGS | {"etcd:size": "1", "etcd:auth": "true"}
+SMALL = SETTINGS | {"etcd:size": "1"}  # the number of members does not affect the copy
 
 
 @pytest.fixture
 def lab(tmp_path):
     with Lab(tmp_path) as lab:
-        lab.make_role("recovery")
-        lab.client("iam").put_role_policy(RoleName="recovery", PolicyName="all", PolicyDocument=EVERYTHING)
+        lab._make_roles()  # the copy's stack names the operator's role
+        lab.hold_backup_schedules()  # the test starts each run itself
         yield lab
 
 
@@ -35,7 +35,7 @@ def test_the_data_is_restored_under_another_name_from_the_copy(lab, monkeypatch,
     stacks, s3 = lab.client("cloudformation"), lab.client("s3")
     for name, value in aws_environment(lab.state.aws_endpoint).items():
         monkeypatch.setenv(name, value)
-    assert main(["copy-template", "etcd", "--reader", "recovery", "--kms", "--lock-days", "35"]) == 0
+    assert main(["copy-template", "etcd", "--reader", OPERATOR_ROLE, "--kms", "--lock-days", "35"]) == 0
     stacks.create_stack(StackName="copy", TemplateBody=capsys.readouterr().out)
     stacks.get_waiter("stack_create_complete").wait(StackName="copy", WaiterConfig={"Delay": 1})
     copy = {
@@ -49,7 +49,7 @@ def test_the_data_is_restored_under_another_name_from_the_copy(lab, monkeypatch,
         "etcd:kms_key": lab.client("kms").create_key(Policy=policy)["KeyMetadata"]["Arn"],
         "etcd:backup_copy_kms_key": copy["BackupCopyKmsKey"],
     }
-    lab.deploy(settings | key | {"etcd:deletion_protection": "true"})
+    lab.deploy(settings | key)
     lab.wait_in_service(1, SETTLE_S)
     with pytest.raises(ClientError, match=r"(?i)termination ?protection"):
         stacks.delete_stack(StackName="etcd-aws-cluster-etcd")
@@ -63,9 +63,9 @@ def test_the_data_is_restored_under_another_name_from_the_copy(lab, monkeypatch,
     assert backup_function(lab, copy=True)["behind_s"] < 3600
     assert "Contents" in s3.list_objects_v2(Bucket=copy["BackupCopy"])
 
-    lost = bucket(lab, "etcd")
+    lost = lab.backup_bucket()
     s3.delete_bucket_replication(Bucket=lost)  # nothing that is taken during the deletion gets out
-    stacks.update_termination_protection(StackName="etcd-aws-cluster-etcd", EnableTerminationProtection=False)
+    lab.disable_deletion_protection()
     lab.destroy()
     s3.delete_bucket_policy(Bucket=lost)
     for each in s3.list_object_versions(Bucket=lost)["Versions"]:
@@ -73,11 +73,9 @@ def test_the_data_is_restored_under_another_name_from_the_copy(lab, monkeypatch,
     s3.delete_bucket(Bucket=lost)
     assert lab.client("secretsmanager").list_secrets()["SecretList"] == []
 
-    lab.deploy(SMALL | {"etcd:cluster_name": "second", "etcd:backup_operator_role": "recovery"})
+    lab.deploy(SMALL | {"etcd:cluster_name": "second"})
     lab.wait_in_service(1, SETTLE_S)
-    for name, value in lab._as_client("recovery").items():
-        monkeypatch.setenv(name, value)
-    assert main(["restore", "second", "--from", f"s3://{copy['BackupCopy']}", "--yes"]) == 0
+    lab.etcd_aws("restore", "--from", f"s3://{copy['BackupCopy']}", "--yes")
 
     lab.run_now(SETTLE_S)
     assert lab.etcdctl.run("get", "/app/order", "--print-value-only").strip() == "paid"

@@ -20,12 +20,11 @@ from etcd_aws.__main__ import main
 from etcd_aws_cluster.api.names import status_name
 from etcd_aws_cluster.api.parameters import Parameter
 from lab import Lab
-from lab.client_tls import ROLE
 from lab.deployment import aws_environment
 from lab.paths import ROOT
+from lab.settings import OPERATOR_ROLE
 from tests.end_to_end.aws_cli import aws_cli
 from tests.end_to_end.conftest import SETTINGS, SETTLE_S, lose_most_members
-from tests.end_to_end.test_backups import bucket
 
 pytestmark = [
     pytest.mark.end_to_end,
@@ -52,7 +51,6 @@ PROGRAMS = (
     "xargs",
 )
 IN_A_SENTENCE = r"`((?:aws|etcd-aws|etcdctl) [^`\s]+ [^`]+|(?:make|npx cdk) [^`]+)`"
-MAY_OPERATE = '{"Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"}]}'
 
 
 def commands(page: str) -> str:
@@ -91,7 +89,7 @@ def placeholders(lab: Lab) -> dict[str, str]:
         "127.0.0.1:2379": f"{address}:2379",
         "/etc/etcd/pki/": f"{lab.folder(instance_id)}/etc/etcd/pki/",
         "/var/tmp/": "",
-        "BUCKET": bucket(lab),
+        "BUCKET": lab.backup_bucket(),
         "restore staging": "restore orders",
         '"2 hours ago"': "now",
         "--max-size N": "--max-size 4",
@@ -114,11 +112,11 @@ def section(heading: str) -> list[str]:
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    settings = {"cluster_name": "orders", "member_logs": "true", "backup_operator_role": ROLE}
     with Lab(tmp_path_factory.mktemp("documented")) as lab:
-        lab.deploy(SETTINGS | {f"etcd:{name}": value for name, value in settings.items()})
-        lab.client("iam").put_role_policy(RoleName=ROLE, PolicyName="all", PolicyDocument=MAY_OPERATE)
+        lab.hold_backup_schedules()  # the last test needs a write that no backup has
+        lab.deploy(SETTINGS | {"etcd:cluster_name": "orders"})
         lab.wait_in_service(3, SETTLE_S)
+        lab.run_now(SETTLE_S)  # this run enables authentication, unless an earlier one has
         yield lab
 
 
@@ -130,7 +128,7 @@ def test_the_commands_of_a_page_work(page: Path, lab: Lab, tmp_path: Path) -> No
     for written, typed in placeholders(lab).items():
         text = text.replace(written, typed)
     (tmp_path / page.name).write_text(commands(text), "utf-8")
-    shutil.copytree(lab.tls.ready().ca.parent, tmp_path, dirs_exist_ok=True)
+    shutil.copytree(lab.operator_tls.ready().ca.parent, tmp_path, dirs_exist_ok=True)
     programs = tmp_path / "bin"
     programs.mkdir()
     for name in PROGRAMS:
@@ -149,7 +147,7 @@ def test_the_commands_of_a_page_work(page: Path, lab: Lab, tmp_path: Path) -> No
         "PATH": f"{programs}:{aws_cli()}:{Path(lab.state.etcd).parent}",
         "PYTHON": sys.executable,
         "PYTHONPATH": str(ROOT),
-        "ROLE": " ".join(f"{name}={value}" for name, value in lab._as_client().items()),
+        "ROLE": " ".join(f"{name}={value}" for name, value in lab._as_client(OPERATOR_ROLE).items()),
         "ROOT": str(ROOT),
     }
     done = subprocess.run(

@@ -9,6 +9,7 @@ import pytest
 import requests
 
 from lab import Lab
+from lab.settings import without
 from tests.end_to_end.conftest import SETTINGS, SETTLE_S
 from tests.real_etcd import eventually, find_binary
 
@@ -34,7 +35,8 @@ def ask(lab: Lab, instance_id: str, path: str, **put: str) -> dict[str, Any]:
 
 def test_members_are_replaced_with_their_data_and_a_proxy_follows(tmp_path: Path) -> None:
     with Lab(tmp_path, etcd=find_binary("2.3")) as lab:
-        lab.deploy({**SETTINGS, **HTTP})
+        # The lab chooses the binary. Users and continuous backup need the v3 API, and the proxy has no certificate.
+        lab.deploy(without(SETTINGS, "etcd_version", "auth", "clients", "continuous_backup") | HTTP)
         lab.wait_in_service(3, SETTLE_S)
         first = set(lab.instances())
         lab.add_proxy_group("proxies")

@@ -1,7 +1,4 @@
-"""The upgrade in docs/versions.md, from the oldest and the newest release. ``tests/promises`` covers all of them.
-
-This is also the test of etcd 3.5, which clusters without ``etcd:etcd_version`` run: it forms, heals and is restored.
-"""
+"""The upgrade in docs/versions.md, from the oldest and the newest release. ``tests/promises`` covers all of them."""
 
 from __future__ import annotations
 
@@ -15,16 +12,22 @@ from typing import Any
 import pytest
 
 from etcd_aws_cdk.settings.etcd_versions import DEFAULT, TESTED
+from etcd_aws_cluster.api.snapshots import name_of
 from etcd_aws_cluster.api.version import VERSION
 from lab import Lab
 from lab.clients import Clients
 from lab.deployment import aws_environment
 from lab.paths import ROOT
+from lab.settings import without
 from lab.setup import python_path
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S, Deployed
+from tests.end_to_end.conftest import SETTINGS, SETTLE_S, TIMEOUTS, Deployed
 from tests.promises.releases import check_out, released
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
+
+OLDEST, *_, NEWEST = released()[0]
+# The oldest release has no init, and knows few of the settings that init writes. So it runs with its defaults.
+SETTINGS_OF = {OLDEST: TIMEOUTS | {"etcd:etcd_version": TESTED[DEFAULT]}, NEWEST: SETTINGS}
 
 
 def ask(lab: Lab, sources: Path, command: str, *options: str) -> Any:
@@ -35,14 +38,15 @@ def ask(lab: Lab, sources: Path, command: str, *options: str) -> Any:
     return json.loads(subprocess.run(words, cwd=sources, env=environment, stdout=subprocess.PIPE, check=False).stdout)
 
 
-@pytest.mark.parametrize("version", [released()[0][0], released()[0][-1]])
+@pytest.mark.parametrize("version", [OLDEST, NEWEST])
 def test_an_upgrade_loses_no_write_and_no_snapshot(version: str, tmp_path: Path) -> None:
     release = tmp_path / "release"
     check_out(version, release)
+    settings = SETTINGS_OF[version]
     with Lab(tmp_path / "lab") as lab:
         cluster = Deployed(lab)
         lab.use_sources(release)
-        lab.deploy(SETTINGS | {"etcd:etcd_version": TESTED[DEFAULT]})
+        lab.deploy(settings)
         cluster.settle(3)
 
         # The current command works with the old stack.
@@ -53,7 +57,7 @@ def test_an_upgrade_loses_no_write_and_no_snapshot(version: str, tmp_path: Path)
 
         with Clients(lab.client_urls, lab.tls) as clients:
             lab.use_sources(ROOT)
-            lab.deploy(SETTINGS | {"etcd:etcd_version": TESTED[DEFAULT]})
+            lab.deploy(settings)
             cluster.settle(3)
 
             # The old agent works with the current controller, as in an attached group that keeps its image.
@@ -73,11 +77,13 @@ def test_an_upgrade_loses_no_write_and_no_snapshot(version: str, tmp_path: Path)
 
         status = ask(lab, ROOT, "status")
         assert status["stack_version"] == status["command_version"] == VERSION
-        assert all(each["version"].startswith(f"{DEFAULT}.") for each in status["members"] if each["version"])
+        assert all(
+            each["version"].startswith(settings["etcd:etcd_version"]) for each in status["members"] if each["version"]
+        )
 
         # The old stack's snapshot can be restored.
         lab.use_sources(ROOT)
-        lab.etcd_aws("restore", snapshot["time"], "--yes", "--force")
+        lab.etcd_aws("restore", name_of(snapshot), "--yes", "--force")
         cluster.settle(3)
         assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "in the snapshot"
 
@@ -85,7 +91,9 @@ def test_an_upgrade_loses_no_write_and_no_snapshot(version: str, tmp_path: Path)
 def test_a_cluster_that_is_upgraded_at_size_0_starts_with_its_data(tmp_path: Path) -> None:
     """Its final snapshot has no owner, and is in a bucket that the stack has not created."""
     check_out("0.3.0", tmp_path / "release")
-    settings = SETTINGS | {"etcd:etcd_version": TESTED[DEFAULT], "etcd:size": "1", "etcd:backup_bucket": "shared"}
+    # That release lacks the first four settings and the newest 3.7. backup_bucket excludes backup_operator_role.
+    settings = without(SETTINGS, "auth", "clients", "operating_system", "deletion_protection", "backup_operator_role")
+    settings |= {"etcd:etcd_version": TESTED[DEFAULT], "etcd:size": "1", "etcd:backup_bucket": "shared"}
     with Lab(tmp_path / "lab") as lab:
         lab.client("s3").create_bucket(Bucket="shared")
         lab.client("s3").put_bucket_versioning(Bucket="shared", VersioningConfiguration={"Status": "Enabled"})

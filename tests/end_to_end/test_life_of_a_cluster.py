@@ -292,7 +292,7 @@ def test_the_roles_did_all_that_they_are_granted_and_nothing_else(deployed: Depl
     assert not_granted(grants, calls) == []
     # What the deployment's role does is in test_change.py: this cluster is deployed once.
     grants = roles.grants("Controller", "Members")
-    # Members read snapshots in test_backups.py, and the controller asks for the last one in test_scale_to_zero.py.
+    # Members read snapshots in test_backups.py, and the controller asks for the last one in test_stop_and_start.py.
     # It deletes parameters only after 30 generations: test_old_generations.py.
     elsewhere = {"s3:GetObjectVersion", "lambda:InvokeFunction", "ssm:DeleteParameters"}
     assert [each for each in unused(grants, calls) if each.action not in elsewhere] == []
@@ -302,7 +302,8 @@ def test_of_all_private_keys_only_the_ca_s_has_left_the_host_that_made_it(deploy
     lab = deployed.lab
     for instance_id in lab.instances():
         assert PRIVATE_KEY in (lab.folder(instance_id) / "etc" / "etcd" / "pki" / "host.key").read_text()
-    (ca,) = (each["Name"] for each in lab.client("secretsmanager").list_secrets()["SecretList"])
+    secrets = lab.client("secretsmanager").list_secrets()["SecretList"]
+    (ca,) = (each["Name"] for each in secrets if "CertificatesCa" in each["Name"])
     assert places_of_private_keys(lab) == [ca]
 
 

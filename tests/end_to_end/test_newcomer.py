@@ -14,13 +14,13 @@ from pathlib import Path
 import pytest
 
 from lab import Lab
-from lab.client_tls import ROLE
 from lab.deployment import function_platform
 from lab.loopback_only import sealed
 from lab.paths import CACHE
+from lab.settings import OPERATOR_ROLE
 from tests.end_to_end import session_manager
 from tests.end_to_end.aws_cli import aws_cli
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S
+from tests.end_to_end.conftest import SETTLE_S, TIMEOUTS
 from tests.end_to_end.installed import install
 
 pytestmark = [
@@ -29,8 +29,6 @@ pytestmark = [
     pytest.mark.timeout(1200),
     pytest.mark.skipif(platform.machine() != "x86_64", reason="PyPI has the AWS CLI for no other processor"),
 ]
-
-ADMINISTRATOR = '{"Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"}]}'
 
 
 class Shell:
@@ -48,7 +46,7 @@ class Shell:
         ]
         (folder / "tmp").mkdir()
         own = {"PATH": os.pathsep.join(map(str, path)), "TMPDIR": str(folder / "tmp"), "PYTHONPATH": ""}
-        self.environment = os.environ | lab._as_client() | own
+        self.environment = os.environ | lab._as_client(OPERATOR_ROLE) | own
 
     def start(self, line: str, **more) -> subprocess.Popen:
         # Building the template installs the functions' packages.
@@ -70,15 +68,16 @@ class Shell:
 def shell(tmp_path_factory):
     with Lab(tmp_path_factory.mktemp("lab")) as lab:
         lab._make_roles()
-        lab.client("iam").put_role_policy(RoleName=ROLE, PolicyName="all", PolicyDocument=ADMINISTRATOR)
         lab.state.cluster = "orders"
         shell = Shell(lab, tmp_path_factory.mktemp("home"))
-        assert ROLE in shell.run("etcd-aws init orders --new-account")
+        assert OPERATOR_ROLE in shell.run("etcd-aws init orders --production --new-account")
         file = shell.folder / "etcd.json"
-        for_the_lab = SETTINGS | function_platform() | {"vpc_cidr": lab.state.cidr}
+        for_the_lab = TIMEOUTS | function_platform() | {"vpc_cidr": lab.state.cidr}
+        for_the_lab["size"] = 1  # the refresh replaces one member after the other
         file.write_text(json.dumps(json.loads(file.read_text()) | for_the_lab))
-        (deploy,) = re.findall("aws cloudformation deploy .*", shell.run("etcd-aws template orders"))
+        deploy, protect = re.findall("aws cloudformation .*", shell.run("etcd-aws template orders"))
         shell.run(deploy)
+        shell.run(protect)
         yield shell
 
 
@@ -102,6 +101,7 @@ def test_connect_cleans_up_after_a_signal(shell, how):
 def test_the_installed_command_lists_suggests_and_explains(shell):
     assert re.search(r"orders +healthy +3\.7\.\d+ +1 of 1", shell.run("etcd-aws list"))
     assert "Did you mean orders?" in shell.run("etcd-aws status Orders", 2)
+    assert "is protected" in shell.run("etcd-aws destroy orders --yes", 2)
     assert "Over when" in shell.run("etcd-aws explain QuorumLost")
     assert json.loads(shell.run("etcd-aws check-group missing --json", 1))["refused"]
 

@@ -30,8 +30,9 @@ def lab(tmp_path_factory: pytest.TempPathFactory, pki: OwnPki) -> Iterator[Lab]:
             for host in list(subnet.hosts())[3:6]:
                 material = json.dumps(pki.host(str(host)))
                 started.ssm.put_parameter(Name=f"{HOSTS}/{host}", Value=material, Type="SecureString", Tier="Advanced")
+        # With authentication, etcd's JSON gateway refuses a certificate that has a common name.
         controller = started.client("secretsmanager").create_secret(
-            Name="own-pki/controller", SecretString=json.dumps(pki.material("controller"))
+            Name="own-pki/controller", SecretString=json.dumps(pki.material(""))
         )
         started.deploy(
             {
@@ -43,7 +44,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory, pki: OwnPki) -> Iterator[Lab]:
                 "etcd:host_tls_source": f"ssm:{HOSTS}/{{private_ip}}",
             }
         )
-        write(started.tls.files, pki.material("lab"))
+        write(started.tls.files, pki.material(""))
         started.wait_in_service(3, SETTLE_S)
         yield started
 

@@ -1,4 +1,4 @@
-"""The maintenance window, and the test of a new etcd before an upgrade, with authentication and continuous backup."""
+"""The maintenance window, and the test of a new etcd before an upgrade."""
 
 from __future__ import annotations
 
@@ -30,8 +30,8 @@ UNREADING = "3.7.3"
 def settings():
     # The status counts the updates of the next hour as those of this window. The lab does not run recurring schedules.
     window = time.strftime("%a %H:%M", time.gmtime())
-    more = {"maintenance_window": window, "etcd_version": "3.6", "auth": "true", "continuous_backup": "true"}
-    return SETTINGS | {f"etcd:{name}": value for name, value in more.items()} | {"etcd:join_timeout_s": "40"}
+    # etcd 3.6, so that there is a newer version to upgrade to.
+    return SETTINGS | {"etcd:maintenance_window": window, "etcd:etcd_version": "3.6", "etcd:join_timeout_s": "40"}
 
 
 @pytest.fixture(scope="module")

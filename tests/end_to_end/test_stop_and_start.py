@@ -69,7 +69,7 @@ def test_a_cluster_that_loses_all_hosts_has_what_was_in_its_last_snapshot(lab: L
 def test_the_hosts_wait_while_no_snapshot_can_be_stored(lab: Lab) -> None:
     cluster = Deployed(lab)
     lab.etcdctl.run("put", "orders", "right")
-    (bucket,) = (b["Name"] for b in lab.client("s3").list_buckets()["Buckets"] if "backups" in b["Name"])
+    bucket = lab.backup_bucket()
     policy = lab.client("s3").get_bucket_policy(Bucket=bucket)["Policy"]
     lab.client("s3").put_bucket_policy(Bucket=bucket, Policy=policy.replace("/backup/", "/nobody/"))
     lab.scale(0)
@@ -116,4 +116,5 @@ def test_after_a_discard_the_next_cluster_is_empty(lab: Lab) -> None:
 def test_a_stack_can_be_deleted_at_night(lab: Lab) -> None:
     lab.scale(0)
     wait_until_empty(lab)
+    lab.disable_deletion_protection()
     lab.destroy()

@@ -13,12 +13,11 @@ from pathlib import Path
 
 import pytest
 
-from etcd_aws_cdk.settings.etcd_versions import DEFAULT, TESTED
 from etcd_aws_cluster.api.names import stack_name
 from lab import Lab
-from lab.client_tls import ROLE
 from lab.deployment import ZONES, aws_environment, function_platform
 from lab.paths import ROOT
+from lab.settings import with_lab_client
 from tests.end_to_end.aws_cli import aws_cli
 from tests.end_to_end.conftest import SETTINGS, SETTLE_S
 from tests.promises.releases import check_out, released
@@ -31,8 +30,8 @@ pytestmark = [
 ]
 
 STACK = stack_name("orders")
-ORDERS = SETTINGS | function_platform() | {"etcd:cluster_name": "orders", "etcd:client_roles": ROLE, "etcd:size": "1"}
-ORDERS |= {"etcd:etcd_version": "3.7"}
+# One member, because the tests replace one member after the other.
+ORDERS = with_lab_client(SETTINGS) | function_platform() | {"etcd:cluster_name": "orders", "etcd:size": "1"}
 
 
 def documented(beginning: str) -> str:
@@ -125,16 +124,15 @@ def test_a_cluster_is_created_in_a_later_vpc_refreshed_guarded_and_deleted(tmp_p
 def test_it_takes_over_a_stack_that_the_last_release_deployed_with_cdk(tmp_path: Path) -> None:
     last_release = tmp_path / "released"
     check_out(released()[0][-1], last_release)
-    settings = ORDERS | {"etcd:etcd_version": TESTED[DEFAULT]}  # to that release, 3.7 means an earlier patch release
     with Lab(tmp_path / "lab") as lab:
         lab.use_sources(last_release)
-        lab.deploy(settings)
+        lab.deploy(ORDERS)
         lab.use_sources(ROOT)
         lab.etcdctl.run("put", "orders", "kept")
         snapshot = json.loads(lab.etcd_aws("backup", "--output", "json"))[0]
         old, before = set(lab.instances()), resources(lab)
         cdk_json = json.loads((last_release / "cdk.json").read_bytes())
-        cdk_json["context"] |= settings | {"etcd:vpc_cidr": lab.state.cidr}
+        cdk_json["context"] |= ORDERS | {"etcd:vpc_cidr": lab.state.cidr}
         run(lab, documented("aws s3 mb"))
 
         said = make_template(lab, tmp_path / "plain", cdk_json)
@@ -148,4 +146,5 @@ def test_it_takes_over_a_stack_that_the_last_release_deployed_with_cdk(tmp_path:
         assert_replaced_with_its_data(lab, old)
         assert snapshot in json.loads(lab.etcd_aws("backup", "--list", "--output", "json"))
 
+        lab.disable_deletion_protection()
         delete(lab)

@@ -1,4 +1,4 @@
-"""While clients write, one cluster moves to https, renews its certificates and replaces its CA. Then it gets users."""
+"""While clients write, one cluster moves to https, renews its certificates and replaces its CA."""
 
 from __future__ import annotations
 
@@ -13,7 +13,6 @@ from cryptography import x509
 from lab import Lab
 from lab.client_tls import ClientFiles
 from lab.clients import Clients
-from lab.paths import LabError
 from tests.end_to_end.conftest import SETTINGS, SETTLE_S
 from tests.end_to_end.tls import (
     CLIENT_PORT,
@@ -27,8 +26,9 @@ from tests.end_to_end.tls import (
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
-USER, PASSWORD = "root", "of-this-test"
-HTTP = {"etcd_client_scheme": "http", "etcd_peer_scheme": "http"}
+# Over http no certificate names a user, so the administrator needs a password.
+ADMINISTRATOR = json.loads(SETTINGS["etcd:clients"])[0] | {"password": True}
+HTTP = {"etcd_client_scheme": "http", "etcd_peer_scheme": "http", "clients": json.dumps([ADMINISTRATOR])}
 BOTH_CAS = {"ca_trusted": "1,2"}
 
 
@@ -37,13 +37,10 @@ class Cluster:
 
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
-        secret = json.dumps({"username": USER, "password": PASSWORD})
-        self._user = lab.client("secretsmanager").create_secret(Name="etcd-user", SecretString=secret)["ARN"]
 
     def deploy(self, **changes: str) -> None:
         """Deploy with these settings in place of the earlier ones. This replaces the instances."""
-        settings = {"etcd_user_secret_arn": self._user, **changes}
-        self.lab.deploy({**SETTINGS, **{f"etcd:{key}": value for key, value in settings.items()}})
+        self.lab.deploy({**SETTINGS, **{f"etcd:{key}": value for key, value in changes.items()}})
         self.lab.wait_in_service(3, SETTLE_S)
 
     def urls(self) -> list[str]:
@@ -128,32 +125,3 @@ def test_the_ca_is_replaced_under_writes(cluster: Cluster) -> None:
     cluster.lab.tls.renew()
     cluster.deploy(ca_trusted="2", ca_signing="2")
     assert cluster.issuers() == {second}
-
-
-def test_with_users_the_controller_logs_in_and_replaces_the_leader(cluster: Cluster) -> None:
-    etcdctl, login = cluster.lab.etcdctl, ("--user", f"{USER}:{PASSWORD}")
-    leader = etcdctl.leader()
-    leader_instance = next(str(each["name"]) for each in etcdctl.members() if each["ID"] == leader)
-    etcdctl.run("put", "before", "users")
-    etcdctl.run("user", "add", f"{USER}:{PASSWORD}")
-    etcdctl.run("user", "grant-role", USER, "root")
-    etcdctl.run("auth", "enable")
-    with pytest.raises(LabError, match=r"user name|permission|invalid auth"):
-        cluster.lab.etcdctl.run("get", "before")
-    request = {"InstanceId": leader_instance, "ShouldDecrementDesiredCapacity": False}
-    cluster.lab.autoscaling.terminate_instance_in_auto_scaling_group(**request)
-    cluster.lab.wait_for(lambda: leader_instance not in cluster.lab.instances(), SETTLE_S, "the leader to be gone")
-    cluster.lab.wait_in_service(3, SETTLE_S)
-    assert cluster.lab.etcdctl.run(*login, "get", "before", "--print-value-only").strip() == "users"
-    assert cluster.lab.etcdctl.voters() == set(cluster.lab.instances())
-
-
-def test_users_are_there_again_after_the_size_was_0(cluster: Cluster) -> None:
-    cluster.lab.scale(0)
-    cluster.lab.wait_for(lambda: not cluster.lab.instances(), SETTLE_S, "all instances to go")
-    cluster.lab.scale(3)
-    cluster.lab.wait_in_service(3, SETTLE_S)
-    with pytest.raises(LabError, match=r"user name|permission|invalid auth"):
-        cluster.lab.etcdctl.run("get", "before")
-    login = ("--user", f"{USER}:{PASSWORD}")
-    assert cluster.lab.etcdctl.run(*login, "get", "before", "--print-value-only").strip() == "users"

@@ -16,6 +16,7 @@ from lab import Lab
 from lab.etcdctl import Etcdctl
 from lab.loopback_only import sealed
 from lab.paths import CACHE
+from lab.settings import OPERATOR_ROLE
 from tests.end_to_end.conftest import SETTINGS, SETTLE_S
 from tests.end_to_end.installed import install
 from tests.end_to_end.test_two_clusters import networks
@@ -28,24 +29,17 @@ EVERYTHING = json.dumps({"Statement": [{"Effect": "Allow", "Action": "*", "Resou
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
-    """The clusters ``etcd`` and ``other``. Of two roles that may do everything, only ``operator`` is named."""
+    """The clusters ``etcd`` and ``other``. The role ``intern`` may do everything, but no setting names it."""
     with Lab(tmp_path_factory.mktemp("transfers")) as lab:
-        for role in ("operator", "intern"):
-            lab.make_role(role)
-            lab.client("iam").put_role_policy(RoleName=role, PolicyName="all", PolicyDocument=EVERYTHING)
+        lab.make_role("intern")
+        lab.client("iam").put_role_policy(RoleName="intern", PolicyName="all", PolicyDocument=EVERYTHING)
+        lab.hold_backup_schedules()  # the tests start each run themselves
         first, second, *_ = map(str, networks(lab))
-        clusters = [
-            {"cluster_name": "etcd", "vpc_cidr": first, "continuous_backup": True},
-            {"cluster_name": "other", "vpc_cidr": second},
-        ]
-        settings = {"size": "1", "auth": "true", "backup_operator_role": "operator", "clusters": json.dumps(clusters)}
-        lab.deploy(SETTINGS | {f"etcd:{name}": value for name, value in settings.items()})
+        clusters = [{"cluster_name": "etcd", "vpc_cidr": first}, {"cluster_name": "other", "vpc_cidr": second}]
+        # One member each, because most tests replace all instances. test_backups.py restores three.
+        lab.deploy(SETTINGS | {"etcd:size": "1", "etcd:clusters": json.dumps(clusters)})
         for name in ("etcd", "other"):
             lab.wait_in_service(1, SETTLE_S, name)
-        events = lab.client("events")
-        for rule in events.list_rules()["Rules"]:
-            if "Backups" in rule["Name"]:  # the tests start each run themselves
-                events.disable_rule(Name=rule["Name"])
         yield lab
 
 
@@ -55,7 +49,7 @@ def etcd_aws(lab):
     place = CACHE / "package-for-transfers"
     program = install(place) / "etcd-aws"
 
-    def run(*words, role="operator", code=0):
+    def run(*words, role=OPERATOR_ROLE, code=0):
         environment = sealed({**os.environ, **lab._as_client(role), "TZ": "Asia/Tokyo", "PYTHONPATH": ""})
         done = subprocess.run(
             [program, *map(str, words)], cwd=place, env=environment, capture_output=True, text=True, check=False
@@ -97,11 +91,6 @@ def foreign_snapshot(minor, folder, *, has_users=False):
     finally:
         hosts.close()
     return path, found
-
-
-def bucket(lab, cluster):
-    (stack,) = lab.client("cloudformation").describe_stacks(StackName=f"etcd-aws-cluster-{cluster}")["Stacks"]
-    return next(each["OutputValue"] for each in stack["Outputs"] if each["OutputKey"] == "BackupBucket")
 
 
 @pytest.mark.parametrize("has_users", [False, True], ids=["plain", "users and leases"])
@@ -258,7 +247,7 @@ def test_a_time_between_two_snapshots_is_exported(lab, etcd_aws, moment, tmp_pat
 
 
 def test_the_newest_snapshot_in_another_clusters_bucket_is_restored(lab, etcd_aws):
-    said = etcd_aws("restore", "etcd", "--from", f"s3://{bucket(lab, 'other')}", "--yes")
+    said = etcd_aws("restore", "etcd", "--from", f"s3://{lab.backup_bucket('other')}", "--yes")
     assert "/us-east-1/other', NOT this cluster" in said
     lab.run_now(SETTLE_S)
     assert values(lab) == {}

@@ -1,4 +1,7 @@
-"""The first half of docs/tutorial.md, typed into one shell, in a lab that its own commands start and stop."""
+"""The first half of docs/tutorial.md, typed into one shell, in a lab that its own commands start and stop.
+
+The lab has the settings that the page's ``make lab-up`` gives it, and not those of ``init --production``.
+"""
 
 from __future__ import annotations
 

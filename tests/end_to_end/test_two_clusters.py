@@ -13,6 +13,7 @@ import pytest
 from etcd_aws.__main__ import main
 from lab import Lab
 from lab.deployment import ACCOUNT, aws_environment
+from lab.settings import without
 from tests.end_to_end.conftest import SETTINGS, SETTLE_S
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(600)]
@@ -34,7 +35,10 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
         ]
         made.client("s3").create_bucket(Bucket="shared")
         made.client("s3").put_bucket_versioning(Bucket="shared", VersioningConfiguration={"Status": "Enabled"})
-        made.deploy({**SETTINGS, "etcd:backup_bucket": "shared", "etcd:clusters": json.dumps(entries)})
+        made.hold_backup_schedules()  # a test compares the last backups with those that it has taken
+        # An existing bucket keeps its policy, so the stack refuses backup_operator_role together with backup_bucket.
+        settings = without(SETTINGS, "backup_operator_role") | {"etcd:backup_bucket": "shared"}
+        made.deploy(settings | {"etcd:clusters": json.dumps(entries)})
         for name in NAMES:
             made.wait_in_service(1, SETTLE_S, name)
         yield made

@@ -22,16 +22,25 @@ pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     with Lab(tmp_path_factory.mktemp("versions")) as started:
-        deploy(started, "3.5")
+        # etcd:auth=true is refused with the listed releases of 3.5, so the test enables it after the first upgrade.
+        deploy(started, "3.5", auth="false")
         yield started
 
 
-def deploy(lab: Lab, minor: str) -> None:
+def deploy(lab: Lab, minor: str, *, auth: str = "true") -> None:
     """Deploy the newest release of a minor version.
 
     All hosts form the next cluster together: for some seconds, none can join one that has just gone back.
     """
-    lab.deploy(SETTINGS | {"etcd:etcd_version": minor, "etcd:gather_window_s": "100"})
+    lab.deploy(SETTINGS | {"etcd:etcd_version": minor, "etcd:gather_window_s": "100", "etcd:auth": auth})
+
+
+def upgrade_and_enable_auth(lab: Lab, minor: str) -> None:
+    """Enabling authentication takes a deployment of its own."""
+    deploy(lab, minor, auth="false")
+    deploy(lab, minor)
+    lab.run_now(SETTLE_S)
+    assert "Authentication Status: true" in lab.etcdctl.run("auth", "status")
 
 
 def etcdctl(lab: Lab) -> Etcdctl:
@@ -69,7 +78,7 @@ def go_back(lab: Lab, minor: str) -> None:
 
 def test_two_upgrades_and_a_downgrade_lose_no_acknowledged_write(lab: Lab) -> None:
     with Clients(lab.client_urls, lab.tls) as clients:
-        for change, minor in ((deploy, "3.6"), (deploy, "3.7"), (go_back, "3.6")):
+        for change, minor in ((upgrade_and_enable_auth, "3.6"), (deploy, "3.7"), (go_back, "3.6")):
             before = set(lab.instances())
             change(lab, minor)
             lab.wait_in_service(3, SETTLE_S)

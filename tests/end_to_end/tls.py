@@ -106,7 +106,7 @@ class OwnPki(Authority):
     """A CA that the stack has not created."""
 
     def material(self, name: str, *addresses: str) -> dict[str, str]:
-        """``ca``, ``cert`` and ``key`` of a certificate for server and client."""
+        """``ca``, ``cert`` and ``key`` of a certificate for server and client. An empty name gives no common name."""
         key = new_key()
         return {
             "ca": self.pem,

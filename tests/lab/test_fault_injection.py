@@ -13,7 +13,7 @@ import pytest
 from lab import Lab
 from lab.kv import FAILURES, Kv
 from lab.paths import LabError
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S
+from tests.end_to_end.conftest import SETTLE_S, TIMEOUTS
 from tests.real_etcd import eventually
 
 pytestmark = [pytest.mark.real_etcd, pytest.mark.timeout(900)]
@@ -63,7 +63,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     directory = tmp_path_factory.mktemp("lab")
     with Lab(directory, links=True, small_disks=True, clock_steps=True) as lab:
         # http is enough: none of these faults involves TLS.
-        lab.deploy({**SETTINGS, "etcd:etcd_client_scheme": "http", "etcd:etcd_peer_scheme": "http"})
+        lab.deploy({**TIMEOUTS, "etcd:etcd_client_scheme": "http", "etcd:etcd_peer_scheme": "http"})
         lab.wait_in_service(3, SETTLE_S)
         _disable_schedule(lab)
         yield Cluster(lab)

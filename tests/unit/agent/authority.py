@@ -76,6 +76,8 @@ def _pem(certificate: x509.Certificate) -> str:
 
 
 def _name(name: str) -> x509.Name:
+    if not name:
+        return x509.Name([x509.NameAttribute(NameOID.ORGANIZATION_NAME, "without a common name")])
     return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
 
 

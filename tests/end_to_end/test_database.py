@@ -1,4 +1,4 @@
-"""A deployed cluster whose database fills up, and what it shows of its load."""
+"""A deployed cluster whose database is corrupted and fills up, and what it shows of its load."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ from etcd_aws.__main__ import main
 from lab import Lab
 from lab.deployment import aws_environment
 from lab.kv import Kv
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S
+from tests.end_to_end.conftest import SETTINGS, SETTLE_S, Deployed
+from tests.real_etcd import change_byte
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 METRICS_PORT = 2381
@@ -21,11 +22,59 @@ METRICS_PORT = 2381
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
     with Lab(tmp_path_factory.mktemp("load")) as lab, pytest.MonkeyPatch.context() as patch:
-        lab.deploy(SETTINGS | {"etcd:quota_mib": "16", "etcd:metrics_port": str(METRICS_PORT)})
+        lab.hold_backup_schedules()  # the tests look at the newest snapshots, and make the next upload fail
+        settings = {
+            "etcd:quota_mib": "16",
+            "etcd:metrics_port": str(METRICS_PORT),
+            "etcd:etcd_flags": "--compact-hash-check-time=1s",  # in place of each 10 minutes
+        }
+        lab.deploy(SETTINGS | settings)
         lab.wait_in_service(3, SETTLE_S)
         for name, value in aws_environment(lab.state.aws_endpoint).items():
             patch.setenv(name, value)
         yield lab
+
+
+def compact(lab: Lab) -> None:
+    """Do what etcd does once an hour."""
+    written = json.loads(lab.etcdctl.run("put", "another", "value", "--write-out=json"))
+    lab.etcdctl.run("compact", str(written["header"]["revision"]))
+
+
+def has_compared(cluster: Deployed) -> bool:
+    """Compact, run the controller twice, and return whether its record says that all members have the same data.
+
+    One run may not be enough, because a cold start forgets what earlier runs have seen.
+    """
+    compact(cluster.lab)
+    for _ in range(2):
+        cluster.run_controller()
+    record = cluster.lab.client("ssm").get_parameter(Name="/etcd-aws-cluster/etcd/record")["Parameter"]["Value"]
+    return set(json.loads(record).get("same_data", {})) == {member["id"] for member in json.loads(record)["members"]}
+
+
+@pytest.mark.parametrize("is_leader", [False, True], ids=["follower", "leader"])
+def test_a_member_with_wrong_data_is_replaced(lab: Lab, *, is_leader: bool) -> None:
+    cluster, value = Deployed(lab), f"right {is_leader}"
+    lab.wait_for(lambda: has_compared(cluster), SETTLE_S, "the comparison")
+
+    lab.etcdctl.run("put", "orders", value)
+    leader = lab.etcdctl.leader()
+    damaged = next(str(m["name"]) for m in lab.etcdctl.members() if (m["ID"] == leader) is is_leader)
+    (database,) = (lab.directory / "instances" / damaged).glob("**/member/snap/db")
+    change_byte(database, value.encode())
+    compact(lab)
+
+    def is_replaced() -> bool:
+        cluster.run_controller()
+        return damaged not in lab.instances() and cluster.is_settled(3)
+
+    lab.wait_for(is_replaced, SETTLE_S, "the replacement")
+    assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == value
+    compact(lab)
+    assert len(set(lab.etcdctl.hashes().values())) == 1
+    answer = lab.client("lambda").invoke(FunctionName="etcd-backup-etcd", Payload='{"list": true}')
+    assert [each["key"] for each in json.loads(answer["Payload"].read())[:2]] == ["manual.db", "replaced.db"]
 
 
 def fill(lab):
