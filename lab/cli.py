@@ -83,7 +83,7 @@ def _deploy(lab: Lab, context: dict[str, str]) -> None:
     _say(began, "starting the local AWS")
     lab.start()
     _say(began, f"the local AWS answers at {lab.state.aws_endpoint}")
-    lab.deploy(context, lambda text: _say(began, text))
+    lab.deploy(context, lambda text: _say(began, text), cdk_cli=True)
     _say(began, "the stack is deployed; its instances form a cluster")
     lab.wait_in_service(lab.group()["DesiredCapacity"], _SETTLE_S)
     _say(began, "all instances are InService\n")

@@ -84,7 +84,7 @@ class Demo:
             settings = as_context() | {"etcd:cluster_name": "orders", "etcd:etcd_version": self._minor}
             if permissions_problem(newest(self._minor)):
                 del settings["etcd:auth"]
-            self._lab.deploy(settings)
+            self._lab.deploy(settings, cdk_cli=True)
             say("deployed")
         with self._step("Three instances form a cluster", since=self._first_launch()) as say:
             self._lab.wait_in_service(3, _SETTLE_S)

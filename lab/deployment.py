@@ -15,13 +15,14 @@ from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from lab.cloud_assembly import CloudAssembly
 from lab.loopback_only import sealed
 from lab.paths import CACHE, HOME, ROOT, LabError
 from lab.processes import one_at_a_time
 from lab.setup import BUNDLED, cdk_command, fingerprint, python_path
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
 ACCOUNT: Final = "000000000000"
 REGION: Final = "us-east-1"
@@ -97,6 +98,21 @@ class Deployment:
         self._cdk("deploy", "--app", str(app), "--all", "--require-approval", "never", timeout_s=_DEPLOY_S)
         _link_assets(app, _assets(self._sources))
 
+    def deploy_through_api(self, app: Path, client: Callable[[str], Any]) -> None:
+        """Do what :meth:`deploy` does without the CDK CLI, which is faster.
+
+        Args:
+            app: the output folder of :meth:`synth`.
+            client: returns a boto3 client of the local AWS, by the service's name.
+
+        Raises:
+            LabError: it failed; the message has CloudFormation's reasons.
+        """
+        try:
+            CloudAssembly(app, client, ACCOUNT, _DEPLOY_S).deploy()
+        finally:
+            _link_assets(app, _assets(self._sources))
+
     def destroy(self, app: Path) -> None:
         """Run ``cdk destroy`` of a synthesized app.
 
@@ -142,7 +158,8 @@ class Deployment:
                 raise LabError(f"cdk {arguments[0]} failed (all of it: {self._log}):\n{why_it_failed(log.read())}")
 
     def _environment(self) -> dict[str, str]:
-        kept = {name: value for name, value in os.environ.items() if name not in {"AWS_CA_BUNDLE", "AWS_PROFILE"}}
+        dropped = {"AWS_CA_BUNDLE", "AWS_PROFILE", "PYTHONDONTWRITEBYTECODE"}
+        kept = {name: value for name, value in os.environ.items() if name not in dropped}
         here = str(Path(sys.executable).parent)
         return {
             **kept,

@@ -161,14 +161,16 @@ class Lab(FaultInjection):
         say: Callable[[str], None] = lambda _: None,
         *,
         example: str = "",
+        cdk_cli: bool = False,
     ) -> None:
-        """Deploy the stack with the real CDK CLI, or update it.
+        """Deploy the stack, or update it.
 
         Args:
             context: settings of the app, for example ``{"etcd:cluster_name": "blue"}``. etcd is by default the
                 recommended version.
             say: called with a sentence for each step.
             example: deploy this app of ``examples/`` in place of the project's.
+            cdk_cli: run the real ``cdk deploy``. By default the lab makes the same calls itself, which is faster.
 
         Raises:
             LabError: synth or deployment failed.
@@ -185,8 +187,11 @@ class Lab(FaultInjection):
         if not state.app:
             self._make_roles()
             create_toolkit_stack(self.client("cloudformation"))
-        say(f"cdk deploy makes the stack (log: {self.directory / 'cdk.log'})")
-        deployment.deploy(app)
+        if cdk_cli:
+            say(f"cdk deploy makes the stack (log: {self.directory / 'cdk.log'})")
+            deployment.deploy(app)
+        else:
+            deployment.deploy_through_api(app, self.client)
         state.cluster, state.app = settings.get("etcd:cluster_name", "etcd"), str(app)
         state.save(self.directory)
 
@@ -338,9 +343,11 @@ class Lab(FaultInjection):
         except LabError:
             return
         # The hosts first: they stop what runs on them.
-        for name in ("hosts", "local-aws"):
-            if name in started:
-                processes.stop(started[name])
+        if "hosts" in started:
+            processes.stop(started["hosts"])
+        # It has nothing to save, and would wait for its open connections.
+        if "local-aws" in started:
+            processes.stop(started["local-aws"], grace_s=0)
         self.state.link.unlink(missing_ok=True)
 
     def _forget(self) -> None:

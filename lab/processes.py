@@ -108,7 +108,7 @@ def stop(started: Started, *, grace_s: float = _GRACE_S) -> None:
         while started.is_alive:
             time.sleep(_POLL_S)
     if child is not None:
-        child.wait(grace_s)
+        child.wait(_GRACE_S)
 
 
 def kill(started: Started) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import os
 import subprocess
+import sys
 from collections.abc import Iterator
 
 import pytest
@@ -12,6 +13,9 @@ import pytest
 from lab.paths import HOME
 
 os.environ["HOME"] = str(HOME)
+# Many containers set this. Then each process would compile all its imports again.
+os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+sys.dont_write_bytecode = False
 # CDK's own check takes 5 s in each process, and only warns. tests/infra has cfn-lint and cdk-nag look at the templates.
 os.environ["CDK_VALIDATION"] = "false"
 # A killed etcd loses nothing that it has written, synced or not. And a busy disk would cause elections by chance.

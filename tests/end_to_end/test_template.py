@@ -126,7 +126,7 @@ def test_it_takes_over_a_stack_that_the_last_release_deployed_with_cdk(tmp_path:
     check_out(released()[0][-1], last_release)
     with Lab(tmp_path / "lab") as lab:
         lab.use_sources(last_release)
-        lab.deploy(ORDERS)
+        lab.deploy(ORDERS, cdk_cli=True)
         lab.use_sources(ROOT)
         lab.etcdctl.run("put", "orders", "kept")
         snapshot = json.loads(lab.etcd_aws("backup", "--output", "json"))[0]
