@@ -13,6 +13,9 @@ from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.api.clients import MOST_CLIENTS, Client
 from etcd_aws_cluster.api.handlers import Handler
+from etcd_aws_cluster.api.settings import from_known
+from etcd_aws_cluster.api.settings import read_settings as read_environment
+from etcd_aws_cluster.certificates.signer import SignerSettings
 from tests.infra.stacks import APPS, HTTPS, UNBUNDLED, check_with_cdk_nag, function, lint, make_stack, of_type, text
 
 AUTH = HTTPS | {"etcd:auth": True, "etcd:etcd_version": "3.7", "etcd:client_roles": ""}
@@ -113,6 +116,24 @@ def test_without_the_setting_and_without_permissions_no_user_is_managed():
     assert "OWN_USER_SECRET" not in function(template, Handler.CONTROLLER)["Environment"]["Variables"]
     signer = function(template, Handler.SIGNER)["Environment"]["Variables"]
     assert json.loads(text(signer["MORE_SETTINGS"]))["root_role"] == ""
+
+
+def test_exactly_the_functions_with_an_administrators_password_may_get_a_certificate_for_root():
+    template = template_of(SHOP, {"role": "admin", "user": "admin", "admin": True}, client_roles="legacy")
+    functions = [resource["Properties"] for resource in of_type(template, "AWS::Lambda::Function").values()]
+    roles_with_password = {
+        properties["Role"]["Fn::GetAtt"][0]
+        for properties in functions
+        if "OWN_USER_SECRET" in properties.get("Environment", {}).get("Variables", {})
+    }
+
+    variables = function(template, Handler.SIGNER)["Environment"]["Variables"]
+    signer = from_known(SignerSettings, read_environment({name: text(value) for name, value in variables.items()}))
+    candidates = [*signer.client_roles, signer.member_role, "shop-role", "admin", "legacy"]
+    allowed = [role for role in candidates if signer.may_be_root(role)]
+
+    assert len(allowed) == len(roles_with_password) == 5
+    assert all(any(logical_id in role for role in allowed) for logical_id in roles_with_password)
 
 
 def test_users_that_are_set_up_by_hand_get_a_warning_about_an_old_release():

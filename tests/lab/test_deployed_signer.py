@@ -287,13 +287,16 @@ def test_each_declared_client_gets_its_own_name_and_lifetime(world):
     assert issued_by(signer, world.role("role1")) == ("O=orders", 2 * 3600)
 
 
-def test_only_the_controller_gets_a_certificate_for_root_and_only_for_15_minutes(world):
-    signer = with_clients(world, Client("ops", "ops", admin=True, certificate_hours=1), root_role="patroni")
-    assert issued_by(signer, world.role("patroni"), root=True) == ("CN=root,O=orders", 15 * 60)
+def test_only_the_functions_get_a_certificate_for_root_and_only_for_15_minutes(world):
+    administrator = Client("ops", "ops", admin=True, certificate_hours=1)
+    roles = {"controller": "", "backups": "", "app": "app"}
+    signer = with_clients(world, administrator, root_role="controller", client_roles=roles)
+    for role in ("controller", "backups"):
+        assert issued_by(signer, world.role(role), root=True) == ("CN=root,O=orders", 15 * 60)
     for role in ("app", "ops"):
         with pytest.raises(RefusedError, match="no certificate for root"):
             issued_by(signer, world.role(role), root=True)
-    with pytest.raises(RefusedError, match="no certificate for root"):
+    with pytest.raises(RefusedError, match="no certificate for root"):  # this stack manages no users
         issued_by(world.signer, world.role("patroni"), root=True)
 
 

@@ -7,7 +7,7 @@ signer sends this request to STS, and STS answers whose credentials have signed 
 Only that answer decides which certificate the caller gets. No name in it comes from the CSR or from a role's name. The
 answer is ``{"certificate": PEM, "ca": PEM}`` or ``{"refused": reason}``.
 
-The controller may add ``"root": true``. Three more requests return no certificate: ``{"warm_up": true}`` when an
+A function may add ``"root": true``. Three more requests return no certificate: ``{"warm_up": true}`` when an
 instance launches, ``{"rehearse": true}`` before the first one does, and ``{"renew_secrets": true}``.
 """
 
@@ -92,7 +92,7 @@ class SignerSettings(NamedTuple):
         client_roles: The roles of the functions, each with an empty text. Up to 0.3.0 also the clients with their
             users.
         clients: See ``read_clients``.
-        root_role: The role that may get a certificate for the etcd user root; empty for none.
+        root_role: The controller's role if the stack manages users; otherwise empty. See ``may_be_root``.
         endpoint: For the clients' secrets.
     """
 
@@ -107,6 +107,14 @@ class SignerSettings(NamedTuple):
     clients: str = ""
     root_role: str = ""
     endpoint: str = ""
+
+    def may_be_root(self, role: str) -> bool:
+        """Whether a role gets a certificate for the etcd user root.
+
+        If the stack manages users, each function that calls etcd already has an administrator's password.
+        """
+        is_function = self.client_roles.get(role) == ""
+        return bool(self.root_role) and is_function
 
 
 class Caller(NamedTuple):
@@ -216,7 +224,7 @@ class Signer:
         if caller.role == self._settings.member_role:  # this role never gets a client's certificate
             subject, valid_for = self._member(caller.session), timedelta(hours=self._settings.member_hours)
         elif request.get("root"):
-            if caller.role != self._settings.root_role:
+            if not self._settings.may_be_root(caller.role):
                 raise RefusedError(f"the role {caller.role} gets no certificate for root")
             subject, valid_for = Subject(ROOT), _ROOT_VALIDITY
         else:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import ssl
 from collections.abc import Callable
 from typing import NamedTuple
 
@@ -125,11 +124,6 @@ def _user_sync(
 ) -> UserSync:
     name, ssm = settings.cluster_name, functools.cache(lambda: session.client("ssm", config=_BACKGROUND_CONFIG))
 
-    def as_root() -> ssl.SSLContext:
-        from ..runtime.client_tls import context_of, signed_credentials  # noqa: PLC0415 - only TLS needs it
-
-        return context_of(signed_credentials(session, settings.signer, as_root=True))
-
     return UserSync(
         etcd=cluster.etcd,
         clock=SystemClock(),
@@ -137,5 +131,5 @@ def _user_sync(
         auth=settings.auth,
         clients=functools.cache(lambda: read_clients(ssm(), name, settings.clients)),
         password=lambda user: read_user(cluster.secrets, user_secret_name(name, user)).password,
-        as_root=as_root if settings.can_recover_login else None,
+        as_root=cluster.root_tls,
     )

@@ -28,5 +28,5 @@ def _grace_s(view: View, policy: Policy, instance: Instance) -> float:
     statuses = [s for s in view.statuses if urlsplit(s.endpoint).hostname == instance.private_ip]
     if any(s.is_busy for s in statuses):
         return usual_s * _BUSY_FACTOR
-    is_silent = all(s.cluster_id is None for s in statuses)
+    is_silent = all(s.cluster_id is None and not s.is_running for s in statuses)
     return min(usual_s, _SHORT_PAUSE_S) if is_silent and instance.instance_id in view.failed_hosts else usual_s

@@ -255,6 +255,7 @@ class MemberMetrics:
         memory_bytes: What etcd holds now, without the cached database file, which the kernel can drop.
         is_sending_snapshot: To any client. It ends when that client's connection does.
         is_defragmenting: etcd 3.4 does not tell, but answers no status request meanwhile.
+        has_leader: None if the member does not report it.
     """
 
     wal_syncs: float
@@ -274,6 +275,7 @@ class MemberMetrics:
     quota_bytes: int = 0
     is_sending_snapshot: bool = False
     is_defragmenting: bool = False
+    has_leader: bool | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -284,6 +286,7 @@ class MemberStatus:
         endpoint: Client URL, such as ``http://10.0.0.4:2379``.
         cluster_id: None if etcd did not answer.
         leader_id: None if the member knows no leader.
+        reports_no_leader: Whether its metrics say that it knows no leader. Only read if no login was possible.
         raft_index: The last log entry that the member has applied.
         raft_term: Each election begins a new term.
         revision: How often the data has changed. A new cluster begins with 1. None if unknown.
@@ -307,6 +310,7 @@ class MemberStatus:
     cluster_id: ClusterId | None = None
     member_id: MemberId | None = None
     leader_id: MemberId | None = None
+    reports_no_leader: bool = False
     raft_index: int = 0
     raft_term: int = 0
     revision: int | None = None
@@ -333,10 +337,16 @@ class MemberStatus:
         return self.members is not None
 
     @property
+    def is_running(self) -> bool:
+        """Whether etcd has responded, if only with its version. That needs neither a quorum nor a login."""
+        return self.version != ""
+
+    @property
     def is_busy(self) -> bool:
         """Whether etcd runs but its database does not answer, for example during a defragmentation.
 
         From etcd 3.6 a member still reports its status then. It knows a leader, unlike one that is cut off from others.
         """
-        has_no_status = self.cluster_id is None
-        return self.version != "" and not self.is_linearizable and (has_no_status or self.leader_id is not None)
+        if not self.is_running or self.is_linearizable or self.reports_no_leader:
+            return False
+        return self.cluster_id is None or self.leader_id is not None

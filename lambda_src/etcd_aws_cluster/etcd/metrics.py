@@ -26,6 +26,7 @@ def parse_metrics(text: str) -> MemberMetrics:
 
     started = found.get("process_start_time_seconds")
     copies = found.get("etcd_snap_db_save_total_duration_seconds_count")
+    has_leader = found.get("etcd_server_has_leader")
     syncs = found[f"{_WAL_SYNCS}_count"]
     return MemberMetrics(
         wal_syncs=syncs,
@@ -45,4 +46,5 @@ def parse_metrics(text: str) -> MemberMetrics:
         quota_bytes=int(found["etcd_server_quota_backend_bytes"]),
         is_sending_snapshot=found["grpc_server_started_total"] > found["grpc_server_handled_total"],
         is_defragmenting=found["etcd_disk_defrag_inflight"] > 0,
+        has_leader=None if has_leader is None else has_leader > 0,
     )

@@ -69,7 +69,7 @@ def signed_credentials(session: boto3.session.Session, signer: str, *, as_root: 
     Args:
         session: Its credentials prove to the signer who the caller is.
         signer: The name of the signer's function.
-        as_root: Ask for the etcd user root, which only the controller gets.
+        as_root: Ask for the etcd user root, which only the stack's functions get.
 
     Raises:
         CertificateError: The signer refused the request.
@@ -156,13 +156,14 @@ def _usages(certificate: x509.Certificate) -> set[x509.ObjectIdentifier]:
 class ClientTls:
     """Returns the TLS context for connections to etcd. Threads can share it.
 
-    It gets new credentials every half hour, so that it soon uses a changed CA or certificate. If that fails, it uses
+    It gets new credentials at intervals, so that it soon uses a changed CA or certificate. If that fails, it uses
     the old certificate until that expires.
 
     Args:
         get: Returns new credentials.
         now: Returns epoch seconds.
         warn: Called with the reason why the old certificate is still used.
+        renew_every: The interval.
     """
 
     def __init__(
@@ -171,7 +172,9 @@ class ClientTls:
         *,
         now: Callable[[], float],
         warn: Callable[[ClusterError], None] = lambda _: None,
+        renew_every: timedelta = _RENEW_EVERY,
     ) -> None:
+        self._renew_every = renew_every
         self._get = get
         self._now = now
         self._warn = warn
@@ -220,7 +223,7 @@ class ClientTls:
         self._expires_at = credentials.own().not_valid_after_utc.timestamp()
         self._ends = credentials.ends()
         self._problem = None
-        self._next_try = min(now + _RENEW_EVERY.total_seconds(), self._expires_at)
+        self._next_try = min(now + self._renew_every.total_seconds(), self._expires_at)
 
 
 def context_of(credentials: TlsCredentials) -> ssl.SSLContext:

@@ -34,6 +34,8 @@ CLIENT_CONFIG = Config(
     read_timeout=4,  # seconds
     retries={"mode": "standard", "total_max_attempts": 2},
 )
+_RENEW_ROOT_EVERY = timedelta(minutes=5)
+"""A certificate for root is valid for 15 minutes."""
 
 
 class SystemClock:
@@ -57,6 +59,7 @@ class Connections(NamedTuple):
 
     Attributes:
         tls: The controller's own certificate; None without TLS.
+        root_tls: Returns a TLS context with a certificate for the user root; None if the stack cannot issue one.
         users: Each reads an etcd user of the functions: the operator's, and then the stack's.
     """
 
@@ -64,6 +67,7 @@ class Connections(NamedTuple):
     store: SsmRecordStore
     etcd: EtcdClient
     tls: ClientTls | None
+    root_tls: Callable[[], ssl.SSLContext] | None
     users: Sequence[Callable[[], User]]
     secrets: SecretReader
 
@@ -75,6 +79,7 @@ def connect(settings: FunctionSettings, session: boto3.session.Session, telemetr
         secrets_manager=functools.cache(lambda: session.client("secretsmanager", config=CLIENT_CONFIG)), ssm=ssm
     )
     tls = _client_tls(settings, session, secrets, telemetry)
+    root_tls = _root_tls(settings, session)
     sources = filter(None, (settings.etcd_user_secret, settings.own_user_secret))
     users = [functools.partial(read_user, secrets, source) for source in sources]
     return Connections(
@@ -94,8 +99,10 @@ def connect(settings: FunctionSettings, session: boto3.session.Session, telemetr
             tls=tls or ssl.create_default_context,
             grpc_tls=tls.another if tls else None,
             login=Login(*users),
+            root_tls=root_tls,
         ),
         tls=tls,
+        root_tls=root_tls,
         users=users,
         secrets=secrets,
     )
@@ -104,6 +111,16 @@ def connect(settings: FunctionSettings, session: boto3.session.Session, telemetr
 def read_user(secrets: SecretReader, source: str) -> User:
     """Return the etcd user in a secret."""
     return parse_user(source, secrets.read(source))
+
+
+def _root_tls(settings: FunctionSettings, session: boto3.session.Session) -> Callable[[], ssl.SSLContext] | None:
+    """The signer is only called when a context is needed, which a healthy cluster never does."""
+    if not settings.can_recover_login:
+        return None
+    from . import client_tls  # noqa: PLC0415 - without TLS the function has no library for certificates
+
+    request = functools.partial(client_tls.signed_credentials, session, settings.signer, as_root=True)
+    return client_tls.ClientTls(request, now=time.time, renew_every=_RENEW_ROOT_EVERY).another
 
 
 def _client_tls(

@@ -101,7 +101,7 @@ class FunctionSettings:
 
     @property
     def can_recover_login(self) -> bool:
-        """Whether the controller can set up the functions' user with a certificate for root."""
+        """Whether the functions can get a certificate for root, for when they cannot log in with their password."""
         return bool(self.own_user_secret and self.signer) and self.policy.client_scheme == "https"
 
     @classmethod

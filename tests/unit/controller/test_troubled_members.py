@@ -109,6 +109,15 @@ def test_a_member_that_is_defragmented_has_a_longer_grace_period(minutes: int, *
     assert (busy not in world.in_service()) is is_replaced
 
 
+def test_a_member_that_is_cut_off_and_accepts_no_login_has_the_usual_grace_period() -> None:
+    """It reports no status either, but its metrics say that it knows no leader."""
+    world = formed()
+    cut_off = world.group.in_service()[0]
+    answer(world, cut_off, lambda r: MemberStatus(endpoint=r.endpoint, version=r.version, reports_no_leader=True))
+    world.live(minutes=4)
+    assert cut_off not in world.in_service()
+
+
 def test_an_instance_is_marked_unhealthy_once_in_a_run() -> None:
     world = formed()
     hung = world.group.in_service()[0]
