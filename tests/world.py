@@ -63,6 +63,7 @@ class RecordingTelemetry(Telemetry):
         self.decisions: list[str] = []
         self.facts: list[Mapping[str, object]] = []
         self.warnings: list[str] = []
+        self.outages: list[str] = []
         self.counts: dict[Metric, int] = {}
         self.gauges: dict[Metric, float] = {}
 
@@ -73,6 +74,9 @@ class RecordingTelemetry(Telemetry):
     def warning(self, message: str, error: Exception, metric: Metric) -> None:
         self.warnings.append(f"{message}: {error}")
         self.count(metric)
+
+    def outage(self, problem: str) -> None:
+        self.outages.append(problem)
 
     def gauge(self, name: Metric, value: float) -> None:
         self.gauges[name] = value

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any, NamedTuple, Unpack
 
@@ -14,7 +14,6 @@ from etcd_aws_cluster.api.names import backup_name
 from etcd_aws_cluster.api.snapshots import DAILY, HOURLY, NoSuchSnapshotError, choose, name_of
 from etcd_aws_cluster.api.text import printable
 
-from ..console import Consent
 from ..errors import CommandError
 from .functions import Function
 
@@ -129,27 +128,6 @@ class BackupClient:
         if not taken["bytes"]:
             raise CommandError(f"there is no cluster {self._cluster} to take a snapshot of")
         return taken
-
-    def save_final(
-        self, consent: Consent, say: Callable[[str], object], *, without: str, otherwise: str
-    ) -> ReplacedData | None:
-        """Take a snapshot of data that is to go, or have the operator go on without one. Then return None.
-
-        Args:
-            without: What the operator has to accept if there is no snapshot.
-            otherwise: What to do if nobody can be asked.
-
-        Raises:
-            CommandError: The operator did not agree. Nothing was changed.
-        """
-        try:
-            last = self.take_final()
-        except CommandError as error:
-            say(f"There is no final snapshot of its data: {str(error)[:300]}")
-            consent.accept(without, otherwise, error)
-            return None
-        say(f"Took a final snapshot of its data: {last.snapshot.name}")
-        return last
 
     def list(self) -> list[Snapshot]:
         """Return the snapshots that are kept, the newest first."""

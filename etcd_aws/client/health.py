@@ -6,10 +6,11 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator
 
-from etcd_aws_cluster.api.payloads import Status
+from etcd_aws_cluster.api.payloads import MemberRow, Status
 
 _REQUEST = re.compile(r"(?:https?://\S+: )?(?:GET|POST) \S+: ")
 _PLAIN = {"ConnectionRefusedError": "connection refused", "Timeout": "timeout"}
+SAVE_BY_HAND = "To save a member's data by hand: etcd-aws explain docs/restore.md#save-a-members-data-by-hand"
 
 
 def health(status: Status) -> str:
@@ -30,12 +31,31 @@ def versions(status: Status) -> list[str]:
     return sorted({member["version"] for member in status["members"] or () if member["version"]})
 
 
+def is_running(member: MemberRow) -> bool:
+    """Whether etcd responds on a member's instance, even if it has no quorum or accepts no login."""
+    if "running" in member:
+        return member["running"]
+    # Stacks up to 0.4.0 do not report it. They call the v3 API only after etcd has responded with its version.
+    return bool(member["version"]) or "/v3/" in member.get("error", "")
+
+
+def is_unreadable(member: MemberRow) -> bool:
+    """Whether etcd responds on a member's instance, but has not reported its status."""
+    return is_running(member) and member["behind"] is None
+
+
 def unhealthy_members(status: Status) -> Iterator[tuple[str, str]]:
     """Yield each cause once, after the members that have it, such as ``i-1, i-2 are``."""
     found = defaultdict(list)
     for member in status["members"] or ():
         if not member["healthy"] and (error := member.get("error")):
-            cause = next((words for name, words in _PLAIN.items() if name in error), _REQUEST.sub("", error))
-            found[cause].append(member["instance"] or member["address"] or "?")
+            found[_cause(member, error)].append(member["instance"] or member["address"] or "?")
     for cause, names in found.items():
         yield f"{', '.join(names)} {'are' if names[1:] else 'is'}", cause
+
+
+def _cause(member: MemberRow, error: str) -> str:
+    detail = _REQUEST.sub("", error)
+    if is_unreadable(member):
+        return f"etcd is running, but cannot be read: {detail}"
+    return next((words for name, words in _PLAIN.items() if name in error), detail)

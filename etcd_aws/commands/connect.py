@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import shutil
 import signal
@@ -16,9 +17,11 @@ from typing import Any
 
 from boto3.session import Session
 
+from etcd_aws_cluster.api.payloads import MemberRow
+
 from ..client.certificate import get_certificate
 from ..client.functions import status_reader
-from ..client.health import health
+from ..client.health import health, is_running
 from ..client.tunnel import require_programs, tunnel
 from ..console import say
 from ..errors import CommandError
@@ -43,8 +46,8 @@ def connect(session: Session, options: Namespace) -> int:
     require_programs()
     status = status_reader(session, options.cluster)()
     voters = [each for each in status["members"] or () if each["instance"] and each["role"] != "learner"]
-    # Without a quorum, a member that answers can still serve reads with --consistency=s.
-    member = max((each for each in voters if each["version"]), key=lambda each: each["healthy"], default=None)
+    # Without a quorum, a running member can still send a snapshot, and serve reads with --consistency=s.
+    member = max(filter(is_running, voters), key=_preference, default=None)
     if member is None:
         raise CommandError(
             f"no member answers: {options.cluster} is {health(status)}. See etcd-aws status {options.cluster}"
@@ -60,6 +63,12 @@ def connect(session: Session, options: Namespace) -> int:
             if not options.program:
                 say(f"In this shell, etcdctl uses {options.cluster}. Leave it to close the tunnel.", file=sys.stderr)
             return _run(program, variables)
+
+
+def _preference(member: MemberRow) -> tuple[bool, float]:
+    """Prefer a healthy member, and then the member with the newest data."""
+    lag = math.inf if member["behind"] is None else member["behind"]
+    return member["healthy"], -lag
 
 
 def _run(program: Sequence[str], variables: Mapping[str, str]) -> int:

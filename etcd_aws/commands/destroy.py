@@ -19,7 +19,7 @@ from botocore.exceptions import ClientError
 from etcd_aws_cluster.api.names import parameter_prefix, stack_name, status_name
 from etcd_aws_cluster.api.parameters import Parameter
 
-from ..client.backups import BackupClient
+from ..client.final_snapshot import FinalSnapshot
 from ..console import Consent, say
 from ..errors import CommandError, NotFoundError
 from ..subcommand import CLUSTER, FORCE, YES, command, option
@@ -73,7 +73,7 @@ class DestroyCommand:
         self._stack_name = stack or stack_name(cluster)
         self._is_shared = bool(stack)
         self._consent = Consent(cluster, ask=ask, force=force)
-        self._backups = BackupClient(session, cluster)
+        self._final_snapshot = FinalSnapshot(session, cluster, self._consent, say)
         self._autoscaling = session.client("autoscaling")
         self._ec2 = session.client("ec2")
         self._formation = session.client("cloudformation")
@@ -179,14 +179,9 @@ class DestroyCommand:
         Raises:
             CommandError: The operator did not. Nothing was changed.
         """
-        otherwise = "If you do not need its data, add --force"
-        without = "lose what was written since the last backup"
-        last = self._backups.save_final(self._consent, self._say, without=without, otherwise=otherwise)
-        if last and (
-            unresponsive := sorted({each["InstanceId"] for each in group["Instances"]} & set(last.unresponsive))
-        ):
-            self._say(f"Most members are lost, and these could have newer data: {', '.join(unresponsive)}")
-            self._consent.accept("lose it", otherwise)
+        replaced = self._final_snapshot.take(group)
+        if replaced is not None:
+            self._final_snapshot.accept_unread_members(group, replaced)
 
     def _delete(self, stack_id: str) -> None:
         """Delete the stack and wait until it is gone. Remove whatever blocks the deletion."""

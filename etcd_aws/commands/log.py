@@ -10,7 +10,10 @@ from collections.abc import Iterator, Sequence
 
 from boto3.session import Session
 
+from etcd_aws_cluster.api.payloads import Status
+
 from ..client.functions import status_reader
+from ..client.health import health
 from ..console import say
 from ..errors import CommandError
 from ..subcommand import CLUSTER, OUTPUT, command, option
@@ -49,7 +52,8 @@ class ControllerLog:
     """
 
     def __init__(self, session: Session, cluster: str) -> None:
-        self.group = status_reader(session, cluster)().get("log_group", "")
+        self._status = status_reader(session, cluster)()
+        self.group = self._status.get("log_group", "")
         if not self.group:
             raise CommandError("the cluster's functions do not tell where the log is: deploy the stack again")
         self._pages = session.client("logs").get_paginator("filter_log_events")
@@ -65,9 +69,24 @@ class ControllerLog:
 
     def show(self, found: Sequence[str]) -> str:
         """Return the last ones as text."""
-        if not found:
-            return f"no warnings and no errors within {_HOURS} h"
-        return "\n".join([*found[-_MOST:], f"{len(found)} within {_HOURS} h. All of the log: {self.group}"])
+        lines = list(found[-_MOST:])
+        if found:
+            lines.append(f"{len(found)} within {_HOURS} h. All of the log: {self.group}")
+        # The controller may not have run since the outage began, and releases up to 0.4.0 log no outage.
+        if problem := _current_problem(self._status):
+            lines.append(problem)
+        return "\n".join(lines) or f"no warnings and no errors within {_HOURS} h"
+
+
+def _current_problem(status: Status) -> str | None:
+    """Return what is wrong with the cluster now, and where to read more."""
+    state = health(status)
+    if state in {"healthy", "stopped"}:
+        return None
+    cluster = status["cluster"]
+    condition = "of unknown health" if state == "unknown" else state
+    alarms = f" ({', '.join(status['alarms'])})" if status["alarms"] else ""
+    return f"{cluster} is {condition}{alarms}. For the cause and the remedy: etcd-aws status {cluster}"
 
 
 def _problems(line: str) -> Iterator[str]:

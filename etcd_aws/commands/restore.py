@@ -22,6 +22,7 @@ from etcd_aws_cluster.api.parameters import RESTORE_VALIDITY, Parameter, overwri
 from etcd_aws_cluster.api.payloads import Inspection
 
 from ..client.backups import SCHEDULED, BackupClient, ReplacedData, RestorePoint, Snapshot
+from ..client.final_snapshot import FinalSnapshot
 from ..client.functions import status_reader
 from ..client.group import describe_group, in_service, what_keeps_instances
 from ..client.pause import current_pause
@@ -120,6 +121,7 @@ class RestoreCommand:
         self._consent = Consent(cluster, ask=ask, force=force)
         self._again = again
         self._backups = BackupClient(session, cluster)
+        self._final_snapshot = FinalSnapshot(session, cluster, self._consent, say)
         self._transfers = Transfers(session, cluster)
         self._autoscaling = session.client("autoscaling")
         self._ssm = session.client("ssm")
@@ -276,8 +278,7 @@ class RestoreCommand:
                     raise CommandError("nothing was changed, because the record is that of other instances")
                 self._consent.accept("lose that data", "If you do not need that data, add --force")
             return None
-        otherwise = "If the cluster is lost, add --force"
-        return self._backups.save_final(self._consent, self._say, without="go on without it", otherwise=otherwise)
+        return self._final_snapshot.take(self._group())
 
     def _newest_of(self, point: RestorePoint, replaced: ReplacedData | None, when: str) -> RestorePoint:
         """Return the data of a member that is left of a lost quorum if that is the newest, and otherwise the backup.
@@ -285,16 +286,17 @@ class RestoreCommand:
         Raises:
             CommandError: An unresponsive member could have newer data, and the operator did not agree.
         """
-        if replaced is None or replaced.has_quorum or when != "latest":
+        if replaced is None or replaced.has_quorum:
             return point
+        if when != "latest":  # the operator has chosen to lose later writes
+            self._final_snapshot.report_unsaved(self._group(), replaced.unresponsive)
+            return point
+
         if replaced.is_behind(point):
-            self._say("Most members are lost. One that is left has older data than the backup, so it is not used.")
+            self._say("There is no quorum. The backup is newer than the members that could be read, so it is restored.")
         else:
-            self._say("Most members are lost. One that is left has newer data than the backup, so that is restored.")
-        there = {each["InstanceId"] for each in self._group()["Instances"]}
-        if unresponsive := sorted(there & set(replaced.unresponsive)):
-            self._say(f"These do not answer, and could have still newer data: {', '.join(unresponsive)}")
-            self._consent.accept("go on without them", "If they are lost, add --force")
+            self._say("There is no quorum. A surviving member has the newest data, so its snapshot is restored.")
+        self._final_snapshot.accept_unread_members(self._group(), replaced)
         survivor = RestorePoint(replaced.snapshot, replaced.snapshot.time, has_quorum=False)
         return point if replaced.is_behind(point) else survivor
 

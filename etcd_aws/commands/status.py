@@ -26,7 +26,7 @@ from etcd_aws_cluster.api.version import VERSION
 
 from ..client.functions import status_reader
 from ..client.group import REPLACING, what_keeps_instances
-from ..client.health import health, unhealthy_members, versions
+from ..client.health import SAVE_BY_HAND, health, is_unreadable, unhealthy_members, versions
 from ..client.patching import describe_patching
 from ..console import say
 from ..errors import CommandError
@@ -242,11 +242,16 @@ def _alarms(status: Status) -> Iterator[Text]:
     """Yield each alarm with its remedy."""
     # What heals automatically does so only if the controller runs.
     order = ["ControllerNotRunning", *ALARMS]
+    is_unavailable = health(status) == "unavailable"
+    is_data_at_risk = is_unavailable or any(ALARMS[name].is_data_at_risk for name in status["alarms"] if name in ALARMS)
     for name in sorted(status["alarms"], key=lambda name: order.index(name) if name in order else len(order)):
         if name == "ChangesRefused" and status["plan"]["decision"] == "Refuse":
             continue  # the reason, which comes below, says more
+        if name == "QuorumAtRisk" and is_unavailable:
+            continue  # the quorum is already lost
         if advice := ALARMS.get(name):
-            yield Text(f"{name}: {advice.notice}", style="yellow" if advice.is_advisory else "red")
+            notice = advice.notice_without_reassurance if is_data_at_risk else advice.notice
+            yield Text(f"{name}: {notice}", style="yellow" if advice.is_advisory else "red")
             yield Text(f"  First: {advice.first.format(cluster=status['cluster'])}", style="bold")
         else:  # a newer function's
             yield Text(name, style="red")
@@ -256,6 +261,9 @@ def _alarms(status: Status) -> Iterator[Text]:
         yield Text(f"The controller last ran at {to_minute(last_run_at)}, {ago} ago", style="red")
     for names, cause in unhealthy_members(status):
         yield Text(f"{names} unhealthy: {cause}", style="red")
+    if is_unavailable and any(map(is_unreadable, status["members"] or ())):
+        yield Text("A member that is running may hold writes that no backup has. Do not terminate it.", style="bold")
+        yield Text(f"  {SAVE_BY_HAND}")
     if status.get("alarms_error"):
         yield Text(f"CloudWatch's alarms: unknown. {status['alarms_error']}", style="yellow")
 

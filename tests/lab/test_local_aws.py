@@ -290,7 +290,7 @@ def test_destroy_deletes_a_stack_whose_deletion_hangs_or_has_failed(lab: Lab, is
     if is_retained:
         lab.control.tell(f"/instances/{instance_id}/expire")
         lab.wait_for(lambda: status(lab) == "DELETE_FAILED", SETTLE_S, "the deletion to fail")
-    with pytest.raises(CommandError, match="If you do not need its data, add --force"):
+    with pytest.raises(CommandError, match="do not need it, add --force"):
         destroy(lab, force=False)  # it has served, though there is no record of a cluster
     assert f"It terminates these instances: {instance_id}" in destroy(lab)
     assert_nothing_is_left(lab)

@@ -24,6 +24,7 @@ CA_ALARM_DAYS = 90
 NAME_IN_CLOUDWATCH = r".*Monitoring([A-Za-z]+?)[0-9A-F]{8}"
 """Finds an alarm's name in its logical ID. It takes the last match, because the names of the stack and of the user's
 constructs come first."""
+_DATA_IS_SAFE = "Data is safe, but "
 
 
 class Feature(Enum):
@@ -81,6 +82,17 @@ class Alarm(NamedTuple):
     in_status: int = 0
     is_urgent: bool = False
     is_advisory: bool = False
+
+    @property
+    def is_data_at_risk(self) -> bool:
+        """Whether the notice warns that data is, or may be, at risk."""
+        return not self.notice.startswith(_DATA_IS_SAFE)
+
+    @property
+    def notice_without_reassurance(self) -> str:
+        """The notice without "Data is safe", which is not true while data is at risk for another reason."""
+        symptom = self.notice.removeprefix(_DATA_IS_SAFE)
+        return symptom if symptom.startswith("etcd") else symptom[0].upper() + symptom[1:]
 
     @property
     def urgency(self) -> str:

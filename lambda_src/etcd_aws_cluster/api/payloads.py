@@ -160,7 +160,7 @@ class InstanceRow(TypedDict):
 
 
 class MemberRow(TypedDict):
-    """A member of etcd."""
+    """A member of etcd. ``running`` says that etcd responds at its address, with or without a quorum."""
 
     id: str | None
     instance: str | None
@@ -174,6 +174,7 @@ class MemberRow(TypedDict):
     used_bytes: int | None
     certificate_ends_at: str | None
     error: NotRequired[str]
+    running: NotRequired[bool]
 
 
 class EtcdAlarmRow(TypedDict):

@@ -24,6 +24,12 @@ from .execute import MAX_TRIES, ActionExecutor
 
 _MAX_PARALLEL_READS = 32
 _HEARTBEAT_INTERVAL_S = 60
+_OUTAGES = {
+    Metric.QUORUM_LOST: "the cluster has no quorum (QuorumLost)",
+    Metric.NO_SPACE: "the database is full (NoSpace)",
+    Metric.CORRUPT: "the members have different data (Corrupt)",
+    Metric.DATA_NOT_SAVED: "the cluster is stopping, but its final snapshot failed (DataNotSaved)",
+}
 
 
 class BackgroundTask(NamedTuple):
@@ -182,6 +188,9 @@ class Reconciler:
         )
         for name, value in values.items():
             self.telemetry.gauge(name, value)
+        for metric, problem in _OUTAGES.items():
+            if values.get(metric):
+                self.telemetry.outage(problem)
 
 
 def _carry_out(view: View, decision: Decision, executor: ActionExecutor, log: _DecisionLog) -> Decision:

@@ -46,6 +46,10 @@ class Telemetry:
         logger.warning(message, extra=facts, exc_info=None if is_expected else error)
         self.count(metric)
 
+    def outage(self, problem: str) -> None:
+        """Log that the cluster is unavailable or its data is at risk. The problem has its own metric."""
+        logger.warning("outage", extra={"error": problem})
+
     def gauge(self, name: Metric, value: float) -> None:
         """Set a metric. The last value in a run counts."""
         self._values[name] = value

@@ -247,6 +247,7 @@ def _members(view: View) -> Sequence[MemberRow] | None:
     members = current_record(view, record, membership).members if membership else record.members
     leader = membership.leader if membership else None
     errors = {urlsplit(s.endpoint).hostname: s.error for s in view.statuses if s.error}
+    running = {urlsplit(s.endpoint).hostname for s in view.statuses if s.is_running}
     answers = {s.member_id: s for s in view.answering() if s.cluster_id == record.cluster_id}
     newest = max((s.raft_index for s in answers.values()), default=0)
     found: list[MemberRow] = []
@@ -268,6 +269,7 @@ def _members(view: View) -> Sequence[MemberRow] | None:
                 "used_bytes": status.used_bytes,
                 "certificate_ends_at": _time(status.certificate_ends_at),
                 "error": errors.get(address, ""),
+                "running": address in running,
             }
         )
     return found

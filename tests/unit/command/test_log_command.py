@@ -12,6 +12,7 @@ from etcd_aws.commands.log import ControllerLog, _problems
 from etcd_aws.errors import CommandError
 from tests.unit.aws.stubs import SESSION, scripted
 
+HEALTHY = {"well": True, "voters": 3, "failure_tolerance": 1, "plan": {}}
 _LINES = [
     "INIT_START Runtime Version: python:3.14",
     '{"level": "ERROR", "message": "cut',
@@ -24,7 +25,7 @@ _LINES = [
 
 @pytest.mark.parametrize(("lines", "problems"), [(_LINES, 3), (_LINES[:3], 0)])
 def test_only_problems_are_shown(monkeypatch: pytest.MonkeyPatch, lines: list[str], problems: int) -> None:
-    monkeypatch.setattr(Function, "invoke", lambda _: {"log_group": "controller"})
+    monkeypatch.setattr(Function, "invoke", lambda _: HEALTHY | {"log_group": "controller"})
     logs: Any = SESSION.client("logs")
     monkeypatch.setattr(SESSION, "client", lambda _name, **_: logs)
     with scripted(logs) as stub:

@@ -28,6 +28,7 @@ class Stack:
         point: What the backup function chooses.
         inspections: Its verdicts by version. Other snapshots pass.
         final: What it adds to a snapshot of the replaced data.
+        member: What the status function reports of the one member, unless it fails with ``status_error``.
         new_cluster: The states that the record goes through once the group has its size again.
         calls: The calls that would change something.
     """
@@ -40,6 +41,9 @@ class Stack:
         self.point = {"snapshot": BACKUP.sent(), "time": BACKUP.time, "cluster": "c1", "revision": 9, "pieces": 0}
         self.point |= {"notes": [], "doubts": [], "origin": "", "has_quorum": True}
         self.inspections, self.final = {}, {}
+        self.member = {"healthy": False, "instance": "i-1", "address": "", "error": "connection refused"}
+        self.member |= {"instance_state": "running", "version": None, "behind": None}
+        self.status_error = None
         self.new_cluster = iter([{"state": "existing", "generation": 2}])
         self.calls, self.said, self.now = [], [], 0.0
 
@@ -68,9 +72,10 @@ class Stack:
             return self.point
         if "list" in event:
             return [BACKUP.sent()]
-        member = {"healthy": False, "instance": "i-1", "address": "", "error": "connection refused"}
+        if self.status_error:
+            raise self.status_error
         plan = {"because": "the members are restoring the snapshot", "detail": ""}
-        return {"cluster": "orders", "alarms": [], "plan": plan, "members": [member]}
+        return {"cluster": "orders", "alarms": [], "plan": plan, "members": [self.member]}
 
     # boto3
 
@@ -216,7 +221,7 @@ def test_a_survivor_is_inspected_too_if_the_quorum_is_lost_during_the_question(s
 
 def test_an_unresponsive_member_that_may_have_newer_data_needs_force(stack):
     stack.lose_quorum(silent=["i-1"])
-    assert stack.refuses("If they are lost, add --force")
+    assert stack.refuses("add --force")
     assert stack.restore(force=True) == "replaced"
 
 

@@ -1,0 +1,116 @@
+"""Saves a cluster's data before its instances are terminated, and names the members whose data is not saved."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from typing import Any, NamedTuple
+
+from boto3.session import Session
+from botocore.exceptions import BotoCoreError
+
+from etcd_aws_cluster.api.payloads import MemberRow
+
+from ..console import Consent
+from ..errors import CommandError
+from .backups import BackupClient, ReplacedData
+from .functions import status_reader
+from .health import SAVE_BY_HAND, is_running
+
+_MAX_ERROR_CHARS = 300
+_GONE_STATES = frozenset({"shutting-down", "terminated", "absent"})
+"""EC2's states of an instance that can never run again."""
+
+
+class Unsaved(NamedTuple):
+    """Instances that may hold writes that no snapshot has.
+
+    Attributes:
+        running: Those on which etcd responds.
+        others: Those on which it does not respond, or of which that is unknown.
+    """
+
+    running: list[str]
+    others: list[str]
+
+
+class FinalSnapshot:
+    """The final snapshot of one cluster, with the operator's consent to lose what it lacks."""
+
+    def __init__(self, session: Session, cluster: str, consent: Consent, say: Callable[[str], object]) -> None:
+        self._backups = BackupClient(session, cluster)
+        self._read_status = status_reader(session, cluster)
+        self._consent = consent
+        self._say = say
+
+    def take(self, group: Mapping[str, Any]) -> ReplacedData | None:
+        """Take the snapshot. If that fails and the operator agrees to continue without it, return None.
+
+        Raises:
+            CommandError: The operator did not agree. Nothing was changed.
+        """
+        try:
+            replaced = self._backups.take_final()
+        except CommandError as error:
+            self._say(f"There is no final snapshot of its data: {str(error)[:_MAX_ERROR_CHARS]}")
+            unsaved = self.report_unsaved(group, _instances_with_data(group))
+            self._consent.accept("lose what was written since the last backup", _remedy(unsaved), error)
+            return None
+
+        self._say(f"Took a final snapshot of its data: {replaced.snapshot.name}")
+        return replaced
+
+    def accept_unread_members(self, group: Mapping[str, Any], replaced: ReplacedData) -> None:
+        """Have the operator agree to lose the members that could not be compared with the snapshot's member.
+
+        Raises:
+            CommandError: The operator did not agree. Nothing was changed.
+        """
+        unsaved = self.report_unsaved(group, replaced.unresponsive)
+        if unsaved.running or unsaved.others:
+            self._consent.accept("lose the data of these instances", _remedy(unsaved))
+
+    def report_unsaved(self, group: Mapping[str, Any], unread: Collection[str]) -> Unsaved:
+        """Print and return which of the unread instances still exist."""
+        unsaved = self._classify(sorted(set(unread) & {instance["InstanceId"] for instance in group["Instances"]}))
+        for instance in unsaved.running:
+            self._say(f"{instance} is running, but its data could not be read. It may hold writes that no backup has.")
+        for instance in unsaved.others:
+            self._say(f"{instance} could not be read. Its disk may hold writes that no backup has.")
+        if unsaved.running or unsaved.others:
+            self._say(SAVE_BY_HAND)
+        return unsaved
+
+    def _classify(self, instances: list[str]) -> Unsaved:
+        members = self._members() if instances else {}
+        unsaved = Unsaved(running=[], others=[])
+        for instance in instances:
+            member = members.get(instance)
+            if member is not None and member["instance_state"] in _GONE_STATES:
+                continue
+            if member is not None and is_running(member):
+                unsaved.running.append(instance)
+            else:
+                unsaved.others.append(instance)
+        return unsaved
+
+    def _members(self) -> dict[str | None, MemberRow]:
+        """Return the members by instance. The documented policy for ``destroy`` does not allow reading the status."""
+        try:
+            members = self._read_status()["members"] or ()
+        except (CommandError, BotoCoreError):
+            return {}
+        return {member["instance"]: member for member in members}
+
+
+def _instances_with_data(group: Mapping[str, Any]) -> list[str]:
+    """Return the instances that have been in service."""
+    instances = group["Instances"]
+    return [instance["InstanceId"] for instance in instances if not instance["LifecycleState"].startswith("Pending")]
+
+
+def _remedy(unsaved: Unsaved) -> str:
+    if unsaved.running:
+        return f"Save the data of {', '.join(unsaved.running)} first. To continue after that, add --force"
+    if unsaved.others:
+        return "If you have saved that data or do not need it, add --force"
+    return "To lose what was written since the last backup, add --force"

@@ -1,0 +1,107 @@
+"""What ``restore`` and ``destroy`` say about members whose data they could not save."""
+
+import pytest
+
+from etcd_aws.client.functions import Function
+from etcd_aws.commands.destroy import DestroyCommand
+from etcd_aws.commands.restore import RestoreCommand
+from etcd_aws.errors import CommandError
+from tests.unit.command.test_restore_command import Stack, stack  # noqa: F401 - a fixture
+
+# ruff: noqa: F811 - the fixture is an argument
+
+LOGIN_TIMEOUT = "POST https://10.0.0.4:2379/v3/auth/authenticate: TimeoutError: The read operation timed out"
+UNREADABLE = {"running": True, "error": "it knows no leader, and a login needs a quorum"}
+UNREADABLE_IN_0_4_0 = {"error": LOGIN_TIMEOUT}
+each_command = pytest.mark.parametrize("command", ["restore", "destroy"])
+
+
+def run(stack: Stack, command, *, force=False):
+    if command == "restore":
+        RestoreCommand(stack, "orders", ask=False, force=force, say=stack.said.append).run("latest")
+    else:
+        (group,) = stack.describe_auto_scaling_groups()["AutoScalingGroups"]
+        DestroyCommand(stack, "orders", ask=False, force=force, say=stack.said.append)._save_data(group)
+
+
+def refusal(stack, command):
+    """Return all that a refused command has printed."""
+    with pytest.raises(CommandError, match="nothing was changed") as raised:
+        run(stack, command)
+    assert not stack.calls
+    return "\n".join([*stack.said, str(raised.value)])
+
+
+@pytest.fixture
+def no_snapshot(stack, monkeypatch):
+    """The cluster has no quorum, and no member sends a snapshot."""
+
+    def invoke(_function, **event):
+        if "take" in event:
+            raise CommandError("the cluster has no quorum")
+        return stack.invoke(**event)
+
+    stack.lose_quorum()
+    monkeypatch.setattr(Function, "invoke", invoke)
+
+
+@each_command
+@pytest.mark.parametrize("member", [UNREADABLE, UNREADABLE_IN_0_4_0])
+@pytest.mark.usefixtures("no_snapshot")
+def test_a_running_member_that_cannot_be_read_is_never_called_lost(stack, command, member):
+    stack.member |= member
+    output = refusal(stack, command)
+    assert "i-1 is running" in output
+    assert "restore.md#save-a-members-data-by-hand" in output
+    assert "Save the data of i-1 first" in output
+    assert "lost" not in output
+
+
+@each_command
+def test_a_running_member_is_named_although_another_member_sent_a_snapshot(stack, command):
+    stack.lose_quorum(silent=["i-1"])
+    stack.member |= UNREADABLE
+    assert "Save the data of i-1 first" in refusal(stack, command)
+
+
+@each_command
+@pytest.mark.usefixtures("no_snapshot")
+def test_force_continues_and_still_names_the_running_member(stack, command):
+    stack.member |= UNREADABLE
+    run(stack, command, force=True)
+    assert any("i-1 is running" in line for line in stack.said)
+
+
+@each_command
+@pytest.mark.usefixtures("no_snapshot")
+def test_an_unresponsive_member_may_still_have_data(stack, command):
+    output = refusal(stack, command)
+    assert "i-1 could not be read" in output
+    assert "is running" not in output
+
+
+@each_command
+@pytest.mark.usefixtures("no_snapshot")
+def test_without_the_permission_to_read_the_status_each_instance_may_have_data(stack, command):
+    stack.status_error = CommandError("AccessDeniedException")
+    assert "i-1 could not be read" in refusal(stack, command)
+
+
+@each_command
+@pytest.mark.parametrize(("state", "needs_force"), [("terminated", False), ("stopped", True), ("unknown", True)])
+def test_only_a_terminated_instance_is_known_to_have_no_newer_data(stack, command, state, needs_force):
+    """Without a quorum, a terminated instance stays in the group, because its member cannot be removed."""
+    stack.lose_quorum(silent=["i-1"])
+    stack.member["instance_state"] = state
+    if needs_force:
+        assert "add --force" in refusal(stack, command)
+    else:
+        run(stack, command)
+        assert not any("could not be read" in line for line in stack.said)
+
+
+def test_a_restore_to_an_earlier_time_names_a_running_member_too(stack):
+    stack.lose_quorum(silent=["i-1"])
+    stack.member |= UNREADABLE
+    assert stack.restore("2026-01-17 03:14 UTC") == "backup"
+    assert any("i-1 is running" in line for line in stack.said)

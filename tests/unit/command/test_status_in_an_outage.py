@@ -1,0 +1,109 @@
+"""What ``etcd-aws status`` and ``etcd-aws logs`` say while a cluster is unavailable."""
+
+from dataclasses import replace
+
+import pytest
+
+from etcd_aws.client.functions import Function
+from etcd_aws.commands.log import ControllerLog
+from etcd_aws.commands.status import show, show_status
+from etcd_aws_cluster.api.alarms import ALARMS
+from etcd_aws_cluster.core.model import MemberStatus
+from etcd_aws_cluster.status.function import add_alarms, describe
+from tests.unit.aws.stubs import SESSION
+from tests.unit.command.test_status import hang, observed, status
+from tests.unit.controller.test_full_database import Full
+from tests.unit.runtime.test_settings import read
+from tests.world import formed
+
+NO_LOGIN = "it knows no leader, and a login needs a quorum"
+
+
+def printed(capsys, report):
+    show(show_status(report))
+    return capsys.readouterr().out
+
+
+def without_quorum():
+    world = formed()
+    hang(world, *world.group.in_service()[1:])
+    return world
+
+
+def with_unreadable_survivor():
+    view = observed(without_quorum())
+    (survivor,) = view.answering()
+    others = [member for member in view.statuses if member is not survivor]
+    unreadable = MemberStatus(endpoint=survivor.endpoint, version="3.7.4", error=NO_LOGIN, reports_no_leader=True)
+    return describe(replace(view, statuses=(unreadable, *others)), read())
+
+
+def test_a_member_that_accepts_no_login_is_reported_as_running(capsys):
+    report = with_unreadable_survivor()
+    assert [member["running"] for member in report["members"]] == [True, False, False]
+
+    output = printed(capsys, report)
+    assert f"i-0001 is unhealthy: etcd is running, but cannot be read: {NO_LOGIN}" in output
+    assert "restore.md#save-a-members-data-by-hand" in output
+
+
+def test_the_same_member_is_recognized_in_the_status_of_an_earlier_stack(capsys):
+    report = with_unreadable_survivor()
+    for member in report["members"]:
+        del member["running"]
+    report["members"][0]["error"] = "POST https://10.0.0.4:2379/v3/auth/authenticate: TimeoutError: timed out"
+
+    output = printed(capsys, report)
+    assert "i-0001 is unhealthy: etcd is running, but cannot be read" in output
+    assert output.count("is running, but") == 1
+
+
+def test_a_survivor_that_can_be_read_needs_no_rescue_by_hand(capsys):
+    assert "by hand" not in printed(capsys, status(without_quorum()))
+
+
+def test_a_lost_quorum_is_not_also_called_at_risk(capsys):
+    report = status(without_quorum())
+    assert {"QuorumLost", "QuorumAtRisk"} <= set(report["alarms"])
+    assert "QuorumAtRisk" not in printed(capsys, report)
+
+
+@pytest.mark.parametrize("danger", ["QuorumLost", "Corrupt", "DataNotSaved", "ChangesRefused"])
+def test_no_alarm_calls_the_data_safe_while_another_says_that_it_is_at_risk(capsys, danger):
+    reassuring = [name for name, alarm in ALARMS.items() if "Data is safe" in alarm.notice]
+    output = printed(capsys, add_alarms(status(formed()), [danger, *reassuring]))
+    assert "at risk" in output
+    assert "Data is safe" not in output
+    assert "BackupOverdue: Recent snapshots are missing." in output
+    assert "NoLeader: etcd has no leader" in output
+
+
+def test_logs_reports_an_outage_that_the_controller_has_not_logged(monkeypatch):
+    report = status(without_quorum()) | {"log_group": "controller"}
+    monkeypatch.setattr(Function, "invoke", lambda _: report)
+
+    output = ControllerLog(SESSION, "etcd").show([])
+    assert "etcd is unavailable (QuorumLost" in output
+    assert "etcd-aws status etcd" in output
+    assert "no errors" not in output
+
+
+def test_the_controller_logs_a_warning_in_each_run_without_a_quorum():
+    world = without_quorum()
+    assert not world.telemetry.outages
+    world.run()
+    assert world.telemetry.outages == ["the cluster has no quorum (QuorumLost)"]
+
+
+def test_the_controller_logs_a_warning_while_the_database_is_full():
+    world = Full().world
+    world.run()
+    assert world.telemetry.outages == ["the database is full (NoSpace)"]
+
+
+def test_the_controller_logs_a_warning_while_the_members_have_different_data():
+    world = formed()
+    for instance in world.group.in_service()[:2]:
+        world.damage(instance)
+    world.run()
+    assert world.telemetry.outages == ["the members have different data (Corrupt)"]
