@@ -209,7 +209,7 @@ def test_if_most_members_are_lost_the_last_write_comes_back_from_the_one_that_is
 
     assert main(["restore", "etcd", "--yes", "--force", "--again"]) == 0
 
-    assert "One that is left has newer data" in capsys.readouterr().out
+    assert "A surviving member has the newest data" in capsys.readouterr().out
     assert (
         lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "right, and written after the final snapshot"
     )

@@ -40,7 +40,7 @@ def with_unreadable_survivor():
 
 def test_a_member_that_accepts_no_login_is_reported_as_running(capsys):
     report = with_unreadable_survivor()
-    assert [member["running"] for member in report["members"]] == [True, False, False]
+    assert [member["instance"] for member in report["members"] if member["running"]] == ["i-0001"]
 
     output = printed(capsys, report)
     assert f"i-0001 is unhealthy: etcd is running, but cannot be read: {NO_LOGIN}" in output
@@ -50,8 +50,8 @@ def test_a_member_that_accepts_no_login_is_reported_as_running(capsys):
 def test_the_same_member_is_recognized_in_the_status_of_an_earlier_stack(capsys):
     report = with_unreadable_survivor()
     for member in report["members"]:
-        del member["running"]
-    report["members"][0]["error"] = "POST https://10.0.0.4:2379/v3/auth/authenticate: TimeoutError: timed out"
+        if member.pop("running"):
+            member["error"] = "POST https://10.0.0.4:2379/v3/auth/authenticate: TimeoutError: timed out"
 
     output = printed(capsys, report)
     assert "i-0001 is unhealthy: etcd is running, but cannot be read" in output
