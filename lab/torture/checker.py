@@ -14,9 +14,9 @@ from lab.history import find_problems, some
 from lab.torture.faults import Kind
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
-    from lab.history import History
+    from lab.history import History, Write
     from lab.kv import Stored
 
 _CLUSTER: Final = re.compile(r'"cluster-id":"([0-9a-f]+)"')
@@ -26,6 +26,7 @@ _EXCEPTION: Final = re.compile(r"(?:\w+\.)*(\w+(?:Error|Exception))(?::|$)")
 # A snapshot fails with these if a fault has taken the quorum, the member or AWS away. Its caller tries again.
 _NO_SNAPSHOT: Final = frozenset({"NoQuorumError", "EtcdError", "SnapshotError", "UnusableSnapshotError", "AwsError"})
 _VERIFICATION_FAILED: Final = "verification failed"
+_MIN_REQUESTS: Final = {"writes": 20, "reads": 5}  # one second of service, at the slowest pace of the clients
 _TIMED_OUT: Final = "Task timed out"  # not an error: the next run continues the work
 
 
@@ -50,6 +51,7 @@ def judge(
         *two_leaders(etcd_logs),
         *differing_hashes(final.hashes),
         *wrong_membership(final),
+        *([] if final.has_authentication else ["authentication is disabled"]),
         *unexpected_errors(function_log),
     ]
 
@@ -65,6 +67,7 @@ class FinalState:
         record: the controller's record.
         hashes: hash of the keys at one revision, by client URL.
         kept: all that the writers wrote, read linearizable.
+        has_authentication: whether etcd reports that authentication is enabled.
     """
 
     desired: int
@@ -73,6 +76,29 @@ class FinalState:
     record: dict[str, Any] | None
     hashes: Mapping[str, int]
     kept: Mapping[str, Stored]
+    has_authentication: bool
+
+
+def too_few_requests(history: History, *, since: float, until: float) -> list[str]:
+    """Whether the clients were served too rarely between the first fault and the recovery to show anything.
+
+    A client that cannot connect or log in loses no write and reads nothing stale, so the other checks would pass.
+    """
+    served = {
+        "writes": sum(since <= write.began <= until for write in history.writes),
+        "reads": sum(since <= read.began <= until for read in history.reads),
+    }
+    return [
+        f"only {count} {name} succeeded from the first fault to the recovery, expected {_MIN_REQUESTS[name]} or more"
+        for name, count in served.items()
+        if count < _MIN_REQUESTS[name]
+    ]
+
+
+def stored_by(member_ids: Collection[int], writes: Sequence[Write]) -> list[Write]:
+    """The writes that one of these members is sure to have: a member applies all earlier writes before it responds."""
+    revision = max((write.header.revision for write in writes if write.header.member_id in member_ids), default=0)
+    return [write for write in writes if write.header.revision <= revision]
 
 
 def two_leaders(etcd_logs: Iterable[str]) -> list[str]:

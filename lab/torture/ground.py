@@ -1,15 +1,17 @@
-"""Runs seeds in one lab. A new lab is started after a failure, and before the journal gets long."""
+"""Runs seeds in one lab. A new lab is started after a failure, for other settings, and before the journal gets long."""
 
 from __future__ import annotations
 
 import contextlib
 import fcntl
 import itertools
+import json
 import shutil
 from typing import TYPE_CHECKING, Any, Final, Self
 
 from lab import Lab
 from lab.paths import CACHE
+from lab.settings import PRODUCTION
 from lab.torture.backups import disable_continuous_schedules
 from lab.torture.schedule import GRACE_S, Schedule
 from lab.torture.trial import WRITE_PAUSE_S, Result, Trial
@@ -20,9 +22,8 @@ if TYPE_CHECKING:
 
 FOLDER: Final = CACHE / "torture"
 SETTINGS: Final = {
-    # A fault sets the signer's clock an hour ahead. etcd would reject the certificates that it issues then.
-    "etcd:etcd_client_scheme": "http",
-    "etcd:etcd_peer_scheme": "http",
+    **PRODUCTION,
+    # The faults of a seed last for seconds, so the controller must not wait for minutes.
     "etcd:gather_window_s": "5",
     "etcd:formation_timeout_s": "40",
     "etcd:join_timeout_s": "20",
@@ -30,9 +31,16 @@ SETTINGS: Final = {
     "etcd:replacement_wait_s": "40",
     "etcd:unresponsive_grace_s": str(GRACE_S),
     "etcd:function_timeout_s": "15",
-    "etcd:continuous_backup": "true",  # it runs only in the seeds that send its events
-    "etcd:etcd_flags": "--compact-hash-check-time=1s",
+    "etcd:etcd_flags": "--compact-hash-check-time=1s",  # etcd finds a corrupt member within the seed
 }
+WITHOUT_TLS: Final = {
+    **SETTINGS,
+    "etcd:etcd_client_scheme": "http",
+    "etcd:etcd_peer_scheme": "http",
+    # Authentication stays enabled. Without a certificate, each client needs a password.
+    "etcd:clients": json.dumps([{**client, "password": True} for client in json.loads(PRODUCTION["etcd:clients"])]),
+}
+"""For the seeds that change the signer's clock (:attr:`Schedule.uses_tls`)."""
 _MOST_SEEDS: Final = 15
 _MOST_INSTANCES: Final = 20
 _KEPT_OF_AN_INSTANCE: Final = ("agent.log", "etcd.log", "etc/sysconfig/etcd-peers")
@@ -65,6 +73,7 @@ class Ground:
         self._folder = folder
         self._keep_all = keep_all
         self._lab: Lab | None = None
+        self._settings = SETTINGS
         self._seeds_run = 0
 
     def __enter__(self) -> Self:
@@ -79,8 +88,10 @@ class Ground:
         Raises:
             LabError: no lab could be started.
         """
-        if self._lab is None or self._seeds_run >= _MOST_SEEDS:
+        settings = SETTINGS if schedule.uses_tls else WITHOUT_TLS
+        if self._lab is None or settings != self._settings or self._seeds_run >= _MOST_SEEDS:
             self._down()
+            self._settings = settings
             self._lab = self._up()
         self._seeds_run += 1
         trial = Trial(self._lab, schedule, write_pause_s)
@@ -105,7 +116,7 @@ class Ground:
         lab = Lab(self._folder, links=True, small_disks=True, clock_steps=True)
         lab.start()
         try:
-            lab.deploy(SETTINGS)
+            lab.deploy(self._settings)
             lab.autoscaling.update_auto_scaling_group(
                 AutoScalingGroupName=lab.state.cluster, MinSize=0, MaxSize=_MOST_INSTANCES, HealthCheckGracePeriod=0
             )

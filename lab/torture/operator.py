@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import json
 import math
-import os
 import subprocess
 import sys
 import threading
@@ -17,10 +16,8 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from etcd_aws_cluster.api.parameters import Parameter
 from lab.control import ControlError
-from lab.deployment import aws_environment
 from lab.history import Restore
 from lab.kv import FAILURES, Kv
-from lab.loopback_only import sealed
 from lab.paths import ROOT, LabError
 from lab.torture.faults import NEW_CLUSTER, Kind, Variant
 
@@ -162,7 +159,7 @@ class Operator:
 
     def _do_data_differ(self) -> bool:
         """Whether etcd has found corruption. Then the instances are kept, and the runbook says to set the size back."""
-        with Kv() as kv:
+        with Kv(self._lab.tls) as kv:
             for url in self._roster.urls():
                 with contextlib.suppress(*FAILURES):
                     return "CORRUPT" in str(kv.post(url, "/v3/maintenance/status", {}).get("errors"))
@@ -212,7 +209,7 @@ class Operator:
 
     def _compact(self) -> None:
         """Do what etcd does once an hour. The members compare their data afterwards."""
-        with Kv() as kv:
+        with Kv(self._lab.tls) as kv:
             for url in self._roster.urls():
                 with contextlib.suppress(*FAILURES):
                     kv.post(url, "/v3/kv/compaction", {"revision": self._history.writes[-1].header.revision})
@@ -240,7 +237,7 @@ class Operator:
         write = self._history.writes[0]  # the reader has long moved on to later keys
         with contextlib.suppress(LabError):  # an earlier try may have changed it already
             self._lab.change_byte(instance_id, write.value.encode())
-        with Kv() as kv:
+        with Kv(self._lab.tls) as kv:
             _, found = kv.get(self._roster.url(instance_id), write.key)
         if found is None or found.value == write.value:
             raise LabError(f"{instance_id} has {found} for {write.key}")
@@ -311,7 +308,7 @@ class Operator:
     def _command(self, command: str, *options: str) -> None:
         """Run ``etcd-aws``. Unlike :meth:`Lab.etcd_aws`, end it if it takes too long: a restore waits long."""
         state = self._lab.state
-        environment = sealed({**os.environ, **aws_environment(state.aws_endpoint), "PYTHONUNBUFFERED": "1"})
+        environment = {**self._lab.operator_environment(), "PYTHONUNBUFFERED": "1"}
         arguments = [sys.executable, "-m", "etcd_aws", command, state.cluster, *options]
         began, deadline = time.time(), time.monotonic() + _PATIENCE_S
         with subprocess.Popen(

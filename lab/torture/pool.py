@@ -81,7 +81,7 @@ class _Worker:
         ended = f"ended with {self.process.exitcode}" if not self.process.is_alive() else f"hung for {_LONGEST_S:g} s"
         self.process.kill()
         self.process.join()
-        return Result(seed, Schedule.of(seed).size, problems=[f"runner: the process of this lab {ended}"])
+        return _not_run(seed, f"the process of this lab {ended}")
 
     def end(self) -> None:
         if self.process.is_alive():
@@ -91,6 +91,11 @@ class _Worker:
         self.process.join()
 
 
+def _not_run(seed: int, reason: str) -> Result:
+    schedule = Schedule.of(seed)
+    return Result(seed, schedule.size, schedule.settings, problems=[f"runner: {reason}"])
+
+
 def _work(number: int, seeds: Any, results: Any, *, keep_all: bool) -> None:  # noqa: ANN401  # queues
     processes.dies_with_parent()
     with own_folder() as folder, Ground(folder, keep_all=keep_all) as ground:
@@ -98,5 +103,5 @@ def _work(number: int, seeds: Any, results: Any, *, keep_all: bool) -> None:  # 
             try:
                 result = ground.run(Schedule.of(seed))
             except Exception as error:  # noqa: BLE001  # the next seed gets a new lab
-                result = Result(seed, Schedule.of(seed).size, problems=[f"runner: {type(error).__name__}: {error}"])
+                result = _not_run(seed, f"{type(error).__name__}: {error}")
             results.put((number, result))

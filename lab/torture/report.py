@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -16,15 +17,17 @@ def line(result: Result) -> str:
     verdict = "passed" if result.passed else f"FAILED: {result.problems[0][:300]}"
     return (
         f"seed {result.seed:4}  size {result.size}  {result.seconds:5.1f} s  {result.writes:5} writes  "
-        f"gap {result.longest_gap_s:5.2f} s  {result.replaced} replaced  {verdict}  [{faults}]"
+        f"gap {result.longest_gap_s:5.2f} s  {result.replaced} replaced  {result.settings}  {verdict}  [{faults}]"
     )
 
 
 def total(results: Sequence[Result]) -> str:
     """The sum of all seeds."""
     failed = ", ".join(str(result.seed) for result in results if not result.passed)
+    by_settings = Counter(result.settings for result in results)
+    settings = ", ".join(f"{count} with {name}" for name, count in sorted(by_settings.items()))
     return (
-        f"{len(results)} seeds, failed: {failed or 'none'}; "
+        f"{len(results)} seeds ({settings}), failed: {failed or 'none'}; "
         f"{sum(each.writes for each in results)} writes acknowledged, {sum(each.lost for each in results)} lost; "
         f"{sum(each.replaced for each in results)} instances replaced"
     )

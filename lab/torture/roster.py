@@ -20,9 +20,11 @@ class Roster:
     Args:
         lab: the lab.
         after: number of the last journal entry before this seed.
+        scheme: of the client URLs.
     """
 
-    def __init__(self, lab: Lab, after: int) -> None:
+    def __init__(self, lab: Lab, after: int, scheme: str) -> None:
+        self._scheme = scheme
         self._lab = lab
         self._after = after
         self._states: dict[str, str] = {}
@@ -57,7 +59,7 @@ class Roster:
 
     def url(self, instance_id: str) -> str:
         """An instance's client URL."""
-        return f"http://{self._addresses[instance_id]}:2379"
+        return f"{self._scheme}://{self._addresses[instance_id]}:2379"
 
     def lost(self, instance_id: str) -> None:
         """Note that an instance's power was cut."""

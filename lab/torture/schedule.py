@@ -22,7 +22,7 @@ _SHORT_S: Final = 3.0  # well within the grace period
 _TRIES: Final = 30
 _MAJORITY_LOST_PART: Final = 0.05
 _FROM_FORMATION_PART: Final = 0.45  # of the schedules that need no formed cluster
-_CONTINUOUS_PART: Final = 0.4
+_CONTINUOUS_PART: Final = 0.4  # of the schedules with a restore that needs no stored changes
 _SIZE_5_PART: Final = 0.33
 _EARLY_PART: Final = 0.5  # of the faults of a schedule that begins with the formation
 _FORMS_S: Final = 4.0
@@ -146,7 +146,7 @@ class Schedule:
     from_formation: bool
     faults: tuple[Fault, ...]
     retains: bool = True
-    continuous_backup: bool = False
+    continuous_backup: bool = True
 
     @classmethod
     def of(cls, seed: int) -> Schedule:
@@ -167,15 +167,13 @@ class Schedule:
                     chosen += more
                     break
         faults, retains = _in_order(chosen), draw.choice([False, True])
-        # Stored changes are ordered by the function's clock.
-        continuous = draw.random() < _CONTINUOUS_PART and all(each.kind is not Kind.CLOCK_STEPPED for each in faults)
         return cls(
             seed=seed,
             size=size,
             from_formation=from_formation,
             faults=faults,
             retains=retains,
-            continuous_backup=continuous or any(fault.what in _NEED_CHANGES for fault in faults),
+            continuous_backup=_stores_changes(draw, faults),
         )
 
     def has(self, *kinds: Kind) -> bool:
@@ -186,6 +184,20 @@ class Schedule:
     def loses_majority(self) -> bool:
         """Whether the majority of the disks is destroyed for good."""
         return self.has(Kind.MAJORITY_LOST)
+
+    @property
+    def uses_tls(self) -> bool:
+        """Whether it runs with TLS. etcd would reject the certificates of a signer whose clock is ahead."""
+        return not self.has(Kind.CLOCK_STEPPED)
+
+    @property
+    def settings(self) -> str:
+        """How its cluster differs from that of ``etcd-aws init --production``, for a report."""
+        features = {"TLS": self.uses_tls, "continuous backup": self.continuous_backup}
+        missing = [name for name, is_enabled in features.items() if not is_enabled]
+        if missing:
+            return f"production settings without {' and '.join(missing)}"
+        return "production settings"
 
     @property
     def desired(self) -> int:
@@ -200,9 +212,8 @@ class Schedule:
     def __str__(self) -> str:
         start = ", from its formation" if self.from_formation else ""
         policy = "" if self.retains else ", without retention"
-        backup = ", with continuous backup" if self.continuous_backup else ""
         faults = "".join(f"  {fault}\n" for fault in self.faults)
-        return f"seed {self.seed}: size {self.size}{start}{policy}{backup}\n{faults}"
+        return f"seed {self.seed}: size {self.size}{start}{policy}, {self.settings}\n{faults}"
 
 
 def is_survivable(size: int, faults: Sequence[Fault], *, from_formation: bool) -> bool:
@@ -293,6 +304,16 @@ def _fits(chosen: Sequence[Fault], more: Sequence[Fault]) -> bool:
     if Kind.CORRUPTED in kinds and {Kind.ETCD_KILLED, Kind.TWO_ETCDS_KILLED} & set(kinds):
         return False
     return all(sum(kind in once for kind in kinds) <= 1 for once in _ONCE)
+
+
+def _stores_changes(draw: random.Random, faults: Sequence[Fault]) -> bool:
+    """Whether continuous backup runs. It does, with two exceptions."""
+    if any(fault.kind is Kind.CLOCK_STEPPED for fault in faults):
+        return False  # stored changes are ordered by the function's clock
+    if any(fault.kind in RESTORES and fault.what not in _NEED_CHANGES for fault in faults):
+        # Without --production there are only snapshots, and a restore from them has to be tested too.
+        return draw.random() < _CONTINUOUS_PART
+    return True
 
 
 def _in_order(faults: Sequence[Fault]) -> tuple[Fault, ...]:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from etcd_aws_cluster.api.parameters import Parameter
 from lab.clients import Clients
-from lab.history import History, Read, Restore, Seen, Write, foreign_clusters, lost_writes
+from lab.history import History, Read, Restore, Seen, Write, foreign_clusters, lost_writes, some
 from lab.paths import LabError, etcd_version
 from lab.torture import checker
 from lab.torture.backups import Backups
@@ -50,6 +50,7 @@ class Result:
     """The result of one seed.
 
     Attributes:
+        settings: those of its cluster (:attr:`Schedule.settings`).
         etcd: its version.
         applied: each fault with its targets, and why it could not be done if so.
         problems: what is wrong; nothing if it passed.
@@ -63,6 +64,7 @@ class Result:
 
     seed: int
     size: int
+    settings: str
     etcd: str = ""
     applied: list[dict[str, Any]] = field(default_factory=list)
     seconds: float = 0.0
@@ -98,7 +100,7 @@ class Trial:
         self._lab = lab
         self._write_pause_s = write_pause_s
         self._schedule = schedule
-        self.result = Result(schedule.seed, schedule.size, etcd_version(Path(lab.state.etcd)))
+        self.result = Result(schedule.seed, schedule.size, schedule.settings, etcd_version(Path(lab.state.etcd)))
         self._backups = Backups(lab)
         self.history = History()
         self.roster: Roster | None = None
@@ -132,8 +134,8 @@ class Trial:
         schedule, lab = self._schedule, self._lab
         self._reset_lab()
         epoch_ms = int(time.time() * 1000)
-        roster = self.roster = Roster(lab, lab.newest_transition())
-        clients = Clients(roster.urls, writers=_WRITERS, pause_s=self._write_pause_s)
+        roster = self.roster = Roster(lab, lab.newest_transition(), "https" if schedule.uses_tls else "http")
+        clients = Clients(roster.urls, lab.tls, writers=_WRITERS, pause_s=self._write_pause_s)
         self.history = clients.history
         operator = Operator(lab, roster, self.history, self._backups, schedule.size)
         self._commands = operator.transcript
@@ -162,20 +164,30 @@ class Trial:
                     self._settle(schedule.desired)
                     injector.undo_all()
                     self._settle(schedule.desired)
-                    self._wait_for_writes()
-                self.result.settled_s = round(time.monotonic() - undone, 1)
-            if not schedule.loses_majority:
-                if schedule.continuous_backup:
-                    self._backups.verify_new_snapshot(lambda: lab.etcdctl.run("put", "verified", "last"))
-                self._judge(clients, injector.done, epoch_ms)
-                if schedule.seed % _RESTORE_EACH == 0:
-                    self._lose_everything(clients, operator)
+                recovered = time.monotonic()
+                self.result.settled_s = round(recovered - undone, 1)
+                self.result.problems += checker.too_few_requests(self.history, since=began, until=recovered)
+                if not schedule.loses_majority:
+                    self._wait_for_clients()
+            self._check_data(clients, operator, injector.done, epoch_ms)
         finally:
             operator.abort()
             self.result.applied = [_as_json(each) for each in injector.done]
             injector.undo_all()
             with contextlib.suppress(Exception):  # only for the reader of a failed seed
                 self.log = lab.function_log(since_ms=epoch_ms)
+
+    def _check_data(self, clients: Clients, operator: Operator, applied: list[Applied], epoch_ms: int) -> None:
+        """Compare the cluster and its backups with what the clients saw. The clients have stopped."""
+        if self._schedule.loses_majority:
+            self._restore_from_survivor(clients, operator)
+            return
+
+        if self._schedule.continuous_backup:
+            self._backups.verify_new_snapshot(lambda: self._lab.etcdctl.run("put", "verified", "last"))
+        self._judge(clients, applied, epoch_ms)
+        if self._schedule.seed % _RESTORE_EACH == 0:
+            self._lose_everything(clients, operator)
 
     def _reset_lab(self) -> None:
         """Remove what the last seed has left, and configure the group for this one."""
@@ -224,15 +236,20 @@ class Trial:
             self._backups.run_until(ended)
 
     def _prepare(self, operator: Operator) -> None:
-        """Give the cluster the past that some events need: writes, a snapshot, a comparison of the members."""
+        """Give the cluster a past: writes, and for some events a snapshot and a comparison of the members."""
+        self._wait_for_clients()
         if self._schedule.has(Kind.CORRUPTED, *RESTORES):
-            self._wait_for_writes()
             operator.prepare(compare=self._schedule.has(Kind.CORRUPTED))
 
-    def _wait_for_writes(self) -> None:
-        """Wait until the present cluster has acknowledged some more writes."""
-        enough = len(self.history.writes) + 2 * _WRITERS
-        self._lab.wait_for(lambda: len(self.history.writes) >= enough, SETTLE_S, "the cluster to accept writes")
+    def _wait_for_clients(self) -> None:
+        """Wait until the present cluster has served each writer and the reader. Each has a login of its own."""
+        history, now = self.history, time.monotonic()
+
+        def all_are_served() -> bool:
+            writers = {write.key.rpartition("/")[0] for write in list(history.writes) if write.began > now}
+            return len(writers) == _WRITERS and any(read.began > now for read in list(history.reads))
+
+        self._lab.wait_for(all_are_served, SETTLE_S, "the cluster to serve each client")
 
     def _serve_until(self, ended: threading.Event, clients: Clients) -> None:
         """Start the clients when the first instance is in service: before that there is no cluster to write to."""
@@ -303,6 +320,7 @@ class Trial:
             record=lab.record(),
             hashes=etcdctl.hashes(),
             kept=kept,
+            has_authentication=self._has_authentication(),
         )
         self.log = lab.function_log(since_ms=epoch_ms)
         self.result.lost = len(lost_writes(history.durable_writes(), kept, shown=None))
@@ -332,6 +350,12 @@ class Trial:
         self.result.problems += [f"after the restore: {each}" for each in lost]
         if len(set(lab.etcdctl.hashes().values())) != 1:
             self.result.problems.append(f"after the restore, members differ: {lab.etcdctl.hashes()}")
+        if not self._has_authentication():
+            self.result.problems.append("after the restore, authentication is disabled")
+
+    def _has_authentication(self) -> bool:
+        status = json.loads(self._lab.etcdctl.run("auth", "status", "--write-out=json"))
+        return bool(status.get("enabled"))
 
     def _watch_the_refusal(self, injector: Injector, lost_at: float, epoch_ms: int) -> None:
         """The majority's disks are lost: the controller must change nothing, and the survivor stays."""
@@ -358,6 +382,20 @@ class Trial:
         problems += checker.unexpected_errors(self.log)
         problems += foreign_clusters(each.cluster_id for each in self.history.seen)
         problems += checker.two_leaders(self.etcd_logs())
+
+    def _restore_from_survivor(self, clients: Clients, operator: Operator) -> None:
+        """Restore as the runbook says. What a survivor has stored must be recovered, although no backup has it."""
+        survivors = self.roster.in_service() if self.roster else []
+        members = (self._lab.record() or {})["members"]
+        member_ids = {int(member["id"], 16) for member in members if member["instance"] in survivors}
+        stored = checker.stored_by(member_ids, self.history.writes)
+        if not stored:
+            raise LabError(f"the survivors {survivors} have acknowledged no write")
+
+        operator.run_restore("latest")
+        lost = lost_writes(stored, clients.kept(), shown=None)
+        self.result.lost += len(lost)
+        self.result.problems += some(f"after the restore from a survivor: {each}" for each in lost)
 
     def _refuses(self, since_ms: int) -> bool:
         time.sleep(_POLL_S)

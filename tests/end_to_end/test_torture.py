@@ -50,7 +50,7 @@ def test_a_restore_to_a_revision_beside_other_events_loses_only_later_writes(gro
         Fault(kind=Kind.ZONE_UNREACHABLE, at_s=0.2, zone=1, lasts_s=1),
         Fault(kind=Kind.RESTORED, at_s=2, what=Variant.REVISION),
     )
-    schedule = Schedule(seed=2, size=3, from_formation=False, faults=faults, continuous_backup=True)
+    schedule = Schedule(seed=2, size=3, from_formation=False, faults=faults)
     result = ground.run(schedule, write_pause_s=0.2)
     assert result.problems == []
     assert result.writes > result.rolled_back

@@ -57,6 +57,7 @@ FINAL = FinalState(
     record={"state": "existing", "members": [recorded("i-2", 18), recorded("i-1", 17)]},
     hashes={"http://a": 7, "http://b": 7},
     kept=kept(*WRITES),
+    has_authentication=True,
 )
 HISTORY = History(
     writes=WRITES,
@@ -69,6 +70,30 @@ LEADERS = ['"msg":"a1 became leader at term 2"', "b2 became follower at term 3\n
 def test_a_clean_history_has_no_problem() -> None:
     line = json.dumps({"level": "WARNING", "message": "run failed", "error_type": "AwsError"})
     assert checker.judge(HISTORY, FINAL, etcd_logs=LEADERS, function_log=[line, "START RequestId: 1"]) == []
+
+
+def test_a_cluster_that_has_lost_its_authentication_is_found():
+    final = replace(FINAL, has_authentication=False)
+    assert checker.judge(HISTORY, final, etcd_logs=LEADERS, function_log=[]) == ["authentication is disabled"]
+
+
+def test_a_survivor_has_all_writes_up_to_the_last_one_that_it_acknowledged():
+    by_survivor = replace(write(1), header=replace(header(2), member_id=7))
+    writes = [write(0), by_survivor, write(2)]
+    assert checker.stored_by({7}, writes) == writes[:2]
+    assert checker.stored_by({8}, writes) == []
+
+
+def test_clients_that_were_hardly_served_during_the_faults_are_found():
+    writes = [write(number) for number in range(100)]
+    reads = [Read(each.key, each.header, None, each.ended) for each in writes]
+    assert checker.too_few_requests(History(writes, reads), since=10, until=90) == []
+
+    (problem,) = checker.too_few_requests(History(writes, reads), since=10, until=19)
+    assert problem.startswith("only 10 writes succeeded")
+
+    (problem,) = checker.too_few_requests(History(writes, reads[:10]), since=10, until=90)
+    assert problem.startswith("only 0 reads succeeded")
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,9 @@ from collections import Counter
 
 import pytest
 
+from lab.settings import PRODUCTION
 from lab.torture.faults import NEW_CLUSTER, RESTORES, Fault, Kind, Variant
+from lab.torture.ground import SETTINGS
 from lab.torture.schedule import PHASE_S, Schedule, is_survivable
 
 MANY = [Schedule.of(seed) for seed in range(1, 601)]
@@ -80,6 +82,17 @@ def test_events_are_drawn_with_what_they_need():
         if schedule.has(Kind.CLOCK_STEPPED):
             assert not schedule.continuous_backup, schedule
             assert not schedule.has(*NEW_CLUSTER), schedule
+
+
+def test_only_a_wrong_clock_and_some_restores_run_without_the_production_settings():
+    assert PRODUCTION.items() <= SETTINGS.items()
+    for schedule in MANY:
+        if schedule.has(Kind.CLOCK_STEPPED):
+            assert schedule.settings == "production settings without TLS and continuous backup"
+        elif schedule.has(*RESTORES):
+            assert schedule.settings in {"production settings", "production settings without continuous backup"}
+        else:
+            assert schedule.settings == "production settings"
 
 
 def test_faults_are_sorted_and_have_valid_times_and_targets() -> None:
@@ -185,7 +198,7 @@ def test_a_voter_may_be_missing_during_a_standby_without_a_replacement():
 
 
 SEED_17 = """\
-seed 17: size 3, with continuous backup
+seed 17: size 3, production settings
   0.7: events lost x1
   0.8: AWS reply lost autoscaling:RecordLifecycleActionHeartbeat InternalFailure x3 after its effect
   1.4: AWS reply lost ssm:PutParameter InternalFailure x2 after its effect
