@@ -142,6 +142,7 @@ class Deployed:
 
     Attributes:
         clients: boto3's clients by service. Tests may add others.
+        client_configs: The botocore ``Config`` of each client that the function has created, or None.
         stack_status: What CloudFormation reports for the stack.
         instances: The IDs of the members' instances.
         endpoints: Their client URLs, in the same order.
@@ -164,6 +165,7 @@ class Deployed:
             "s3": self.s3,
             "ssm": self.store.ssm,
         }
+        self.client_configs = []
         self._settings = {
             "cluster_name": NAME,
             "parameter_prefix": "",
@@ -221,7 +223,8 @@ class Deployed:
         return self._respond.call_args.kwargs
 
     def _replace_the_edges(self):
-        def client(service, **_options):
+        def client(service, config=None):
+            self.client_configs.append(config)
             return self.clients[service]
 
         patch = self._monkeypatch.setattr

@@ -223,6 +223,13 @@ def test_settings_are_checked_while_all_members_wait_to_terminate(deployed, befo
     assert expected in refusal(deployed, new(**after), current(**before))
 
 
+def test_ports_can_change_when_the_hosts_of_all_members_have_died(deployed):
+    for instance in deployed.instances:
+        deployed.group.lose(instance)
+    deployed.group.advance()
+    assert refusal(deployed, new(etcd_peer_port="7001")) == ACCEPTED
+
+
 def test_a_stopped_cluster_refuses_an_etcd_that_cannot_read_its_data(deployed):
     stop(deployed)
     assert "starts with data of etcd 3.5, and 3.4.40 cannot read it" in refusal(deployed, new(etcd_version="3.4.40"))
@@ -231,6 +238,16 @@ def test_a_stopped_cluster_refuses_an_etcd_that_cannot_read_its_data(deployed):
 def test_an_update_is_refused_if_the_record_cannot_be_read(deployed):
     deployed.store.fail_next("read")
     assert refusal(deployed, new()).startswith("The cluster could not be checked, so nothing is changed. AwsError")
+
+
+def test_a_call_to_aws_that_hangs_ends_within_the_functions_two_minutes(deployed):
+    """With boto3's defaults the function would time out, and CloudFormation would get no response."""
+    refusal(deployed, with_auth("true"), with_auth("false"))
+    deployed.send_request(guard.handle, "Delete", {}, resource_type="Custom::EtcdDeletion")
+
+    assert deployed.client_configs
+    for config in deployed.client_configs:
+        assert config.retries["total_max_attempts"] * (config.connect_timeout + config.read_timeout) < 120
 
 
 # The signer
