@@ -10,9 +10,11 @@ import struct
 from base64 import b64encode
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from datetime import timedelta
 from types import SimpleNamespace
 from unittest.mock import Mock
 
+from etcd_aws_cluster.certificates.ca import CaGeneration, Subject, pem, requested_key
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberId, Result, Transition
 from etcd_aws_cluster.etcd import bolt, mvcc
 from etcd_aws_cluster.etcd.protobuf import encode
@@ -123,6 +125,33 @@ class FakeEtcdClient(FakeEtcd):
         yield iter([content[:-DIGEST_BYTES], content[-DIGEST_BYTES:]])
 
 
+class FakeSigner:
+    """boto3's client for Lambda, behind which a signer issues a certificate to any caller.
+
+    Attributes:
+        crashes: How many of the next requests fail.
+        requests: The payloads that it has received.
+    """
+
+    def __init__(self, clock):
+        self._clock = clock
+        self.crashes = 0
+        self.requests = []
+
+    def invoke(self, **invocation):
+        request = json.loads(invocation["Payload"])
+        self.requests.append(request)
+        if self.crashes:
+            self.crashes -= 1
+            return {"Payload": io.BytesIO(b'{"errorMessage": "Unable to import module"}'), "FunctionError": "Unhandled"}
+
+        now = self._clock.now()
+        ca = CaGeneration.new(NAME, 1, now=now)
+        certificate = ca.issue(Subject(), requested_key(request["csr"]), valid_for=timedelta(hours=1), now=now)
+        response = {"ca": pem(ca.certificate), "certificate": pem(certificate)}
+        return {"Payload": io.BytesIO(json.dumps(response).encode())}
+
+
 @dataclass
 class LambdaContext:
     """What Lambda passes to a handler besides the event."""
@@ -143,6 +172,7 @@ class Deployed:
     Attributes:
         clients: boto3's clients by service. Tests may add others.
         client_configs: The botocore ``Config`` of each client that the function has created, or None.
+        etcd_options: The arguments with which the function has created its ``EtcdClient``.
         stack_status: What CloudFormation reports for the stack.
         instances: The IDs of the members' instances.
         endpoints: Their client URLs, in the same order.
@@ -166,6 +196,7 @@ class Deployed:
             "ssm": self.store.ssm,
         }
         self.client_configs = []
+        self.etcd_options = {}
         self._settings = {
             "cluster_name": NAME,
             "parameter_prefix": "",
@@ -184,6 +215,14 @@ class Deployed:
         """Change fields of the function's ``FunctionSettings``."""
         self._settings |= settings
         self._monkeypatch.setenv("SETTINGS", json.dumps(self._settings))
+
+    def add_signer(self):
+        """Give the stack its own CA, and return the signer."""
+        signer = FakeSigner(self.clock)
+        self.configure(signer="etcd-signer")
+        self.clients["lambda"] = signer
+        self.clients["sts"] = Mock(generate_presigned_url=Mock(return_value="?proof"))
+        return signer
 
     def change_record(self, **fields):
         record = replace(self.store.record, previous_version=None, **fields)
@@ -227,10 +266,14 @@ class Deployed:
             self.client_configs.append(config)
             return self.clients[service]
 
+        def etcd_client(**options):
+            self.etcd_options = options
+            return self.etcd
+
         patch = self._monkeypatch.setattr
         patch("boto3.client", client)
         patch("boto3.session.Session", lambda: SimpleNamespace(client=client))
-        patch("etcd_aws_cluster.runtime.connect.EtcdClient", lambda **_options: self.etcd)
+        patch("etcd_aws_cluster.runtime.connect.EtcdClient", etcd_client)
         patch("etcd_aws_cluster.aws.custom_resource.respond", self._respond)
         patch("time.time", self.clock.now)
         patch("time.monotonic", self.clock.monotonic)

@@ -4,6 +4,7 @@ The other files in this folder test the details of each rule.
 """
 
 import json
+import os
 from dataclasses import replace
 from unittest.mock import Mock
 
@@ -31,7 +32,11 @@ OTHER_OWNERS = {
     "cluster": "111122223333/eu-west-1/users",
 }
 HOURLY_RUN = {"every_min": 60, "has_nat": False}
-QUICK_RUN = {"every_min": 1, "has_nat": False}
+# The stack adds "list" to these events, so that the function of an earlier release only lists the snapshots.
+QUICK_RUN = {"every_min": 1, "has_nat": False, "list": True}
+STORE_CHANGES = {"changes": True, "has_nat": False, "list": True}
+VERIFY = {"prove": True, "list": True}
+MEASURE_COPY = {"copy": True, "list": True}
 ATTEMPT = 1_700_000_000
 
 
@@ -187,7 +192,7 @@ def test_no_backup_is_published_if_the_record_is_unreadable(backup):
 
 
 @pytest.mark.parametrize("member", range(3))
-@pytest.mark.parametrize("event", [{}, {"changes": True}])
+@pytest.mark.parametrize("event", [{}, STORE_CHANGES])
 def test_the_member_in_the_functions_zone_is_read(backup, monkeypatch, event, member):
     backup.configure(changes_bucket="changes")
     run_in_zone_of(backup, member, monkeypatch)
@@ -246,6 +251,25 @@ def test_without_a_quorum_the_member_with_the_newest_log_is_saved(backup, newest
     assert (taken["cluster"], taken["revision"]) == (f"{backup.cluster.cluster_id:x}", 3)
 
 
+def test_with_the_stacks_own_user_and_ca_the_etcd_client_can_get_a_certificate_for_root(backup):
+    """A login with a password needs a quorum. tests/contract/test_without_quorum.py uses such a client."""
+    signer = backup.add_signer()
+    backup.configure(own_user_secret="arn:secret", policy={"client_scheme": "https"})
+    backup.invoke({"list": True})
+    assert not signer.requests
+
+    backup.etcd_options["root_tls"]()
+
+    assert [request["root"] for request in signer.requests] == [True]
+
+
+def test_a_function_without_an_administrators_password_gets_no_certificate_for_root(backup):
+    backup.add_signer()
+    backup.configure(policy={"client_scheme": "https"})
+    backup.invoke({"list": True})
+    assert backup.etcd_options["root_tls"] is None
+
+
 def test_without_any_member_there_is_nothing_to_save(backup):
     backup.kill(0, 1, 2)
     with pytest.raises(EtcdError, match="the cluster has no quorum"):
@@ -294,7 +318,7 @@ def test_the_lag_of_the_copy_counts_only_the_clusters_own_snapshots(backup):
     backup.add_snapshot("hourly.db")
     backup.clock.sleep(300)
 
-    assert backup.invoke({"copy": True}) == {"behind_s": 300}
+    assert backup.invoke(MEASURE_COPY) == {"behind_s": 300}
     assert backup.metrics == {"CopyLag": 300}
 
 
@@ -303,21 +327,28 @@ def test_the_lag_of_the_copy_counts_only_the_clusters_own_snapshots(backup):
 
 def test_changes_count_as_stored_only_when_they_continue_a_snapshot(backup):
     backup.configure(changes_bucket="changes")
-    assert backup.invoke({"changes": True}) == {"stored": 0}
+    assert backup.invoke(STORE_CHANGES) == {"stored": 0}
     assert backup.metrics == {"ChangesStored": 0}
 
     backup.clock.sleep(60)
-    assert backup.invoke({"changes": True}) == {"stored": 1}
+    assert backup.invoke(STORE_CHANGES) == {"stored": 1}
     assert backup.metrics == {"ChangesStored": 1}
+
+
+@pytest.mark.parametrize("event", [STORE_CHANGES, VERIFY])
+def test_a_schedule_that_outlives_continuous_backup_stores_and_publishes_nothing(backup, event):
+    assert backup.invoke(event) == []
+    assert not backup.snapshots
+    assert not backup.metrics
 
 
 def test_a_change_of_users_needs_a_new_snapshot(backup):
     backup.configure(changes_bucket="changes")
-    backup.invoke({"changes": True})
+    backup.invoke(STORE_CHANGES)
     backup.etcd.auth.revision += 1
     backup.clock.sleep(60)
 
-    assert backup.invoke({"changes": True}) == {"stored": 0}
+    assert backup.invoke(STORE_CHANGES) == {"stored": 0}
     assert len(backup.snapshots) == 2
 
 
@@ -325,23 +356,23 @@ def test_the_log_of_etcd_3_4_stands_in_for_the_revision_of_users_only_in_the_sch
     """The log grows with each write, so continuous backup would take a snapshot each minute."""
     backup.configure(changes_bucket="changes")
     backup.etcd.users_revision = Mock(side_effect=EtcdError("etcd 3.4 has no such call"))
-    backup.invoke({"changes": True})
+    backup.invoke(STORE_CHANGES)
     for process in backup.etcd.processes.values():
         process.applied_index += 1
     backup.clock.sleep(3600)
 
-    assert backup.invoke({"changes": True}) == {"stored": 1}
+    assert backup.invoke(STORE_CHANGES) == {"stored": 1}
     assert backup.invoke(HOURLY_RUN)["key"] == "hourly.db"
 
 
 def test_an_outage_is_published_as_missing_changes_and_a_stop_is_not(backup):
     backup.configure(changes_bucket="changes")
     backup.kill(0, 1, 2)
-    assert "the cluster has no quorum" in backup.invoke({"changes": True})["error"]
+    assert "the cluster has no quorum" in backup.invoke(STORE_CHANGES)["error"]
     assert backup.metrics == {"ChangesStored": 0}
 
     backup.change_record(state=RecordState.RETIRED)
-    assert backup.invoke({"changes": True}) == {"stored": 1}
+    assert backup.invoke(STORE_CHANGES) == {"stored": 1}
 
 
 def test_extra_snapshots_are_rarer_behind_a_nat_gateway(backup):
@@ -350,7 +381,7 @@ def test_extra_snapshots_are_rarer_behind_a_nat_gateway(backup):
 
     def paid_until(*, has_nat):
         backup.s3.objects.clear()
-        backup.invoke({"changes": True, "has_nat": has_nat})
+        backup.invoke(STORE_CHANGES | {"has_nat": has_nat})
         return ChangeBucket(backup.s3, "changes").read_state("snapshots")["paid_until"]
 
     assert paid_until(has_nat=True) > paid_until(has_nat=False)
@@ -363,7 +394,7 @@ def test_the_verification_publishes_its_failures(backup, key_in_snapshot, failur
     backup.add_change("c")
     backup.add_snapshot("hourly.db", snapshot_file(["a", "b", key_in_snapshot]), revision="4")
 
-    assert backup.invoke({"prove": True}) == {"proven": 1 - failures, "doubts": failures}
+    assert backup.invoke(VERIFY) == {"proven": 1 - failures, "doubts": failures}
     assert backup.metrics == {"BackupsInDoubt": failures}
 
 
@@ -400,6 +431,13 @@ def test_the_restore_test_needs_etcd_if_the_function_has_enough_memory(backup):
     backup.context.memory_limit_in_mb = "512"
     with pytest.raises(CannotRunError, match="no archive of the cluster's etcd"):
         backup.invoke({"drill": True})
+
+
+def test_the_files_of_a_restore_test_that_timed_out_are_removed(backup, tmp_path):
+    leftover = tmp_path / f"restore-test-{os.getpid()}-abc"
+    leftover.mkdir()
+    backup.invoke({"drill": True})
+    assert not leftover.exists()
 
 
 # Ownership

@@ -3,18 +3,15 @@
 The other files in this folder test the details of each rule.
 """
 
-import io
 import json
 from dataclasses import asdict
-from datetime import UTC, datetime, timedelta
-from types import SimpleNamespace
+from datetime import UTC, datetime
 from unittest.mock import Mock
 
 import pytest
 from botocore.exceptions import ClientError, EndpointConnectionError
 
 from etcd_aws_cluster.api.parameters import timed_request
-from etcd_aws_cluster.certificates.ca import CaGeneration, Subject, pem, requested_key
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberId
 from etcd_aws_cluster.core.record import RecordState, Restore
 from etcd_aws_cluster.deployment import guard
@@ -253,24 +250,9 @@ def test_a_call_to_aws_that_hangs_ends_within_the_functions_two_minutes(deployed
 # The signer
 
 
-def deploy_with_signer(monkeypatch, invoke):
-    deployed = Deployed(monkeypatch, scheme="https")
-    deployed.configure(signer="etcd-signer")
-    deployed.clients["lambda"] = SimpleNamespace(invoke=invoke)
-    deployed.clients["sts"] = Mock(generate_presigned_url=Mock(return_value="?proof"))
-    return deployed
-
-
-def lambda_response(payload, **fields):
-    return {"Payload": io.BytesIO(json.dumps(payload).encode()), **fields}
-
-
-def crash(**_request):
-    return lambda_response({"errorMessage": "Unable to import module"}, FunctionError="Unhandled")
-
-
 def test_a_broken_signer_is_refused_unless_a_new_release_could_fix_it(monkeypatch):
-    deployed = deploy_with_signer(monkeypatch, crash)
+    deployed = Deployed(monkeypatch, scheme="https")
+    deployed.add_signer().crashes = 99
 
     problem = refusal(deployed, new(**HTTPS), current(**HTTPS))
     assert "the signer issues no certificate: etcd-signer failed: Unable to import module" in problem
@@ -278,18 +260,8 @@ def test_a_broken_signer_is_refused_unless_a_new_release_could_fix_it(monkeypatc
 
 
 def test_members_are_checked_over_https_if_the_signer_recovers(monkeypatch):
-    failures = [crash, crash]
-
-    def invoke(**request):
-        if failures:
-            return failures.pop()()
-        now = deployed.clock.now()
-        ca = CaGeneration.new("orders", 1, now=now)
-        key = requested_key(json.loads(request["Payload"])["csr"])
-        certificate = ca.issue(Subject(), key, valid_for=timedelta(hours=1), now=now)
-        return lambda_response({"ca": pem(ca.certificate), "certificate": pem(certificate)})
-
-    deployed = deploy_with_signer(monkeypatch, invoke)
+    deployed = Deployed(monkeypatch, scheme="https")
+    deployed.add_signer().crashes = 2
     deployed.kill(2)
 
     assert refusal(deployed, new(**HTTPS), current(**HTTPS)).startswith("The member on i-0003 does not answer")
