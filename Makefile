@@ -121,13 +121,8 @@ LABS ?= 2
 torture: dev ## break real clusters at random and check them: make torture SEEDS=200 (docs/contributing/lab.md#torture-runs)
 	python -m lab.torture --seeds $(SEEDS) --labs $(LABS)
 
-mutants: dev ## find code that no unit test checks: make mutants ONLY="backup repair" (docs/contributing/lab.md#mutants)
-	rm -rf build/mutants && mkdir -p build/mutants
-	ln -s ../../lambda_src build/mutants/src
-	ln -s ../../tests ../../pyproject.toml build/mutants/
-	cd build/mutants && mutmut run --max-children 1 $(ONLY:%='etcd_aws_cluster.%.*')
-	@cd build/mutants && mutmut results | grep -vE ': (caught by type check|not checked)' || true
-	@cd build/mutants && mutmut results --all true | sed 's/.*: //' | sort | uniq -c
+mutants: dev ## find code that no unit test checks: make mutants ONLY="guard users" (docs/contributing/lab.md#mutants)
+	python -m tools.mutants $(ONLY)
 
 bench: dev ## how long things take, beside etcd run by hand (docs/contributing/benchmarks.md)
 	python -m benchmarks $(ARGS)

@@ -1,0 +1,166 @@
+"""Finds code that no unit test checks, with mutmut: ``python -m tools.mutants guard users``."""
+
+from __future__ import annotations
+
+import argparse
+import re
+import shutil
+import subprocess
+import sys
+from collections import Counter
+from collections.abc import Sequence
+from configparser import ConfigParser
+from pathlib import Path
+from typing import Final, NamedTuple
+
+ROOT: Final = Path(__file__).parents[1]
+FOLDER: Final = ROOT / "build" / "mutants"
+
+
+class Area(NamedTuple):
+    """Source files, and the unit tests that have to notice a change in them.
+
+    Attributes:
+        sources: Patterns that begin with the package.
+        tests: Paths below ``tests/unit``.
+        type_checked: A package in which mutants that mypy rejects are not run.
+    """
+
+    sources: Sequence[str]
+    tests: Sequence[str]
+    type_checked: str | None = None
+
+
+AREAS: Final = {
+    "core": Area(
+        ["etcd_aws_cluster/core/*.py"],
+        [
+            "core",
+            "controller/test_scale_to_zero.py",
+            "controller/test_troubled_members.py",
+            "controller/test_user_sync.py",
+        ],
+        type_checked="etcd_aws_cluster/core",
+    ),
+    "backup": Area(
+        [
+            "etcd_aws_cluster/api/snapshots.py",
+            "etcd_aws_cluster/backup/divergence.py",
+            "etcd_aws_cluster/backup/final.py",
+            "etcd_aws_cluster/backup/restores.py",
+            "etcd_aws_cluster/buckets/chain.py",
+        ],
+        [
+            "backup/test_backup_handler.py",
+            "backup/test_chain_of_changes.py",
+            "backup/test_final_snapshot.py",
+            "backup/test_snapshot_owner.py",
+            "command/test_choose_snapshot.py",
+            "controller/test_scale_to_zero.py",
+            "controller/test_troubled_members.py",
+        ],
+    ),
+    "backup-handler": Area(["etcd_aws_cluster/backup/function.py"], ["backup/test_backup_handler.py"]),
+    "ownership": Area(
+        ["etcd_aws_cluster/buckets/metadata.py"], ["backup/test_backup_handler.py", "backup/test_snapshot_owner.py"]
+    ),
+    "guard": Area(
+        ["etcd_aws_cluster/deployment/guard.py", "etcd_aws_cluster/deployment/quota.py"],
+        ["deployment/test_guard_handler.py", "deployment/test_deployment_guard.py", "deployment/test_quota.py"],
+    ),
+    "users": Area(
+        ["etcd_aws_cluster/core/users.py", "etcd_aws_cluster/controller/tasks/users.py"],
+        ["controller/test_user_sync.py"],
+    ),
+    "repair": Area(["etcd_aws_cluster/repair/*.py"], ["repair"]),
+    "transfer": Area(["etcd_aws/client/transfer.py"], ["command/test_transfer_choice.py"]),
+    "restore-keys": Area(["etcd_aws/commands/restore_keys.py"], ["command/test_restore_keys_command.py"]),
+}
+
+_SETTINGS: Final = {
+    "source_paths": ["src"],  # the only folder name that mutmut removes from the names of modules
+    # The second pattern is for calls that only write to the log.
+    "do_not_mutate_patterns": [r"assert_never\(", r"logger\.\w+\("],
+    # Another mutation changes each string already.
+    "disable_mutation_types": ["string.lower", "string.upper"],
+    # Each mutant starts pytest again. tests/conftest.py and the other plugins would take longer than most tests.
+    "pytest_add_cli_args": [
+        "--noconftest",
+        "--disable-plugin-autoload",
+        "-ppytest_socket",
+        "-ppytest_timeout",
+        "-pno:unraisableexception",
+        "--tb=line",
+    ],
+}
+_DECORATED_HANDLER: Final = re.compile(r"^((?:@[\w.]+\n)+)(?=def handle\()", re.MULTILINE)
+
+
+def expose_handler(source: str) -> str:
+    """Return a module that applies its handler's decorators at the end, because mutmut skips decorated functions."""
+    match = _DECORATED_HANDLER.search(source)
+    if match is None:
+        return source
+    calls = [f"handle = {decorator.removeprefix('@')}(handle)\n" for decorator in reversed(match[1].split())]
+    return source[: match.start()] + source[match.end() :] + "".join(calls)
+
+
+def prepare(area: Area, folder: Path) -> None:
+    """Create a folder with a copy of the sources, in which mutmut can run."""
+    shutil.rmtree(folder, ignore_errors=True)
+    for package in (ROOT / "lambda_src" / "etcd_aws_cluster", ROOT / "etcd_aws"):
+        shutil.copytree(package, folder / "src" / package.name, ignore=shutil.ignore_patterns("__pycache__"))
+    for name in ("tests", "pyproject.toml"):
+        (folder / name).symlink_to(ROOT / name)
+
+    for pattern in area.sources:
+        for path in (folder / "src").glob(pattern):
+            path.write_text(expose_handler(path.read_text(encoding="utf-8")), encoding="utf-8")
+
+    settings = _SETTINGS | {
+        "only_mutate": [f"src/{pattern}" for pattern in area.sources],
+        "pytest_add_cli_args_test_selection": [f"tests/unit/{path}" for path in area.tests],
+    }
+    if area.type_checked:
+        mypy = ["mypy", f"src/{area.type_checked}", "--output=json", "--disable-error-code=unused-ignore"]
+        settings["type_check_command"] = mypy
+    config = ConfigParser()
+    config["mutmut"] = {name: "\n".join(values) for name, values in settings.items()}
+    with (folder / "setup.cfg").open("w", encoding="utf-8") as file:
+        config.write(file)
+
+
+def report(name: str) -> str:
+    """Return the mutants of an area that no test has noticed, and the totals."""
+    command = ["mutmut", "results", "--all", "true"]
+    output = subprocess.run(command, cwd=FOLDER / name, capture_output=True, text=True, check=True).stdout
+    results = dict(line.strip().split(": ") for line in output.splitlines())
+
+    unnoticed = [f"{mutant}: {result}" for mutant, result in results.items() if result in {"survived", "no tests"}]
+    totals = ", ".join(f"{count} {result}" for result, count in Counter(results.values()).most_common())
+    return "\n".join([*unnoticed, f"{name}: {totals}"])
+
+
+def main() -> int:
+    """Run mutmut on each area, and print the reports."""
+    parser = argparse.ArgumentParser(prog="python -m tools.mutants", description=__doc__)
+    parser.add_argument("areas", nargs="*", metavar="AREA", help=f"by default all: {', '.join(AREAS)}")
+    names = parser.parse_args().areas or list(AREAS)
+    for name in names:
+        if name not in AREAS:
+            parser.error(f"unknown area {name!r}, expected one of: {', '.join(AREAS)}")
+
+    for name in names:
+        prepare(AREAS[name], FOLDER / name)
+        if exit_code := subprocess.run(
+            ["mutmut", "run", "--max-children", "1"], cwd=FOLDER / name, check=False
+        ).returncode:
+            return exit_code
+
+    for name in names:
+        print(report(name))
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
