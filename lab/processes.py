@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
-_PASSED_ON: Final = ("ETCD_UNSAFE_NO_FSYNC", "GOMAXPROCS")
+_PASSED_ON: Final = ("ETCD_UNSAFE_NO_FSYNC", "ETCD_BCRYPT_COST", "GOMAXPROCS")
 _PR_SET_PDEATHSIG: Final = 1
 _LIBC: Final = ctypes.CDLL(None, use_errno=True)
 _POLL_S: Final = 0.02

@@ -109,6 +109,14 @@ def lose_most_members(lab: Lab, value: str) -> None:
     )
 
 
+@pytest.fixture(scope="module", autouse=True)
+def _cheap_logins() -> Iterator[None]:
+    """With etcd's default cost, checking passwords takes most of the processor time of a controller's run."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("ETCD_BCRYPT_COST", "4")
+        yield
+
+
 @pytest.fixture(scope="module")
 def deployed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Deployed]:
     """Three instances in service."""
