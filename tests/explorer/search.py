@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import math
 import time
 from collections import deque
 from collections.abc import Collection, Iterator
@@ -73,7 +74,7 @@ def explore(
     scope: Scope,
     *,
     states: int,
-    seconds: float,
+    seconds: float = math.inf,
     progress_every: int = 1,
     most_findings: int = 10,
     known: Collection[str] = (),

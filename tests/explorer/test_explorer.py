@@ -12,18 +12,23 @@ from tests.explorer.search import Scope, explore, replay, successors
 from tests.explorer.state import ENDED, READY, Budget, with_node
 from tests.explorer.symmetry import settle
 
-STATES, SECONDS = 1_000, 20
+STATES = 1_000
+SMALLER_SCOPES = {"slow-3"}
+"""These have fewer states. If the search of another scope ends early, the model has lost some of its events."""
 
 
 @pytest.mark.parametrize("name", SCOPES)
 def test_no_interleaving_breaks_a_rule(name: str) -> None:
-    result = explore(SCOPES[name], states=STATES, seconds=SECONDS, known=known_problems(name))
+    result = explore(SCOPES[name], states=STATES, known=known_problems(name))
     assert not result.findings, "\n\n".join(map(str, result.findings))
-    assert result.is_exhausted or result.states >= STATES or result.seconds >= SECONDS
+    if name in SMALLER_SCOPES:
+        assert result.is_exhausted
+    else:
+        assert result.states >= STATES
 
 
 def test_a_scope_that_is_small_enough_is_exhausted() -> None:
-    result = explore(SCOPES["last-1"], states=10**6, seconds=60, known=known_problems("last-1"))
+    result = explore(SCOPES["last-1"], states=10**6, known=known_problems("last-1"))
     assert result.is_exhausted
     assert result.states > 100
 
@@ -31,7 +36,7 @@ def test_a_scope_that_is_small_enough_is_exhausted() -> None:
 def test_a_finding_has_a_story_that_can_be_replayed() -> None:
     start = SCOPES["replace-3"].start
     split = with_node(start, 0, cluster=2)._replace(budget=Budget(launch=0, lose=3))
-    found = explore(Scope("replace-3", split), states=100, seconds=10).findings
+    found = explore(Scope("replace-3", split), states=100).findings
     assert found[0].problem.startswith("INV-1")
     again, story, problem = replay(Scope("replace-3", split), found[0].token)
     assert (tuple(story), problem) == (found[0].story, found[0].problem)
