@@ -21,18 +21,22 @@ class Parameters(UserDict[str, str]):
 
     Attributes:
         now: Epoch seconds at which everything was written last.
+        changes: The number of writes and deletions.
     """
 
     def __init__(self) -> None:
         self.now = 0.0
+        self.changes = 0
         self.versions: dict[str, list[str]] = {}
         super().__init__()
 
     def __setitem__(self, name: str, text: str) -> None:
+        self.changes += 1
         self.versions.setdefault(name, []).append(text)
         super().__setitem__(name, text)
 
     def __delitem__(self, name: str) -> None:
+        self.changes += 1
         del self.versions[name]
         super().__delitem__(name)
 
@@ -103,11 +107,17 @@ class FakeStore(SsmRecordStore):
         self.ssm = FailingParameters(self.parameters, self._failures)
         super().__init__(ssm=self.ssm, prefix="")  # type: ignore[arg-type]
         self._truth = SsmRecordStore(ssm=self.parameters, prefix="")  # type: ignore[arg-type]
+        self._parsed_record: ClusterRecord | None = None
+        self._parsed_after_changes = 0
 
     @property
     def record(self) -> ClusterRecord | None:
         """The stored record: the newest that is not a stale write."""
-        return self._truth.read().record
+        # Simulations read it in each second, and parsing it takes longer than the rest of that second.
+        if self._parsed_after_changes != self.parameters.changes:
+            self._parsed_record = self._truth.read().record
+            self._parsed_after_changes = self.parameters.changes
+        return self._parsed_record
 
     @property
     def claims(self) -> dict[int, ClusterRecord]:

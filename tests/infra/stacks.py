@@ -3,7 +3,6 @@
 import atexit
 import functools
 import json
-import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Mapping
@@ -12,7 +11,9 @@ from typing import Any
 
 import aws_cdk as cdk
 import cdk_nag
+import cfnlint.api
 from aws_cdk import assertions
+from cfnlint.config import ManualArgs
 from constructs import IConstruct
 
 from etcd_aws_cdk.settings.rules import read_settings
@@ -138,13 +139,9 @@ def lint(template: Mapping[str, Any], directory: Path) -> None:
     """Assert that cfn-lint finds nothing in a template, which is written to ``directory``."""
     path = directory / "template.json"
     path.write_text(json.dumps(template), encoding="utf-8")
-    done = subprocess.run(
-        [TOOLS / "cfn-lint", "--config-file", ROOT / ".cfnlintrc", "--", path],
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert done.returncode == 0, done.stdout + done.stderr
+    # As a process, cfn-lint would load its rules and AWS's schemas again for each template.
+    findings = cfnlint.api.lint_file(path, ManualArgs(config_file=str(ROOT / ".cfnlintrc")))
+    assert not findings, "\n".join(map(str, findings))
 
 
 def needed_by(template: Mapping[str, Any], logical_id: str) -> set[str]:

@@ -18,6 +18,7 @@ from etcd_aws_cdk.parts.preflight import PREFLIGHT
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cdk.support.bundling import function_code
 from etcd_aws_cluster.api.handlers import Handler
+from lab.settings import PRODUCTION
 from tests.infra.stacks import (
     ATTACHED,
     ENDPOINTS,
@@ -58,6 +59,7 @@ CONTEXTS: dict[str, dict[str, Any]] = {
         "etcd:host_tls_source": f"{SECRET}:tls/{{instance_id}}",
     },
     "attached": {**ATTACHED, "etcd:create_client_security_group": True},
+    "recommended": {**HTTPS, "etcd:dns_zone_name": "etcd.internal", **PRODUCTION},
 }
 
 
@@ -65,6 +67,11 @@ CONTEXTS: dict[str, dict[str, Any]] = {
 def test_cdk_nag_and_cfn_lint_find_nothing(context: dict[str, Any], tmp_path: Path) -> None:
     env = SOMEWHERE if "etcd:attach" in context else None
     lint(check_with_cdk_nag(context, env=env), tmp_path)
+
+
+def test_cfn_lint_finds_an_unknown_property(tmp_path: Path) -> None:
+    with pytest.raises(AssertionError, match="E3002"):
+        lint({"Resources": {"Queue": {"Type": "AWS::SQS::Queue", "Properties": {"Colour": "red"}}}}, tmp_path)
 
 
 def test_the_stack_has_a_function_for_each_handler(template_with_names: Template) -> None:
