@@ -15,7 +15,7 @@ export UV_DEFAULT_INDEX ?= $(or $(PIP_INDEX_URL),https://pypi.org/simple)
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help install dev check test fast-tests quiet-demo verify repeat etcds etcd-releases acceptance terraform hosts agent-image demo explore torture mutants bench lock synth lab-up lab-status lab-kill lab-refresh lab-scale lab-down clean
+.PHONY: help install dev check test fast-tests verify verify-change cdk-tests explorer-tests quiet-demo verify-nightly lab-tests repeat etcds etcd-releases acceptance terraform hosts agent-image demo explore torture mutants bench lock synth lab-up lab-status lab-kill lab-refresh lab-scale lab-down clean
 
 help: ## show this list
 	@grep -hE '^[a-z0-9. -]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*##/\t/' | expand -t 14
@@ -57,23 +57,35 @@ check: dev ## seconds: format, lint, architecture, spelling, types
 	codespell
 	mypy lambda_src bootstrap_agent etcd_aws infra lab tools app.py benchmarks acceptance
 
-# The demo waits for etcd half of its time, so it runs beside the rest.
-test: dev ## five minutes: the checks, the fast tests, and a real cluster in the lab
-	@$(MAKE) --no-print-directory --jobs 2 fast-tests quiet-demo
+# The checks use one processor, so they run beside the tests.
+test: ## three minutes: the checks, the unit tests, the promises, and a synthesis of the recommended stack
+	@$(MAKE) --no-print-directory --jobs 2 check fast-tests
 
-# The CDK app's tests run separately, because each process needs seconds to import aws_cdk.
-fast-tests: check
-	pytest -n auto --dist worksteal tests/unit tests/explorer
-	pytest -n auto --dist worksteal tests/infra tests/promises
+fast-tests: dev
+	pytest -n auto --dist worksteal tests/promises tests/synthesis tests/unit
+
+verify: verify-change verify-nightly ## forty minutes: all other tests, with each supported etcd
+
+# What CI runs for each change, besides make test. The demo waits half of its time, so it runs beside the rest.
+verify-change: dev
+	@$(MAKE) --no-print-directory --jobs 2 quiet-demo cdk-tests explorer-tests
+
+cdk-tests: dev
+	pytest -n auto --dist worksteal tests/infra
+
+explorer-tests: dev
+	pytest -n auto --dist worksteal tests/explorer
 
 quiet-demo: dev
 	@mkdir -p build
 	python -m lab.demo >build/demo.log 2>&1 || { cat build/demo.log; exit 1; }
 	@printf '\nThe demo passed. Its output is in build/demo.log\n'
 
+verify-nightly: docs lab-tests
+
 # Each worker takes whole files, the longest first. A lab needs about half a processor.
 WORKERS ?= 4
-verify: etcds docs ## half an hour: all other tests, with each supported etcd
+lab-tests: etcds
 	pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder -r fEs --durations 15 tests/contract tests/lab tests/planted tests/end_to_end
 
 repeat: dev ## find tests that fail by chance: make repeat N=10, or with RUN="pytest FILE"

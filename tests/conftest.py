@@ -89,4 +89,10 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def _rank(path: str) -> int:
-    return next((rank for rank, name in enumerate(LONGEST_FIRST) if path.endswith(name)), len(LONGEST_FIRST))
+    for rank, name in enumerate(LONGEST_FIRST):
+        if path.endswith(name):
+            return rank
+    # A lab that is not listed yet may take minutes. If it started last, the other workers would be idle.
+    if "end_to_end/" in path:
+        return 0
+    return len(LONGEST_FIRST)

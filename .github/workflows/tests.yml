@@ -1,4 +1,5 @@
-# make test for each change. make verify each night, and when you start this workflow by hand.
+# For each change: make test, and the parts of make verify-change.
+# Each night, and when you start this workflow by hand: the rest of make verify too.
 name: Tests
 
 on:
@@ -13,7 +14,26 @@ permissions:
   contents: read
 
 jobs:
-  tests:
+  change:
+    name: make ${{ matrix.target }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [test, cdk-tests, explorer-tests, quiet-demo]
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0 # some tests read earlier releases
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - run: make ${{ matrix.target }}
+
+  nightly:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
@@ -24,10 +44,7 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
-      - run: make test
-      - name: make verify
-        if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-        run: |
+      - run: |
           sudo apt-get update
           sudo apt-get install --yes debian-archive-keyring # etcd 3.4 comes from Debian's packages
-          make verify
+      - run: make verify-nightly
