@@ -54,6 +54,7 @@ class RestorePoint(NamedTuple):
         origin: Where the snapshot is from if it is not the cluster's own; None if the function does not tell.
         is_exact: Whether the operator has asked for exactly this revision.
         has_quorum: Whether the cluster that it would replace is running. True if the function does not tell.
+        staged_from: The source of an import that is not yet one of the cluster's snapshots.
     """
 
     snapshot: Snapshot
@@ -67,6 +68,12 @@ class RestorePoint(NamedTuple):
     is_exact: bool = False
     has_quorum: bool = True
     complete_until: str = ""
+    staged_from: str | None = None
+
+    @property
+    def name(self) -> str:
+        """What messages call it."""
+        return self.staged_from or self.snapshot.name
 
     @property
     def source(self) -> tuple[str, int]:
@@ -192,9 +199,7 @@ class BackupClient:
         snapshot = self.assembled(point)
         found: payloads.Inspection = self._ask(check=snapshot.sent(), any_origin=True)
         if found["problem"]:
-            raise CommandError(
-                f"nothing was changed, because {point.snapshot.name} cannot be restored: {found['problem']}"
-            )
+            raise CommandError(f"nothing was changed, because {point.name} cannot be restored: {found['problem']}")
         return snapshot, found
 
 

@@ -6,17 +6,16 @@ import hashlib
 import os
 import tempfile
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import IO, Any, NamedTuple
 from urllib.parse import quote
 
 from boto3.exceptions import Boto3Error
 from boto3.session import Session
 from botocore.exceptions import ClientError
-from rich.console import Console
-from rich.progress import BarColumn, DownloadColumn, Progress, TimeRemainingColumn, TransferSpeedColumn
+from s3transfer.exceptions import RetriesExceededError
 
 from etcd_aws_cluster.api.payloads import Selection
 from etcd_aws_cluster.api.snapshots import (
@@ -31,8 +30,12 @@ from etcd_aws_cluster.api.snapshots import (
 
 from ..errors import CommandError
 from .backups import BackupClient, RestorePoint, Snapshot
+from .file_types import HEAD_BYTES
+from .progress_bar import progress_bar
+from .unpack import LocalSnapshot, as_snapshot, checksum_of, is_snapshot, refuse_early, require_space, temporary_file
 
-_DIGEST_BYTES = 32
+_STAGED = ASSEMBLED
+"""Where an import waits until it is accepted. Nobody may delete from the bucket, but no release lists this key."""
 _NOT_CARRIED = "A snapshot has keys, leases and users, but no keys of etcd's v2 API and nothing that was written later."
 
 
@@ -59,58 +62,103 @@ class Transfers:
         bucket = self._backups.bucket()
         with _local_errors(path), tempfile.TemporaryDirectory(dir=path.parent, prefix=".etcd-aws-") as folder:
             partial = Path(folder, path.name)
-            with _access(self._cluster), _progress("Downloading", snapshot.bytes) as advance:
+            with _access(self._cluster), progress_bar("Downloading", snapshot.bytes) as advance:
                 extra = {"VersionId": snapshot.version}
                 self._s3.download_file(bucket, snapshot.key, str(partial), ExtraArgs=extra, Callback=advance)
-            _checksum(partial, f"{snapshot.name} is damaged: its checksum is wrong")
+            with partial.open("rb") as file:
+                if checksum_of(file) is None:
+                    raise CommandError(f"{snapshot.name} is damaged: its checksum is wrong")
             partial.chmod(0o600)
             partial.replace(path)
 
     def import_from(self, source: str, wanted: Selection) -> RestorePoint:
         """Copy a file, an object in S3 or a restore point of ``cluster:NAME`` into the bucket, unless it is there.
 
-        S3 shows an object only when its upload is complete, so an interrupted import leaves no restore point.
+        The copy can be verified, but it is not listed among the cluster's snapshots until ``keep`` is called.
         """
         bucket = self._backups.bucket()
-        if source.lower().startswith("cluster:"):
-            found = self._from_cluster(source.partition(":")[2].strip(), wanted)
-        elif source.lower().startswith("s3://"):
-            found = self._from_s3(source, wanted)
-        else:
-            found = self._from_file(Path(source).expanduser(), wanted)
-        metadata = {IMPORTED_FROM: quote(found.name, "/:@+ ")[:500], UPLOAD: found.identity}
-        metadata |= {"revision": f"{found.point.revision}"} if found.point.revision else {}
+        with ExitStack() as open_files:
+            if source.lower().startswith("cluster:"):
+                found = self._from_cluster(source.partition(":")[2].strip(), wanted)
+            elif source.lower().startswith("s3://"):
+                found = self._from_s3(source, wanted, open_files)
+            else:
+                found = self._from_file(Path(source).expanduser(), wanted, open_files)
+            with _access(self._cluster):
+                snapshot = self._earlier_copy(bucket, found.identity) or self._stage(bucket, found)
+
+        return RestorePoint(
+            snapshot,
+            found.point.time,
+            revision=found.point.revision,
+            notes=[*found.point.notes, _NOT_CARRIED],
+            suspects=found.point.suspects,
+            origin=f"an import of {found.name!r}",
+            complete_until=found.point.complete_until,
+            staged_from=found.name if snapshot.key == _STAGED else None,
+        )
+
+    def keep(self, staged: Snapshot) -> Snapshot:
+        """Store an import that was verified and accepted as ``imported.db``, and return that snapshot."""
+        bucket = self._backups.bucket()
+        source = {"Bucket": bucket, "Key": staged.key}
         with _access(self._cluster):
-            if (stored := self._imported(bucket, found.identity)) is None:
-                with _progress("Copying", found.size) as advance:
-                    found.send(bucket, IMPORTED, metadata=metadata, Callback=advance)
-                stored = self._imported(bucket, found.identity)
-        if stored is None:
-            raise CommandError("nothing was changed, because somebody else has imported a snapshot at the same time")
-        point = self._backups.find({"key": IMPORTED, "version": stored})
-        data = {name: getattr(found.point, name) for name in ("time", "complete_until", "suspects")}
-        return point._replace(**data, notes=[*found.point.notes, _NOT_CARRIED])
+            head = self._s3.head_object(**source)
+            # Reading by version needs s3:GetObjectVersion, which a role that only imports files may lack.
+            if head["VersionId"] != staged.version:
+                source["VersionId"] = staged.version
+                head = self._s3.head_object(**source)
 
-    def _imported(self, bucket: str, identity: str) -> str | None:
-        """Return the version of the last import if it has this content."""
-        if not any(each.key == IMPORTED for each in self._backups.list()):
-            return None
-        found = self._s3.head_object(Bucket=bucket, Key=IMPORTED)
-        return found["VersionId"] if found["Metadata"].get(UPLOAD) == identity else None
+            extra = _replacing(head["Metadata"]) | {"CopySourceIfMatch": head["ETag"]}
+            with progress_bar("Storing", staged.bytes) as advance:
+                self._s3.copy(source, bucket, IMPORTED, ExtraArgs=extra, Callback=advance)
+            return self._just_stored(bucket, IMPORTED, head["Metadata"][UPLOAD])
 
-    def _from_file(self, path: Path, wanted: Selection) -> _Source:
+    def _stage(self, bucket: str, source: _Source) -> Snapshot:
+        metadata = {IMPORTED_FROM: quote(os.fsencode(source.name), "/:@+ ")[:500], UPLOAD: source.identity}
+        if source.point.revision:
+            metadata["revision"] = f"{source.point.revision}"
+        with progress_bar("Copying", source.size) as advance:
+            source.send(bucket, _STAGED, metadata=metadata, Callback=advance)
+        return self._just_stored(bucket, _STAGED, source.identity)
+
+    def _earlier_copy(self, bucket: str, identity: str) -> Snapshot | None:
+        for key in (IMPORTED, _STAGED):
+            try:
+                if snapshot := self._newest_if(bucket, key, identity):
+                    return snapshot
+            except ClientError as error:
+                # Without s3:ListBucket, S3 denies access to a key that does not exist.
+                if error.response["Error"]["Code"] not in {"403", "404"}:
+                    raise
+        return None
+
+    def _just_stored(self, bucket: str, key: str, identity: str) -> Snapshot:
+        snapshot = self._newest_if(bucket, key, identity)
+        if snapshot is None:
+            raise CommandError("nothing was changed, because another command has stored a snapshot at the same time")
+        return snapshot
+
+    def _newest_if(self, bucket: str, key: str, identity: str) -> Snapshot | None:
+        """Return the newest version of a key if it is a copy of this source."""
+        head = self._s3.head_object(Bucket=bucket, Key=key)
+        return _snapshot(key, head) if head["Metadata"].get(UPLOAD) == identity else None
+
+    def _from_file(self, path: Path, wanted: Selection, open_files: ExitStack) -> _Source:
         if wanted:
             raise CommandError("a file has only one restore point, so give no time with it")
         with _local_errors(path):
             stat = path.stat()
-            digest = _checksum(path, f"{path} is damaged, or was not written by etcdctl snapshot save")
-
-        def send(*target: str, metadata: Mapping[str, str], **options: Any) -> None:
-            self._s3.upload_file(str(path), *target, ExtraArgs={"Metadata": metadata}, **options)
+            if path.is_dir():
+                raise CommandError(f"{path}: Is a directory. Name a snapshot, or member/snap/db in a data directory")
+            if not path.is_file():
+                raise CommandError(f"{path} is a pipe or a device. Save its content in a file first")
+            file = open_files.enter_context(path.open("rb"))
+            local = open_files.enter_context(as_snapshot(str(path), file))
 
         snapshot = Snapshot(_as_time(datetime.fromtimestamp(stat.st_mtime, UTC)), path.name, "", stat.st_size)
         note = "That is when the file was last changed. Its data can be older."
-        return _Source(path.name, digest, stat.st_size, RestorePoint(snapshot, snapshot.time, notes=[note]), send)
+        return self._upload_of(path.name, local, RestorePoint(snapshot, snapshot.time, notes=[note]))
 
     def _from_cluster(self, name: str, wanted: Selection) -> _Source:
         backups = BackupClient(self._session, name)
@@ -120,57 +168,80 @@ class Transfers:
             self._s3.head_object(Bucket=bucket, Key=snapshot.key, VersionId=snapshot.version)
         return self._copy_of(f"cluster:{name}", bucket, snapshot, point)
 
-    def _from_s3(self, url: str, wanted: Selection) -> _Source:
+    def _from_s3(self, url: str, wanted: Selection, open_files: ExitStack) -> _Source:
         """Without a key, choose among all snapshots in a bucket of backups. With one, among the key's versions."""
         bucket, _, key = url[len("s3://") :].partition("/")
-        try:
+        with _reading(url):
             is_chosen = wanted or not key
             chosen = self._choose(bucket, key, wanted) if is_chosen else {"Key": key}
             found = self._s3.head_object(Bucket=bucket, **chosen)
-        except (ClientError, NoSuchSnapshotError) as error:
-            raise CommandError(f"nothing was changed, because {url} cannot be read: {error}") from error
-        version, metadata = found.get("VersionId", ""), found["Metadata"]
-        snapshot = Snapshot(_as_time(found["LastModified"]), chosen["Key"], version, found["ContentLength"])
+            snapshot = _snapshot(chosen["Key"], found)
+            head = self._head_of(bucket, snapshot)
+
+        metadata = found["Metadata"]
         revision = metadata.get("revision", "")
         point = RestorePoint(snapshot, snapshot.time, revision=int(revision) if revision.isdecimal() else 0)
-        owner = f" of {metadata[OWNER]}" if OWNER in metadata else ""
-        return self._copy_of(f"s3://{bucket}/{snapshot.key}{owner}", bucket, snapshot, point)
+        address = f"s3://{bucket}/{snapshot.key}"
+        name = f"{address} of {metadata[OWNER]}" if OWNER in metadata else address
+        if is_snapshot(head, snapshot.bytes):  # S3 copies it, and the verification reads its checksum
+            return self._copy_of(name, bucket, snapshot, point)
+
+        refuse_early(address, head, snapshot.bytes)
+        require_space(snapshot.bytes)
+        file = open_files.enter_context(temporary_file())
+        with _reading(url), progress_bar("Downloading", snapshot.bytes) as advance:
+            self._s3.download_fileobj(bucket, snapshot.key, file, ExtraArgs=_version_of(snapshot), Callback=advance)
+        return self._upload_of(name, open_files.enter_context(as_snapshot(address, file)), point)
+
+    def _head_of(self, bucket: str, snapshot: Snapshot) -> bytes:
+        if not snapshot.bytes:  # S3 refuses any range of an empty object
+            return b""
+        request = {"Bucket": bucket, "Key": snapshot.key, "Range": f"bytes=0-{HEAD_BYTES - 1}"}
+        body: IO[bytes] = self._s3.get_object(**request, **_version_of(snapshot))["Body"]
+        return body.read()
 
     def _choose(self, bucket: str, key: str, wanted: Selection) -> dict[str, str]:
         if "revision" in wanted:
             raise CommandError("a revision can be restored only from cluster:NAME. Give a time")
         pages = self._s3.get_paginator("list_object_versions").paginate(Bucket=bucket, Prefix=key)
-        versions = (each for page in pages for each in page.get("Versions", ()) if key in {"", each["Key"]})
+        versions = [each for page in pages for each in page.get("Versions", ()) if key in {"", each["Key"]}]
+        if not key:
+            versions = [each for each in versions if each["Key"] != _STAGED]
         listed = [
             Snapshot(_as_time(each["LastModified"]), each["Key"], each["VersionId"], each["Size"]).sent()
             for each in sorted(versions, key=lambda each: each["LastModified"], reverse=True)
         ]
-        found, _ = choose(listed, wanted, lambda each: bool(key) or each["key"] not in {ASSEMBLED, IMPORTED})
+        found, _ = choose(listed, wanted, lambda each: bool(key) or each["key"] != IMPORTED)
         return {"Key": found["key"], "VersionId": found["version"]}
 
     def _copy_of(self, name: str, bucket: str, snapshot: Snapshot, point: RestorePoint) -> _Source:
-        source: Any = {"Bucket": bucket, "Key": snapshot.key} | (
-            {"VersionId": snapshot.version} if snapshot.version else {}
-        )
+        source = {"Bucket": bucket, "Key": snapshot.key} | _version_of(snapshot)
 
         def send(*target: str, metadata: Mapping[str, str], **options: Any) -> None:
-            extra = {"Metadata": metadata, "MetadataDirective": "REPLACE", "TaggingDirective": "REPLACE"}
-            self._s3.copy(source, *target, ExtraArgs=extra, **options)
+            self._s3.copy(source, *target, ExtraArgs=_replacing(metadata), **options)
 
         identity = hashlib.sha256(f"{bucket} {snapshot}".encode()).hexdigest()
         return _Source(name, identity, snapshot.bytes, point, send)
 
+    def _upload_of(self, name: str, local: LocalSnapshot, point: RestorePoint) -> _Source:
+        def send(*target: str, metadata: Mapping[str, str], **options: Any) -> None:
+            local.file.seek(0)
+            self._s3.upload_fileobj(local.file, *target, ExtraArgs={"Metadata": metadata}, **options)
 
-def _checksum(path: Path, problem: str) -> str:
-    """Return the SHA-256 with which a snapshot ends, if that is right."""
-    digest, left = hashlib.sha256(), path.stat().st_size - _DIGEST_BYTES
-    with path.open("rb") as file:
-        while left > 0 and (chunk := file.read(min(left, 1024**2))):
-            digest.update(chunk)
-            left -= len(chunk)
-        if file.read(_DIGEST_BYTES) != digest.digest():
-            raise CommandError(problem)
-    return digest.hexdigest()
+        return _Source(name, local.digest, local.size, point._replace(notes=[*point.notes, *local.notes]), send)
+
+
+def _snapshot(key: str, head: Mapping[str, Any]) -> Snapshot:
+    return Snapshot(_as_time(head["LastModified"]), key, head.get("VersionId", ""), head["ContentLength"])
+
+
+def _version_of(snapshot: Snapshot) -> dict[str, str]:
+    return {"VersionId": snapshot.version} if snapshot.version else {}
+
+
+def _replacing(metadata: Mapping[str, str]) -> dict[str, object]:
+    """Return the arguments for a copy that has this metadata, and not the tag with which S3 would replicate it."""
+    return {"Metadata": metadata, "MetadataDirective": "REPLACE", "TaggingDirective": "REPLACE"}
 
 
 def _as_time(moment: datetime) -> str:
@@ -178,11 +249,11 @@ def _as_time(moment: datetime) -> str:
 
 
 @contextmanager
-def _progress(what: str, size: int) -> Iterator[Callable[[int], None]]:
-    columns = what, BarColumn(), DownloadColumn(), TransferSpeedColumn(), TimeRemainingColumn()
-    with Progress(*columns, console=Console(stderr=True)) as progress:
-        task = progress.add_task(what, total=size)
-        yield lambda count: progress.advance(task, count)
+def _reading(url: str) -> Iterator[None]:
+    try:
+        yield
+    except (ClientError, Boto3Error, RetriesExceededError, NoSuchSnapshotError) as error:
+        raise CommandError(f"nothing was changed, because {url} cannot be read: {error}") from error
 
 
 @contextmanager

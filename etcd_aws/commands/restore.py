@@ -41,7 +41,7 @@ from ..times import describe_selection, read_selection, show_time
     option("when", nargs="*", default=[], metavar="TIME", help="the same as --at"),
     AT,
     option(
-        "--from", dest="source", metavar="SOURCE", help="a snapshot file, s3://BUCKET/KEY, s3://BUCKET or cluster:NAME"
+        "--from", dest="source", metavar="SOURCE", help="a backup file, s3://BUCKET/KEY, s3://BUCKET or cluster:NAME"
     ),
     YES,
     FORCE,
@@ -236,14 +236,14 @@ class RestoreCommand:
         self._resize(Size(group["MinSize"], group["DesiredCapacity"]))
         arn = group["AutoScalingGroupARN"]
         request = {**source, "size": size, "when": when, "group": arn}
-        request |= {"source": point.source, "time": point.time, "replaced": replaced.snapshot.name if replaced else ""}
+        request |= {"time": point.time, "replaced": replaced.snapshot.name if replaced else ""}
         request["complete_until"] = point.complete_until or point.time
         overwrite(self._ssm, Parameter.RESTORE.of(self._cluster), json.dumps(request))
         self._resize(Size(0, 0))
 
     def _agree_on(self, point: RestorePoint) -> Mapping[str, object]:
         """Verify a restore point, describe it, and have the operator agree. Return what the controller needs of it."""
-        self._say(f"Verifying {point.snapshot.name}{' with its changes' * point.is_assembled}.")
+        self._say(f"Verifying {point.name}{' with its changes' * point.is_assembled}.")
         snapshot, found = self._backups.verified(point)
         for line in _describe(self._cluster, point, snapshot, found):
             self._say(line)
@@ -255,7 +255,12 @@ class RestoreCommand:
         for risk in found.get("risks", ()):
             self._say(f"The new cluster will not work yet: {risk}.")
             self._consent.accept("restore it now, and do that afterwards", "Do that first, or add --force")
-        return {"key": snapshot.key, "version": snapshot.version, "revision": found.get("revision")}
+        if point.staged_from:
+            snapshot = self._transfers.keep(snapshot)
+            point = point._replace(snapshot=snapshot)
+            self._say(f"Stored the import as {snapshot.name}")
+        revision = found.get("revision")
+        return {"key": snapshot.key, "version": snapshot.version, "revision": revision, "source": point.source}
 
     def _take_final_snapshot(self) -> ReplacedData | None:
         """Take a snapshot of the data that is to be replaced. Of a lost quorum, a member that is left has it.
@@ -385,7 +390,7 @@ def _describe(cluster: str, point: RestorePoint, snapshot: Snapshot, found: Insp
     changes = f", with the changes up to revision {point.revision}" if point.is_assembled else ""
     revision = f"revision {point.revision}, from backups of " if point.is_exact else ""
     yield f"{cluster} will have the data of {revision}{show_time(point.time)}."
-    yield f"  Snapshot: {point.snapshot.name}{changes}"
+    yield f"  Snapshot: {point.name}{changes}"
     own = "unknown to this stack" if point.origin is None else "this cluster"
     yield f"  Origin:   {f'{point.origin}, NOT this cluster' if point.origin else own}"
     yield f"  Content:  {'an unknown number of' if keys is None else f'{keys:,}'} keys, {decimal(snapshot.bytes)}"

@@ -18,11 +18,11 @@ REPLACED = "replaced.db"
 """Data that is probably wrong. A restore uses it only if an operator names it."""
 
 IMPORTED = "imported.db"
-"""Copied here by ``etcd-aws restore --from``. Its metadata ``IMPORTED_FROM`` names the source."""
+"""Accepted by ``etcd-aws restore --from``. Its metadata ``IMPORTED_FROM`` names the source."""
 OWNER, IMPORTED_FROM, UPLOAD = "owner", "imported-from", "upload-id"
 
 ASSEMBLED = "assembled.db"
-"""Made of a snapshot and changes for one restore. It is not listed, because its time is not that of its data."""
+"""Made for one restore: a snapshot with changes, or an import that is not yet accepted. It is never listed."""
 
 KEPT_DAYS = {HOURLY: 2, DAILY: 35, MANUAL: 35, REPLACED: 35, FINAL: 35, ASSEMBLED: 35, IMPORTED: 35}
 """Days for which a snapshot is kept after the next one of its kind. The newest one never expires."""

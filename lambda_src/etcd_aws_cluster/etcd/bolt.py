@@ -13,24 +13,21 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from struct import Struct
 from typing import IO
 
+from ..api.bolt_meta import MAGIC, META_BYTES, PAGE_HEADER, VERSION, Meta, read_meta
 from .snapshot import DIGEST_BYTES, SnapshotError
 
 Pair = tuple[bytes, bytes]
 """A key of a bucket, and its value."""
 
-_PAGE = Struct("<QHHI")  # number, kind, elements, further pages
-_META = Struct("<IIIIQQQQQ")  # magic, version, page size, flags, root, sequence, free list, pages, transaction
 _BRANCH_ELEMENT = Struct("<IIQ")  # distance to the key, its length, page
 _LEAF_ELEMENT = Struct("<IIII")  # flags, distance to the key, its length, the value's length
 _BUCKET = Struct("<QQ")  # root page, sequence. If the root is 0, the bucket's only page follows
 _ELEMENT_BYTES = 16
-_BRANCH, _LEAF, _META_PAGE, _FREE_LIST = 0x01, 0x02, 0x04, 0x10
+_BRANCH, _LEAF, _FREE_LIST = 0x01, 0x02, 0x10
 _IS_BUCKET = 0x01
-_MAGIC, _VERSION = 0xED0CDAED, 2
 _FREE_LIST_PAGE = 2  # after the two meta pages
 _LEAST_ELEMENTS = 4
 """So large values share their pages, as in bbolt's own files."""
-_FNV_BYTES = 8
 _MOST_LEVELS = 40
 _LONGEST_PAGE_BYTES = 256 * 1024**2
 """A page with its overflow holds a few values. etcd recommends at most 10 MiB for one."""
@@ -53,16 +50,18 @@ class Reader:
     def __init__(self, file: IO[bytes]) -> None:
         self._file = file
         self._size = file.seek(0, os.SEEK_END) - DIGEST_BYTES
-        if self._size < _PAGE.size + _META.size or _sha256(file, self._size) != file.read():
+        if self._size < META_BYTES or _sha256(file, self._size) != file.read():
             raise SnapshotError("its checksum is wrong: it is damaged, or not a snapshot")
         # In a snapshot both meta pages name the same root.
-        meta = self._read(_PAGE.size, _META.size + _FNV_BYTES)
-        magic, version, self.page_bytes, _, root, *_ = _META.unpack_from(meta)
-        if _fnv(meta[: _META.size]) != int.from_bytes(meta[_META.size :], "little") or self.page_bytes < _META.size:
+        meta = read_meta(self._read(0, META_BYTES))
+        if meta is None or meta.page_bytes < META_BYTES:
             raise DamagedError("its first page has a wrong checksum")
-        if (magic, version) != (_MAGIC, _VERSION):
-            raise SnapshotError(f"its database has the format {magic:x} {version}, expected {_MAGIC:x} {_VERSION}")
-        self._buckets = dict(self._sorted(self._walk(self._page(root), _IS_BUCKET, set())))
+        if (meta.magic, meta.version) != (MAGIC, VERSION):
+            raise SnapshotError(
+                f"its database has the format {meta.magic:x} {meta.version}, expected {MAGIC:x} {VERSION}"
+            )
+        self.page_bytes = meta.page_bytes
+        self._buckets = dict(self._sorted(self._walk(self._page(meta.root), _IS_BUCKET, set())))
 
     @property
     def buckets(self) -> Sequence[bytes]:
@@ -91,8 +90,8 @@ class Reader:
     def _walk(
         self, page: bytes, flags: int, seen: set[int], depth: int = 0, *, only_last: bool = False
     ) -> Iterator[Pair]:
-        number, kind, count, _ = _PAGE.unpack_from(page.ljust(_PAGE.size, b"\0"))
-        places = range(_PAGE.size, _PAGE.size + count * _ELEMENT_BYTES, _ELEMENT_BYTES)
+        number, kind, count, _ = PAGE_HEADER.unpack_from(page.ljust(PAGE_HEADER.size, b"\0"))
+        places = range(PAGE_HEADER.size, PAGE_HEADER.size + count * _ELEMENT_BYTES, _ELEMENT_BYTES)
         if kind not in {_BRANCH, _LEAF} or places.stop > len(page) or number in seen or depth > _MOST_LEVELS:
             raise DamagedError(f"page {number} is invalid")
         seen.add(number)
@@ -109,7 +108,7 @@ class Reader:
 
     def _page(self, number: int) -> bytes:
         page = self._read(number * self.page_bytes, self.page_bytes)
-        found, _, _, further = _PAGE.unpack_from(page)
+        found, _, _, further = PAGE_HEADER.unpack_from(page)
         if found != number:
             raise DamagedError(f"page {number} has another number")
         return self._read(number * self.page_bytes, (1 + further) * self.page_bytes) if further else page
@@ -130,8 +129,8 @@ def write(file: IO[bytes], buckets: Mapping[bytes, Iterable[Pair]], page_bytes: 
     size = file.tell()
     file.seek(0)
     for transaction in (0, 1):
-        meta = _META.pack(_MAGIC, _VERSION, page_bytes, 0, root, 0, _FREE_LIST_PAGE, size // page_bytes, transaction)
-        pages.add(_META_PAGE, 0, meta + _fnv(meta).to_bytes(_FNV_BYTES, "little"))
+        meta = Meta(MAGIC, VERSION, page_bytes, 0, root, 0, _FREE_LIST_PAGE, size // page_bytes, transaction)
+        file.write(meta.as_page(transaction))
     file.write(_sha256(file, size))
     file.flush()
 
@@ -145,7 +144,9 @@ class _Pages:
 
     def add(self, kind: int, count: int, content: bytes) -> int:
         number, pages = self._file.tell() // self._page_bytes, self._needed(len(content))
-        self._file.write((_PAGE.pack(number, kind, count, pages - 1) + content).ljust(pages * self._page_bytes, b"\0"))
+        self._file.write(
+            (PAGE_HEADER.pack(number, kind, count, pages - 1) + content).ljust(pages * self._page_bytes, b"\0")
+        )
         return number
 
     def add_tree(self, pairs: Iterable[Pair], flags: int) -> int:
@@ -153,7 +154,7 @@ class _Pages:
         level = [(leaf[0][0], self._add_leaf(leaf, flags)) for leaf in self._fill(pairs)]
         while len(level) > 1:
             longest = max(len(key) for key, _ in level)
-            most = max(_LEAST_ELEMENTS, (self._page_bytes - _PAGE.size) // (_ELEMENT_BYTES + longest))
+            most = max(_LEAST_ELEMENTS, (self._page_bytes - PAGE_HEADER.size) // (_ELEMENT_BYTES + longest))
             # Equal parts, because bbolt panics at a branch with one child.
             parts = -(-len(level) // most)
             branches = [level[len(level) * part // parts : len(level) * (part + 1) // parts] for part in range(parts)]
@@ -190,7 +191,7 @@ class _Pages:
         return self.add(_BRANCH, len(children), b"".join([*elements, *(key for key, _ in children)]))
 
     def _needed(self, content_bytes: int) -> int:
-        return -(-(_PAGE.size + content_bytes) // self._page_bytes)
+        return -(-(PAGE_HEADER.size + content_bytes) // self._page_bytes)
 
 
 def _sha256(file: IO[bytes], size: int) -> bytes:
@@ -200,11 +201,3 @@ def _sha256(file: IO[bytes], size: int) -> bytes:
     while chunk := file.read(min(size - file.tell(), 1024**2)):
         digest.update(chunk)
     return digest.digest()
-
-
-def _fnv(content: bytes) -> int:
-    """Return the 64-bit FNV-1a hash, which is the checksum of a meta page."""
-    found = 0xCBF29CE484222325
-    for byte in content:
-        found = (found ^ byte) * 0x100000001B3 % 2**64
-    return found

@@ -52,6 +52,8 @@ class Database:
 
     def __init__(self, file: IO[bytes]) -> None:
         self._reader = bolt.Reader(file)
+        if not {_KEYS, _META} & set(self._reader.buckets):
+            raise SnapshotError("it seems to be the bbolt database of another program than etcd")
         self._meta = dict(self._reader.pairs(_META))
         self.compacted = max(revision_of(self._meta.get(name, b"")) for name in _COMPACTED)
         last = [revision_of(place) for place, _ in self._reader.pairs(_KEYS, only_last=True)]

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from ..api.payloads import BackupReport, ContinuousBackupReport, Snapshot
-from ..api.snapshots import REPLACED, seconds_of
+from ..api.snapshots import IMPORTED, REPLACED, seconds_of
 from ..buckets.changes import VERIFICATION, ChangeBucket, persists
 from ..buckets.snapshots import as_time, list_snapshots
 from ..core.errors import AwsError
@@ -31,10 +31,12 @@ def oldest_and_newest(
     listed = [each for each in list_snapshots(s3, settings.backup_bucket) if each["key"] != REPLACED]
     versions = {noted and noted["version"], record and record.restore and record.restore.version}
     newest = next((each for each in listed if each["version"] in versions), None)
-    if not listed or not settings.has_own_bucket:
+    # A restore to a time never chooses an import, and commands up to 0.4.0 store imports before they are verified.
+    own = [each for each in listed if each["key"] != IMPORTED]
+    if not own or not settings.has_own_bucket:
         return None, newest
     # Right after an upgrade from 0.3.0 or earlier, nothing is noted yet.
-    return listed[-1], newest or (listed[0] if noted is None else None)
+    return own[-1], newest or (own[0] if noted is None else None)
 
 
 def last_backup(

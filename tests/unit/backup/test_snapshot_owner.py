@@ -163,6 +163,14 @@ def test_the_status_shows_no_foreign_snapshot_as_the_last_backup(noted, has_own_
     assert (found and found["version"]) == version
 
 
+def test_the_status_counts_no_import_as_a_restore_point():
+    imported = {"imported-from": "old.db"}
+    s3 = S3(("imported.db", 1, imported), ("daily.db", 5, OURS), ("imported.db", 9, imported))
+    settings = SimpleNamespace(backup_bucket="bucket", has_own_bucket=True)
+    found = oldest_and_newest(s3, SimpleNamespace(last_backup=lambda: None), LOST, settings)
+    assert [snapshot["version"] for snapshot in found] == ["v5", "v5"]
+
+
 def test_of_old_snapshots_of_each_minute_the_last_one_of_each_hour_is_listed():
     """A bucket without lifecycle rules may have those of years, and an answer of Lambda has at most 6 MB."""
     now_min = int(time.time()) // 60

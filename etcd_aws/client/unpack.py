@@ -1,0 +1,252 @@
+"""Makes an ordinary snapshot of the backups that people have: a zip, a gzip, or a copy of a member's database file."""
+
+from __future__ import annotations
+
+import errno
+import gzip
+import hashlib
+import os
+import shutil
+import tempfile
+import zipfile
+import zlib
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import IO, NamedTuple, cast
+
+from rich.filesize import decimal
+
+from etcd_aws_cluster.api.bolt_meta import Meta
+
+from ..errors import CommandError
+from .file_types import HEAD_BYTES, current_meta, describe, is_gzip, is_zip
+from .progress_bar import progress_bar
+
+MAX_BYTES = 17 * 1024**3
+"""The largest ``etcd:quota_mib``, and room for a database that has outgrown it."""
+_MAX_ZIP_ENTRIES = 1000
+_NAMED_ZIP_ENTRIES = 5
+_ZIP_IS_ENCRYPTED = 0x1
+_ZIP_METHODS = {zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED}
+"""Python unpacks the other methods without a limit on memory."""
+_DIGEST_BYTES = 32
+_CHUNK_BYTES = 1024**2
+_EXPECTED = "Expected an etcd snapshot or a copy of member/snap/db, as it is or in a zip or gzip file"
+_NO_CHECKSUM = (
+    "This is a copy of a member's database. It has no checksum, so changed bytes can go unnoticed, and it may lack the "
+    "last writes. If etcd accepted writes during the copy, it can also lack earlier ones."
+)
+
+
+class LocalSnapshot(NamedTuple):
+    """A file as ``etcdctl snapshot save`` writes it, and what the operator should know of its source."""
+
+    file: IO[bytes]
+    digest: str
+    size: int
+    notes: Sequence[str] = ()
+
+
+def is_snapshot(head: bytes, size: int) -> bool:
+    """Whether a file with these first bytes is an ordinary snapshot, provided that its checksum is right."""
+    meta = current_meta(head)
+    return meta is not None and size == meta.database_bytes + _DIGEST_BYTES
+
+
+def refuse_early(name: str, head: bytes, size: int) -> None:
+    """Refuse a file whose first bytes and size show that reading the rest is of no use."""
+    _require_limit(name, size)
+    if not is_zip(head) and not is_gzip(head):
+        _require_all_pages(name, _require_database(name, head), size)
+
+
+def checksum_of(file: IO[bytes]) -> str | None:
+    """Return the SHA-256 with which a snapshot ends; None if that is wrong."""
+    checksum = _TrailingChecksum()
+    file.seek(0)
+    while chunk := file.read(_CHUNK_BYTES):
+        checksum.update(chunk)
+    return checksum.last_bytes.hex() if checksum.is_right else None
+
+
+@contextmanager
+def as_snapshot(name: str, file: IO[bytes]) -> Iterator[LocalSnapshot]:
+    """Yield the file itself if it is a snapshot, and otherwise a temporary snapshot with its data.
+
+    Raises:
+        CommandError: It is no complete backup of etcd, or it is too large.
+    """
+    size = file.seek(0, os.SEEK_END)
+    head = _head_of(file)
+    if is_snapshot(head, size):
+        digest = checksum_of(file)
+        if digest is None:
+            raise _wrong_checksum(name)
+        yield LocalSnapshot(file, digest, size)
+        return
+
+    refuse_early(name, head, size)
+    with temporary_file() as output:
+        with _content(name, file, head) as (content_name, content):
+            snapshot = _write_snapshot(content_name, content, output)
+        if _head_of(file) != head:
+            raise CommandError(f"{name} has changed while it was read. Stop etcd first, or run etcdctl snapshot save")
+        yield snapshot
+
+
+@contextmanager
+def temporary_file() -> Iterator[IO[bytes]]:
+    """Yield a file without a name. It has etcd's data in clear text, and is gone however the command ends."""
+    try:
+        with tempfile.TemporaryFile() as file:
+            yield file
+    except OSError as error:
+        if error.errno not in {errno.ENOSPC, errno.EDQUOT}:
+            raise
+        raise _no_space("is full") from error
+
+
+def require_space(size: int) -> None:
+    """Refuse to write a temporary file that would fill the disk."""
+    free = shutil.disk_usage(tempfile.gettempdir()).free
+    if size > free:
+        raise _no_space(f"has {decimal(free)} free, and the import needs {decimal(size)}")
+
+
+class _TrailingChecksum:
+    """Checks whether a stream ends with the SHA-256 of everything before."""
+
+    def __init__(self) -> None:
+        self._digest = hashlib.sha256()
+        self.last_bytes = b""
+
+    def update(self, chunk: bytes) -> None:
+        pending = self.last_bytes + chunk
+        self._digest.update(pending[:-_DIGEST_BYTES])
+        self.last_bytes = pending[-_DIGEST_BYTES:]
+
+    @property
+    def is_right(self) -> bool:
+        return self.last_bytes == self._digest.digest()
+
+
+def _head_of(file: IO[bytes]) -> bytes:
+    file.seek(0)
+    head = file.read(HEAD_BYTES)
+    file.seek(0)
+    return head
+
+
+@contextmanager
+def _content(name: str, file: IO[bytes], head: bytes) -> Iterator[tuple[str, IO[bytes]]]:
+    """Yield a name for messages, and a stream of what an archive contains or of the file itself."""
+    if not is_gzip(head) and not is_zip(head):
+        yield name, file
+        return
+
+    try:
+        if is_gzip(head):
+            with gzip.GzipFile(fileobj=file, mode="rb") as content:
+                yield f"the content of {name}", cast("IO[bytes]", content)
+        else:
+            with zipfile.ZipFile(file) as archive:
+                entry = _database_in(name, archive)
+                with archive.open(entry) as content:
+                    yield f"{entry.filename} in {name}", content
+    except (EOFError, ValueError, NotImplementedError, zlib.error, gzip.BadGzipFile, zipfile.BadZipFile) as error:
+        kind = "gzip file" if is_gzip(head) else "zip archive"
+        raise CommandError(f"{name} is an incomplete or damaged {kind}. Copy it again ({error})") from error
+
+
+def _database_in(name: str, archive: zipfile.ZipFile) -> zipfile.ZipInfo:
+    """Return the archive's only database. Other tools add files beside it, and so does macOS."""
+    entries = [entry for entry in archive.infolist() if not entry.filename.endswith("/")]
+    if not entries:
+        raise CommandError(f"{name} is a zip archive without files")
+    if len(entries) > _MAX_ZIP_ENTRIES:
+        raise CommandError(f"{name} is a zip archive with {len(entries):,} files. Unpack the snapshot first")
+    if any(entry.flag_bits & _ZIP_IS_ENCRYPTED or entry.compress_type not in _ZIP_METHODS for entry in entries):
+        raise CommandError(f"{name} is a zip archive with a password or with unusual compression. Unpack it first")
+    if any(entry.header_offset < 0 for entry in entries):  # zipfile would fail as if the disk had
+        raise zipfile.BadZipFile("an entry lies before its beginning")
+    if len(entries) == 1:
+        return entries[0]
+
+    databases = []
+    for entry in entries:
+        with archive.open(entry) as content:
+            if current_meta(content.read(HEAD_BYTES)):
+                databases.append(entry)
+    if not databases:
+        raise CommandError(f"{name} is a zip archive without a snapshot. It has {_names(entries)}")
+    if len(databases) > 1:
+        raise CommandError(f"{name} is a zip archive with several snapshots. Unpack one of {_names(databases)}")
+    return databases[0]
+
+
+def _names(entries: Sequence[zipfile.ZipInfo]) -> str:
+    names = ", ".join(entry.filename for entry in entries[:_NAMED_ZIP_ENTRIES])
+    return names if len(entries) <= _NAMED_ZIP_ENTRIES else f"{names} and {len(entries) - _NAMED_ZIP_ENTRIES} more"
+
+
+def _write_snapshot(name: str, content: IO[bytes], output: IO[bytes]) -> LocalSnapshot:
+    """Write a database as etcd writes a snapshot: the pages up to the last one in use, and their checksum."""
+    chunk = content.read(HEAD_BYTES)
+    meta = _require_database(name, chunk)
+    _require_limit(name, meta.database_bytes)
+    require_space(meta.database_bytes + _DIGEST_BYTES)
+
+    # In a snapshot both meta pages describe the same state, and the verification reads only the first.
+    meta_pages = meta.as_page(0) + meta._replace(transaction=max(0, meta.transaction - 1)).as_page(1)
+    output.write(meta_pages)
+    new_checksum = hashlib.sha256(meta_pages)
+    old_checksum = _TrailingChecksum()
+    size = 0
+    with progress_bar("Unpacking", meta.database_bytes) as advance:
+        advance(len(meta_pages))
+        while chunk:
+            pages = chunk[max(0, len(meta_pages) - size) : max(0, meta.database_bytes - size)]
+            output.write(pages)
+            new_checksum.update(pages)
+            advance(len(pages))
+
+            old_checksum.update(chunk)
+            size += len(chunk)
+            _require_limit(name, size)
+            chunk = content.read(_CHUNK_BYTES)
+
+    _require_all_pages(name, meta, size)
+    has_checksum = size % meta.page_bytes != 0  # a member's file consists of whole pages
+    if has_checksum and not old_checksum.is_right:
+        raise _wrong_checksum(name)
+
+    output.write(new_checksum.digest())
+    output.flush()
+    return LocalSnapshot(output, new_checksum.hexdigest(), output.tell(), [] if has_checksum else [_NO_CHECKSUM])
+
+
+def _require_database(name: str, head: bytes) -> Meta:
+    meta = current_meta(head)
+    if meta is None:
+        raise CommandError(f"{name} {describe(head)}.\n{_EXPECTED}")
+    return meta
+
+
+def _require_all_pages(name: str, meta: Meta, size: int) -> None:
+    if size < meta.database_bytes:
+        raise CommandError(f"{name} is incomplete: it has {size:,} of {meta.database_bytes:,} bytes. Copy it again")
+
+
+def _require_limit(name: str, size: int) -> None:
+    if size > MAX_BYTES:
+        raise CommandError(f"{name} is larger than {MAX_BYTES / 1024**3:g} GiB, which is the limit for an import")
+
+
+def _wrong_checksum(name: str) -> CommandError:
+    return CommandError(f"{name} is damaged or incomplete: its checksum is wrong. Copy it again")
+
+
+def _no_space(problem: str) -> CommandError:
+    return CommandError(
+        f"the temporary folder {tempfile.gettempdir()} {problem}. Set TMPDIR to a folder with more room"
+    )
