@@ -54,6 +54,7 @@ class RestorePoint(NamedTuple):
         origin: Where the snapshot is from if it is not the cluster's own; None if the function does not tell.
         is_exact: Whether the operator has asked for exactly this revision.
         has_quorum: Whether the cluster that it would replace is running. True if the function does not tell.
+        is_survivor: Whether it is the data of a member that is left of a lost quorum.
         staged_from: The source of an import that is not yet one of the cluster's snapshots.
     """
 
@@ -68,6 +69,7 @@ class RestorePoint(NamedTuple):
     is_exact: bool = False
     has_quorum: bool = True
     complete_until: str = ""
+    is_survivor: bool = False
     staged_from: str | None = None
 
     @property
@@ -200,6 +202,8 @@ class BackupClient:
         found: payloads.Inspection = self._ask(check=snapshot.sent(), any_origin=True)
         if found["problem"]:
             raise CommandError(f"nothing was changed, because {point.name} cannot be restored: {found['problem']}")
+        if "skipped" in found and "has_corrupt_alarm" not in found:  # 0.4.0. Earlier releases skip more
+            found["skipped"] = [*found["skipped"], "This stack does not look for CORRUPT alarms."]
         return snapshot, found
 
 

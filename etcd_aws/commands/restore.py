@@ -247,6 +247,9 @@ class RestoreCommand:
         snapshot, found = self._backups.verified(point)
         for line in _describe(self._cluster, point, snapshot, found):
             self._say(line)
+        # The runbook rebuilds a corrupt cluster from its one correct member, which has the alarm too.
+        if found.get("has_corrupt_alarm") and not point.is_survivor and not self._asks:
+            self._consent.accept("restore it", "Choose a snapshot from before the CORRUPT alarm, or add --force")
         source = f" with that of {point.origin}" if point.origin else ""
         self._consent.confirm(f"Type the cluster's name to replace its data{source}: ")
         if point.suspects:
@@ -302,7 +305,7 @@ class RestoreCommand:
         else:
             self._say("There is no quorum. A surviving member has the newest data, so its snapshot is restored.")
         self._final_snapshot.accept_unread_members(self._group(), replaced)
-        survivor = RestorePoint(replaced.snapshot, replaced.snapshot.time, has_quorum=False)
+        survivor = RestorePoint(replaced.snapshot, replaced.snapshot.time, has_quorum=False, is_survivor=True)
         return point if replaced.is_behind(point) else survivor
 
     def _refuse_pause(self) -> None:

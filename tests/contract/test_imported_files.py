@@ -1,4 +1,4 @@
-"""The files that real etcd leaves behind become snapshots that pass the inspection."""
+"""The files that real etcd leaves behind become snapshots, and the inspection reports their alarms."""
 
 import os
 import shutil
@@ -13,10 +13,13 @@ from etcd_aws_cdk.settings.etcd_versions import TESTED
 from etcd_aws_cluster.api.bolt_meta import read_meta
 from etcd_aws_cluster.backup.inspection import Inspector
 from etcd_aws_cluster.buckets.metadata import Owner
+from etcd_aws_cluster.core.etcd_alarms import write_fence
 from etcd_aws_cluster.etcd import bolt
+from etcd_aws_cluster.etcd.mvcc import Database
 from lab.etcdctl import Etcdctl
+from lab.kv import Kv
 from tests.backup_files import gzipped, zipped
-from tests.real_etcd import V3, RealEtcd, eventually, find_binary
+from tests.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 PAGE = os.sysconf("SC_PAGE_SIZE")
@@ -110,3 +113,38 @@ def test_the_database_of_another_program_is_named(imported, tmp_path):
         bolt.write(file, {b"containers": [(b"a", b"b")]}, PAGE)
     findings, _ = imported((tmp_path / "other.db").read_bytes()[:-32])
     assert "bbolt database of another program" in findings.problem
+
+
+def raise_alarm(member, member_id, kind):
+    with Kv(timeout_s=ANSWER_S) as kv:
+        request = {"action": "ACTIVATE", "memberID": str(member_id), "alarm": kind}
+        kv.post(member.hosts.endpoint("old"), "/v3/maintenance/alarm", request)
+
+
+def test_a_corrupt_alarm_is_reported_but_neither_a_full_database_nor_the_write_fence(member, imported, tmp_path):
+    raise_alarm(member, 1, "NOSPACE")
+    raise_alarm(member, write_fence(1_766_460_000).member_id, "CORRUPT")
+    verdict = imported(saved(member, tmp_path))[0].verdict(is_running=True)
+    assert (verdict["has_corrupt_alarm"], verdict["notes"]) == (False, [])
+
+    raise_alarm(member, 0xF1234567890ABCDE, "CORRUPT")
+    verdict = imported(saved(member, tmp_path))[0].verdict(is_running=True)
+    assert verdict["has_corrupt_alarm"]
+    assert "has a CORRUPT alarm against member f1234567890abcde." in verdict["notes"][0]
+    assert (verdict["problem"], verdict["risks"]) == ("", []), "or the controller could not repair a corrupt cluster"
+
+
+@pytest.mark.parametrize("member", V3[-1:], indirect=True)
+def test_a_corrupt_alarm_stays_in_an_earlier_revision_but_not_after_later_writes(member, imported, tmp_path):
+    raise_alarm(member, 0, "CORRUPT")
+    saved(member, tmp_path)
+    later_write = {"kv": {"key": "YQ==", "create_revision": "5", "mod_revision": "5", "version": "1"}}
+
+    warnings = {}
+    for revision in (3, 4, 5):
+        with (tmp_path / "old.db").open("rb") as base, (tmp_path / "assembled.db").open("w+b") as assembled:
+            Database(base).write(assembled, lambda: [later_write], {}, revision)
+        findings, _ = imported((tmp_path / "assembled.db").read_bytes())
+        assert not findings.problem
+        warnings[revision] = "has a CORRUPT alarm." in "".join(findings.verdict(is_running=True)["notes"])
+    assert warnings == {3: True, 4: True, 5: False}

@@ -71,7 +71,15 @@ def test_a_final_snapshot_passes_with_its_alarm_and_its_keys_are_counted(cluster
     verdict = inspector(cluster).stored(taken).verdict(is_running=True)
     assert (skipped, verdict) == (
         [],
-        {"problem": "", "risks": [], "skipped": [], "notes": [], "keys": 99, "revision": 102},
+        {
+            "problem": "",
+            "risks": [],
+            "skipped": [],
+            "notes": [],
+            "keys": 99,
+            "revision": 102,
+            "has_corrupt_alarm": False,
+        },
     )
 
 

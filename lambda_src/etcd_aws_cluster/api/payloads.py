@@ -74,9 +74,11 @@ class Inspection(TypedDict):
         risks: Why the new cluster would not work until the operator changes a setting.
         skipped: The checks that could not run, each with its reason.
         revision: The snapshot has no higher one.
+        has_corrupt_alarm: Whether it has a CORRUPT alarm other than the write fence. One of ``notes`` describes it.
     """
 
     problem: str
+    has_corrupt_alarm: NotRequired[bool]
     risks: NotRequired[Sequence[str]]
     skipped: NotRequired[Sequence[str]]
     notes: NotRequired[Sequence[str]]

@@ -71,6 +71,8 @@ class Findings:
         login: Why the functions could not log in to that cluster.
         quota: Why that cluster would accept no writes.
         revision: The snapshot has no higher one.
+        corrupt_members: The IDs in its CORRUPT alarms. They stop nothing here, because a corrupt cluster is repaired
+            with such snapshots.
         trial_error: Why etcd was not started, unless the snapshot is too large for that.
     """
 
@@ -81,6 +83,7 @@ class Findings:
     notes: list[str] = field(default_factory=list)
     keys: int | None = None
     revision: int | None = None
+    corrupt_members: list[int] = field(default_factory=list)
     trial_error: CannotRunError | None = None
 
     def verdict(self, *, is_running: bool) -> Inspection:
@@ -88,8 +91,16 @@ class Findings:
         risks = [each for each in (self.login, self.quota) if each]
         problem = self.problem or (". ".join(risks) if is_running else "")
         notes = self.notes + [_LONG_REVISIONS] * ((self.revision or SHORT_BELOW) >= SHORT_BELOW)
+        if self.corrupt_members:
+            notes.append(_corruption_warning(self.corrupt_members))
         return Inspection(
-            problem=problem, risks=risks, skipped=self.skipped, notes=notes, keys=self.keys, revision=self.revision
+            problem=problem,
+            risks=risks,
+            skipped=self.skipped,
+            notes=notes,
+            keys=self.keys,
+            revision=self.revision,
+            has_corrupt_alarm=bool(self.corrupt_members),
         )
 
 
@@ -161,6 +172,7 @@ class Inspector:
             database = Database(file)
             counted = database.read_all()
             found.keys, found.revision = counted.keys, database.revision
+            found.corrupt_members = [alarm.member_id for alarm in database.corruption_alarms().values()]
             users = self._check_users(database, found)
             # While a deployment changes the version, the members and the stack differ.
             if is_older(self._version(), database.storage_version):
@@ -232,6 +244,16 @@ class Inspector:
         if counted.keys not in {None, keys}:
             raise SnapshotError(f"etcd finds {keys} keys in it, and its file has {counted.keys}")
         found.keys = keys
+
+
+def _corruption_warning(members: Sequence[int]) -> str:
+    # etcd raises the alarm with the ID 0 if no majority agrees.
+    named = ", ".join(f"{member:x}" for member in members if member)
+    against = f" against member {named}" if named else ""
+    return (
+        f"Warning: this snapshot has a CORRUPT alarm{against}. The members of its cluster had different data, so its "
+        "data may be wrong. The restore clears the alarm, and all new members get this data."
+    )
 
 
 def _too_large(size: int, quota: int) -> str:

@@ -14,6 +14,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from struct import Struct
 from typing import IO, Any, NamedTuple
 
+from ..core.etcd_alarms import is_corruption
+from ..core.model import EtcdAlarm, MemberId
 from . import bolt
 from .bolt import DamagedError, Pair
 from .protobuf import BYTES, decode, encode, read_number
@@ -30,6 +32,8 @@ _REVISION = Struct(">QcQ")  # the revision, "_", and the place in its transactio
 _DELETED = b"t"  # follows the revision
 _KEY, _VALUE, _LEASE = 1, 5, 6  # fields of mvccpb.KeyValue
 _USER_ROLE = 3  # field of authpb.User
+_ALARM_MEMBER, _ALARM_KIND = 1, 2  # fields of etcdserverpb.AlarmMember
+_ALARM_KINDS = {1: "NOSPACE", 2: "CORRUPT"}
 _SHORTEST_TTL_S = 1
 _MOST_COUNTED = 4_000_000
 """Counting more keys would take more than 300 MB."""
@@ -77,6 +81,12 @@ class Database:
         """Whether it has a role."""
         return b"authRoles" in self._reader.buckets and name.encode() in dict(self._reader.pairs(b"authRoles"))
 
+    def corruption_alarms(self) -> Mapping[bytes, EtcdAlarm]:
+        """Return the alarms with which etcd has said that its members' data differ, by their stored form."""
+        stored = self._reader.pairs(_ALARMS) if _ALARMS in self._reader.buckets else ()
+        alarms = {message: _read_alarm(message) for message, _ in stored}
+        return {message: alarm for message, alarm in alarms.items() if is_corruption(alarm)}
+
     def read_all(self) -> Size:
         """Read every page that is in use, so that damage in any of them raises an error."""
         for bucket in set(self._reader.buckets) - {_KEYS}:
@@ -102,9 +112,10 @@ class Database:
     def write(
         self, file: IO[bytes], events: Callable[[], Iterable[Event]], ttls: Mapping[int, int], until: int
     ) -> None:
-        """Write a snapshot of the data at a revision. It has no history, no alarms, and only leases that have keys.
+        """Write a snapshot of the data at a revision. It has no history, and only leases that have keys.
 
         A lease without keys may have ended. If it came back, its owner could believe that it still holds a lock.
+        Of the alarms only those of corruption stay, unless a later write shows that they were disarmed.
 
         Args:
             file: An empty one, which can be read too. It is read back and compared.
@@ -130,8 +141,9 @@ class Database:
 
         compacted = dict.fromkeys(_COMPACTED, _REVISION.pack(until, b"_", 0))
         buckets: dict[bytes, Iterable[Pair]] = {name: self._reader.pairs(name) for name in self._reader.buckets}
+        alarms = [(message, b"") for message in self.corruption_alarms()] if until <= self.revision else []
         # Buckets are written in the order of their names, so ``used`` is complete before the leases are.
-        buckets |= {_ALARMS: (), _KEYS: keys(), _LEASES: self._leases(used, ttls)}
+        buckets |= {_ALARMS: alarms, _KEYS: keys(), _LEASES: self._leases(used, ttls)}
         bolt.write(file, buckets | {_META: sorted((self._meta | compacted).items())}, self._reader.page_bytes)
         written = Database(file)
         found = sum(hash((_key_of(message), _entry(place, message))) for place, message in written._reader.pairs(_KEYS))
@@ -210,6 +222,11 @@ def _places_and_digest(state: State) -> tuple[set[bytes], int]:
 def revision_of(place: bytes) -> int:
     """Return the revision of an entry, or of a key in a state."""
     return int.from_bytes(place[:8])
+
+
+def _read_alarm(message: bytes) -> EtcdAlarm:
+    fields = {field: value for field, value in decode(message) if isinstance(value, int)}
+    return EtcdAlarm(MemberId(fields.get(_ALARM_MEMBER, 0)), _ALARM_KINDS.get(fields.get(_ALARM_KIND, 0), "unknown"))
 
 
 def _key_of(message: bytes) -> bytes:

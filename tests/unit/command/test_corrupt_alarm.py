@@ -1,0 +1,58 @@
+"""What ``etcd-aws restore`` does about a snapshot with a CORRUPT alarm."""
+
+import pytest
+
+from etcd_aws_cluster.backup.inspection import Findings
+from tests.unit.command.transfer_stack import TransferStack, snapshot_of
+
+CORRUPT = Findings(corrupt_members=[0xABC], revision=9).verdict(is_running=True)
+(WARNING,) = CORRUPT["notes"]
+
+
+@pytest.fixture
+def stack(monkeypatch):
+    stack = TransferStack(monkeypatch)
+    stack.s3.add("orders", "hourly.db", snapshot_of("own"), {"owner": "orders"})
+    stack.s3.add("elsewhere", "old.db", snapshot_of("foreign"))
+    return stack
+
+
+@pytest.mark.parametrize("source", ["", "s3://elsewhere/old.db"])
+def test_a_script_needs_force(stack, source):
+    stack.verdict = CORRUPT
+    assert stack.refuses("from before the CORRUPT alarm, or add --force", source=source)
+    assert WARNING in stack.said
+    assert [snapshot["key"] for snapshot in stack.backups().list()] == ["hourly.db"]
+
+    stack.restore(source=source, force=True)
+    assert stack.restored == snapshot_of("foreign" if source else "own")
+
+
+def test_an_operator_is_warned_before_the_only_question(stack, monkeypatch):
+    stack.verdict, was_warned = CORRUPT, []
+    monkeypatch.setattr("builtins.input", lambda _question: was_warned.append(WARNING in stack.said) or "orders")
+    stack.restore(source="s3://elsewhere/old.db", ask=True)
+    assert was_warned == [True]
+
+
+def test_a_corrupt_cluster_is_rebuilt_from_its_correct_member_without_force(stack):
+    survivor = stack.s3.add("orders", "replaced.db", snapshot_of("survivor"), {"owner": "orders"})
+    stack.lose_quorum(version=survivor.id)
+    stack.selected["orders"], stack.inspections[survivor.id] = {"has_quorum": False}, CORRUPT
+    stack.restore()
+    assert stack.restored == snapshot_of("survivor")
+    assert WARNING in stack.said
+
+
+def test_a_corrupt_cluster_is_restored_from_an_earlier_backup_without_force(stack):
+    stack.inspections["replaced"] = CORRUPT
+    stack.restore()
+    assert stack.restored == snapshot_of("own")
+    assert WARNING not in stack.said
+
+
+@pytest.mark.parametrize(("verdict", "is_said"), [({}, True), ({"has_corrupt_alarm": False}, False)])
+def test_the_command_says_if_the_stack_is_too_old_to_look(stack, verdict, is_said):
+    stack.verdict = verdict
+    stack.restore()
+    assert ("  Skipped:  This stack does not look for CORRUPT alarms." in stack.said) == is_said
