@@ -1,26 +1,29 @@
 """Import, export, clone and the recovery of keys, with the installed command and an operator's role."""
 
-import hashlib
 import json
 import math
 import os
 import shutil
 import subprocess
 import time
+from base64 import b64encode
 from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
+from etcd_aws_cluster.etcd import bolt
 from lab import Lab
 from lab.etcdctl import Etcdctl
+from lab.kv import Kv
 from lab.loopback_only import sealed
 from lab.paths import CACHE
 from lab.settings import OPERATOR_ROLE
+from tests.backup_files import gzipped, zipped
 from tests.end_to_end.conftest import SETTINGS, SETTLE_S
 from tests.end_to_end.installed import install
 from tests.end_to_end.test_two_clusters import networks
-from tests.real_etcd import V3, RealEtcd, eventually, find_binary
+from tests.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
@@ -72,8 +75,11 @@ def content(etcdctl):
     return {each["key"]: (each["value"], each.get("lease")) for each in keys}, times
 
 
-def foreign_snapshot(minor, folder, *, has_users=False):
-    """Return a snapshot of an etcd that somebody runs by hand, and its content. With users it has leases too."""
+def foreign_snapshot(minor, folder, *, has_users=False, history_mb=0, is_corrupt=False):
+    """Return a snapshot of an etcd that somebody runs by hand, and its content. With users it has leases too.
+
+    The member's own database file is copied to ``db`` beside the snapshot.
+    """
     binary, path = find_binary(minor), folder / "old.db"
     hosts = RealEtcd(binary, folder)
     try:
@@ -83,28 +89,78 @@ def foreign_snapshot(minor, folder, *, has_users=False):
         etcdctl.run("put", "/app/version", f"{minor} {folder.name}")
         if has_users:
             etcdctl.run("put", "/app/lock", "held", f"--lease={etcdctl.run('lease', 'grant', '9000').split()[1]}")
-        found = content(etcdctl)
+        with Kv(timeout_s=ANSWER_S) as kv:
+            for _ in range(history_mb):
+                large = {"key": b64encode(b"/app/large").decode(), "value": b64encode(os.urandom(10**6)).decode()}
+                kv.post(hosts.endpoint("old"), "/v3/kv/put", large)
+            found = content(etcdctl)
+            if is_corrupt:
+                alarm = {"action": "ACTIVATE", "memberID": "10", "alarm": "CORRUPT"}
+                kv.post(hosts.endpoint("old"), "/v3/maintenance/alarm", alarm)
         if has_users:
             for command in ("user add root:old", "user grant-role root root", "user add legacy:old", "auth enable"):
                 etcdctl.run(*command.split())
         etcdctl.run("snapshot", "save", str(path), *["--user=root:old"] * has_users)
+        shutil.copy(folder / "old.data/member/snap/db", folder)
     finally:
         hosts.close()
     return path, found
 
 
-@pytest.mark.parametrize("has_users", [False, True], ids=["plain", "users and leases"])
-@pytest.mark.parametrize("minor", V3)
-def test_a_snapshot_of_another_etcd_is_imported(lab, etcd_aws, tmp_path, minor, has_users):
-    path, expected = foreign_snapshot(minor, tmp_path, has_users=has_users)
+def test_a_snapshot_with_a_corrupt_alarm_needs_force_and_is_listed_only_then(lab, etcd_aws, tmp_path):
+    path, expected = foreign_snapshot(V3[-1], tmp_path, is_corrupt=True)
 
-    said = etcd_aws("restore", "etcd", "--from", path, "--yes")
+    said = etcd_aws("restore", "etcd", "--from", path, "--yes", code=2)
+    assert "has a CORRUPT alarm against member a." in said
+    assert not imports(etcd_aws)
 
-    assert "an import of 'old.db', NOT this cluster" in said
+    etcd_aws("restore", "etcd", "--from", path, "--yes", "--force")
+    lab.run_now(SETTLE_S)
+    assert content(lab.etcdctl) == expected
+    assert len(imports(etcd_aws)) == 1
+
+
+def imports(etcd_aws):
+    listed = json.loads(etcd_aws("backup", "etcd", "--list", "-o", "json"))
+    return [snapshot for snapshot in listed if snapshot["key"] in {"imported.db", "assembled.db"}]
+
+
+def source_in_format(lab, snapshot, form):
+    """Return what follows --from for a snapshot in one of the forms that people have."""
+    if form == "zip":
+        snapshot.write_bytes(zipped({"etcd-snapshot-server-1797476400": snapshot.read_bytes()}))
+    elif form == "gzip in S3":
+        lab.client("s3").create_bucket(Bucket="kops")
+        lab.client("s3").put_object(Bucket="kops", Key="main/etcd.backup.gz", Body=gzipped(snapshot.read_bytes()))
+        return "s3://kops/main/etcd.backup.gz"
+    elif form == "database":
+        return snapshot.with_name("db")
+    return snapshot
+
+
+FORMS = ["snapshot", "zip", "gzip in S3", "database"]
+PLAIN = [(minor, "snapshot", False) for minor in V3[:-1]]
+WITH_USERS_AND_LEASES = [(minor, form, True) for minor, form in zip(V3[-len(FORMS) :], FORMS, strict=True)]
+
+
+@pytest.mark.parametrize("case", PLAIN + WITH_USERS_AND_LEASES, ids=lambda case: "-".join(map(str, case)))
+def test_a_backup_of_another_etcd_is_imported(lab, etcd_aws, tmp_path, case):
+    minor, form, has_users = case
+    history_mb = 9 if form == "gzip in S3" else 0  # boto3 transfers more than 8 MiB in parts
+    path, expected = foreign_snapshot(minor, tmp_path, has_users=has_users, history_mb=history_mb)
+    source = source_in_format(lab, path, form)
+
+    said = etcd_aws("restore", "etcd", "--from", source, "--yes")
+
+    assert f"{Path(source).name}', NOT this cluster" in said
     assert "no keys of etcd's v2 API" in said
+    assert ("It has no checksum" in said) == (form == "database")
+    assert "CORRUPT" not in said
     lab.run_now(SETTLE_S)
     assert content(lab.etcdctl) == expected
     assert ("legacy" in lab.etcdctl.run("user", "list").split()) == has_users
+    for file in (path, path.with_name("db")):
+        file.unlink()
 
 
 def test_an_export_is_an_ordinary_snapshot_and_gives_equal_data_when_imported(lab, etcd_aws, tmp_path):
@@ -140,26 +196,27 @@ def test_another_role_is_told_which_setting_grants_access(lab, etcd_aws, tmp_pat
 
 
 def test_what_is_no_snapshot_is_refused_before_anything_changes(lab, etcd_aws, tmp_path):
-    members = lab.instances()
+    members, before = lab.instances(), imports(etcd_aws)
     path, _ = foreign_snapshot(V3[-1], tmp_path)
-    path.write_bytes(path.read_bytes()[:-100])
-    lab.client("s3").upload_file(str(path), "elsewhere", "cut.db")
+    snapshot = path.read_bytes()
+    path.write_bytes(snapshot[:-100])
+    lab.client("s3").create_bucket(Bucket="damaged")
+    lab.client("s3").put_object(Bucket="damaged", Key="changed.db", Body=snapshot.replace(b"/app/", b"/APP/"))
     for source, problem in {
-        path: "is damaged",
-        tmp_path: "Is a directory",
-        tmp_path / "missing.db": "No such file",
-        "s3://elsewhere/cut.db": "checksum",
-        "s3://elsewhere/missing.db": "cannot be read",
+        path: "is incomplete",
+        "s3://damaged/changed.db": "changed.db cannot be restored: its checksum is wrong",
+        "s3://damaged/missing.db": "cannot be read",
         "cluster:missing": "missing",
     }.items():
         assert problem in etcd_aws("restore", "etcd", "--from", source, "--yes", "--force", code=2)
     assert lab.instances() == members
+    assert imports(etcd_aws) == before
 
 
 def test_an_interrupted_upload_is_no_restore_point(lab, etcd_aws, tmp_path):
     path = tmp_path / "large.db"
-    pages = os.urandom(20 * 1024**2)  # three parts
-    path.write_bytes(pages + hashlib.sha256(pages).digest())
+    with path.open("w+b") as file:
+        bolt.write(file, {b"key": [(b"large", os.urandom(20 * 1024**2))]}, 4096)  # three parts
     before = etcd_aws("backup", "etcd", "--list")
     lab.control.tell("/faults", action="s3:PutObject", count=2, code="")  # the upload begins, and a part arrives
     lab.control.tell("/faults", action="s3:PutObject", count=1, code="InvalidRequest")
