@@ -1,8 +1,9 @@
-"""The lab's S3 and ``FakeBuckets`` give the backup function the same results."""
+"""The lab's S3 and ``FakeBuckets`` give the backup function and the transfers the same results."""
 
 import io
 
 import pytest
+from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.buckets.chain import Segment
 from etcd_aws_cluster.buckets.changes import ChangeBucket
@@ -19,8 +20,9 @@ def s3(request):
         return FakeBuckets(FakeClock())
     s3 = request.getfixturevalue("lab").client("s3")
     s3.create_bucket(Bucket="changes")
-    s3.create_bucket(Bucket="snapshots")
-    s3.put_bucket_versioning(Bucket="snapshots", VersioningConfiguration={"Status": "Enabled"})
+    for bucket in ("snapshots", "transfers"):
+        s3.create_bucket(Bucket=bucket)
+        s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     return s3
 
 
@@ -58,3 +60,22 @@ def test_a_state_is_empty_until_it_is_written(s3):
     for count in (1, 2):
         changes.write_state("proof", {"count": count})
     assert changes.read_state("proof") == {"count": 2}
+
+
+def test_a_copy_has_the_chosen_version_and_new_metadata(s3, tmp_path):
+    source, copy = {"Bucket": "transfers", "Key": "source"}, {"Bucket": "transfers", "Key": "copy"}
+    s3.upload_fileobj(io.BytesIO(b"old"), *source.values(), ExtraArgs={"Metadata": {"owner": "users"}})
+    old = s3.head_object(**source)
+    s3.put_object(**source, Body=b"")
+    arguments = {"Metadata": {"revision": "9"}, "MetadataDirective": "REPLACE", "CopySourceIfMatch": old["ETag"]}
+
+    with pytest.raises(ClientError, match="Precondition"):
+        s3.copy(source, *copy.values(), ExtraArgs=arguments)
+    s3.copy(source | {"VersionId": old["VersionId"]}, *copy.values(), ExtraArgs=arguments)
+
+    s3.download_file(*copy.values(), str(tmp_path / "copy"), ExtraArgs={})
+    assert (tmp_path / "copy").read_bytes() == b"old"
+    assert s3.head_object(**copy)["Metadata"] == {"revision": "9"}
+    assert s3.get_object(**copy, Range="bytes=1-99")["Body"].read() == b"ld"
+    with pytest.raises(ClientError, match="InvalidRange"):
+        s3.get_object(**source, Range="bytes=0-99")

@@ -1,12 +1,14 @@
-"""Versioned S3 buckets in memory, with the calls of boto3 that the backup function makes.
+"""Versioned S3 buckets in memory, with the calls of boto3 that the backup function and the transfers make.
 
 tests/contract/test_fake_buckets.py makes the same calls on the lab's S3.
 """
 
+import hashlib
 import io
 from collections import defaultdict
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from pathlib import Path
 from types import SimpleNamespace
 
 from botocore.exceptions import ClientError
@@ -24,6 +26,10 @@ class StoredObject:
     metadata: dict[str, str]
     tagging: str = ""
     replication_status: str = ""
+
+    @property
+    def etag(self):
+        return f'"{hashlib.sha256(self.content).hexdigest()}"'
 
 
 class FakeBuckets:
@@ -57,8 +63,24 @@ class FakeBuckets:
         request = {"Bucket": bucket, "Key": key, **options["ExtraArgs"]}
         file.write(self._find(request, "HeadObject", "404").content)
 
+    def download_file(self, bucket, key, path, **options):
+        with Path(path).open("wb") as file:
+            self.download_fileobj(bucket, key, file, **options)
+
+    def copy(self, source, bucket, key, **options):
+        stored, arguments = self._find(source, "HeadObject", "404"), options["ExtraArgs"]
+        if arguments.get("CopySourceIfMatch", stored.etag) != stored.etag:
+            raise ClientError({"Error": {"Code": "412", "Message": "Precondition Failed"}}, "HeadObject")
+        is_replaced = arguments.get("MetadataDirective") == "REPLACE"
+        self.add(bucket, key, stored.content, arguments["Metadata"] if is_replaced else stored.metadata)
+
     def get_object(self, **request):
         content = self._find(request, "GetObject", "NoSuchKey").content
+        if "Range" in request:
+            first, last = map(int, request["Range"].removeprefix("bytes=").split("-"))
+            if first >= len(content):
+                raise ClientError({"Error": {"Code": "InvalidRange"}}, "GetObject")
+            content = content[first : last + 1]
         return {"Body": StreamingBody(io.BytesIO(content), len(content))}
 
     def head_object(self, **request):
@@ -67,6 +89,7 @@ class FakeBuckets:
             "VersionId": stored.version,
             "LastModified": stored.stored_at,
             "ContentLength": len(stored.content),
+            "ETag": stored.etag,
             "Metadata": stored.metadata,
             "ReplicationStatus": stored.replication_status,
         }

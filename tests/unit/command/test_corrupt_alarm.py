@@ -12,8 +12,8 @@ CORRUPT = Findings(corrupt_members=[0xABC], revision=9).verdict(is_running=True)
 @pytest.fixture
 def stack(monkeypatch):
     stack = TransferStack(monkeypatch)
-    stack.s3.add("orders", "hourly.db", snapshot_of("own"), {"owner": "orders"})
-    stack.s3.add("elsewhere", "old.db", snapshot_of("foreign"))
+    stack.add("orders", "hourly.db", snapshot_of("own"), {"owner": "orders"})
+    stack.add("elsewhere", "old.db", snapshot_of("foreign"))
     return stack
 
 
@@ -36,9 +36,9 @@ def test_an_operator_is_warned_before_the_only_question(stack, monkeypatch):
 
 
 def test_a_corrupt_cluster_is_rebuilt_from_its_correct_member_without_force(stack):
-    survivor = stack.s3.add("orders", "replaced.db", snapshot_of("survivor"), {"owner": "orders"})
-    stack.lose_quorum(version=survivor.id)
-    stack.selected["orders"], stack.inspections[survivor.id] = {"has_quorum": False}, CORRUPT
+    survivor = stack.add("orders", "replaced.db", snapshot_of("survivor"), {"owner": "orders"})
+    stack.lose_quorum(version=survivor.version)
+    stack.selected["orders"], stack.inspections[survivor.version] = {"has_quorum": False}, CORRUPT
     stack.restore()
     assert stack.restored == snapshot_of("survivor")
     assert WARNING in stack.said

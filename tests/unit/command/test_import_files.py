@@ -61,7 +61,7 @@ def stack(monkeypatch, tmp_path):
     (tmp_path / "temporary").mkdir()
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "temporary"))
     stack = TransferStack(monkeypatch)
-    stack.s3.add("orders", "hourly.db", snapshot_of("own"), {"owner": "orders"})
+    stack.add("orders", "hourly.db", snapshot_of("own"), {"owner": "orders"})
     yield stack
     assert not list((tmp_path / "temporary").iterdir())
 
@@ -72,7 +72,7 @@ def source_with(request, stack, tmp_path):
 
     def store(content):
         if request.param == "s3":
-            stack.s3.add("elsewhere", "backup.txt", content)
+            stack.add("elsewhere", "backup.txt", content)
             return "s3://elsewhere/backup.txt"
         (tmp_path / "backup.txt").write_bytes(content)
         return str(tmp_path / "backup.txt")
@@ -165,7 +165,7 @@ REFUSED = {
 @pytest.mark.parametrize(("content", "problem"), REFUSED.values(), ids=REFUSED)
 def test_any_other_file_is_named_and_never_reaches_the_bucket(stack, source_with, content, problem):
     assert stack.refuses(problem, source=source_with(content), force=True)
-    assert len(stack.s3.versions["orders"]) == 1
+    assert len(stack.s3.objects["orders"]) == 1
 
 
 @pytest.mark.parametrize("archive", [zipped({"a": b"x", "b": SNAPSHOT}), gzipped(SNAPSHOT)], ids=["zip", "gzip"])
@@ -204,16 +204,16 @@ def test_a_database_that_etcd_changes_while_it_is_read_is_refused(stack, tmp_pat
 
 
 def test_an_old_version_of_an_archive_in_s3_is_unpacked(stack):
-    old = stack.s3.add("elsewhere", "etcd.backup.gz", gzipped(SNAPSHOT))
-    stack.s3.add("elsewhere", "etcd.backup.gz", snapshot_of("newer"))
-    stack.restore(old.time.isoformat(), source="s3://elsewhere/etcd.backup.gz")
+    old = stack.add("elsewhere", "etcd.backup.gz", gzipped(SNAPSHOT))
+    stack.add("elsewhere", "etcd.backup.gz", snapshot_of("newer"))
+    stack.restore(old.stored_at.isoformat(), source="s3://elsewhere/etcd.backup.gz")
     assert stack.restored[2 * PAGE : -32] == PAGES[2 * PAGE :]
 
 
 def test_only_what_has_to_be_converted_is_downloaded_from_s3(stack):
     stack.s3.download_fileobj = None
-    stack.s3.add("elsewhere", "video", b"\1\2\3" * 10**5)
-    stack.s3.add("elsewhere", "old.db", SNAPSHOT)
+    stack.add("elsewhere", "video", b"\1\2\3" * 10**5)
+    stack.add("elsewhere", "old.db", SNAPSHOT)
     assert stack.refuses("unknown format", source="s3://elsewhere/video")
     stack.restore(source="s3://elsewhere/old.db")
     assert stack.restored == SNAPSHOT
@@ -284,12 +284,12 @@ def test_a_refused_or_interrupted_import_is_no_restore_point(stack, source_with,
 
 @pytest.mark.parametrize("source", ["", "s3://orders"])
 def test_the_exact_time_of_a_refused_import_does_not_choose_it(stack, source):
-    stack.s3.add("elsewhere", "old.db", SNAPSHOT)
+    stack.add("elsewhere", "old.db", SNAPSHOT)
     stack.verdict = {"problem": "it is damaged"}
     assert stack.refuses("s3://elsewhere/old.db cannot be restored: it is damaged", source="s3://elsewhere/old.db")
 
     stack.verdict = {}
-    stack.restore(stack.s3.versions["orders"][-1].time.isoformat(), source=source)
+    stack.restore(stack.s3.objects["orders"][-1].stored_at.isoformat(), source=source)
     assert stack.restored == snapshot_of("own")
 
 
@@ -308,11 +308,11 @@ def test_a_second_attempt_uploads_nothing_and_still_warns(stack, source_with):
 
 def test_the_verified_import_is_kept_although_something_else_was_stored_during_the_question(stack, monkeypatch):
     def answer(_question):
-        stack.s3.add("orders", "assembled.db", snapshot_of("for a clone"), {"upload-id": "other"})
+        stack.add("orders", "assembled.db", snapshot_of("for a clone"), {"upload-id": "other"})
         return "orders"
 
     monkeypatch.setattr("builtins.input", answer)
-    stack.s3.add("elsewhere", "old.db", SNAPSHOT)
+    stack.add("elsewhere", "old.db", SNAPSHOT)
     stack.restore(source="s3://elsewhere/old.db", ask=True)
     assert stack.restored == SNAPSHOT
 
@@ -322,7 +322,7 @@ def test_an_import_of_somebody_else_at_the_same_time_is_not_restored(stack, tmp_
 
     def copy_both(*arguments, **options):
         copy(*arguments, **options)
-        stack.s3.add("orders", "imported.db", snapshot_of("theirs"), {"upload-id": "other"})
+        stack.add("orders", "imported.db", snapshot_of("theirs"), {"upload-id": "other"})
 
     stack.s3.copy = copy_both
     (tmp_path / "old.db").write_bytes(SNAPSHOT)
@@ -333,7 +333,7 @@ def test_a_role_that_may_only_get_and_put_objects_can_import_a_file(stack, tmp_p
     head_object = stack.s3.head_object
 
     def head_current_object(**request):
-        if "VersionId" in request or request["Key"] not in {stored.key for stored in stack.s3.versions["orders"]}:
+        if "VersionId" in request or request["Key"] not in {stored.key for stored in stack.s3.objects["orders"]}:
             raise ClientError({"Error": {"Code": "403", "Message": "Forbidden"}}, "HeadObject")
         return head_object(**request)
 

@@ -33,7 +33,7 @@ def stack(monkeypatch):
             for key, hour in HOURS.items():
                 label = f"{cluster} {key} {day}"
                 metadata = {"owner": cluster, "cluster-id": cluster_id, "revision": f"{day}{hour}", "label": label}
-                stack.s3.add(cluster, key, snapshot_of(label), metadata, datetime(2026, 1, day, hour, tzinfo=UTC))
+                stack.add(cluster, key, snapshot_of(label), metadata, datetime(2026, 1, day, hour, tzinfo=UTC))
     return stack
 
 
@@ -53,12 +53,12 @@ def test_an_import_verifies_and_restores_the_data_that_it_prints(stack, source, 
     assert [stack.restored] == stack.inspected == [snapshot_of(f"users {key} {day}")]
     assert f"will have the data of 2026-01-{day} 0{HOURS[key]}:00:00 UTC" in "\n".join(stack.said)
     assert stack.request["time"] == f"2026-01-{day}T0{HOURS[key]}:00:00+00:00"
-    assert stack.s3.read("orders", "imported.db").metadata["revision"] == f"{day}{HOURS[key]}"
+    assert stack.read("orders", "imported.db", stack.request["version"]).metadata["revision"] == f"{day}{HOURS[key]}"
 
 
 @pytest.mark.parametrize(("when", "day"), [("2026-01-11 23:00", 11), ("latest", 13)])
 def test_a_time_chooses_among_the_versions_of_the_named_object(stack, when, day):
-    stack.s3.add("users", "hourly.db.old", snapshot_of("another key"), time=datetime(2026, 1, 11, 22, tzinfo=UTC))
+    stack.add("users", "hourly.db.old", snapshot_of("another key"), time=datetime(2026, 1, 11, 22, tzinfo=UTC))
     stack.restore(when, source="s3://users/hourly.db")
     assert stack.restored == snapshot_of(f"users hourly.db {day}")
 
@@ -138,7 +138,7 @@ def test_an_export_without_a_time_has_a_new_snapshot_that_only_its_owner_can_rea
 
 
 def test_an_export_with_a_wrong_checksum_leaves_no_file(stack, tmp_path):
-    stack.s3.add("orders", "manual.db", snapshot_of("cut")[:-1], {"owner": "orders"})
+    stack.add("orders", "manual.db", snapshot_of("cut")[:-1], {"owner": "orders"})
     with pytest.raises(CommandError, match="its checksum is wrong"):
         export(stack, tmp_path / "out.db", "latest")
     assert not list(tmp_path.iterdir())

@@ -1,14 +1,9 @@
-"""Stand-ins for S3 and the backup functions of two clusters. tests/end_to_end/test_transfers.py has the real ones."""
+"""A stand-in for the backup functions of two clusters. tests/end_to_end/test_transfers.py has the real ones."""
 
-import hashlib
-import io
+import itertools
 import tempfile
-from datetime import UTC, datetime, timedelta
-from pathlib import Path
+from datetime import UTC, datetime
 from types import SimpleNamespace
-from typing import NamedTuple
-
-from botocore.exceptions import ClientError
 
 from etcd_aws.client import progress
 from etcd_aws.client.functions import Function
@@ -19,6 +14,7 @@ from etcd_aws_cluster.backup.continuous.restore_points import RestorePoints
 from etcd_aws_cluster.buckets.metadata import Owner
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.etcd import bolt
+from tests.fakes.fake_buckets import FakeBuckets
 from tests.unit.command.test_restore_command import Stack
 
 
@@ -28,83 +24,6 @@ def snapshot_of(label):
         bolt.write(file, {b"meta": [(b"label", label.encode())]}, 4096)
         file.seek(0)
         return file.read()
-
-
-class Version(NamedTuple):
-    """One version of an object."""
-
-    key: str
-    id: str
-    time: datetime
-    content: bytes
-    metadata: dict
-
-    @property
-    def etag(self):
-        return hashlib.sha256(self.content).hexdigest()
-
-
-class Buckets:
-    """Versioned buckets. Without a version, each call reads the newest one, as S3 does."""
-
-    def __init__(self):
-        self.versions = {}
-        self.clock = datetime(2026, 1, 20, tzinfo=UTC)
-
-    def add(self, bucket, key, content, metadata=(), time=None):
-        self.clock += timedelta(seconds=1)
-        versions = self.versions.setdefault(bucket, [])
-        versions.append(Version(key, f"{bucket}-{len(versions)}", time or self.clock, content, dict(metadata)))
-        return versions[-1]
-
-    def read(self, bucket, key, version=None):
-        for stored in reversed(self.versions.get(bucket, [])):
-            if stored.key == key and version in {None, stored.id}:
-                return stored
-        raise ClientError({"Error": {"Code": "404", "Message": "Not Found"}}, "HeadObject")
-
-    def head_object(self, **request):
-        stored = self.read(request["Bucket"], request["Key"], request.get("VersionId"))
-        identity = {"VersionId": stored.id, "ETag": stored.etag, "Metadata": stored.metadata}
-        return identity | {"LastModified": stored.time, "ContentLength": len(stored.content)}
-
-    def get_object(self, **request):
-        stored = self.read(request["Bucket"], request["Key"], request.get("VersionId"))
-        first, last = map(int, request["Range"].removeprefix("bytes=").split("-"))
-        if first >= len(stored.content):
-            raise ClientError({"Error": {"Code": "InvalidRange"}}, "GetObject")
-        return {"Body": io.BytesIO(stored.content[first : last + 1])}
-
-    def get_paginator(self, _operation):
-        return SimpleNamespace(paginate=self._pages)
-
-    def _pages(self, **request):
-        newest_first = self.versions.get(request["Bucket"], [])[::-1]
-        for stored in sorted(newest_first, key=lambda stored: stored.key):
-            if stored.key.startswith(request.get("Prefix", "")):
-                row = {"Key": stored.key, "VersionId": stored.id, "LastModified": stored.time}
-                yield {"Versions": [row | {"Size": len(stored.content)}]}
-
-    def download_fileobj(self, bucket, key, file, **options):
-        file.write(self.read(bucket, key, options["ExtraArgs"].get("VersionId")).content)
-
-    def download_file(self, bucket, key, path, **options):
-        with Path(path).open("wb") as file:
-            self.download_fileobj(bucket, key, file, **options)
-
-    def upload_fileobj(self, file, bucket, key, **options):
-        self.add(bucket, key, file.read(), options["ExtraArgs"]["Metadata"])
-
-    def upload_file(self, path, bucket, key, **options):
-        with Path(path).open("rb") as file:
-            self.upload_fileobj(file, bucket, key, **options)
-
-    def copy(self, source, bucket, key, **options):
-        stored, extra = self.read(source["Bucket"], source["Key"], source.get("VersionId")), options["ExtraArgs"]
-        if extra.get("CopySourceIfMatch", stored.etag) != stored.etag:
-            raise ClientError({"Error": {"Code": "PreconditionFailed"}}, "CopyObject")
-        is_replaced = extra.get("MetadataDirective") == "REPLACE"
-        self.add(bucket, key, stored.content, extra["Metadata"] if is_replaced else stored.metadata)
 
 
 class TransferStack(Stack):
@@ -118,7 +37,8 @@ class TransferStack(Stack):
 
     def __init__(self, monkeypatch):
         super().__init__()
-        self.s3 = Buckets()
+        seconds = itertools.count(datetime(2026, 1, 20, tzinfo=UTC).timestamp())
+        self.s3 = FakeBuckets(SimpleNamespace(now=lambda: next(seconds)))
         self.selected, self.verdict, self.inspected = {}, {}, []
         monkeypatch.setattr(Function, "invoke", lambda function, **event: self._invoke(function._name, event))
         monkeypatch.setattr("etcd_aws.commands.restore.current_pause", lambda *_: None)
@@ -127,7 +47,15 @@ class TransferStack(Stack):
     @property
     def restored(self):
         """The content of the object that the controller was asked to restore."""
-        return self.s3.read("orders", self.request["key"], self.request["version"]).content
+        return self.read("orders", self.request["key"], self.request["version"]).content
+
+    def add(self, bucket, key, content, metadata=(), time=None):
+        stored = self.s3.add(bucket, key, content, metadata)
+        stored.stored_at = time or stored.stored_at
+        return stored
+
+    def read(self, bucket, key, version):
+        return next(stored for stored in self.s3.objects[bucket] if (stored.key, stored.version) == (key, version))
 
     def client(self, service, **_options):
         return self.s3 if service == "s3" else self
@@ -143,12 +71,12 @@ class TransferStack(Stack):
             return self._select(cluster, event["select"])
         if "assemble" in event:
             search = event["assemble"]
-            base = self.s3.read(cluster, search["snapshot"]["key"], search["snapshot"]["version"])
+            base = self.read(cluster, search["snapshot"]["key"], search["snapshot"]["version"])
             return self._store(cluster, "assembled.db", f"{base.metadata['label']} up to {search['revision']}")
         if event.get("take") == "manual":
             return self._store(cluster, "manual.db", f"{cluster} now")
         if "check" in event:
-            self.inspected.append(self.s3.read(cluster, event["check"]["key"], event["check"]["version"]).content)
+            self.inspected.append(self.read(cluster, event["check"]["key"], event["check"]["version"]).content)
             return self.invoke(**event) | self.verdict
         return self.backups(cluster).list() if "list" in event else self.invoke(**event)
 
@@ -160,5 +88,10 @@ class TransferStack(Stack):
             raise CommandError(str(error)) from error
 
     def _store(self, cluster, key, label):
-        stored = self.s3.add(cluster, key, snapshot_of(label), {"owner": cluster})
-        return {"time": stored.time.isoformat(), "key": key, "version": stored.id, "bytes": len(stored.content)}
+        stored = self.add(cluster, key, snapshot_of(label), {"owner": cluster})
+        return {
+            "time": stored.stored_at.isoformat(),
+            "key": key,
+            "version": stored.version,
+            "bytes": len(stored.content),
+        }
