@@ -152,6 +152,13 @@ class BackupClient:
         point = self._find_in(found, wanted) if isinstance(found, list) else _restore_point(found)
         return point._replace(is_assembled=True, is_exact=True) if "revision" in wanted else point
 
+    def has_quorum(self) -> bool:
+        """Whether the cluster is running. The function reports that only with a restore point. True if unknown."""
+        try:
+            return self.find({}).has_quorum
+        except CommandError:
+            return True
+
     def _find_in(self, listed: Sequence[payloads.Snapshot], wanted: payloads.Selection) -> RestorePoint:
         """Choose here, because functions up to 0.3.0 answer with the list. Those up to 0.2.0 know no changes."""
         if "revision" in wanted:

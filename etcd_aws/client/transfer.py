@@ -94,6 +94,7 @@ class Transfers:
             notes=[*found.point.notes, _NOT_CARRIED],
             suspects=found.point.suspects,
             origin=f"an import of {found.name!r}",
+            has_quorum=self._backups.has_quorum(),
             complete_until=found.point.complete_until,
             staged_from=found.name if snapshot.key == _STAGED else None,
         )

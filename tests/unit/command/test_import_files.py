@@ -20,6 +20,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from etcd_aws.client import unpack
+from etcd_aws.client.backups import BackupClient
 from etcd_aws.errors import CommandError
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cluster.api.bolt_meta import read_meta
@@ -280,6 +281,22 @@ def test_a_refused_or_interrupted_import_is_no_restore_point(stack, source_with,
 
     assert not stack.calls
     assert listed(stack) == ["hourly.db"]
+
+
+def test_an_import_is_no_restore_point_if_a_lost_cluster_needs_force(stack, source_with, monkeypatch):
+    def fail(_client):
+        raise CommandError("no member answers")
+
+    monkeypatch.setattr(BackupClient, "take_final", fail)
+    stack.selected["orders"] = {"has_quorum": False}
+    assert stack.refuses("--force", source=source_with(SNAPSHOT))
+    assert listed(stack) == ["hourly.db"]
+
+
+def test_a_cluster_without_snapshots_of_its_own_can_import(stack, source_with):
+    stack.s3.objects["orders"].clear()
+    stack.restore(source=source_with(SNAPSHOT))
+    assert stack.restored == SNAPSHOT
 
 
 @pytest.mark.parametrize("source", ["", "s3://orders"])

@@ -13,6 +13,7 @@ from etcd_aws_cluster.api.snapshots import NoSuchSnapshotError
 from etcd_aws_cluster.backup.continuous.restore_points import RestorePoints
 from etcd_aws_cluster.buckets.metadata import Owner
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
+from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.etcd import bolt
 from tests.fakes.fake_buckets import FakeBuckets
 from tests.unit.command.test_restore_command import Stack
@@ -84,7 +85,7 @@ class TransferStack(Stack):
         points = RestorePoints(self.backups(cluster), None)
         try:
             return points.describe(points.select(selection)) | self.selected.get(cluster, {})
-        except NoSuchSnapshotError as error:
+        except (NoSuchSnapshotError, AwsError) as error:
             raise CommandError(str(error)) from error
 
     def _store(self, cluster, key, label):
