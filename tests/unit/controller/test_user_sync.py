@@ -15,6 +15,7 @@ from etcd_aws_cluster.controller.tasks.users import UserSync
 from etcd_aws_cluster.core.errors import AwsError, EtcdError, UserError
 from etcd_aws_cluster.core.model import ClusterId
 from etcd_aws_cluster.core.record import Pause, RecordState
+from etcd_aws_cluster.core.users import prefix_range
 from etcd_aws_cluster.etcd.users import UserApi
 from tests.builders import NOW, SAVING, a_member, a_record, a_view, statuses_of
 from tests.fakes.fake_auth import FakeAuth, StoredUser
@@ -37,7 +38,7 @@ class Controller:
         passwords: The content of the users' secrets.
         calls: The paths of the calls that etcd has received from the functions' user.
         recoveries: The endpoints that were called with a certificate for root.
-        call_seconds: How long each call takes.
+        call_seconds: How long the calls take, by their paths.
     """
 
     def __init__(self, *clients, auth=True, can_recover=True):
@@ -46,7 +47,7 @@ class Controller:
         self.generation = 1
         self.passwords = {user: f"of {user}" for user in ("etcd-aws", "shop", "bank")}
         self.calls, self.endpoints, self.recoveries = [], set(), []
-        self.call_seconds = 0
+        self.call_seconds = {}
         self.remembered_refusal = None
         self.clock = FakeClock()
         self.telemetry = RecordingTelemetry()
@@ -107,7 +108,7 @@ class Controller:
     def _call(self, endpoint, path, body, _timeout):
         self.endpoints.add(endpoint)
         self.calls.append(path.removeprefix("/auth/"))
-        self.clock.sleep(self.call_seconds)
+        self.clock.sleep(self.call_seconds.get(self.calls[-1], 0))
         return self.auth.call(path, body)
 
     def _users_revision(self, endpoint):
@@ -208,6 +209,22 @@ def test_a_client_loses_one_of_several_prefixes_and_write_access_to_another():
 
 def test_a_prefix_that_is_listed_for_reading_and_for_writing_is_writable():
     assert settled(Client(user="shop", read=["/a/"], write=["/a/"])).rights_of("shop") == {"exists", "READWRITE /a/"}
+
+
+@pytest.mark.parametrize(
+    ("prefix", "key", "end"),
+    [
+        (b"/shop/", b"/shop/", b"/shop0"),
+        (b"/X", b"/X", b"/Y"),
+        (b"a ", b"a ", b"a!"),
+        (b"a\xff", b"a\xff", b"b"),
+        (b"\xff", b"\xff", b"\0"),
+        (b"", b"\0", b"\0"),
+    ],
+)
+def test_the_range_of_a_prefix_ends_before_the_first_key_without_it(prefix, key, end):
+    """In etcd, a range that ends with a zero byte has no end."""
+    assert prefix_range(prefix) == (key, end)
 
 
 def test_roles_that_were_granted_by_hand_are_revoked_at_once():
@@ -313,7 +330,7 @@ def test_a_user_that_could_not_be_set_up_is_reported_until_a_retry_succeeds():
 
 def test_slow_calls_are_spread_over_several_runs():
     controller = Controller(SHOP, BANK)
-    controller.call_seconds = 0.4
+    controller.call_seconds = {"user/add": 4}
     controller.run()
     assert not controller.is_protected()
 
@@ -323,6 +340,38 @@ def test_slow_calls_are_spread_over_several_runs():
     assert controller.auth.users == settled(SHOP, BANK).auth.users
     assert controller.is_protected()
     assert not controller.calls
+
+
+def test_slow_password_checks_continue_in_the_next_run_with_the_remaining_users():
+    controller = settled(SHOP, BANK)
+    controller.call_seconds = {"authenticate": 4}
+    controller.passwords["bank"] = "rotated"
+    controller.clock.sleep(900)
+
+    controller.run()
+    assert "password of bank" in controller.rights_of("bank")
+    controller.run()
+
+    assert "password rotated" in controller.rights_of("bank")
+    assert controller.calls.count("authenticate") == 1
+
+
+def test_a_new_password_is_set_together_with_new_permissions():
+    controller = settled(SHOP)
+    controller.auth.users["shop"].password = "before the rotation"
+    controller = redeploy(controller, SHOP._replace(read=[]))
+    assert controller.rights_of("shop") == {"exists", "READWRITE /shop/", "password of shop"}
+
+
+def test_no_password_is_tried_if_authentication_could_not_be_enabled():
+    controller = Controller(SHOP)
+    controller.auth = settled(SHOP, auth=False).auth
+    del controller.passwords["etcd-aws"]
+
+    with pytest.raises(UserError, match="the secret of etcd-aws is missing"):
+        controller.run()
+
+    assert "authenticate" not in controller.calls
 
 
 def test_a_new_generation_is_not_protected_until_its_own_authentication_is_enabled():
