@@ -23,11 +23,13 @@ class Area(NamedTuple):
     Attributes:
         sources: Patterns that begin with the package.
         tests: Paths below ``tests/unit``.
+        test_filter: An expression for pytest's ``-k``.
         type_checked: A package in which mutants that mypy rejects are not run.
     """
 
     sources: Sequence[str]
     tests: Sequence[str]
+    test_filter: str | None = None
     type_checked: str | None = None
 
 
@@ -73,7 +75,11 @@ AREAS: Final = {
         ["controller/test_user_sync.py"],
     ),
     "repair": Area(["etcd_aws_cluster/repair/*.py"], ["repair"]),
-    "transfer": Area(["etcd_aws/client/transfer.py"], ["command/test_transfer_choice.py"]),
+    "transfer": Area(
+        ["etcd_aws/client/transfer.py"],
+        ["command/test_transfer_choice.py", "command/test_import_files.py"],
+        test_filter="not (bomb or damaged_archive or any_other_file)",  # these are slow, and test unpack.py
+    ),
     "restore-keys": Area(["etcd_aws/commands/restore_keys.py"], ["command/test_restore_keys_command.py"]),
 }
 
@@ -121,6 +127,8 @@ def prepare(area: Area, folder: Path) -> None:
         "only_mutate": [f"src/{pattern}" for pattern in area.sources],
         "pytest_add_cli_args_test_selection": [f"tests/unit/{path}" for path in area.tests],
     }
+    if area.test_filter:
+        settings["pytest_add_cli_args_test_selection"] += ["-k", area.test_filter]
     if area.type_checked:
         mypy = ["mypy", f"src/{area.type_checked}", "--output=json", "--disable-error-code=unused-ignore"]
         settings["type_check_command"] = mypy
