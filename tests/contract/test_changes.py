@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import itertools
 import math
 import random
 from base64 import b64encode
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -19,6 +20,7 @@ from etcd_aws_cluster.buckets.changes import VERIFICATION
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberId
 from etcd_aws_cluster.etcd.snapshot import SnapshotError
+from etcd_aws_cluster.etcd.watch import watch
 from lab import Lab
 from tests.contract.backed_up import ALL, Cluster, backed_up, text
 from tests.real_etcd import V3, eventually
@@ -68,7 +70,9 @@ def test_each_key_is_restored_with_its_value_revisions_version_and_lease(cluster
 
 
 @each_etcd
-def test_a_revision_that_comes_in_fragments_is_stored_whole(cluster: Cluster) -> None:
+@pytest.mark.parametrize("asks_for_fragments", [True, False])
+def test_a_revision_that_comes_in_fragments_is_stored_whole(cluster, asks_for_fragments, monkeypatch):
+    monkeypatch.setattr(limits.Written, "needs_fragments", asks_for_fragments)
     for number in range(6):
         cluster.put(b"%d" % number * 1_000_000)
     cluster.begin()
@@ -80,7 +84,74 @@ def test_a_revision_that_comes_in_fragments_is_stored_whole(cluster: Cluster) ->
     assert cluster.data() == []
 
 
-@pytest.mark.parametrize("cluster", V3[1:], indirect=True)
+def watched_events(cluster, *, fragment):
+    last = cluster.client.read(cluster.endpoint).revision
+    events = []
+    with closing(watch(cluster.client, cluster.endpoint, ALL | {"start_revision": "2", "fragment": fragment})) as told:
+        while not events or int(events[-1]["kv"]["mod_revision"]) < last:
+            events += next(told).get("events", ())
+    return events
+
+
+@each_etcd
+def test_a_watch_without_fragments_has_the_same_events_as_the_gateway(cluster, monkeypatch):
+    leases = [7, -7, 2**63 - 1]
+    for lease in leases:
+        cluster.call("/lease/grant", ID=str(lease), TTL=900)
+    cluster.change_at_random(random.Random(0), leases)  # noqa: S311 - no secret
+    cluster.put(b"last", b"")
+    expected = watched_events(cluster, fragment=True)
+
+    monkeypatch.setattr(cluster.client, "stream", Mock(side_effect=AssertionError("the gateway was used")))
+    assert watched_events(cluster, fragment=False) == expected
+
+
+def test_a_message_that_is_too_large_for_the_function_is_read_again_in_fragments(cluster, monkeypatch):
+    for _ in range(3):
+        cluster.put(b"key", bytes(1000))
+    monkeypatch.setattr("etcd_aws_cluster.etcd.watch._MAX_MESSAGE_BYTES", 500)
+    assert watched_events(cluster, fragment=False) == watched_events(cluster, fragment=True)
+
+
+def test_a_watch_that_breaks_after_some_events_is_an_error_and_repeats_none(cluster, monkeypatch):
+    cluster.put(b"key")
+    grpc_stream = cluster.client.grpc_stream
+
+    def broken(*arguments, **options):
+        with closing(grpc_stream(*arguments, **options)) as messages:
+            yield from itertools.islice(messages, 2)  # the watch's creation, and the event
+        raise EtcdError("connection reset")
+
+    monkeypatch.setattr(cluster.client, "grpc_stream", broken)
+    responses = watch(cluster.client, cluster.endpoint, ALL | {"start_revision": "2", "fragment": False})
+    assert [len(next(responses)["events"]) for _ in range(2)] == [0, 1]
+    with pytest.raises(EtcdError, match="connection reset"):
+        next(responses)
+
+
+@each_etcd
+def test_fragments_are_requested_only_if_the_writes_since_the_last_run_were_large(cluster, monkeypatch):
+    def asks_for_fragments():
+        assert cluster.capture()
+        return watches.call_args.args[2]["fragment"]
+
+    monkeypatch.setattr(capture, "watch", watches := Mock(wraps=capture.watch))
+    cluster.begin()
+    cluster.put(b"large", bytes(300_000))
+    assert asks_for_fragments()
+
+    cluster.call("/kv/txn", success=[{"request_put": {"key": text(b"%d" % number)}} for number in range(20)])
+    assert not asks_for_fragments()
+    cluster.call("/kv/deleterange", **ALL)
+    assert not asks_for_fragments()
+
+    state = cluster.changes.read_state("written")
+    del state["writes"]  # as 0.4.0 has stored it
+    cluster.changes.write_state("written", state)
+    cluster.put(b"small")
+    assert asks_for_fragments()
+
+
 def test_users_and_passwords_are_restored_and_an_old_alarm_is_not(cluster: Cluster) -> None:
     cluster.begin()
     for name in ("root", "bob"):

@@ -27,7 +27,14 @@ _MOST_MESSAGE_BYTES = 16 * 1024**2
 
 
 def call(
-    endpoint: str, method: str, request: bytes, *, tls: ssl.SSLContext | None, timeout_s: float, token: str = ""
+    endpoint: str,
+    method: str,
+    request: bytes,
+    *,
+    tls: ssl.SSLContext | None,
+    timeout_s: float,
+    token: str = "",
+    max_message_bytes: int = _MOST_MESSAGE_BYTES,
 ) -> Generator[bytes]:
     """Make one call on a connection of its own, and yield the messages of the answer.
 
@@ -47,7 +54,7 @@ def call(
                 connection = opened.enter_context(tls.wrap_socket(connection, server_hostname=url.hostname))
             for data in _exchange(connection, headers, len(request).to_bytes(_PREFIX_BYTES) + request):
                 unread += data
-                while len(unread) >= (end := _PREFIX_BYTES + _length(unread)):
+                while len(unread) >= (end := _PREFIX_BYTES + _length(unread, max_message_bytes)):
                     yield bytes(memoryview(unread)[_PREFIX_BYTES:end])
                     del unread[:end]
     except (OSError, H2Error, EtcdError) as error:
@@ -55,10 +62,10 @@ def call(
         raise EtcdError(f"gRPC {endpoint}/{method}: {message or repr(error)}", message) from error
 
 
-def _length(unread: bytearray) -> int:
+def _length(unread: bytearray, limit: int) -> int:
     length = int.from_bytes(unread[:_PREFIX_BYTES]) if len(unread) >= _PREFIX_BYTES else 0
-    if length > _MOST_MESSAGE_BYTES:
-        raise EtcdError(f"a message is compressed, or has more than {_MOST_MESSAGE_BYTES} bytes")
+    if length > limit:
+        raise EtcdError(f"a message is compressed, or has more than {limit} bytes")
     return length
 
 

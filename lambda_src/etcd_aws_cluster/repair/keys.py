@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..core.errors import EtcdError
 from ..core.users import prefix_range
-from ..etcd.streams import watch
+from ..etcd.watch import watch
 from .history import Change, Event, Kind, Listing, Value
 
 if TYPE_CHECKING:

@@ -14,12 +14,12 @@ from ...api.releases import can_lose_deletions
 from ...buckets.chain import Segment, chain_of, end_of
 from ...buckets.metadata import SnapshotInfo, metadata_of, users_of
 from ...core.errors import ClusterError, EtcdError
-from ...etcd.streams import watch
+from ...etcd.watch import watch
 from ...runtime.members import best_member, read_members
 from ...runtime.telemetry import logger
 from ..divergence import do_differ
 from ..interval import interval_s, newest, price
-from .limits import MOST_BYTES, WrittenBytes, has_survived
+from .limits import MOST_BYTES, WriteCounters, Written, has_survived
 
 if TYPE_CHECKING:
     from ...buckets.changes import ChangeBucket
@@ -73,9 +73,9 @@ def capture(
         return True
     start = Segment(metadata["cluster-id"], read_ms, revision, revision)
     if not segments or segments[0].until != revision:
-        written = WrittenBytes(etcd, statuses, changes)
-        segments.insert(0, _store(etcd, member, changes, start, segments, size=written.at_most()))
-        written.note()
+        counters = WriteCounters(etcd, statuses, changes)
+        segments.insert(0, _store(etcd, member, changes, start, segments, written=counters.since_last_segment()))
+        counters.store()
     if reason := why_snapshot(base, segments, users_of(metadata)):
         logger.info("a full snapshot is needed", extra={"reason": reason})
         dollars = price(member.database_bytes or 0, is_same_zone=member.endpoint in same_zone, has_nat=has_nat)
@@ -100,17 +100,14 @@ def _store(
     start: Segment,
     before: Sequence[Segment],
     *,
-    size: float,
+    written: Written,
 ) -> Segment:
-    """Store the changes up to the revision of ``start``. If they cannot be had, store the start of a new chain.
-
-    Args:
-        size: The changes have at most so many bytes.
-    """
+    """Store the changes up to the revision of ``start``. If they cannot be had, store the start of a new chain."""
     if before:
         segment = start._replace(after=before[0].until)
+        lines = _read(etcd, member, segment, in_fragments=written.needs_fragments)
         try:
-            changes.add(segment, _with_care(etcd, member.endpoint, size, _read(etcd, member, segment)))
+            changes.add(segment, _with_care(etcd, member.endpoint, written.max_bytes, lines))
         except GapError as error:
             logger.warning("the changes have a gap", extra={"reason": str(error)})
         else:
@@ -120,7 +117,9 @@ def _store(
     return start
 
 
-def _read(etcd: EtcdClient, member: MemberStatus, segment: Segment) -> Iterator[Mapping[str, Any]]:
+def _read(
+    etcd: EtcdClient, member: MemberStatus, segment: Segment, *, in_fragments: bool
+) -> Iterator[Mapping[str, Any]]:
     """Yield the lines of a segment: its events, and then the seconds that their leases were granted."""
     if not 0 < segment.until - segment.after <= MOST_REVISIONS:
         raise GapError(
@@ -129,7 +128,8 @@ def _read(etcd: EtcdClient, member: MemberStatus, segment: Segment) -> Iterator[
     endpoint, leases = member.endpoint, set[str]()
     # One revision earlier, a compaction at the first new revision ends the watch and cannot hide a deletion.
     start = segment.after if can_lose_deletions(member.version) else segment.after + 1
-    with closing(watch(etcd, endpoint, {**_ALL_KEYS, "start_revision": str(start)})) as answers:
+    request = {**_ALL_KEYS, "start_revision": str(start), "fragment": in_fragments}
+    with closing(watch(etcd, endpoint, request)) as answers:
         for answer in answers:
             if "compact_revision" in answer:
                 raise GapError(f"etcd has dropped its history before revision {answer['compact_revision']}")

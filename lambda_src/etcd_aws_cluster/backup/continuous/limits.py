@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from ...core.errors import EtcdError
 
@@ -15,36 +15,69 @@ if TYPE_CHECKING:
 
 MOST_BYTES = 128 * 1024**2
 """A member needs more than twice as much memory as the changes that it sends."""
+_LARGE_WRITE_BYTES = 2048
 _STATE = "written"
 
 
-class WrittenBytes:
-    """How much was written since the last segment.
+class Written(NamedTuple):
+    """What is known about the changes since the last segment, before they are read.
 
-    The growth of the database does not tell, because compactions hide it. But each member counts the bytes of all puts
-    since its start, so one member that has not restarted is enough. A small database needs no count: it is the limit.
+    Attributes:
+        max_bytes: An upper limit for their size.
+        mean_bytes: The mean size of a put or a deletion; None if it is unknown.
+    """
+
+    max_bytes: float
+    mean_bytes: float | None
+
+    @property
+    def needs_fragments(self) -> bool:
+        """Whether the member should send them in fragments.
+
+        Without fragments, the member holds a second copy of what it sends. With fragments, it measures the whole
+        fragment again for each event that it adds (``sendFragments``), which takes minutes for 100,000 small events.
+        """
+        return self.mean_bytes is None or self.mean_bytes >= _LARGE_WRITE_BYTES
+
+
+class WriteCounters:
+    """The members' counts of writes, now and at the last segment.
+
+    The growth of the database does not show how much was written, because compactions hide it. But each member counts
+    all writes since its start, so one member that has not restarted is enough.
     """
 
     def __init__(self, etcd: EtcdClient, statuses: Sequence[MemberStatus], changes: ChangeBucket) -> None:
         self._changes = changes
         healthy = [each for each in statuses if each.is_linearizable]
         self._database_bytes = max(each.used_bytes or each.database_bytes or 0 for each in healthy)
-        self._counts: dict[str, float] = {}
-        for member in healthy if self._database_bytes > MOST_BYTES / 2 else ():
+        self._bytes: dict[str, float] = {}
+        self._writes: dict[str, float] = {}
+        for member in healthy:
             with suppress(EtcdError):
-                found = etcd.read_metrics(member.endpoint)
-                self._counts[f"{member.member_id or 0:x}-{found.lineage}"] = found.written_bytes
+                metrics = etcd.read_metrics(member.endpoint)
+                process = f"{member.member_id or 0:x}-{metrics.lineage}"
+                self._bytes[process] = metrics.written_bytes
+                self._writes[process] = metrics.writes
 
-    def at_most(self) -> float:
-        """Return an upper limit for the bytes that were written since the last ``note``."""
-        before = self._changes.read_state(_STATE) if self._counts else {}
-        since = [count - before[member] for member, count in self._counts.items() if member in before]
-        return float(min(self._database_bytes, max(since, default=self._database_bytes)))
+    def since_last_segment(self) -> Written:
+        """Return what was written since the last ``store``."""
+        state = self._changes.read_state(_STATE)
+        size = _increase(self._bytes, state)
+        if size is None:
+            return Written(self._database_bytes, None)
 
-    def note(self) -> None:
-        """Note the counts, after a segment has been stored."""
-        if self._counts:
-            self._changes.write_state(_STATE, self._counts)
+        writes = _increase(self._writes, state.get("writes", {}))
+        return Written(min(self._database_bytes, size), size / writes if writes else None)
+
+    def store(self) -> None:
+        """Store the counts, after a segment has been stored."""
+        if self._bytes:
+            self._changes.write_state(_STATE, {**self._bytes, "writes": self._writes})
+
+
+def _increase(counts: Mapping[str, float], earlier: Mapping[str, float]) -> float | None:
+    return max((count - earlier[process] for process, count in counts.items() if process in earlier), default=None)
 
 
 def has_survived(etcd: EtcdClient, endpoint: str, lineage: str) -> bool:

@@ -1,0 +1,59 @@
+"""Reads a member's history with a watch."""
+
+from __future__ import annotations
+
+import itertools
+import json
+from collections.abc import Generator, Iterator, Mapping
+from contextlib import closing
+from typing import TYPE_CHECKING, Any
+
+from ..core.errors import EtcdError
+from .streams import lines
+from .watch_messages import create_request, responses
+
+if TYPE_CHECKING:
+    from .client import EtcdClient
+
+_MAX_MESSAGE_BYTES = 160 * 1024**2
+"""The function holds a gRPC message twice. A larger one is requested again, in fragments."""
+
+
+def watch(etcd: EtcdClient, endpoint: str, request: Mapping[str, object]) -> Generator[Mapping[str, Any]]:
+    """Yield the responses of a watch. etcd never ends it, not even a canceled one, so the caller closes this.
+
+    Args:
+        request: The ``key``, ``range_end`` and ``start_revision``. If ``fragment`` is false, the member sends up to
+            1,000 revisions as one message, so the caller must know that they are small. Responses can be fragments in
+            either case.
+    """
+    if not request.get("fragment", True):
+        yield from _watch_over_grpc(etcd, endpoint, request)
+
+    with etcd.stream(endpoint, "/watch", {"create_request": {**request, "fragment": True}}) as chunks:
+        for line in lines(chunks):
+            try:
+                answer = json.loads(line)["result"]
+            except (ValueError, KeyError, TypeError, RecursionError):
+                raise EtcdError(f"{endpoint}: the watch ended: {line[:120]!r}") from None
+            yield answer
+    raise EtcdError(f"{endpoint}: the watch ended early")
+
+
+def _watch_over_grpc(etcd: EtcdClient, endpoint: str, request: Mapping[str, object]) -> Iterator[Mapping[str, Any]]:
+    """Yield the responses of a watch without fragments. Return only if it fails before its first event.
+
+    For the gateway, the member would need many times the size of a message to convert it to JSON.
+    """
+    has_events = False
+    call = etcd.grpc_stream(endpoint, "Watch/Watch", create_request(request), max_message_bytes=_MAX_MESSAGE_BYTES)
+    try:
+        with closing(call) as messages:
+            for response in itertools.chain.from_iterable(map(responses, messages)):
+                has_events = has_events or bool(response["events"])
+                yield response
+    except EtcdError:
+        if has_events:
+            raise
+    if has_events:  # another watch would repeat them
+        raise EtcdError(f"{endpoint}: the watch ended early")

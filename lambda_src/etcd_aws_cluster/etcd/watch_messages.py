@@ -1,0 +1,60 @@
+"""Translates between a watch's gRPC messages and the JSON of etcd's gateway, which is the format of stored changes.
+
+https://github.com/etcd-io/etcd/blob/v3.5.1/api/etcdserverpb/rpc.proto
+"""
+
+from __future__ import annotations
+
+from base64 import b64decode, b64encode
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from .protobuf import decode, encode
+
+_HEADER, _CANCELED, _COMPACT_REVISION, _CANCEL_REASON, _EVENTS = 1, 4, 5, 6, 11  # fields of WatchResponse
+_CLUSTER_ID = 1  # field of ResponseHeader
+_TYPE, _KV = 1, 2  # fields of Event
+_KV_FIELDS = {1: "key", 2: "create_revision", 3: "mod_revision", 4: "version", 5: "value", 6: "lease"}
+_FRAGMENT_BYTES = 1024**2
+
+
+def create_request(request: Mapping[str, Any]) -> bytes:
+    """Return the WatchRequest for a ``key``, an optional ``range_end`` and a ``start_revision``."""
+    range_end = b64decode(request.get("range_end", ""))
+    return encode(encode(b64decode(request["key"]), range_end, int(request["start_revision"])))
+
+
+def responses(message: bytes) -> Iterator[Mapping[str, Any]]:
+    """Yield a WatchResponse as the gateway would send it with fragments. The last one is not marked as a fragment."""
+    response: dict[str, Any] = {}
+    events: list[Mapping[str, Any]] = []
+    size = 0
+    for field, value in decode(message):  # etcd writes the fields in the order of their numbers
+        if field == _EVENTS:
+            if size >= _FRAGMENT_BYTES:
+                yield {**response, "events": events, "fragment": True}
+                events, size = [], 0
+            event = bytes(value)
+            events.append(_event(event))
+            size += len(event)
+        elif field == _HEADER:
+            response["header"] = {"cluster_id": str(dict(decode(bytes(value)))[_CLUSTER_ID])}
+        elif field == _CANCELED:
+            response["canceled"] = True
+        elif field == _COMPACT_REVISION:
+            response["compact_revision"] = str(value)
+        elif field == _CANCEL_REASON:
+            response["cancel_reason"] = bytes(value).decode(errors="replace")
+    yield {**response, "events": events}
+
+
+def _event(message: bytes) -> Mapping[str, Any]:
+    fields = dict(decode(message))
+    kv = {_KV_FIELDS[field]: _json_value(value) for field, value in decode(bytes(fields[_KV])) if field in _KV_FIELDS}
+    return {"type": "DELETE", "kv": kv} if fields.get(_TYPE) else {"kv": kv}
+
+
+def _json_value(value: int | memoryview) -> str:
+    if isinstance(value, memoryview):
+        return b64encode(value).decode()
+    return str(value - 2**64 if value >= 2**63 else value)  # a client can choose a negative ID for its lease
