@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from argparse import Namespace
+from concurrent.futures import Future
 from contextlib import suppress
+from threading import Event, Thread
 
 from boto3.session import Session
 
+from etcd_aws_cluster.api.key_names import name_of_argument, readings, show
 from etcd_aws_cluster.api.payloads import KeySelection, LostKeys, Selection
 
 from ..client.backups import BackupClient
@@ -42,13 +45,14 @@ def restore_keys(session: Session, options: Namespace) -> None:
     if options.before is None and not options.at:
         raise CommandError("give --at TIME, or --before REVISION as etcd-aws history shows it")
     repair = RepairClient(session, options.cluster, ask=not options.yes, snapshot=not options.without_snapshot)
-    wanted: KeySelection = {"prefix": options.key, "before": options.before or 0}
+    wanted: KeySelection = {"prefix": name_of_argument(options.key), "before": options.before or 0}
     # Functions up to 0.3.0 fail on these arguments, and so never take a key for a prefix.
     if not options.prefix:
         wanted["exact"] = True
     if options.only_deleted:
         wanted["only_deleted"] = True
     found, values = _find(repair, wanted, options.at)
+    _require_known_key(wanted, found, values)
     _restore(repair, wanted, found, values, is_dry_run=options.dry_run)
 
 
@@ -65,7 +69,7 @@ def restore_keys(session: Session, options: Namespace) -> None:
 )
 def bring_back(session: Session, options: Namespace) -> None:
     repair = RepairClient(session, options.cluster, ask=not options.yes, snapshot=not options.without_snapshot)
-    wanted: KeySelection = {"prefix": options.prefix, "before": options.before}
+    wanted: KeySelection = {"prefix": name_of_argument(options.prefix), "before": options.before}
     _restore(repair, wanted, repair.steps.lost(**wanted), f"the values from before revision {options.before}")
 
 
@@ -92,6 +96,28 @@ def _find(repair: RepairClient, wanted: KeySelection, at: str | None) -> tuple[L
     return repair.steps.lost(**wanted), values
 
 
+def _require_known_key(selection: KeySelection, found: LostKeys, values: str) -> None:
+    """Refuse a name that matches no key, neither then nor now. It is most likely a typing mistake."""
+    if found.get("existed") or any(keys["count"] for keys in (found["writes"], found["leased"], found["created"])):
+        return
+    name = selection["prefix"]
+    if "existed" not in found:  # functions up to 0.4.0 do not distinguish an unknown key from an unchanged one
+        if len(readings(name)) > 1:
+            raise CommandError(
+                f"nothing was changed: found nothing to restore for '{name}', and this stack is too old to read "
+                "escapes in a key. Deploy the current release"
+            )
+        say("This stack is too old to report whether such a key existed then, so check the spelling.")
+        return
+
+    problem = f"no key begins with '{name}'"
+    remedy = "Check the spelling, or choose an earlier time"
+    if selection.get("exact"):
+        problem = f"there is no key '{name}'"
+        remedy += ". For all keys that begin with it, add --prefix"
+    raise CommandError(f"nothing was changed: {problem}, neither now nor among {values}. {remedy}")
+
+
 def _restore(
     repair: RepairClient, wanted: KeySelection, found: LostKeys, values: str, *, is_dry_run: bool = False
 ) -> None:
@@ -112,16 +138,83 @@ def _restore(
         return
     repair.consent.agree()
     repair.store_snapshot()
-    caller = {"by": repair.session.client("sts").get_caller_identity()["Arn"]} if "source" in found else {}
-    written, failed, after = 0, 0, None
-    while after != "":
-        step = repair.steps.bring_back(**wanted, **caller, revision=found["revision"], after=after or "")
-        written, after = written + step["written"], step["next"]
-        if step["changed"]["count"]:
-            say(f"Left alone, because somebody has changed them meanwhile: {names(step['changed'])}")
-        if (too_large := step.get("too_large")) and too_large["count"]:
-            say(f"Too large for etcd's limit on a request: {names(too_large)}")
-            failed += too_large["count"]
-        say(f"{written} of {found['writes']['count']} keys are back.")
-    if failed:
-        raise CommandError(f"{failed} of the keys were too large. Raise --max-request-bytes in etcd:etcd_flags")
+    _write_until_interrupted(_Writer(repair, wanted, found))
+
+
+class _Writer:
+    """Calls the function until all keys are written, or ``stop`` is set.
+
+    Attributes:
+        written: How many keys the finished calls have written.
+        last_key: Where they have ended, in hex; empty before the first call and after the last.
+    """
+
+    def __init__(self, repair: RepairClient, selection: KeySelection, found: LostKeys) -> None:
+        self._repair = repair
+        self._selection = selection
+        self.found = found
+        self.stop = Event()
+        self.written = 0
+        self.last_key = ""
+
+    def run(self) -> None:
+        caller = {}
+        if "source" in self.found:
+            caller["by"] = self._repair.session.client("sts").get_caller_identity()["Arn"]
+
+        failed = 0
+        while not self.stop.is_set():
+            step = self._repair.steps.bring_back(
+                **self._selection, **caller, revision=self.found["revision"], after=self.last_key
+            )
+            self.written += step["written"]
+            self.last_key = step["next"]
+            if step["changed"]["count"]:
+                say(f"Left alone, because somebody has changed them meanwhile: {names(step['changed'])}")
+            if (too_large := step.get("too_large")) and too_large["count"]:
+                say(f"Too large for etcd's limit on a request: {names(too_large)}")
+                failed += too_large["count"]
+            say(f"{self.written} of {self.found['writes']['count']} keys are back.")
+            if not self.last_key:
+                break
+
+        if failed and not self.stop.is_set():
+            raise CommandError(f"{failed} of the keys were too large. Raise --max-request-bytes in etcd:etcd_flags")
+
+
+def _write_until_interrupted(writer: _Writer) -> None:
+    """Write in a thread, so that Ctrl-C does not discard the response that says what the running call has written."""
+    outcome: Future[None] = Future()
+
+    def write() -> None:
+        try:
+            writer.run()
+            outcome.set_result(None)
+        except BaseException as error:  # noqa: BLE001 - the main thread raises it
+            outcome.set_exception(error)
+
+    try:
+        Thread(target=write, daemon=True).start()
+        outcome.result()
+    except KeyboardInterrupt:
+        writer.stop.set()
+        _report_interruption(writer, outcome)
+        raise
+
+
+def _report_interruption(writer: _Writer, outcome: Future[None]) -> None:
+    wait = "some seconds" if "existed" in writer.found else "up to 13 minutes with this stack's release"
+    count = writer.found["writes"]["count"]
+    try:
+        say(f"Stopping. Waiting for the writes that are under way, which takes {wait}.")
+        outcome.result()
+    except (KeyboardInterrupt, CommandError):
+        say(
+            f"At least {writer.written} of {count} keys were written, and the function may write more for {wait}. "
+            "To see what is left, run the command again with --dry-run."
+        )
+        return
+
+    up_to = f", in their order up to {show(bytes.fromhex(writer.last_key))}" if writer.last_key else ""
+    rest = " To restore the others, run the command again." if writer.written < count else ""
+    say(f"Stopped. {writer.written} of {count} keys were written{up_to}.{rest}")

@@ -67,3 +67,10 @@ etcd_2 = _hosts(*_ETCD_2)
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     with Lab(tmp_path_factory.mktemp("lab")) as lab:
         yield lab
+
+
+@pytest.fixture
+def no_repair_time_limits(monkeypatch):
+    """Lift the repair function's time limits, so that no result depends on the machine's speed."""
+    for limit in ("restore_keys.WRITE_S", "search.SEARCH_S", "search.LISTING_S"):
+        monkeypatch.setattr(f"etcd_aws_cluster.repair.{limit}", float("inf"))

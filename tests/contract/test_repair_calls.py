@@ -20,7 +20,7 @@ from etcd_aws_cluster.repair.function import RefusedError, Repair
 from lab.kv import Kv
 from tests.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
 
-pytestmark = pytest.mark.real_etcd
+pytestmark = [pytest.mark.real_etcd, pytest.mark.usefixtures("no_repair_time_limits")]
 
 PATIENT = timedelta(seconds=20)
 ROOT = User("root", "correct horse")
@@ -99,7 +99,8 @@ def test_a_thousand_deleted_and_overwritten_keys_are_restored(database: Database
     assert told["changes"][1]["examples"] == ["/app/00002", "/app/00003", "/app/00004"]
 
     lost = database.repair.lost(prefix="/app/", before=mistake)
-    assert {name: found["count"] for name, found in lost.items() if name not in {"revision", "source"}} == {
+    assert lost["existed"] == 1001
+    assert {name: lost[name]["count"] for name in ("writes", "newer", "leased", "created")} == {
         "writes": 999,
         "newer": 1,
         "leased": 1,

@@ -37,8 +37,8 @@ etcd-aws() {
     destroy) (! command etcd-aws "$@" 2>&1 <<<no) | tee answer && command grep -q "is protected" answer ;;
     restore) (! as_role etcd-aws "$@" 2>&1 <<<no) | tee answer && command grep -q "Type the cluster's name" answer ;;
     backup) as_role etcd-aws "$@" ;;
-    # Another page may have dropped etcd's history.
-    restore-keys) command etcd-aws "$@" 2>&1 | tee answer || command grep -q "has been compacted" answer ;;
+    # Another page may have dropped etcd's history, and the examples' keys do not exist.
+    restore-keys) command etcd-aws "$@" 2>&1 | tee answer || command grep -qE "has been compacted|neither now nor" answer ;;
     # test_template.py, test_newcomer.py and test_attach.py run them.
     template | connect | check-group)
       "$PYTHON" -c "import sys; from etcd_aws.__main__ import GROUPS, Parser; Parser(GROUPS).parse(sys.argv[1:])" "$@"

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
+import shlex
 import time
 from collections.abc import Iterator
 from functools import partial
@@ -48,6 +50,22 @@ def test_every_acknowledged_write_is_there_in_the_morning(lab: Lab) -> None:
             lab.wait_for(partial(has_writes, clients, enough), SETTLE_S, "clients to write again")
     assert clients.problems(clusters=3) == []
     assert (lab.record() or {})["generation"] == 3
+
+
+def test_a_key_that_was_deleted_before_a_stop_comes_back_with_what_the_commands_print(lab: Lab) -> None:
+    key = os.fsdecode(b"/app/binary\xfd\x01")
+    lab.etcdctl.run("put", key, "right")
+    lab.etcdctl.run("del", key)
+    lab.etcd_aws("stop", "--yes")
+    lab.etcd_aws("start")
+
+    _, newest_row, *_, suggestion = lab.etcd_aws("history", "/app/").splitlines()
+    revision, deleted, *_, name = newest_row.split()
+    assert deleted == "1"
+    assert name in lab.etcd_aws("restore-keys", name, "--before", revision, "--dry-run")
+    _, command, _, *options = shlex.split(suggestion.replace("REVISION", revision))
+    assert "1 of 1 keys are back" in lab.etcd_aws(command, *options, "--yes")
+    assert lab.etcdctl.run("get", key, "--print-value-only").strip() == "right"
 
 
 def test_a_cluster_that_loses_all_hosts_has_what_was_in_its_last_snapshot(lab: Lab) -> None:

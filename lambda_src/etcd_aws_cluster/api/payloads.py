@@ -383,11 +383,19 @@ class History(TypedDict):
 
     Attributes:
         notes: What the list may lack.
+        searched_after: The search has looked at the revisions after this one.
+        searched_since: It has looked at the changes after this time.
+        continue_at: The value of ``--at`` that continues the search. None if there is no earlier backup.
+        is_discarded: Whether the changes are of discarded data, whose revisions a later cluster has used again.
     """
 
     changes: Sequence[HistoryRow]
     oldest: int
     notes: NotRequired[Sequence[str]]
+    searched_after: NotRequired[int]
+    searched_since: NotRequired[str | None]
+    continue_at: NotRequired[str | None]
+    is_discarded: NotRequired[bool]
 
 
 class LostKeys(TypedDict):
@@ -395,9 +403,11 @@ class LostKeys(TypedDict):
 
     Attributes:
         source: ``history`` or ``backup``. A function that tells it also accepts the argument ``by``.
+        existed: How many of the selected keys existed then. A function that tells it also reads escapes in names.
     """
 
     source: NotRequired[str]
+    existed: NotRequired[int]
     revision: int
     writes: KeyNames
     newer: KeyNames
@@ -447,7 +457,7 @@ class EtcdRepairSteps(Protocol):
     def look(self) -> SpaceReport: ...
     def free_space(self, *, revision: int, done: Sequence[str]) -> SpaceStep: ...
     def usage(self) -> Usage: ...
-    def changes(self, *, prefix: str, most: int) -> History: ...
+    def changes(self, *, prefix: str, most: int, at: Selection | None = None) -> History: ...
     def lost(self, **wanted: Unpack[KeySelection]) -> LostKeys: ...
     def bring_back(
         self, *, revision: int, after: str = "", by: str = "", **wanted: Unpack[KeySelection]

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import gzip
 import json
+import math
+import re
 import tempfile
 import zlib
+from base64 import b64encode
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
+from os.path import commonprefix
 from typing import TYPE_CHECKING, Any
 
 from ..aws.errors import aws_call, expect
@@ -66,6 +70,13 @@ class ChangeBucket:
                     break
         return found
 
+    def all_segments(self) -> Sequence[Segment]:
+        """Return the segments of all cluster IDs. The newest is the first."""
+        pages = self._s3.get_paginator("list_objects_v2").paginate(Bucket=self._bucket, Prefix=FOLDER)
+        with aws_call("ListObjectsV2", self._bucket):
+            segments = [Segment.of(each["Key"]) for page in pages for each in page.get("Contents", ())]
+        return sorted(filter(None, segments), key=lambda segment: segment.read_ms, reverse=True)
+
     def add(self, segment: Segment, content: Iterable[Mapping[str, Any]]) -> None:
         """Store a segment: whole, or not at all if ``content`` raises an error."""
         with tempfile.TemporaryFile() as file:
@@ -80,18 +91,34 @@ class ChangeBucket:
         done = 0
         for segment in chain:
             try:
-                for line in self._lines(segment):
+                for line in map(json.loads, self._lines(segment)):
                     ttls |= {int(lease): int(ttl) for lease, ttl in line.get("leases", {}).items()}
                     yield from (each for each in line.get("events", ()) if int(each["kv"]["mod_revision"]) > done)
             except _DAMAGE as error:
                 raise SnapshotError(f"{segment.key} is damaged: {type(error).__name__}") from error
             done = segment.until
 
-    def _lines(self, segment: Segment) -> Iterator[Any]:
+    def search(self, segment: Segment, prefixes: Iterable[bytes]) -> Iterator[Event]:
+        """Yield the events of a segment whose keys may begin with one of the prefixes. The caller checks the keys.
+
+        Parsing a line takes ten times as long as searching it, so only lines with such a key are parsed.
+        """
+        starts = tuple(start for prefix in prefixes for start in _base64_starts(prefix))
+        key_field = re.compile(f'"key":"(?:{"|".join(map(re.escape, starts))})'.encode())
+        shared = commonprefix(starts)  # noqa: RUF071 - these are no paths
+        common_start = f'"key":"{shared}'.encode()  # a plain search is faster still
+        try:
+            for line in self._lines(segment):
+                if common_start in line and key_field.search(line):
+                    yield from (event for event in json.loads(line)["events"] if event["kv"]["key"].startswith(starts))
+        except _DAMAGE as error:
+            raise SnapshotError(f"{segment.key} is damaged: {type(error).__name__}") from error
+
+    def _lines(self, segment: Segment) -> Iterator[bytes]:
         with aws_call("GetObject", segment.key):
             body = self._s3.get_object(Bucket=self._bucket, Key=segment.key)["Body"]
             with body, gzip.open(body) as packed:
-                yield from map(json.loads, lines(iter(partial(packed.read, _CHUNK_BYTES), b"")))
+                yield from lines(iter(partial(packed.read, _CHUNK_BYTES), b""))
 
     def read_state(self, name: str) -> dict[str, Any]:
         """Return the state with this name; empty if there is none."""
@@ -103,3 +130,9 @@ class ChangeBucket:
         """Replace the state with this name."""
         with aws_call("PutObject", f"notes/{name}.json"):
             self._s3.put_object(Bucket=self._bucket, Key=f"notes/{name}.json", Body=json.dumps(state).encode())
+
+
+def _base64_starts(prefix: bytes) -> Sequence[str]:
+    """Return how the base64 of a key with this prefix can begin. The last character also has bits of the next byte."""
+    length = math.ceil(len(prefix) * 8 / 6)
+    return sorted({b64encode(prefix + bytes([byte]))[:length].decode() for byte in range(256)})

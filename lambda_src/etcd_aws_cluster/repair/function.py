@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Unpack
 
 import boto3.session
 
+from ..api.key_names import show
 from ..api.payloads import (
     EtcdRepairSteps,
     History,
@@ -21,6 +22,7 @@ from ..api.payloads import (
     LostKeys,
     PrefixUsage,
     RestoredKeys,
+    Selection,
     SpaceReport,
     SpaceStep,
     Usage,
@@ -38,11 +40,10 @@ from ..runtime.members import ask_while, best_member, read_members, voter_endpoi
 from ..runtime.settings import FunctionSettings
 from ..runtime.telemetry import Telemetry, logger
 from . import record
-from .history import show
 from .keys import COMPACTED, Keys
-from .restore_keys import KeyRestore
+from .restore_keys import KeyRestore, PlanCache
+from .search import HistorySearch
 from .space import DefragmentStep, DisarmStep, largest, next_step, problem_of
-from .timeline import Timeline
 
 if TYPE_CHECKING:
     from aws_lambda_powertools.utilities.typing import LambdaContext
@@ -53,6 +54,8 @@ if TYPE_CHECKING:
 _PREFIXES = 5
 _MARGIN_S = 120
 """A call begins nothing new when less time is left."""
+_PLAN_CACHE = PlanCache()
+"""Lambda usually keeps the process between the calls of one command."""
 
 
 class RefusedError(ClusterError):
@@ -85,6 +88,7 @@ def handle(event: Mapping[str, Any], context: LambdaContext) -> Mapping[str, Any
                 deadline,
                 settings.etcd_quota_bytes,
                 _buckets(session, cluster, settings, context),
+                plan_cache=_PLAN_CACHE,
             )
             answer: Mapping[str, Any] = getattr(repair, step)(**arguments)
         except ClusterError as error:
@@ -138,7 +142,10 @@ class Repair:
         deadline: float,
         quota_bytes: int = DEFAULT_QUOTA_BYTES,
         buckets: tuple[SnapshotBucket | None, ChangeBucket | None] = (None, None),
+        *,
+        plan_cache: PlanCache | None = None,
     ) -> None:
+        self._plan_cache = plan_cache or PlanCache()
         self._buckets = buckets
         self._etcd = etcd
         self._endpoints = endpoints
@@ -208,12 +215,12 @@ class Repair:
             "accepts_writes": keys.accepts_writes(),
         }
 
-    def changes(self, prefix: str, most: int) -> History:
-        """Return the last changes below a prefix, newest first."""
+    def changes(self, prefix: str, most: int, at: Selection | None = None) -> History:
+        """Return the last changes below a prefix, newest first, or the last ones up to ``at``."""
         if most < 1:
             raise RefusedError(f"--lines: got {most}, expected 1 or more")
         member = self._member()
-        return Timeline(Keys(self._etcd, member.endpoint), member, *self._buckets).last_changes(prefix.encode(), most)
+        return HistorySearch(prefix, self._keys_of(member), f"{member.cluster_id or 0:x}", self._buckets).run(most, at)
 
     def lost(self, **wanted: Unpack[KeySelection]) -> LostKeys:
         """Return what ``bring_back`` would write, and the revision at which this was true."""
@@ -222,7 +229,7 @@ class Repair:
     def bring_back(
         self, *, revision: int, after: str = "", by: str = "", **wanted: Unpack[KeySelection]
     ) -> RestoredKeys:
-        """Write back what ``lost`` has found, as far as there is time.
+        """Write back what ``lost`` has found, for some seconds.
 
         Args:
             revision: That of ``lost``. What somebody has written since stays.
@@ -243,7 +250,10 @@ class Repair:
             raise RefusedError(f"there is nothing before revision {wanted['before']}")
         elif wanted.get("cluster") not in {None, f"{member.cluster_id or 0:x}"}:
             raise EtcdError("that revision is of an earlier cluster", COMPACTED)
-        return KeyRestore(Keys(self._etcd, member.endpoint), self._buckets[0], wanted)
+        return KeyRestore(self._keys_of(member), self._buckets[0], wanted, self._plan_cache)
+
+    def _keys_of(self, member: MemberStatus) -> Keys:
+        return Keys(self._etcd, member.endpoint, member.used_bytes or member.database_bytes or 0)
 
     def _wait_until_idle(self) -> None:
         """A defragmentation waits for the end of a snapshot, and blocks the member's writes until then."""

@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import NamedTuple
 
+from ..api.key_names import show
 from ..api.payloads import KeyNames
-from ..api.text import printable
 
 _MAX_WRITES = 127
 """etcd accepts 128 operations (``--max-txn-ops``). Each write is a transaction in one, and one level counts more."""
@@ -14,7 +14,7 @@ _MAX_BYTES = 1024 * 1024
 """etcd accepts requests of 1.5 MiB (``--max-request-bytes``)."""
 _KEY_BYTES = 100
 """What a key needs in a request beside itself and its value."""
-_NAMES, _NAME_CHARS = 50, 300
+_NAMES = 50
 
 Listing = Mapping[bytes, int]
 """The keys below a prefix at some revision, each with the revision that wrote it."""
@@ -86,13 +86,15 @@ class Change(NamedTuple):
 def runs(events: Iterable[Event]) -> list[Run]:
     """Return the runs in which keys have changed, in the order of the events."""
     found: list[Run] = []
+    last_kinds: set[Kind] = set()
     for revision, changes in _by_revision(events):
-        last = found[-1] if found else None
-        if last and set(last.keys.values()) == set(changes.values()) and not last.keys.keys() & changes.keys():
-            last.last = revision
-            last.keys |= changes
+        kinds = set(changes.values())
+        if kinds == last_kinds and found[-1].keys.keys().isdisjoint(changes.keys()):
+            found[-1].last = revision
+            found[-1].keys |= changes
         else:
             found.append(Run(revision, revision, changes))
+        last_kinds = kinds
     return found
 
 
@@ -134,11 +136,15 @@ def events_between(before: Listing, after: Listing, revision: int) -> list[Event
     return events + [Event(revision, key, Kind.DELETED) for key in before if key not in after]
 
 
+def events_across_gap(before: Listing, after: Listing, first: int) -> list[Event]:
+    """Return what unknown revisions have done, from the listings before and after them.
+
+    A deletion leaves no trace of its revision, so it gets the ``first`` one. So does a key that a restore has set back.
+    """
+    events = events_between(before, after, first)
+    return sorted(event._replace(revision=max(first, after.get(event.key, first))) for event in events)
+
+
 def names(keys: Sequence[bytes]) -> KeyNames:
     """Return how many keys there are, and the first ones."""
     return {"count": len(keys), "names": [show(key) for key in sorted(keys)[:_NAMES]]}
-
-
-def show(key: bytes) -> str:
-    """Return a key as people read it. A long one is cut, because an answer of Lambda has at most 6 MB."""
-    return printable(key[:_NAME_CHARS].decode(errors="backslashreplace")) + "…" * (len(key) > _NAME_CHARS)

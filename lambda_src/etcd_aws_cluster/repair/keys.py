@@ -6,8 +6,10 @@ from base64 import b64decode, b64encode
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from contextlib import closing
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ..api.key_names import KeyPattern
 from ..core.errors import EtcdError
 from ..core.users import prefix_range
 from ..etcd.watch import watch
@@ -19,6 +21,11 @@ if TYPE_CHECKING:
 MAX_KEYS = 500_000
 """More do not fit into the function's memory."""
 _PAGE = 10_000
+_FIRST_LISTING_PAGE = 100
+_LISTING_PAGE_BYTES = 32 * 10**6
+"""Before 3.7, etcd loads the values of a page even if only its keys are requested."""
+_EVENT_BYTES = 100
+"""About what an event needs beside its key and its value."""
 _MAX_READS = 128
 """etcd's limit for a transaction (``--max-txn-ops``)."""
 _VALUES = 24
@@ -28,49 +35,71 @@ _TOO_LARGE = ("request is too large", "too many operations", "larger than max")
 _PAGE_BYTES = 8 * 1024 * 1024
 _PATIENCE = timedelta(minutes=1)
 _LONG = timedelta(minutes=13)
-_PROBE = b"etcd-aws-cluster-probe"
+PROBE = b"etcd-aws-cluster-probe"
 _NO_SPACE = "etcdserver: mvcc: database space exceeded"
 COMPACTED = "etcdserver: mvcc: required revision has been compacted"
 """What etcd says if its history no longer has a revision."""
 
 
-class Keys:
-    """The keys of a cluster, as one member knows them."""
+class Watched(NamedTuple):
+    """The matching events of a watch, and the size of all events that the member had to load for it."""
 
-    def __init__(self, etcd: EtcdClient, endpoint: str) -> None:
+    events: Sequence[Event]
+    total_bytes: int
+    mean_bytes: float
+
+
+class Keys:
+    """The keys of a cluster, as one member knows them.
+
+    Attributes:
+        database_bytes: The used part of the member's database; 0 if it is unknown.
+    """
+
+    def __init__(self, etcd: EtcdClient, endpoint: str, database_bytes: int = 0) -> None:
         self._etcd = etcd
         self._endpoint = endpoint
+        self.database_bytes = database_bytes
+
+    @cached_property
+    def mean_write_bytes(self) -> float:
+        """The mean size of the writes since the member's start."""
+        metrics = self._etcd.read_metrics(self._endpoint)
+        return metrics.written_bytes / max(1, metrics.writes)
 
     def revision(self) -> int:
         """Return the present revision."""
-        return int(self._call("/kv/range", _key(_PROBE))["header"]["revision"])
+        return int(self._call("/kv/range", _key(PROBE))["header"]["revision"])
 
     def oldest(self) -> int:
         """Return the first revision that can still be read."""
         try:
-            self._call("/kv/range", {**_key(_PROBE), "revision": "1"})
+            self._call("/kv/range", {**_key(PROBE), "revision": "1"})
         except EtcdError as error:
             if error.message != COMPACTED:
                 raise
         else:
             return 1
         # Only a watch says where the history begins.
-        for told in self._watch({**_key(_PROBE), "start_revision": "1"}):
+        for told in self._watch({**_key(PROBE), "start_revision": "1"}):
             if "compact_revision" in told:
                 return int(told["compact_revision"])
         raise EtcdError(f"{self._endpoint} does not say where its history begins")
 
-    def list(self, prefix: bytes, revision: int, *, exact: bool = False) -> Listing:
-        """Return the keys with a prefix, or with ``exact`` only the key that equals it.
+    def list(self, pattern: KeyPattern, revision: int) -> Listing:
+        """Return the keys that match a pattern.
 
         Raises:
             EtcdError: There are too many, or etcd no longer has this revision.
         """
         found: dict[bytes, int] = {}
-        for page in self._pages(_key(prefix) if exact else _range(prefix), revision, _PAGE, keys_only=True):
+        key_range = _key(pattern.start) if pattern.is_exact else _range(pattern.start)
+        for page in self._pages(key_range, revision, _FIRST_LISTING_PAGE, keys_only=True):
             found |= {b64decode(kv["key"]): int(kv["mod_revision"]) for kv in page}
             if len(found) > MAX_KEYS:
                 raise EtcdError(f"there are more than {MAX_KEYS} such keys. Choose a longer prefix")
+        if pattern.digest:
+            return {key: modified for key, modified in found.items() if pattern.matches(key)}
         return found
 
     def sizes(self, revision: int) -> Iterator[tuple[bytes, int]]:
@@ -85,37 +114,35 @@ class Keys:
 
         etcd does not say when a watch has told all that has happened. But it tells of this in any case, and last.
         """
-        written = self._call("/kv/put", _key(_PROBE))
-        self._call("/kv/deleterange", _key(_PROBE))
+        written = self._call("/kv/put", _key(PROBE))
+        self._call("/kv/deleterange", _key(PROBE))
         return int(written["header"]["revision"]) - 1
 
     def accepts_writes(self) -> bool:
         """Whether etcd accepts a write. It checks the quota before the condition, which is never true."""
-        never = {**_key(_PROBE), "target": "VERSION", "result": "LESS", "version": "0"}
+        never = {**_key(PROBE), "target": "VERSION", "result": "LESS", "version": "0"}
         try:
-            self._call("/kv/txn", {"compare": [never], "success": [{"request_put": _key(_PROBE)}]})
+            self._call("/kv/txn", {"compare": [never], "success": [{"request_put": _key(PROBE)}]})
         except EtcdError as error:
             if error.message != _NO_SPACE:
                 raise
             return False
         return True
 
-    def events(self, prefix: bytes, start: int, end: int) -> Iterator[Event]:
-        """Yield what has happened after ``start``, up to ``end``, which is a revision before the last ``mark``."""
-        last: dict[bytes, int] = {key: revision for key, revision in self.list(prefix, end).items() if revision > start}
-        deletions = self._watch({**_range(b""), "start_revision": str(start + 1), "filters": ["NOPUT"]})
-        last |= {event.key: event.revision for event in _until(deletions, end) if event.key.startswith(prefix)}
-        newest = max(last.values(), default=0)
-        awaited = {key for key, revision in last.items() if revision == newest}
-        if not awaited:
-            return
-        with closing(_until(self._watch({**_range(prefix), "start_revision": str(start + 1)}), end)) as events:
-            for event in events:
-                yield event
-                if event.revision == newest:
-                    awaited.discard(event.key)
-                    if not awaited:
-                        return
+    def events(self, patterns: Sequence[KeyPattern], start: int, end: int) -> Watched:
+        """Return what has happened after ``start``, up to ``end``, which is a revision before the last ``mark``.
+
+        The member sends all events without fragments, so the caller must limit their size.
+        """
+        events, count, size = list[Event](), 0, 0
+        request = {**_range(b""), "start_revision": str(start + 1), "fragment": False}
+        for raw_event in _until(self._watch(request), end):
+            event = event_of(raw_event)
+            if any(pattern.matches(event.key) for pattern in patterns):
+                events.append(event)
+            count += 1
+            size += _EVENT_BYTES + len(event.key) + len(raw_event["kv"].get("value", "")) * 3 // 4
+        return Watched(events, size, size / max(1, count))
 
     def values(self, keys: Sequence[bytes], revision: int) -> Iterator[Value]:
         """Yield what each of these keys had at a revision."""
@@ -179,6 +206,7 @@ class Keys:
     ) -> Iterator[Sequence[Mapping[str, Any]]]:
         """Yield a range of keys, so many at a time that an answer is neither too long nor too short."""
         body = {**keys, "revision": str(revision), "keys_only": keys_only}
+        is_first_page = True
         while True:
             try:
                 answer = self._call("/kv/range", {**body, "limit": str(limit)})
@@ -193,6 +221,10 @@ class Keys:
             body["key"] = _text(b64decode(page[-1]["key"]) + b"\0")
             if not keys_only:
                 limit = _count(limit, max(len(kv.get("value", "")) for kv in page), _PAGE)
+            elif is_first_page:  # the keys of the range may fill the whole database
+                fitting = int(answer["count"]) * _LISTING_PAGE_BYTES // max(1, self.database_bytes)
+                limit = max(limit, min(_PAGE, fitting))
+            is_first_page = False
 
     def _watch(self, request: Mapping[str, object]) -> Generator[Mapping[str, Any]]:
         return watch(self._etcd, self._endpoint, request)
@@ -201,14 +233,16 @@ class Keys:
         return self._etcd.call(self._endpoint, path, body, read_timeout)
 
 
-def _until(answers: Generator[Mapping[str, Any]], end: int) -> Generator[Event]:
+def _until(answers: Generator[Mapping[str, Any]], end: int) -> Iterator[Mapping[str, Any]]:
     """Yield the events of a watch up to a revision."""
     with closing(answers):
         for told in answers:
+            if "compact_revision" in told:
+                raise EtcdError(f"etcd has dropped its history before revision {told['compact_revision']}", COMPACTED)
             if told.get("canceled"):
                 raise EtcdError(f"etcd has ended the watch: {told}")
-            for event in map(event_of, told.get("events", ())):
-                if event.revision > end:
+            for event in told.get("events", ()):
+                if int(event["kv"]["mod_revision"]) > end:
                     return
                 yield event
 

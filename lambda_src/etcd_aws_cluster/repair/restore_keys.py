@@ -5,18 +5,24 @@ from __future__ import annotations
 import os
 import tempfile
 import time
+import weakref
+from bisect import bisect_right
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
-from typing import IO, TYPE_CHECKING, NamedTuple
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, NamedTuple
 
+from ..api.key_names import KeyPattern, readings
 from ..api.payloads import KeySelection, LostKeys, RestoredKeys
 from ..core.errors import EtcdError
 from ..etcd.mvcc import Database
-from .history import Change, Value, batches, changed, names
+from .history import Change, Listing, Value, batches, changed, names
 from .keys import MAX_KEYS, Keys
 
 if TYPE_CHECKING:
     from ..buckets.snapshots import SnapshotBucket
+
+WRITE_S = 3
+"""One call writes for so long. Nothing can stop a call, so this is how long Ctrl-C takes."""
 
 
 class _Place(NamedTuple):
@@ -29,84 +35,144 @@ class _Place(NamedTuple):
 class _Saved:
     """Some keys of a snapshot. Their values are in a file, because they may not fit into the memory."""
 
-    def __init__(self, database: Database, wanted: KeySelection, file: IO[bytes]) -> None:
-        prefix, self._file = wanted["prefix"].encode(), file
-        self.places: dict[bytes, _Place] = {}
-        for key, value, revision, lease in database.versions(
-            lambda key: key == prefix if wanted.get("exact") else key.startswith(prefix)
-        ):
+    def __init__(self, database: Database, patterns: Sequence[KeyPattern]) -> None:
+        self._file = tempfile.TemporaryFile()  # noqa: SIM115 - it outlives the call
+        weakref.finalize(self, self._file.close)
+        self._places: dict[bytes, _Place] = {}
+        for key, value, revision, lease in database.versions(lambda key: any(each.matches(key) for each in patterns)):
             if value is None:
-                self.places.pop(key, None)
+                self._places.pop(key, None)
             else:
-                self.places[key] = _Place(file.tell(), file.write(value), revision, lease)
-            if len(self.places) > MAX_KEYS:
+                self._places[key] = _Place(self._file.tell(), self._file.write(value), revision, lease)
+            if len(self._places) > MAX_KEYS:
                 raise EtcdError(f"there are more than {MAX_KEYS} such keys. Choose a longer prefix")
-        file.flush()
+        self._file.flush()
+
+    def list(self, pattern: KeyPattern) -> Listing:
+        return {key: place.modified for key, place in self._places.items() if pattern.matches(key)}
 
     def value(self, key: bytes) -> Value:
-        start, size, modified, lease = self.places[key]
+        start, size, modified, lease = self._places[key]
         return Value(os.pread(self._file.fileno(), size, start), modified, lease)
+
+
+class _Plan(NamedTuple):
+    """The keys to compare at a ``revision``.
+
+    Attributes:
+        candidates: The keys that may have had another value, in their order.
+        created: The keys that did not exist then.
+        existed: How many keys existed then.
+        saved: The earlier values, unless they are in etcd's history.
+    """
+
+    selection: KeySelection
+    revision: int
+    candidates: Sequence[bytes]
+    created: Sequence[bytes]
+    existed: int
+    saved: _Saved | None
+
+
+@dataclass
+class PlanCache:
+    """Keeps the plan of a restore between its calls, which would otherwise each download the snapshot again."""
+
+    plan: _Plan | None = None
 
 
 class KeyRestore:
     """The restore of one key or prefix."""
 
-    def __init__(self, keys: Keys, backups: SnapshotBucket | None, wanted: KeySelection) -> None:
+    def __init__(self, keys: Keys, backups: SnapshotBucket | None, selection: KeySelection, cache: PlanCache) -> None:
         self._keys = keys
         self._backups = backups
-        self._wanted = wanted
+        self._selection = selection
+        self._cache = cache
 
     def find(self) -> LostKeys:
         """Return what ``write`` would do now."""
-        now, writes, newer, leased = self._keys.revision(), list[bytes](), list[bytes](), list[bytes]()
-        with self._changes(now, after=b"") as (changes, created):
-            for change in changes:
-                if change.is_lost:
-                    writes.append(change.key)
-                    newer += [change.key] * bool(change.now.modified)
-                elif change.has_lease and change.differs:
-                    leased.append(change.key)
+        plan = self._make_plan(self._keys.revision())
+        writes, newer, leased = list[bytes](), list[bytes](), list[bytes]()
+        for change in self._changes(plan, after=b""):
+            if change.is_lost:
+                writes.append(change.key)
+                if change.now.modified:
+                    newer.append(change.key)
+            elif change.has_lease and change.differs:
+                leased.append(change.key)
+
         return LostKeys(
-            source="backup" if "snapshot" in self._wanted else "history",
-            revision=now,
+            source="backup" if "snapshot" in self._selection else "history",
+            existed=plan.existed,
+            revision=plan.revision,
             writes=names(writes),
             newer=names(newer),
             leased=names(leased),
-            created=names(created),
+            created=names(plan.created),
         )
 
     def write(self, revision: int, after: bytes, deadline: float) -> RestoredKeys:
-        """Write back what ``find`` has found at a revision, beginning after a key, until a monotonic time."""
-        written, refused, too_large, last = 0, list[bytes](), list[bytes](), ""
-        with self._changes(revision, after) as (changes, _):
-            for batch in batches(each for each in changes if each.is_lost):
-                conflicts, failed = self._keys.write_back(batch)
-                refused += conflicts
-                too_large += failed
-                written += len(batch) - len(conflicts) - len(failed)
-                if time.monotonic() > deadline:
-                    last = batch[-1].key.hex()
-                    break
-        return {"written": written, "changed": names(refused), "too_large": names(too_large), "next": last}
+        """Write back what ``find`` has found at a revision, beginning after a key.
 
-    @contextmanager
-    def _changes(self, now: int, after: bytes) -> Iterator[tuple[Iterator[Change], Sequence[bytes]]]:
-        """Yield the keys that may have had another value, in their order, and the keys that did not exist then."""
-        wanted, keys = self._wanted, self._keys
-        prefix, exact = wanted["prefix"].encode(), wanted.get("exact", False)
-        present = keys.list(prefix, now, exact=exact)
+        It stops after ``WRITE_S``, or at the monotonic time ``deadline``.
+        """
+        plan = self._cached_plan(revision) or self._make_plan(revision)
+        deadline = min(deadline, time.monotonic() + WRITE_S)
+        last_key = b""
 
-        def chosen(candidates: Sequence[bytes]) -> Sequence[bytes]:
-            return [key for key in candidates if key > after and not (wanted.get("only_deleted") and key in present)]
+        def lost_changes() -> Iterator[Change]:
+            nonlocal last_key
+            for change in self._changes(plan, after):
+                if change.is_lost:
+                    yield change
+                elif time.monotonic() > deadline:  # comparing many unchanged keys takes time too
+                    last_key = change.key
+                    return
 
-        if "snapshot" not in wanted or self._backups is None:
-            then = keys.list(prefix, wanted["before"] - 1, exact=exact)
-            left = chosen(changed(then, present))
-            changes = map(Change, left, keys.values(left, wanted["before"] - 1), keys.values(left, now))
-            yield changes, [key for key in present if key not in then]
-            return
-        with self._backups.open(wanted["snapshot"]) as file, tempfile.TemporaryFile() as values:
-            saved = _Saved(Database(file), wanted, values)
-            left = chosen(sorted(saved.places))  # all: in another cluster the same revision is another write
-            changes = map(Change, left, map(saved.value, left), keys.values(left, now))
-            yield changes, [key for key in present if key not in saved.places]
+        written, refused, too_large = 0, list[bytes](), list[bytes]()
+        for batch in batches(lost_changes()):
+            conflicts, failed = self._keys.write_back(batch)
+            refused += conflicts
+            too_large += failed
+            written += len(batch) - len(conflicts) - len(failed)
+            if time.monotonic() > deadline:
+                last_key = batch[-1].key
+                break
+
+        if not last_key:
+            self._cache.plan = None
+        return {"written": written, "changed": names(refused), "too_large": names(too_large), "next": last_key.hex()}
+
+    def _cached_plan(self, revision: int) -> _Plan | None:
+        plan = self._cache.plan
+        return plan if plan and (plan.selection, plan.revision) == (self._selection, revision) else None
+
+    def _make_plan(self, revision: int) -> _Plan:
+        selection = self._selection
+        patterns = readings(selection["prefix"], is_exact=selection.get("exact", False))
+        self._cache.plan = None  # frees its memory and its file
+
+        saved = None
+        if "snapshot" in selection and self._backups:
+            with self._backups.open(selection["snapshot"]) as file:
+                saved = _Saved(Database(file), patterns)
+
+        for pattern in patterns:  # escapes count only if no key has the name as it was typed
+            then = saved.list(pattern) if saved else self._keys.list(pattern, selection["before"] - 1)
+            present = self._keys.list(pattern, revision)
+            if then or present:
+                break
+
+        # A snapshot may be of another cluster, in which the same revision is another write.
+        candidates = sorted(then) if saved else changed(then, present)
+        if selection.get("only_deleted"):
+            candidates = [key for key in candidates if key not in present]
+        created = [key for key in present if key not in then]
+        self._cache.plan = _Plan(selection, revision, candidates, created, len(then), saved)
+        return self._cache.plan
+
+    def _changes(self, plan: _Plan, after: bytes) -> Iterator[Change]:
+        keys = plan.candidates[bisect_right(plan.candidates, after) :]
+        earlier = map(plan.saved.value, keys) if plan.saved else self._keys.values(keys, plan.selection["before"] - 1)
+        return map(Change, keys, earlier, self._keys.values(keys, plan.revision))

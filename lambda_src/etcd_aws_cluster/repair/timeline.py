@@ -1,138 +1,220 @@
-"""Finds the last changes below a prefix, and when they were made, without stalling a busy member.
+"""Goes back through a cluster's history, across stops, starts and restores, and yields the changes of some keys.
 
-For a watch from an old revision, etcd reads all later ones again and again, under the lock that writes need. So only
-the newest revisions are watched. Older ones come from the continuous backup, or from comparing listings.
+Each range of revisions is read from the first of these that has it: the continuous backup, a member, a snapshot.
 """
 
 from __future__ import annotations
 
 import itertools
-import time
-from base64 import b64decode
-from collections.abc import Iterator, Sequence
+from collections import deque
+from collections.abc import Generator, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
-from ..api.payloads import History, HistoryRow
+from ..api.key_names import KeyPattern
+from ..api.payloads import Snapshot
+from ..api.snapshots import name_of
 from ..buckets.chain import Segment
 from ..buckets.snapshots import as_time
-from ..core.errors import AwsError, EtcdError
-from ..core.model import MemberStatus
-from .history import Event, Kind, Run, events_between, runs, show
-from .keys import Keys, event_of
+from ..core.errors import ClusterError, EtcdError
+from ..etcd.mvcc import Database
+from .backup_index import BackupIndex, Position
+from .history import Event, Listing, events_across_gap
+from .keys import COMPACTED, event_of
+from .member_history import MemberHistory
+from .snapshot_history import SnapshotHistory, read_history
 
 if TYPE_CHECKING:
     from ..buckets.changes import ChangeBucket
     from ..buckets.snapshots import SnapshotBucket
 
-WATCHED_REVISIONS, _FEWER_WATCHED, _SMALL_BYTES = 10_000, 1_000, 100 * 10**6
-_STRIDE = 10_000
-"""Listings are at most this far apart."""
-_LONGEST_S = 20
-_MOST_EVENTS = 200_000
-_MOST_SNAPSHOTS = 200
-_KEPT_S = 7 * 86400
-_EXAMPLES = 3
+MAX_EVENTS = 200_000
+"""A search ends when it holds more."""
+_PARALLEL_SEGMENTS = 8
+"""Hides S3's latency. boto3 keeps ten connections."""
+_MAX_GAP_NOTES = 5
 
 
 class Timeline:
-    """The history of a cluster, as one member and the backups know it."""
+    """The history of the keys that match any of the patterns.
+
+    Attributes:
+        position: All changes after it have been yielded.
+        notes: What the changes may lack.
+        is_listing: Whether the last changes came from listings, which keep a member busy.
+        discarded: Where the backups of an earlier cluster end, if the search has reached a cluster that started empty.
+    """
 
     def __init__(
-        self, keys: Keys, member: MemberStatus, backups: SnapshotBucket | None, changes: ChangeBucket | None
+        self,
+        patterns: Sequence[KeyPattern],
+        member: MemberHistory,
+        present: Position,
+        index: BackupIndex,
+        buckets: tuple[SnapshotBucket | None, ChangeBucket | None],
     ) -> None:
-        self._keys, self._member = keys, member
-        self._backups, self._changes = backups, changes
-        self._cluster = f"{member.cluster_id or 0:x}"
-        self._notes: list[str] = []
+        self._patterns = patterns
+        self._member = member
+        self._present = present
+        self._index = index
+        self._snapshots, self._changes = buckets
+        self._last_read: tuple[Snapshot, SnapshotHistory] | None = None
+        self._gaps = 0
+        self.position = present
+        self.notes: list[str] = []
+        self.is_listing = False
+        self.discarded: Position | None = None
 
-    def last_changes(self, prefix: bytes, most: int) -> History:
-        """Return so many rows, the newest first, or those that were found in time."""
-        end, oldest, deadline = self._keys.mark(), self._keys.oldest(), time.monotonic() + _LONGEST_S
-        is_small = (self._member.database_bytes or 0) < _SMALL_BYTES
-        start = max(oldest, end - (WATCHED_REVISIONS if is_small else _FEWER_WATCHED))
-        events, segments = list(self._keys.events(prefix, start, end)), self._segments()
-        older = self._older(prefix, start, oldest, segments)
-        while len(runs(events)) <= most and (step := next(older, None)):
-            events, start = [*step[0], *events], step[1]
-            if time.monotonic() > deadline or len(events) > _MOST_EVENTS:
-                self._notes.append(f"The search ended at revision {start}. A longer prefix is faster.")
-                break
-        shown = runs(events)[-most:]
-        times = self._times(segments, shown[0].first) if shown else []
-        return {"changes": [_row(run, times) for run in reversed(shown)], "oldest": oldest, "notes": self._notes}
+    def back_from(self, start: Position) -> Generator[Sequence[Event]]:
+        """Yield earlier and earlier events, until there is no earlier backup."""
+        self.position = start
+        while True:
+            if chain := self._index.chain(self.position):
+                yield from self._from_segments(chain)
+            elif self.position.cluster == self._present.cluster and self.position.revision > self._member.oldest:
+                yield from self._from_member()
+            elif (history := self._snapshot_at_position()) and history.first < self.position.revision:
+                floor = max(history.first, self._index.stored_until(self.position))
+                yield self._move_to(floor, history.events)
+            elif (earlier := self._index.before(self.position)) is None:
+                return
+            elif earlier.revision >= self.position.revision:
+                self.discarded = earlier
+                return
+            else:
+                yield self._cross_gap(earlier, self._keys_after_gap(history))
 
-    def _segments(self) -> Sequence[Segment]:
+    def _move_to(self, revision: int, events: Sequence[Event]) -> Sequence[Event]:
+        """Move the position back, and return the events that it has passed."""
+        passed = [event for event in events if revision < event.revision <= self.position.revision]
+        self.position = self.position._replace(revision=revision)
+        return passed
+
+    def _matches(self, key: bytes) -> bool:
+        return any(pattern.matches(key) for pattern in self._patterns)
+
+    # The continuous backup
+
+    def _from_segments(self, chain: Sequence[Segment]) -> Iterator[Sequence[Event]]:
+        with ThreadPoolExecutor(_PARALLEL_SEGMENTS) as pool:
+            unstarted = (pool.submit(self._read_segment, segment) for segment in chain)
+            started = deque(itertools.islice(unstarted, _PARALLEL_SEGMENTS - 1))
+            for segment in chain:
+                started.extend(itertools.islice(unstarted, 1))
+                try:
+                    events = started.popleft().result()
+                except ClusterError as error:
+                    self._note_gap(f"Some changes cannot be read: {error}")
+                    events = []
+                yield self._move_to(segment.after, events)
+
+    def _read_segment(self, segment: Segment) -> Sequence[Event]:
+        prefixes = [pattern.start for pattern in self._patterns]
+        stored = self._changes.search(segment, prefixes) if self._changes else ()
+        return [event for event in map(event_of, stored) if self._matches(event.key)]
+
+    # A member
+
+    def _from_member(self) -> Iterator[Sequence[Event]]:
+        floor = max(self._member.oldest, self._index.stored_until(self.position))
         try:
-            return self._changes.segments(self._cluster, time.time() - _KEPT_S) if self._changes else ()
-        except AwsError as error:
-            self._notes.append(f"The continuous backup cannot be read: {error}")
+            for events, revision in self._member.watched(floor, self.position.revision):
+                yield self._move_to(revision, events)
+
+            if (end := self.position.revision) > floor:
+                self.notes.append(
+                    f"In the revisions {floor + 1} to {end}, a key that existed only for a short time may be missing."
+                )
+                self.is_listing = True
+                for events, revision in self._member.listed(floor, end):
+                    yield self._move_to(revision, events)
+        except EtcdError as error:
+            if error.message != COMPACTED or not self._member.notice_compaction():
+                raise
+        self.is_listing = False
+
+    # Snapshots
+
+    def _snapshot_at_position(self) -> SnapshotHistory | None:
+        """Return the history of the snapshot that reaches furthest back from the position."""
+        revision = self.position.revision
+        if revision <= 1:
+            return None
+        last_snapshot, last_history = self._last_read or (None, None)
+        if last_history and last_history.first < revision <= last_history.last:
+            return last_history
+
+        snapshot = self._index.snapshot_after(self.position)
+        if snapshot == last_snapshot and last_history and last_history.first_keys is not None:
+            return last_history
+        return self._read_snapshot(snapshot) if snapshot else None
+
+    def _read_snapshot(self, snapshot: Snapshot) -> SnapshotHistory | None:
+        if self._snapshots is None:
+            return None
+        self._last_read = None
+        try:
+            with self._snapshots.open(snapshot) as file:
+                history = read_history(
+                    Database(file), self._matches, until=self.position.revision, max_events=MAX_EVENTS
+                )
+        except ClusterError as error:
+            self._note_gap(f"The snapshot {name_of(snapshot)} cannot be read: {error}")
+            return None
+        self._last_read = snapshot, history
+        return history
+
+    # Revisions that are in no history
+
+    def _keys_after_gap(self, history: SnapshotHistory | None) -> Listing | None:
+        """Return the keys at the first known revision from the position on. A search can begin within a gap."""
+        revision = self.position.revision
+        is_segment_next = bool(self._index.chain(self.position._replace(revision=revision + 1)))
+        if history and (history.first == revision or not is_segment_next):
+            return history.first_keys
+
+        if self.position.cluster == self._present.cluster and (self._member.oldest == revision or not is_segment_next):
+            try:
+                return self._member.list(self._member.oldest)
+            except EtcdError as error:
+                if error.message != COMPACTED:
+                    raise
+        return None
+
+    def _cross_gap(self, earlier: Position, later_keys: Listing | None) -> Sequence[Event]:
+        """Move the position to an earlier backup. Return how the keys differ, if they are known on both sides."""
+        later = self.position
+        history = self._read_snapshot(earlier.snapshot) if earlier.snapshot else None
+        if history and history.first >= later.revision:  # etcd compacted while the snapshot was taken
+            history = None
+        # A snapshot can have more revisions than its metadata says.
+        self.position = earlier._replace(revision=history.last) if history else earlier
+        if self.position.revision == later.revision:
             return ()
 
-    def _older(
-        self, prefix: bytes, end: int, oldest: int, segments: Sequence[Segment]
-    ) -> Iterator[tuple[list[Event], int]]:
-        """Yield earlier and earlier events up to a revision, each time with the revision before them."""
-        for segment in (each for each in segments if not each.is_start):
-            if segment.after >= end:
-                continue
-            if segment.until < end:  # changes were not stored, or not yet
-                yield from self._listed(prefix, max(oldest, segment.until), end)
-                if segment.until < oldest:
-                    self._notes.append(f"No backup has the revisions {segment.until + 1} to {min(oldest, end)}.")
-            yield self._stored(prefix, segment, end), (end := segment.after)
-        yield from self._listed(prefix, oldest, end)
+        events: list[Event] = []
+        is_compared = False
+        if history and later_keys is not None:
+            differences = events_across_gap(history.last_keys, later_keys, history.last + 1)
+            events = [event for event in differences if event.revision <= later.revision]
+            is_compared = True
 
-    def _stored(self, prefix: bytes, segment: Segment, end: int) -> list[Event]:
-        try:
-            found = self._changes.events([segment], {}) if self._changes else ()
-            events = (event_of(each) for each in found if b64decode(each["kv"]["key"]).startswith(prefix))
-            return [each for each in events if each.revision <= end]
-        except (AwsError, EtcdError) as error:
-            self._notes.append(f"Some changes cannot be read: {error}")
-            return []
+        gap = f"the revisions {self.position.revision + 1} to {later.revision}"
+        when = f"after {as_time(earlier.time)}"
+        if earlier.cluster != later.cluster:
+            if events:
+                self._note_gap(f"The cluster was restored or started {when}. Changes in {gap} can be from that.")
+            elif not is_compared:
+                self._note_gap(f"The cluster was restored or started {when}. No backup shows what that has changed.")
+        elif is_compared:
+            self._note_gap(f"For {gap}, {when}, only the keys before and after them could be compared.")
+        else:
+            self._note_gap(f"No backup has {gap}, {when}.")
+        return events
 
-    def _listed(self, prefix: bytes, start: int, end: int) -> Iterator[tuple[list[Event], int]]:
-        """Yield one revision's events at a time, going back. A listing has the last write, but no deletion."""
-        if end <= start:
-            return
-        self._notes.append(f"Before revision {end}, a key that existed only for a short time may be missing.")
-        after = self._keys.list(prefix, end)
-        while end > start:
-            low = max(start, end - _STRIDE, max(after.values(), default=0) - 1)
-            before, high = self._keys.list(prefix, low), end
-            middle = low + 1  # most often the last write is the last change
-            while before != after and high > low + 1:
-                if (listing := self._keys.list(prefix, middle)) == after:
-                    high = middle
-                else:
-                    low, before = middle, listing
-                middle = (low + high) // 2
-            yield events_between(before, after, high), low
-            after, end = before, low
-
-    def _times(self, segments: Sequence[Segment], first: int) -> Sequence[tuple[int, float]]:
-        """Return revisions that the cluster had, each with its time."""
-        times = [(each.until, each.read_ms / 1000) for each in segments]
-        try:
-            for info in itertools.islice(self._backups.own() if self._backups else (), _MOST_SNAPSHOTS):
-                if info.cluster != self._cluster or any(revision < first for revision, _ in times):
-                    break
-                times.append((info.revision, info.complete_until))
-        except AwsError as error:
-            self._notes.append(f"The times are unknown: {error}")
-        return times
-
-
-def _row(run: Run, times: Sequence[tuple[int, float]]) -> HistoryRow:
-    since = max((at for revision, at in times if revision < run.first), default=None)
-    until = min((at + 1 for revision, at in times if revision >= run.last), default=None)
-    return {
-        "first": run.first,
-        "last": run.last,
-        "deleted": run.count(Kind.DELETED),
-        "overwritten": run.count(Kind.OVERWRITTEN),
-        "created": run.count(Kind.CREATED),
-        "examples": [show(key) for key in list(run.keys)[:_EXAMPLES]],
-        "since": as_time(since) if since else None,
-        "until": as_time(until) if until else None,
-    }
+    def _note_gap(self, note: str) -> None:
+        self._gaps += 1
+        if self._gaps <= _MAX_GAP_NOTES:
+            self.notes.append(note)
+        elif self._gaps == _MAX_GAP_NOTES + 1:
+            self.notes.append(f"There are more such gaps before revision {self.position.revision + 1}.")

@@ -1,11 +1,16 @@
 """Which data ``etcd-aws restore-keys`` reads, and which keys it writes. tests/contract has the steps with real etcd."""
 
+import signal
+import threading
 from types import SimpleNamespace
 
 import pytest
 
+from etcd_aws import console
 from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
+from etcd_aws.commands import restore_keys
+from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.snapshots import choose, seconds_of
 
 KEYS = ("/app/1", "/app/10", "/app/2", "/other")
@@ -50,6 +55,8 @@ class Stack:
         self.compacted = 50
         self.later_revisions = 0
         self.can_take_snapshot = True
+        self.is_old_release = False
+        self.during_write = lambda: None
         self.calls = []
         self._stored = {each["version"]: data_of(cluster, revision) for each, cluster, revision in SNAPSHOTS}
         self._capsys = capsys
@@ -105,7 +112,10 @@ class Stack:
             return {"problem": "etcd's history no longer has it", "is_compacted": True}
         lists = {"writes": list(values), "newer": [key for key in values if key in self.data]}
         lists |= {"leased": [], "created": []}
-        return {"source": "history", "revision": PRESENT} | {name: key_names(keys) for name, keys in lists.items()}
+        found = {"source": "history", "revision": PRESENT} | {name: key_names(keys) for name, keys in lists.items()}
+        if not self.is_old_release:
+            found["existed"] = len(self._earlier_values(**selection | {"only_deleted": False}))
+        return found
 
     def bring_back(self, revision, after, by, **selection):
         """Write one key in each call."""
@@ -113,6 +123,7 @@ class Stack:
         self.calls.append("write")
         values = self._earlier_values(**selection)
         key, *rest = (key for key in values if key.encode() > bytes.fromhex(after))
+        self.during_write()
         self.written[key] = values[key]
         return {"written": 1, "changed": key_names([]), "next": key.encode().hex() if rest else ""}
 
@@ -218,3 +229,72 @@ def test_a_failed_snapshot_stops_the_command_unless_it_is_waived(stack):
 
     stack.run("/app/1", "--before", "71", "--yes", "--without-snapshot")
     assert stack.written == {"/app/1": "c2@70"}
+
+
+# Names that match nothing
+
+
+@pytest.mark.parametrize(
+    ("selection", "problem"),
+    [(["/app/"], "there is no key '/app/'"), (["/ap/", "--prefix"], "no key begins with '/ap/'")],
+)
+def test_a_key_that_did_not_exist_then_either_is_an_error(stack, selection, problem):
+    assert problem in stack.run(*selection, "--before", "71", "--yes", exit_code=2)
+    assert stack.calls == []
+
+
+def test_a_key_that_needs_no_write_is_no_error(stack):
+    assert "Nothing was changed" in stack.run("/app/2", "--only-deleted", "--before", "71", "--yes")
+
+
+def test_an_earlier_stack_restores_keys_and_does_not_claim_to_know_a_name_with_escapes(stack):
+    stack.is_old_release = True
+    assert "1 of 1 keys are back" in stack.run("/app/1", "--before", "71", "--yes")
+    assert "check the spelling" in stack.run("/typo", "--before", "71", "--yes")
+    assert "too old to read escapes in a key" in stack.run("/jfs\udcfd", "--before", "71", "--yes", exit_code=2)
+
+
+# Ctrl-C
+
+
+@pytest.fixture
+def press_ctrl_c(monkeypatch):
+    """Return a function that interrupts the command, and waits until the command has printed a text."""
+    lines, printed = [], threading.Condition()
+
+    def say(text):
+        with printed:
+            lines.append(text)
+            printed.notify_all()
+        console.say(text)
+
+    def press(until):
+        with printed:
+            # Python can miss a signal that arrives just before it waits for a lock. Another signal wakes it up.
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
+            while not printed.wait_for(lambda: any(until in line for line in lines), 0.1):
+                signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+
+    monkeypatch.setattr(restore_keys, "say", say)
+    handlers = {signal.SIGINT: signal.default_int_handler, signal.SIGUSR1: lambda *_: None}
+    previous = {number: signal.signal(number, handler) for number, handler in handlers.items()}
+    yield press
+    for number, handler in previous.items():
+        signal.signal(number, handler)
+
+
+def test_ctrl_c_stops_after_the_running_call_and_says_what_was_written(stack, press_ctrl_c):
+    stack.during_write = lambda: stack.written and press_ctrl_c(until="Stopping")
+    output = stack.run("/app/", "--prefix", "--before", "71", "--yes", exit_code=130)
+    assert list(stack.written) == ["/app/1", "/app/10"]
+    assert "Stopped. 2 of 3 keys were written, in their order up to /app/10." in output
+
+
+def test_a_call_that_fails_after_ctrl_c_leaves_the_number_open(stack, press_ctrl_c):
+    def interrupt_and_fail():
+        press_ctrl_c(until="Stopping")
+        raise CommandError("no response")
+
+    stack.during_write = interrupt_and_fail
+    output = stack.run("/app/", "--prefix", "--before", "71", "--yes", exit_code=130)
+    assert "At least 0 of 3 keys were written, and the function may write more" in output

@@ -7,12 +7,13 @@ from typing import Any
 
 import pytest
 
+from etcd_aws_cluster.api.key_names import show
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.etcd_alarms import write_fence
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberId, MemberStatus
 from etcd_aws_cluster.core.record import RecordState
 from etcd_aws_cluster.repair.function import _problem
-from etcd_aws_cluster.repair.history import Change, Event, Kind, Value, batches, changed, runs, show
+from etcd_aws_cluster.repair.history import Change, Event, Kind, Value, batches, changed, runs
 from etcd_aws_cluster.repair.record import Text, newest_good, problem_of
 from etcd_aws_cluster.repair.space import DefragmentStep, DisarmStep, largest, next_step
 from etcd_aws_cluster.repair.space import problem_of as problem_of_space

@@ -1,0 +1,93 @@
+"""The names of keys, as the commands print them and as operators type them.
+
+A key is any sequence of bytes. Each name that ``show`` returns selects its key in one of the ``readings``.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Sequence
+from typing import NamedTuple
+
+_MAX_SHOWN_BYTES = 300
+"""A response of Lambda has at most 6 MB."""
+_SHORTENED = re.compile(r"(.+)…([0-9a-f]{12})")
+_ESCAPE = re.compile(r"(\\(?:x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U000[0-9a-fA-F]{5}|U0010[0-9a-fA-F]{4}|[\\nrt]))")
+_SHORT_ESCAPES = {"\\": r"\\", "\n": r"\n", "\r": r"\r", "\t": r"\t"}
+_UNESCAPED = {escape: character for character, escape in _SHORT_ESCAPES.items()}
+
+
+class KeyPattern(NamedTuple):
+    """The keys that begin with ``start``.
+
+    Attributes:
+        is_exact: Only the key that equals ``start``.
+        digest: Only the key with this digest, whose name was shortened.
+    """
+
+    start: bytes
+    is_exact: bool = False
+    digest: str | None = None
+
+    def matches(self, key: bytes) -> bool:
+        """Whether a key is one of them."""
+        if self.is_exact:
+            return key == self.start
+        return key.startswith(self.start) and (self.digest is None or self.digest == _digest(key))
+
+
+def show(key: bytes) -> str:
+    """Return a key's name: the key itself if it is printable text, and otherwise with escapes."""
+    if len(key) > _MAX_SHOWN_BYTES:
+        return f"{_escape(key[:_MAX_SHOWN_BYTES])}…{_digest(key)}"
+    text = key.decode(errors="surrogateescape")
+    return text if text.isprintable() else _escape(key)
+
+
+def name_of_argument(argument: str) -> str:
+    """Return the name for an argument of the command. Python turns bytes that are not UTF-8 into surrogates."""
+    try:
+        argument.encode()
+    except UnicodeEncodeError:
+        return _escape(argument.encode(errors="surrogateescape"))
+    return argument
+
+
+def readings(name: str, *, is_exact: bool = False) -> Sequence[KeyPattern]:
+    """Return what a name can mean. The first is the name as it is, because a key can contain backslashes."""
+    literal = KeyPattern(name.encode(), is_exact)
+    if shortened := _SHORTENED.fullmatch(name):
+        return [literal, KeyPattern(_unescape(shortened[1]), digest=shortened[2])]
+    unescaped = KeyPattern(_unescape(name), is_exact)
+    return [literal] if unescaped == literal else [literal, unescaped]
+
+
+def _digest(key: bytes) -> str:
+    return hashlib.sha256(key).hexdigest()[:12]
+
+
+def _escape(key: bytes) -> str:
+    return "".join(map(_escape_character, key.decode(errors="surrogateescape")))
+
+
+def _escape_character(character: str) -> str:
+    if character in _SHORT_ESCAPES:
+        return _SHORT_ESCAPES[character]
+    if character.isprintable():
+        return character
+    return "".join(f"\\x{byte:02x}" for byte in character.encode(errors="surrogateescape"))
+
+
+def _unescape(name: str) -> bytes:
+    return b"".join(map(_unescape_part, _ESCAPE.split(name)))
+
+
+def _unescape_part(part: str) -> bytes:
+    if not _ESCAPE.fullmatch(part):
+        return part.encode()
+    if part in _UNESCAPED:
+        return _UNESCAPED[part].encode()
+    if part.startswith(r"\x"):
+        return bytes.fromhex(part[2:])
+    return chr(int(part.lstrip(r"\uU"), 16)).encode(errors="surrogatepass")  # as releases up to 0.4.0 print it

@@ -1,0 +1,94 @@
+"""Reads the changes in a member's own history, without stalling the member.
+
+For a watch from an old revision, etcd loads the values of all later revisions into memory, whatever the prefix. It does
+so again for each 1,000 revisions, under the lock that writes need. So only the newest revisions are watched, and older
+changes are found by comparing listings.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from ..api.key_names import KeyPattern
+from .history import Event, Listing, events_between
+from .keys import Keys
+
+Step = tuple[Sequence[Event], int]
+"""Events, and the revision before them."""
+
+WATCHED_REVISIONS = 1_000
+WATCHED_REVISIONS_OF_SMALL_DATABASE = 10_000
+MAX_WATCHED_BYTES = 32 * 10**6
+_SMALL_DATABASE_BYTES = 100 * 10**6
+_SMALL_WRITE_BYTES = 2048
+_FIRST_WINDOW, _MAX_WINDOW_GROWTH = 16, 128
+_STRIDE = 10_000
+"""Listings are at most this many revisions apart."""
+
+
+class MemberHistory:
+    """The changes of the keys that match any of the patterns.
+
+    Attributes:
+        oldest: The first revision that the member can still read.
+        newest: The last revision before the search began.
+    """
+
+    def __init__(self, keys: Keys, patterns: Sequence[KeyPattern]) -> None:
+        self._keys = keys
+        self._patterns = patterns
+        self.newest = keys.mark()
+        self.oldest = keys.oldest()
+
+    def watched(self, floor: int, end: int) -> Iterator[Step]:
+        """Yield earlier and earlier events between two revisions, as far back as a watch is harmless.
+
+        etcd does not report the size of its revisions. So each watch begins a little earlier than the last one, until
+        the next would probably be too large.
+        """
+        is_small = self._keys.database_bytes < _SMALL_DATABASE_BYTES
+        max_window = WATCHED_REVISIONS_OF_SMALL_DATABASE if is_small else WATCHED_REVISIONS
+        lowest = max(floor, self.newest - max_window)
+        window = _FIRST_WINDOW
+        while end > lowest:
+            start = max(lowest, self.newest - window)
+            watched = self._keys.events(self._patterns, start, self.newest)
+            if start < end:
+                yield [event for event in watched.events if event.revision <= end], start
+                end = start
+
+            if is_small and max(watched.mean_bytes, self._keys.mean_write_bytes) < _SMALL_WRITE_BYTES:
+                window = max_window
+                continue
+            next_window = window + min(window, _MAX_WINDOW_GROWTH)
+            if watched.total_bytes * next_window / window > MAX_WATCHED_BYTES:
+                return
+            window = next_window
+
+    def listed(self, floor: int, end: int) -> Iterator[Step]:
+        """Yield one revision's events at a time, going back. A listing has the last write, but no deletion."""
+        after = self.list(end)
+        while end > floor:
+            low = max(floor, end - _STRIDE, max(after.values(), default=0) - 1)
+            before, high = self.list(low), end
+            middle = low + 1  # most often the last write is the last change
+            while before != after and high > low + 1:
+                if (listing := self.list(middle)) == after:
+                    high = middle
+                else:
+                    low, before = middle, listing
+                middle = (low + high) // 2
+            yield events_between(before, after, high), low
+            after, end = before, low
+
+    def list(self, revision: int) -> Listing:
+        """Return the keys at a revision."""
+        keys: dict[bytes, int] = {}
+        for pattern in self._patterns:
+            keys |= self._keys.list(pattern, revision)
+        return keys
+
+    def notice_compaction(self) -> bool:
+        """Update ``oldest``, and return whether it has changed."""
+        previous, self.oldest = self.oldest, self._keys.oldest()
+        return self.oldest != previous

@@ -1,0 +1,125 @@
+"""One search of ``etcd-aws history``: the last changes below a prefix, their times, and how far back it has looked."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections import deque
+from collections.abc import Sequence
+from contextlib import closing
+from typing import TYPE_CHECKING
+
+from ..api.key_names import readings, show
+from ..api.payloads import History, HistoryRow, Selection
+from ..buckets.snapshots import as_time
+from .backup_index import BackupIndex, Position
+from .history import Event, Kind, Run, runs
+from .keys import PROBE, Keys
+from .member_history import MemberHistory
+from .timeline import MAX_EVENTS, Timeline
+
+if TYPE_CHECKING:
+    from ..buckets.changes import ChangeBucket
+    from ..buckets.snapshots import SnapshotBucket
+
+SEARCH_S = 50
+LISTING_S = 20
+"""A search that is still comparing a member's listings ends sooner."""
+_EXAMPLES = 3
+
+
+class HistorySearch:
+    """A search for the keys with a prefix, which may have escapes.
+
+    Args:
+        cluster: The ID of the running cluster, in hex.
+    """
+
+    def __init__(
+        self, prefix: str, keys: Keys, cluster: str, buckets: tuple[SnapshotBucket | None, ChangeBucket | None]
+    ) -> None:
+        self._began = time.monotonic()
+        patterns = readings(prefix)
+        self._member = MemberHistory(keys, patterns)
+        self._present = Position(cluster, self._member.newest, time.time())
+        self._index = BackupIndex(*buckets)
+        self._timeline = Timeline(patterns, self._member, self._present, self._index, buckets)
+        self._cluster_ends: dict[str, Position] = {}
+
+    def run(self, max_rows: int, selection: Selection | None) -> History:
+        """Return so many rows, the newest first, or those that were found in time."""
+        start = self._index.select(selection, self._present) if selection else self._present
+        newest_with_revision = self._index.of_revision(start.revision, self._present) if selection else start
+        is_discarded = newest_with_revision.cluster != start.cluster
+
+        all_runs, has_more = self._collect(start, max_rows)
+        shown = all_runs[-max_rows:]
+        notes, end = list(self._timeline.notes), self._timeline.position
+        if len(all_runs) > max_rows:
+            end, has_more = self._position_of(shown[0].first - 1), True
+        elif has_more:
+            notes.append(f"The search ended at revision {end.revision}.")
+
+        rows = [self._row(run) for run in reversed(shown)]
+        end_time = self._index.time_after(end)
+        continue_at = None
+        if has_more or self._index.problem:
+            # The revisions of discarded data were used again, so only a time names them.
+            continue_at = as_time(end_time) if is_discarded and end_time else f"revision={end.revision}"
+        elif discarded := self._timeline.discarded:
+            notes.append("The cluster started empty. Earlier backups have the data that it had before.")
+            continue_at = as_time(discarded.time)
+        if self._index.problem:
+            notes.append(self._index.problem)
+
+        return {
+            "changes": rows,
+            "oldest": self._member.oldest,
+            "notes": notes,
+            "searched_after": end.revision,
+            "searched_since": _time_or_none(end_time, later_by=1),
+            "continue_at": continue_at,
+            "is_discarded": is_discarded,
+        }
+
+    def _collect(self, start: Position, max_rows: int) -> tuple[Sequence[Run], bool]:
+        """Return the runs that were found, the oldest first, and whether the search ended before the backups did."""
+        timeline, events = self._timeline, deque[Event]()
+        self._cluster_ends[start.cluster] = start
+        next_count = 1
+        with closing(timeline.back_from(start)) as steps:
+            for step in steps:
+                self._cluster_ends.setdefault(timeline.position.cluster, timeline.position)
+                events.extendleft(event for event in reversed(step) if event.key != PROBE)
+
+                has_enough = False
+                if len(events) >= next_count:  # counting the rows after each step would take quadratic time
+                    has_enough = len(runs(events)) > max_rows
+                    next_count = math.floor(len(events) * 1.2) + 1
+
+                is_late = time.monotonic() - self._began > (LISTING_S if timeline.is_listing else SEARCH_S)
+                has_moved = timeline.position.revision < start.revision
+                if has_enough or len(events) > MAX_EVENTS or (is_late and has_moved):
+                    return runs(events), True
+        return runs(events), False
+
+    def _position_of(self, revision: int) -> Position:
+        ends = [end for end in self._cluster_ends.values() if end.revision >= revision]
+        return ends[-1]._replace(revision=revision)
+
+    def _row(self, run: Run) -> HistoryRow:
+        return {
+            "first": run.first,
+            "last": run.last,
+            "deleted": run.count(Kind.DELETED),
+            "overwritten": run.count(Kind.OVERWRITTEN),
+            "created": run.count(Kind.CREATED),
+            "examples": [show(key) for key in list(run.keys)[:_EXAMPLES]],
+            "since": _time_or_none(self._index.time_before(self._position_of(run.first))),
+            "until": _time_or_none(self._index.time_after(self._position_of(run.last)), later_by=1),
+        }
+
+
+def _time_or_none(seconds: float | None, *, later_by: int = 0) -> str | None:
+    """``later_by`` makes up for the fraction of a second that is cut off."""
+    return None if seconds is None else as_time(seconds + later_by)
