@@ -140,6 +140,7 @@ bench: dev ## how long things take, beside etcd run by hand (docs/contributing/b
 	python -m benchmarks $(ARGS)
 	python -m benchmarks.backups
 	python -m benchmarks.load
+	python -m benchmarks.history
 
 lock: dev ## update the list of the functions' packages
 	for list in requirements requirements-signer; do \

@@ -143,6 +143,10 @@ class RealEtcd:
         """Let a hung member go on."""
         self._processes[name].send_signal(signal.SIGCONT)
 
+    def pid(self, name: str) -> int:
+        """Return the ID of a member's process."""
+        return self._processes[name].pid
+
     def is_running(self, name: str) -> bool:
         """Whether the member's process is there."""
         return name in self._processes and self._processes[name].poll() is None

@@ -1,0 +1,198 @@
+"""Measures what reading changes costs a member, and how fast ``etcd-aws history`` searches, beside release 0.4.0.
+
+``python -m benchmarks.history member`` or ``search`` measures only one of them.
+"""
+
+from __future__ import annotations
+
+import gzip
+import json
+import os
+import random
+import subprocess
+import sys
+import tempfile
+import time
+from base64 import b64encode
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import closing, contextmanager
+from datetime import timedelta
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from benchmarks.history_job import peak_memory_mb
+from benchmarks.results import Results
+from benchmarks.slow_s3 import SlowS3, slow_s3
+from etcd_aws_cluster.buckets.chain import Segment
+from etcd_aws_cluster.core.errors import EtcdError
+from etcd_aws_cluster.etcd.client import EtcdClient
+from tests.promises.releases import check_out
+from tests.real_etcd import V3, RealEtcd, eventually, find_binary
+
+_OLD, _NEW, _RATIO = "0.4.0", "now", "ratio"
+_PATIENT = timedelta(minutes=1)
+_KEYS_PER_TRANSACTION = 125
+_WRITES_PER_MINUTE, _MINUTES_PER_DAY = 6000, 1440
+
+Figures = Mapping[str, float]
+
+
+class Member:
+    """One etcd process with a bucket for its changes, and the release whose jobs read it."""
+
+    def __init__(self, hosts: RealEtcd, client: EtcdClient, s3: SlowS3, sources: Path) -> None:
+        self._client = client
+        self._sources = sources
+        self.s3 = s3
+        hosts.form(["a"])
+        self._endpoint = hosts.endpoint("a")
+        self._process = Path(f"/proc/{hosts.pid('a')}")
+        eventually(lambda: client.read(self._endpoint).is_linearizable)
+        self.cluster = f"{client.read(self._endpoint).cluster_id or 0:x}"
+
+    def call(self, path: str, **body: object) -> None:
+        """Send a write to etcd, and wait until it is applied."""
+        try:
+            self._client.call(self._endpoint, path, body, _PATIENT)
+        except EtcdError as error:
+            if "request timed out" not in error.message:  # on a busy machine. etcd applies it all the same
+                raise
+            eventually(lambda: self._client.read(self._endpoint).is_linearizable)
+
+    def run(self, job: str, prefix: str = "", lines: int = 20) -> Any:  # noqa: ANN401 - JSON
+        """Run a job, and return what it prints."""
+        command = [sys.executable, "-m", "benchmarks.history_job", job, self._endpoint, self.s3.url, prefix, str(lines)]
+        environment = {**os.environ, "PYTHONPATH": str(self._sources / "lambda_src")}
+        return json.loads(subprocess.check_output(command, env=environment))
+
+    def cost_of(self, job: str, prefix: str) -> Figures:
+        """Run a job, and return what it has cost the member."""
+        (self._process / "clear_refs").write_text("5")  # resets the peak of its memory
+        before = self._processor_s()
+        has_found = self.run(job, prefix)["has_found"]
+        return {
+            "processor time, s": self._processor_s() - before,
+            "peak memory, MB": peak_memory_mb(self._process.name),
+            "succeeded": has_found,
+        }
+
+    def _processor_s(self) -> float:
+        return sum(int(each.read_text().split()[0]) for each in self._process.glob("task/*/schedstat")) / 10**9
+
+
+@contextmanager
+def new_member(sources: Path) -> Iterator[Member]:
+    """Yield an empty member."""
+    with (
+        tempfile.TemporaryDirectory(prefix="bench-") as folder,
+        closing(RealEtcd(find_binary(V3[-1]), Path(folder), ["--unsafe-no-fsync"])) as hosts,
+        EtcdClient(connect_timeout=_PATIENT, read_timeout=_PATIENT) as client,
+        slow_s3() as s3,
+    ):
+        yield Member(hosts, client, s3, sources)
+
+
+def _text(raw: bytes) -> str:
+    return b64encode(raw).decode()
+
+
+def after_deletion(member: Member, job: str, count: int) -> Figures:
+    """Measure a job after one deletion of so many keys."""
+    for start in range(0, count, _KEYS_PER_TRANSACTION):
+        keys = (b"/app/sessions/%08d" % number for number in range(start, start + _KEYS_PER_TRANSACTION))
+        member.call("/kv/txn", success=[{"request_put": {"key": _text(key), "value": _text(key * 5)}} for key in keys])
+    member.run("backup")
+    member.call("/kv/deleterange", key=_text(b"/app/"), range_end=_text(b"/app0"))
+    return member.cost_of(job, "/app/")
+
+
+def after_large_values(member: Member, job: str) -> Figures:
+    """Measure a job after 400 writes of 300 kB. The search is for another key, which is small."""
+    member.run("backup")
+    for _ in range(400):
+        member.call("/kv/put", key=_text(b"/large"), value=_text(bytes(300_000)))
+    member.call("/kv/put", key=_text(b"/app/small"))
+    return member.cost_of(job, "/app/")
+
+
+def search_of_a_day(member: Member) -> Figures:
+    """Search 7 days of changes for a key that was last changed a day ago."""
+    # The stored changes have to lead up to the member's revision. To save time, each object's name claims only one
+    # revision, and the days before the search's end belong to an earlier cluster ID.
+    revisions = _MINUTES_PER_DAY + 20
+    for _ in range(revisions):
+        member.call("/kv/put", key=_text(b"/other"))
+    member.call("/kv/compaction", revision=str(revisions + 1))
+
+    dice = random.Random(0)  # noqa: S311 - no secret
+    events = [_event(b"/app/sessions/%08d" % dice.randrange(10**8), 2, dice) for _ in range(_WRITES_PER_MINUTE)]
+    usual_content = _segment_content(events)
+    for age in range(7 * _MINUTES_PER_DAY):
+        read_ms = int(time.time() - 60 * age) * 1000
+        segment = Segment(member.cluster, read_ms, revisions - age, revisions - age + 1)
+        if age >= revisions:
+            segment = Segment("earlier", read_ms, 10**6 - age, 10**6 - age + 1)
+        content = usual_content
+        if age in {_MINUTES_PER_DAY - 1, _MINUTES_PER_DAY}:
+            content = _segment_content([*events, _event(b"/app/config", segment.until, dice)])
+        member.s3.objects[segment.key] = content
+
+    result = member.run("search", "/app/config", lines=1)
+    return {
+        "processor time, s": result["processor_s"],
+        "wall time, s": result["wall_s"],
+        "peak memory, MB": result["memory_mb"],
+        "succeeded": result["has_found"],
+    }
+
+
+def _event(key: bytes, revision: int, dice: random.Random) -> Mapping[str, object]:
+    revisions = {"create_revision": "1", "mod_revision": str(revision), "version": "2"}
+    return {"kv": {"key": _text(key), **revisions, "value": _text(dice.randbytes(100))}}
+
+
+def _segment_content(events: list[Mapping[str, object]]) -> bytes:
+    lines = ({"events": events[start : start + 1000]} for start in range(0, len(events), 1000))
+    return gzip.compress("".join(json.dumps(line, separators=(",", ":")) + "\n" for line in lines).encode(), 1)
+
+
+def compare(results: Results, name: str, measure: Callable[[Member], Figures], old_sources: Path) -> None:
+    """Measure both releases, each with a new member."""
+    figures = {}
+    for column, sources in ((_OLD, old_sources), (_NEW, Path(__file__).parents[1])):
+        with new_member(sources) as member:
+            figures[column] = measure(member)
+
+    failed = "".join(f" ({column} gave up)" for column in figures if not figures[column]["succeeded"])
+    for figure in figures[_NEW]:
+        if figure != "succeeded":
+            old, new = figures[_OLD][figure], figures[_NEW][figure]
+            for column, value in ((_OLD, old), (_NEW, new), (_RATIO, new / old)):
+                results.add(f"{name}{failed}: {figure}", column, value)
+
+
+def main(only: str = "") -> None:
+    """Measure and print."""
+    if only not in {"", "member", "search"}:
+        sys.exit(f"the argument is {only!r}, expected member or search")
+    measures: dict[str, Callable[[Member], Figures]] = {}
+    if only != "search":
+        for job in ("backup", "history"):
+            for count in (10_000, 100_000):
+                measures[f"{job}, {count:,} keys deleted"] = partial(after_deletion, job=job, count=count)
+            measures[f"{job}, 400 values of 300 kB"] = partial(after_large_values, job=job)
+    if only != "member":
+        measures["search of a day"] = search_of_a_day
+
+    results = Results(_OLD, _NEW, _RATIO)
+    with tempfile.TemporaryDirectory(prefix="bench-") as folder:
+        old_sources = Path(folder) / "sources"
+        check_out(_OLD, old_sources)
+        for name, measure in measures.items():
+            compare(results, name, measure, old_sources)
+    print(f"{time.strftime('%Y-%m-%d')}, {os.cpu_count()} processors, etcd {V3[-1]}\n\n{results.table()}")
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:2])

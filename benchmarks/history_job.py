@@ -1,0 +1,67 @@
+"""Runs one job for ``benchmarks.history``, in a process of its own, with the release that is first on the path."""
+
+from __future__ import annotations
+
+import json
+import math
+import sys
+import time
+from datetime import timedelta
+from pathlib import Path
+from unittest.mock import Mock
+
+import boto3.session
+from botocore.config import Config
+
+from etcd_aws_cluster.backup.continuous.capture import capture
+from etcd_aws_cluster.buckets.changes import ChangeBucket
+from etcd_aws_cluster.core.errors import EtcdError
+from etcd_aws_cluster.etcd.client import EtcdClient
+from etcd_aws_cluster.repair.function import Repair
+from etcd_aws_cluster.runtime.telemetry import logger
+
+_PATIENT = timedelta(minutes=1)
+
+
+def peak_memory_mb(pid: int | str) -> float:
+    """Return the most resident memory that a process has had."""
+    (line,) = (line for line in Path(f"/proc/{pid}/status").read_text().splitlines() if line.startswith("VmHWM"))
+    return int(line.split()[1]) * 1024 / 10**6
+
+
+def _lift_time_limits() -> None:
+    """Let a search go on until it has found its change, however busy this machine is."""
+    for module, limit in (("timeline", "_LONGEST_S"), ("search", "SEARCH_S")):  # of 0.4.0, and of later releases
+        if imported := sys.modules.get(f"etcd_aws_cluster.repair.{module}"):
+            setattr(imported, limit, math.inf)
+
+
+def main(job: str, endpoint: str, s3_url: str, prefix: str, lines: str) -> None:
+    """Run ``backup``, ``history`` or ``search``. Print whether it has found a change, and what it has cost."""
+    logger.setLevel("ERROR")
+    if job == "search":
+        _lift_time_limits()
+    session = boto3.session.Session("benchmark", "benchmark", region_name="us-east-1")
+    config = Config(s3={"addressing_style": "path"}, proxies={})
+    changes = ChangeBucket(session.client("s3", endpoint_url=s3_url, config=config), "changes")
+
+    began, processor_before = time.monotonic(), time.process_time()
+    with EtcdClient(connect_timeout=_PATIENT, read_timeout=_PATIENT) as etcd:
+        try:
+            if job == "backup":
+                no_snapshots = Mock(newest=dict, take=Mock(return_value={}))
+                capture(etcd, [endpoint], (), no_snapshots, changes, has_nat=False)
+                cluster = f"{etcd.read(endpoint).cluster_id or 0:x}"
+                has_found = not changes.segments(cluster, 0)[0].is_start
+            else:
+                repair = Repair(etcd, [endpoint], math.inf, buckets=(None, changes))
+                has_found = bool(repair.changes(prefix, int(lines))["changes"])
+        except EtcdError:
+            has_found = False
+
+    costs = {"wall_s": time.monotonic() - began, "processor_s": time.process_time() - processor_before}
+    print(json.dumps({"has_found": has_found, "memory_mb": peak_memory_mb("self"), **costs}))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
