@@ -101,6 +101,8 @@ def test_a_watch_without_fragments_has_the_same_events_as_the_gateway(cluster, m
     cluster.change_at_random(random.Random(0), leases)  # noqa: S311 - no secret
     cluster.put(b"last", b"")
     expected = watched_events(cluster, fragment=True)
+    for step in ("user/add", "role/add", "user/grant", "enable"):
+        cluster.call(f"/auth/{step}", name="root", user="root", password="secret", role="root")
 
     monkeypatch.setattr(cluster.client, "stream", Mock(side_effect=AssertionError("the gateway was used")))
     assert watched_events(cluster, fragment=False) == expected
