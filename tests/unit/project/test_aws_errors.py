@@ -16,6 +16,8 @@ SOURCES = tomllib.loads((ROOT / "lab" / "aws_errors.toml").read_text(encoding="u
 SHIPPED = ("bootstrap_agent", "etcd_aws", "infra", "lambda_src")
 OF_ETCD = {"lambda_src/etcd_aws_cluster/repair/keys.py"}
 """These compare etcd's messages, which tests/contract checks with real etcd."""
+OF_EARLIER_RELEASES = {"etcd_aws/commands/history.py"}
+"""These recognize Python's message for an argument that an earlier function does not have."""
 _READS_ERROR = re.compile(r"\['Code'\]| in str\(error\)")
 
 
@@ -63,7 +65,7 @@ def test_each_expected_error_has_a_source_and_each_source_is_needed():
     expected = {
         (name, error)
         for name, text in texts.items()
-        if name not in OF_ETCD and re.search(r'expect\(|\.exceptions\.|"Code"|str\(error\)', text)
+        if name not in OF_ETCD | OF_EARLIER_RELEASES and re.search(r'expect\(|\.exceptions\.|"Code"|str\(error\)', text)
         for error in expected_errors(text)
     }
     listed = {(name, error) for name, errors in SOURCES.items() for error in errors}
