@@ -3,6 +3,7 @@
 tests/contract/test_users.py shows what real etcd then allows.
 """
 
+import copy
 from base64 import b64decode
 from dataclasses import replace
 from types import SimpleNamespace
@@ -39,6 +40,7 @@ class Controller:
         calls: The paths of the calls that etcd has received from the functions' user.
         recoveries: The endpoints that were called with a certificate for root.
         call_seconds: How long the calls take, by their paths.
+        failing_path: The path of the calls that time out without an effect.
     """
 
     def __init__(self, *clients, auth=True, can_recover=True):
@@ -48,6 +50,7 @@ class Controller:
         self.passwords = {user: f"of {user}" for user in ("etcd-aws", "shop", "bank")}
         self.calls, self.endpoints, self.recoveries = [], set(), []
         self.call_seconds = {}
+        self.failing_path = None
         self.remembered_refusal = None
         self.clock = FakeClock()
         self.telemetry = RecordingTelemetry()
@@ -109,6 +112,8 @@ class Controller:
         self.endpoints.add(endpoint)
         self.calls.append(path.removeprefix("/auth/"))
         self.clock.sleep(self.call_seconds.get(self.calls[-1], 0))
+        if self.calls[-1] == self.failing_path:
+            raise refusal("etcdserver: request timed out")
         return self.auth.call(path, body)
 
     def _users_revision(self, endpoint):
@@ -235,6 +240,28 @@ def test_roles_that_were_granted_by_hand_are_revoked_at_once():
     controller.run()
 
     assert controller.rights_of("shop") == declared
+
+
+@pytest.mark.parametrize(
+    ("failing_path", "clients"),
+    [("user/delete", []), ("role/grant", [SHOP._replace(write=["/store/"])]), ("role/add", [SHOP, BANK])],
+)
+def test_after_a_failed_call_a_user_is_left_unchanged_until_the_retry(failing_path, clients):
+    """A user without its role would count as created by hand, and would never be removed."""
+    controller = settled(SHOP)
+    before = copy.deepcopy(controller.auth)
+    controller.clients, controller.failing_path = clients, failing_path
+
+    controller.clock.sleep(900)
+    with pytest.raises(UserError, match="request timed out"):
+        controller.run()
+    assert controller.auth == before
+
+    controller.failing_path = None
+    controller.clock.sleep(30)
+    controller.run()
+    expected = settled(*clients).auth
+    assert (controller.auth.users, controller.auth.roles) == (expected.users, expected.roles)
 
 
 def test_users_that_were_created_by_hand_are_not_changed():
