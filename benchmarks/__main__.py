@@ -69,7 +69,9 @@ def main() -> None:
 def _arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m benchmarks", description=__doc__)
     parser.add_argument("--rounds", type=int, default=5, help="how often to measure (default: 5)")
-    parser.add_argument("--before", metavar="VERSION", help="add a column for an earlier release or commit")
+    parser.add_argument(
+        "--before", metavar="VERSION", help="add a column for an earlier release or commit, from 0.4.0 on"
+    )
     parser.add_argument("--bash-script", metavar="FILE", type=read_script, help="add a column for the bash container")
     parser.add_argument(
         "--patience",
@@ -130,7 +132,7 @@ def routine(results: Results, stacks: Mapping[str, Deployed]) -> None:
 def restores(results: Results, stacks: Mapping[str, Deployed], hand: ByHand, snapshot: Path) -> None:
     """Add 1 MB to each cluster, kill all its members, and restore it."""
     row = "restore after the loss of all hosts, s"
-    fill(hand.urls(), KEYS["1 MB"])
+    fill(hand.urls(), KEYS["1 MB"], hand.tls)
     hand.save(snapshot)
     results.add(row, BY_HAND, hand.restore(snapshot))
     for name, stack in stacks.items():

@@ -13,19 +13,19 @@ import sys
 import tempfile
 import threading
 import time
-from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from benchmarks.by_hand import ByHand
 from benchmarks.results import BY_HAND, OURS, Results
 from etcd_aws_cluster.backup.interval import interval_s, price
-from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.snapshot import SnapshotFile
 from lab import Lab
 from lab.deployment import aws_environment
 from lab.kv import Kv
 from lab.loopback_only import sealed
+from lab.settings import PRODUCTION
+from lab.torture.backups import disable_continuous_schedules
 from tests.end_to_end.aws_cli import aws_cli
 from tools.etcd import etcd as fetched_etcd
 
@@ -41,7 +41,6 @@ _VALUE: Final = "x" * 500_000
 KEYS: Final = {"1 MB": 2, "1 GB": 2000}
 _QUOTA_MIB: Final = 4096
 _FEWEST_WRITES: Final = 200
-_PATIENT: Final = timedelta(seconds=60)
 _WRITE: Final = {"key": "YQ==", "value": "YQ=="}
 _WRITE_S: Final = (10.0, 60.0)
 _BATCH: Final = 100
@@ -63,7 +62,8 @@ def main(only: str = "") -> int:
             results.add(row, column, value)
 
     with tempfile.TemporaryDirectory(prefix="bench-") as name, Lab(Path(name) / "lab") as lab:
-        lab.deploy({"etcd:quota_mib": str(_QUOTA_MIB)})
+        lab.deploy({**PRODUCTION, "etcd:quota_mib": str(_QUOTA_MIB)})
+        disable_continuous_schedules(lab)  # both sides store and restore one snapshot, on the same processors
         lab.wait_in_service(3, _START_S)
         lab.client("s3").create_bucket(Bucket="by-hand")
         program, environment = aws_cli() / "aws", sealed(aws_environment(lab.state.aws_endpoint))
@@ -79,7 +79,7 @@ def main(only: str = "") -> int:
             snapshot = Path(name) / "snapshot.db"
             for size, keys in {only: KEYS[only]}.items() if only else KEYS.items():
                 fill(lab.client_urls(), keys, lab.tls)
-                fill(hand.urls(), keys)
+                fill(hand.urls(), keys, hand.tls)
                 os.sync()  # or the first measurement pays for these writes
                 ours = seconds(lambda: lab.etcd_aws("backup"))
                 add(f"snapshot of {size}, s", ours, hand.save(snapshot, lambda path: copy(path, _OBJECT)))
@@ -104,7 +104,9 @@ def writes() -> int:
     puts = [{"requestPut": {"key": base64.b64encode(b"%d" % n).decode(), "value": value}} for n in range(_BATCH)]
     with (
         tempfile.TemporaryDirectory(prefix="bench-") as name,
-        ByHand(Path(name), fetched_etcd() / "etcd") as hand,
+        ByHand(
+            Path(name), fetched_etcd() / "etcd", secure=False
+        ) as hand,  # TLS and users add nothing to a write's size
         Kv() as kv,
     ):
         hand.form()
@@ -143,13 +145,13 @@ def writers(hand: ByHand, folder: Path) -> dict[str, tuple[float, float]]:
     hand.give_one_processor(url)
 
     def ours() -> None:
-        with EtcdClient(connect_timeout=_PATIENT, read_timeout=_PATIENT) as client, client.snapshot(url) as blobs:
+        with hand.functions_client() as client, client.snapshot(url) as blobs:
             file = SnapshotFile(blobs)
             while file.read(1024**2):
                 pass
 
-    idle = delays(url, lambda: time.sleep(5))
-    beside = delays(url, ours), delays(url, lambda: hand.save(folder / "again.db"))
+    idle = delays(url, hand.tls, lambda: time.sleep(5))
+    beside = delays(url, hand.tls, ours), delays(url, hand.tls, lambda: hand.save(folder / "again.db"))
     return {
         f"{what} write to a member with one processor{when}, ms": (values[0][part], values[1][part])
         for when, values in (("", (idle, idle)), (" during a snapshot of 1 GB", beside))
@@ -157,11 +159,12 @@ def writers(hand: ByHand, folder: Path) -> dict[str, tuple[float, float]]:
     }
 
 
-def delays(url: str, do: Callable[[], object]) -> tuple[float, float]:
+def delays(url: str, tls: ClientTls | None, do: Callable[[], object]) -> tuple[float, float]:
     """Write all the time while something is done; returns the median delay and the 99th percentile."""
     thread = threading.Thread(target=do)
     found: list[float] = []
-    with Kv() as kv:
+    with Kv(tls) as kv:
+        kv.post(url, "/v3/kv/put", _WRITE, _WRITE_S)  # the handshake and the login are not measured
         thread.start()
         while thread.is_alive() or len(found) < _FEWEST_WRITES:
             found.append(seconds(lambda: kv.post(url, "/v3/kv/put", _WRITE, _WRITE_S)) * 1000)

@@ -49,7 +49,9 @@ def read_script(path: str) -> str:
 
 
 class BashContainer:
-    """A group without lifecycle hooks. Each host runs the script and then etcd, over http.
+    """A group without lifecycle hooks. Each host runs the script and then etcd.
+
+    It uses http without authentication, because the script issues no certificates and cannot log in.
 
     Args:
         lab: a started lab without a stack.

@@ -8,11 +8,15 @@ import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self
 
 import requests
 
+from benchmarks.credentials import Credentials
+from etcd_aws_cluster.etcd.client import EtcdClient
+from etcd_aws_cluster.etcd.login import Login
 from lab import processes
 from lab.kv import FAILURES, Kv
 
@@ -21,6 +25,7 @@ if TYPE_CHECKING:
 
 _TIMEOUT_S: Final = 60.0
 _RETRY_S: Final = 0.01
+_CLIENT_TIMEOUT: Final = timedelta(minutes=2)
 
 
 @dataclass(frozen=True)
@@ -31,21 +36,21 @@ class _Member:
 
 
 class ByHand:
-    """A cluster of three over http. A context manager: its processes end with it.
+    """A cluster of three. A context manager: its processes end with it.
 
     Args:
         folder: for data and logs.
         etcd: the etcd binary.
         flags: for every member.
+        secure: use mutual TLS and authentication, as the stack's cluster does.
     """
 
-    tls = None
-
-    def __init__(self, folder: Path, etcd: Path, flags: Sequence[str] = ()) -> None:
+    def __init__(self, folder: Path, etcd: Path, flags: Sequence[str] = (), *, secure: bool = True) -> None:
+        self.tls = Credentials(folder / "credentials") if secure else None
         self._folder = folder
         self._etcd = etcd
-        self._flags = flags
-        self._kv = Kv()
+        self._flags = [*flags, *self.tls.member_flags()] if self.tls else flags
+        self._kv = Kv(self.tls)
         self._started = 0
         self._members: list[_Member] = []
         self._processes: dict[str, processes.Started] = {}
@@ -62,16 +67,51 @@ class ByHand:
         """The client URLs of the members."""
         return [each.client_url for each in self._members]
 
+    def client_flags(self) -> list[str]:
+        """The flags that etcdctl and etcd's benchmark tool need for this cluster."""
+        return self.tls.client_flags() if self.tls else []
+
+    def functions_client(self) -> EtcdClient:
+        """The client that the stack's functions use, for this cluster."""
+        tls = self.tls
+        if tls is None:
+            return EtcdClient(connect_timeout=_CLIENT_TIMEOUT, read_timeout=_CLIENT_TIMEOUT)
+        return EtcdClient(
+            connect_timeout=_CLIENT_TIMEOUT,
+            read_timeout=_CLIENT_TIMEOUT,
+            tls=tls.context,
+            grpc_tls=tls.context,
+            login=Login(lambda: tls.user),
+        )
+
+    def metric(self, url: str, name: str) -> float:
+        """Return one of a member's metrics."""
+        with requests.Session() as session:
+            session.trust_env = False
+            if self.tls:
+                files = self.tls.files
+                session.verify = str(files.ca)
+                session.cert = (str(files.certificate), str(files.key))
+            metrics = session.get(f"{url}/metrics", timeout=_CLIENT_TIMEOUT.total_seconds()).text
+        return float(metrics.partition(f"\n{name} ")[2].split()[0])
+
     def form(self) -> float:
-        """Form a new cluster; returns the seconds until every member has answered a linearizable read."""
+        """Form a new cluster. Return the seconds until every member has served a linearizable read.
+
+        Authentication is enabled after that time is taken.
+        """
         self.__exit__()
-        self._members = [self._new_member() for _ in range(3)]
+        self._members = self._new_members(3)
         began = time.monotonic()
         for each in self._members:
             self._start(each, self._members, "new")
         for each in self._members:
             self._wait_until_it_serves(each)
-        return time.monotonic() - began
+        took_s = time.monotonic() - began
+
+        if self.tls:
+            self._enable_authentication(self.tls)
+        return took_s
 
     def replace(self, *, leader: bool) -> float:
         """Kill a member and replace it at once. Return the seconds until the new one has served a read."""
@@ -101,7 +141,7 @@ class ByHand:
         """Take a snapshot of the leader with etcdctl, and upload it. Return the seconds that it took."""
         url = self.leader_url()
         began = time.monotonic()
-        self._run("etcdctl", f"--endpoints={url}", "snapshot", "save", str(snapshot))
+        self._run("etcdctl", f"--endpoints={url}", *self.client_flags(), "snapshot", "save", str(snapshot))
         upload(snapshot)
         return time.monotonic() - began
 
@@ -114,7 +154,7 @@ class ByHand:
         for each in self._members:
             shutil.rmtree(self._folder / each.name)
         began = time.monotonic()
-        self._members = [self._new_member() for _ in range(3)]
+        self._members = self._new_members(3)
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda each: self._restore(each, snapshot, download), self._members))
         for each in self._members:  # not in the pool: a process dies with the thread that started it
@@ -134,6 +174,14 @@ class ByHand:
             for thread in Path(f"/proc/{self._processes[each.name].pid}/task").iterdir():
                 os.sched_setaffinity(int(thread.name), {0 if each.client_url == url else 1})
 
+    def _enable_authentication(self, credentials: Credentials) -> None:
+        user = credentials.user
+        self._retry("/v3/auth/user/add", {"name": "root", "options": {"no_password": True}})
+        self._retry("/v3/auth/user/add", {"name": user.name, "password": user.password})
+        for name in ("root", user.name):
+            self._retry("/v3/auth/user/grant", {"user": name, "role": "root"})
+        self._retry("/v3/auth/enable", {})
+
     def _restore(self, member: _Member, snapshot: Path, download: Callable[[Path], object] | None) -> None:
         if download:
             snapshot = self._folder / member.name / "snapshot.db"
@@ -147,17 +195,21 @@ class ByHand:
         subprocess.run([self._etcd.with_name(program), *arguments], check=True, capture_output=True)
 
     def _add_member(self) -> None:
-        new = self._new_member()
+        (new,) = self._new_members(1)
         added = self._retry("/v3/cluster/member/add", {"peerURLs": [new.peer_url], "isLearner": True})
         self._start(new, [*self._members, new], "existing")
         self._retry("/v3/cluster/member/promote", {"ID": added["member"]["ID"]})
         self._wait_until_it_serves(new)
         self._members.append(new)
 
-    def _new_member(self) -> _Member:
+    def _new_members(self, count: int) -> list[_Member]:
+        ports = processes.free_ports(2 * count)  # in one call, or two members could get the same port
+        return [self._new_member(client, peer) for client, peer in zip(ports[:count], ports[count:], strict=True)]
+
+    def _new_member(self, client: int, peer: int) -> _Member:
         self._started += 1
-        client, peer = processes.free_ports(2)
-        return _Member(f"member-{self._started}", f"http://127.0.0.1:{client}", f"http://127.0.0.1:{peer}")
+        host = "https://127.0.0.1" if self.tls else "http://127.0.0.1"
+        return _Member(f"member-{self._started}", f"{host}:{client}", f"{host}:{peer}")
 
     def _start(self, member: _Member, members: Sequence[_Member], state: str) -> None:
         folder = self._folder / member.name

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import os
 import re
 import signal
 import subprocess
@@ -15,9 +14,9 @@ from typing import Any, Final
 
 from etcd_aws_cluster.api.parameters import Parameter
 from lab import Lab
-from lab.deployment import aws_environment
 from lab.kv import FAILURES, Kv
 from lab.paths import ROOT, LabError
+from lab.settings import PRODUCTION
 from lab.setup import python_path
 
 _TIMEOUT_S: Final = 240.0
@@ -28,7 +27,7 @@ _QUEUED: Final = ["ApproximateNumberOfMessages", "ApproximateNumberOfMessagesNot
 
 
 class Deployed:
-    """The stack with the default settings.
+    """The stack with the settings of ``etcd-aws init --production``.
 
     Args:
         lab: a started lab.
@@ -49,7 +48,7 @@ class Deployed:
         """Deploy the stack, and turn off what would make a time depend on luck or on the simulator."""
         lab = self._lab
         lab.use_sources(self._sources)
-        lab.deploy()
+        lab.deploy(PRODUCTION)
         events = lab.client("events")
         for rule in events.list_rules()["Rules"]:
             if rule.get("ScheduleExpression"):  # _wait() sends the scheduled events
@@ -142,7 +141,7 @@ class Deployed:
     def _command(self, name: str, *options: str) -> None:
         state = self._lab.state
         command = [sys.executable, "-m", "etcd_aws", name, state.cluster, *options]
-        environment = {**os.environ, **aws_environment(state.aws_endpoint), "PYTHONPATH": python_path(self._sources)}
+        environment = {**self._lab.operator_environment(), "PYTHONPATH": python_path(self._sources)}
         subprocess.run(command, cwd=self._sources, env=environment, stdout=subprocess.DEVNULL, check=True)
 
     def _member(self, *, leader: bool) -> str:

@@ -14,11 +14,8 @@ import threading
 import time
 from collections import deque
 from concurrent.futures import ThreadPoolExecutor
-from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self
-
-import requests
 
 from benchmarks.backups import KEYS, delays, fill, seconds
 from benchmarks.by_hand import ByHand
@@ -28,12 +25,12 @@ from etcd_aws_cluster.buckets.changes import ChangeBucket
 from etcd_aws_cluster.buckets.metadata import Owner
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.revisions import first_revision
-from etcd_aws_cluster.etcd.client import EtcdClient
 from lab import Lab
 from lab.clients import Clients
 from lab.history import lost_writes
 from lab.kv import FAILURES, Kv
 from lab.paths import LabError
+from lab.settings import PRODUCTION
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -46,6 +43,7 @@ _LEASE_S: Final = 5
 _WAITING: Final = 3
 _LOCK: Final = {"key": base64.b64encode(b"lock/").decode(), "range_end": base64.b64encode(b"lock0").decode()}
 _WRITERS: Final = 20
+_PROCESSOR_TIME: Final = "process_cpu_seconds_total"
 
 
 def main() -> None:
@@ -144,7 +142,7 @@ def restores(lab: Lab) -> Results:
     with ByHand(lab.directory / "by-hand", Path(lab.state.etcd), flags) as hand:
         hand.form()
         for size, keys in KEYS.items():
-            fill(hand.urls(), keys)
+            fill(hand.urls(), keys, hand.tls)
             hand.save(lab.directory / "by-hand.db")
             fill(lab.client_urls(), keys, lab.tls)
             _store_changes(lab)
@@ -160,13 +158,14 @@ def restores(lab: Lab) -> Results:
 def load(lab: Lab) -> Results:
     """Store one minute of writes of 100 random bytes, from a leader with one processor."""
     rates = {f"{rate} writes a second": rate for rate in (10, 100, 800)}
-    results, s3, patient = Results(*rates), lab.client("s3"), timedelta(seconds=_MINUTE_S)
+    results = Results(*rates)
+    s3 = lab.client("s3")
     for bucket in ("snapshots", "changes"):
         s3.create_bucket(Bucket=bucket)
         s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     with (
         ByHand(lab.directory / "by-hand", Path(lab.state.etcd)) as hand,
-        EtcdClient(connect_timeout=patient, read_timeout=patient) as etcd,
+        hand.functions_client() as etcd,
     ):
         hand.form()
         url = hand.leader_url()
@@ -184,15 +183,15 @@ def load(lab: Lab) -> Results:
 
         run()
         for column, rate in rates.items():
-            _write(url, rate * _MINUTE_S)
-            before = _processor_s(url)
+            _write(hand, url, rate * _MINUTE_S)
+            before = hand.metric(url, _PROCESSOR_TIME)
             results.add("a run takes, s", column, seconds(run))
-            results.add("processor time of the member, s", column, _processor_s(url) - before)
+            results.add("processor time of the member, s", column, hand.metric(url, _PROCESSOR_TIME) - before)
             newest = s3.list_objects_v2(Bucket="changes", Prefix="changes/")["Contents"][0]
             results.add("stored, kB", column, newest["Size"] / 1000)
             s3.delete_object(Bucket="changes", Key=newest["Key"])  # so the next run reads the same again
-            results.add("99th percentile of writes during a run, ms", column, delays(url, run)[1])
-            results.add("… and without a run, ms", column, delays(url, lambda: None)[1])
+            results.add("99th percentile of writes during a run, ms", column, delays(url, hand.tls, run)[1])
+            results.add("… and without a run, ms", column, delays(url, hand.tls, lambda: None)[1])
             run()
     return results
 
@@ -202,9 +201,7 @@ _BY_HAND_TOO: Final = {"restores": restores, "load": load}
 
 def _deploy(lab: Lab) -> None:
     """Deploy without other snapshots. The benchmark starts each run, because the lab's schedule can be 10 s late."""
-    lab.deploy(
-        {"etcd:continuous_backup": "true", "etcd:backup_interval_min": "1440", "etcd:quota_mib": f"{_QUOTA_MIB}"}
-    )
+    lab.deploy({**PRODUCTION, "etcd:backup_interval_min": "1440", "etcd:quota_mib": f"{_QUOTA_MIB}"})
     events = lab.client("events")
     for rule in events.list_rules()["Rules"]:
         if '"changes"' in events.list_targets_by_rule(Rule=rule["Name"])["Targets"][0].get("Input", ""):
@@ -235,19 +232,14 @@ def _restore(lab: Lab) -> int:
     return int(found[1])
 
 
-def _write(url: str, count: int) -> None:
+def _write(hand: ByHand, url: str, count: int) -> None:
     def write(writer: int) -> None:
-        with Kv(timeout_s=_ANSWER_S) as kv:
+        with Kv(hand.tls, _ANSWER_S) as kv:
             for number in range(count // _WRITERS):
                 kv.put(url, f"load/{writer}/{number}", base64.b64encode(os.urandom(75)).decode())
 
     with ThreadPoolExecutor(_WRITERS) as pool:
         list(pool.map(write, range(_WRITERS)))
-
-
-def _processor_s(url: str) -> float:
-    metrics = requests.get(f"{url}/metrics", timeout=_ANSWER_S).text
-    return float(metrics.partition("\nprocess_cpu_seconds_total ")[2].split()[0])
 
 
 if __name__ == "__main__":

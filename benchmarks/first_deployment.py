@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 from lab import Lab
 from lab.deployment import ACCOUNT, REGION, ZONES
 from lab.paths import CACHE, LabError
+from lab.settings import PRODUCTION
 
 _STACK = "etcd-aws-cluster-etcd"
 _SECRET = f"arn:aws:secretsmanager:{REGION}:{ACCOUNT}:secret:etcd/user"
@@ -123,8 +124,9 @@ def main() -> None:
         parser.error(f"got {', '.join(unknown)}, expected some of {', '.join(REASONS)}")
     print("| reason | fails after | message |\n|---|---|---|")
     for name in names:
+        reason = REASONS[name]._replace(settings={**PRODUCTION, **REASONS[name].settings})
         with tempfile.TemporaryDirectory(dir=CACHE) as folder, Lab(Path(folder)) as lab:
-            seconds, message = fail(REASONS[name], lab)
+            seconds, message = fail(reason, lab)
         print(f"| {name} | {seconds:.0f} s | {message} |", flush=True)
 
 

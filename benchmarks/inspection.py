@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import tempfile
 import time
-from datetime import timedelta
 from functools import partial
 from pathlib import Path
 
@@ -18,19 +17,17 @@ from etcd_aws_cluster.buckets.metadata import Owner
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.etcd_alarms import write_fence
 from etcd_aws_cluster.core.policy import Policy
-from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 from etcd_aws_cluster.runtime.telemetry import logger
 from lab import Lab
 
 _CHECKSUM, _ALL = "only the checksum", "all checks"
-_PATIENT = timedelta(minutes=1)
 
 
 def measure(results: Results, size: str, inspector: Inspector, hand: ByHand) -> None:
     """Store a final snapshot, and verify a stored one."""
     backups, urls = inspector.backups, hand.urls()
-    with EtcdClient(connect_timeout=_PATIENT, read_timeout=_PATIENT) as etcd:
+    with hand.functions_client() as etcd:
         row = f"final snapshot of {size}, s"
         results.add(row, _CHECKSUM, seconds(lambda: backups.take(etcd, etcd.read(urls[0]), "last.db")))
         results.add(row, _ALL, seconds(lambda: take_final(1, etcd, urls, partial(inspector.take, etcd, key="last.db"))))
@@ -47,7 +44,8 @@ def main() -> None:
     with (
         tempfile.TemporaryDirectory(prefix="bench-") as name,
         Lab(Path(name) / "lab") as lab,
-        ByHand(Path(name) / "by-hand", Path(lab.state.etcd)) as hand,
+        # Verification works on a local copy of the snapshot, so TLS would add the same to both columns.
+        ByHand(Path(name) / "by-hand", Path(lab.state.etcd), secure=False) as hand,
     ):
         os.environ["PATH"] += f"{os.pathsep}{Path(lab.state.etcd).parent}"
         s3 = lab.client("s3")

@@ -16,6 +16,7 @@ from benchmarks.results import figures
 from lab import Lab
 from lab.clients import Clients
 from lab.history import lost_writes
+from lab.settings import PRODUCTION
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -32,7 +33,7 @@ def main() -> int:
     dice = random.Random(options.seed)  # noqa: S311 - no secret
     failing = [dice.random() < 1 / 4 for _ in range(options.nights)]
     with tempfile.TemporaryDirectory(prefix="bench-") as name, Lab(Path(name) / "lab") as lab:
-        lab.deploy()
+        lab.deploy(PRODUCTION)
         lab.wait_in_service(3, _SETTLE_S)
         took_s = list[float]()
         with Clients(lab.client_urls, lab.tls, writers=2, pause_s=0.03) as clients:
