@@ -78,7 +78,7 @@ AREAS: Final = {
     "transfer": Area(
         ["etcd_aws/client/transfer.py"],
         ["command/test_transfer_choice.py", "command/test_import_files.py"],
-        test_filter="not (bomb or damaged_archive or any_other_file)",  # these are slow, and test unpack.py
+        test_filter="not (bomb or damaged_archive or any_other_file or in_the_manual)",  # these test unpack.py
     ),
     "restore-keys": Area(["etcd_aws/commands/restore_keys.py"], ["command/test_restore_keys_command.py"]),
 }
