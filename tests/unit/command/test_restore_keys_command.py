@@ -11,6 +11,7 @@ from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
 from etcd_aws.commands import restore_keys
 from etcd_aws.errors import CommandError
+from etcd_aws_cluster.api.names import backup_name, repair_name
 from etcd_aws_cluster.api.snapshots import choose, seconds_of
 
 KEYS = ("/app/1", "/app/10", "/app/2", "/other")
@@ -47,6 +48,7 @@ class Stack:
         compacted: The first revision in etcd's history.
         later_revisions: How many revisions the continuous backup adds to each snapshot.
         calls: The calls that change something.
+        extra: Further fields of the responses to ``select``, ``lost`` and ``bring_back``.
     """
 
     def __init__(self, capsys):
@@ -58,6 +60,7 @@ class Stack:
         self.is_old_release = False
         self.during_write = lambda: None
         self.calls = []
+        self.extra = {"select": {}, "lost": {}, "bring_back": {}}
         self._stored = {each["version"]: data_of(cluster, revision) for each, cluster, revision in SNAPSHOTS}
         self._capsys = capsys
 
@@ -70,11 +73,11 @@ class Stack:
             self.calls.append("snapshot")
             return snapshot("07:00:00", "manual.db") | {"bytes": int(self.can_take_snapshot)}
         if "select" in event:
-            return self._select(event["select"])
+            return self._select(event["select"]) | self.extra["select"]
         if "assemble" in event:
             return self._assemble(event["assemble"])
         ((step, arguments),) = event.items()
-        return getattr(self, step)(**arguments)
+        return getattr(self, step)(**arguments) | self.extra[step]
 
     def _select(self, selection):
         if "revision" in selection:
@@ -135,10 +138,15 @@ def key_names(keys):
 @pytest.fixture
 def stack(monkeypatch, capsys):
     stack = Stack(capsys)
-    client = SimpleNamespace(get_caller_identity=lambda: {"Arn": "arn:alice"})
-    session = SimpleNamespace(region_name="eu-west-1", client=lambda *_, **__: client)
+    clients = {"lambda": None, "sts": SimpleNamespace(get_caller_identity=lambda: {"Arn": "arn:alice"})}
+    session = SimpleNamespace(region_name="eu-west-1", client=lambda service, **_: clients[service])
+
+    def invoke(function, **event):
+        assert function._name in {backup_name("orders"), repair_name("orders")}
+        return stack.invoke(**event)
+
     monkeypatch.setattr("boto3.session.Session", lambda **_: session)
-    monkeypatch.setattr(Function, "invoke", lambda _, **event: stack.invoke(**event))
+    monkeypatch.setattr(Function, "invoke", invoke)
     return stack
 
 
@@ -152,6 +160,7 @@ def stack(monkeypatch, capsys):
         (["--at", "revision=70"], "c2@70", "the values of revision 70 "),
         (["--before", "31"], "c2@30", "Reading hourly.db@2026-01-17T04:00:07"),
         (["--at", "2026-01-17T05:10"], "c2@60", "the values of 2026-01-17 05:00:07 UTC"),
+        (["--at", "2026-01-17T05:10"], "c2@60", "'2026-01-17T05:10' means 2026-01-17 05:10:00 UTC"),
         (["--at", "2026-01-17T04:10"], "c2@20", "Reading hourly.db@2026-01-17T04:00:07"),
         (["--at", "2026-01-17T03:10"], "c1@70", "Reading hourly.db@2026-01-17T03:00:07"),
         (["--at", "2026-01-17T02:10"], "c1@55", "the values of 2026-01-17 02:00:07 UTC"),
@@ -172,6 +181,16 @@ def test_a_time_includes_the_changes_after_its_snapshot(stack, time, value):
 
 def test_backups_are_not_read_if_etcd_has_the_revision(stack):
     assert "Reading" not in stack.run("/app/1", "--at", "2026-01-17T05:10", "--yes")
+
+
+def test_a_backup_of_another_origin_or_with_a_failed_verification_is_named(stack):
+    arguments = ["/app/1", "--at", "2026-01-17T02:10", "--dry-run"]
+    assert "Reading hourly.db@2026-01-17T02:00:07+00:00.\n" in stack.run(*arguments)
+
+    stack.extra["select"] = {"origin": "an upload", "doubts": ["one", "two"]}
+    output = stack.run(*arguments)
+    assert ", which is from an upload." in output
+    assert "These failed verification, so check the values afterwards: one, two\n" in output
 
 
 def test_a_time_or_a_revision_is_required(stack):
@@ -201,6 +220,27 @@ def test_only_the_selected_keys_are_written(stack, when, selection, keys):
 def test_bring_back_takes_its_argument_as_a_prefix(stack):
     stack.run("/app/1", "--before", "71", "--yes", command="bring-back")
     assert stack.written == {"/app/1": "c2@70", "/app/10": "c2@70"}
+
+
+@pytest.mark.parametrize(
+    ("step", "field", "message"),
+    [
+        ("lost", "leased", "only their owner can keep their leases alive"),
+        ("lost", "created", "Did not exist then, and stay"),
+        ("bring_back", "changed", "Left alone, because somebody has changed them meanwhile"),
+    ],
+)
+def test_keys_that_are_left_alone_are_named_with_the_reason(stack, step, field, message):
+    stack.extra[step] = {field: key_names(["/app/1x"])}
+    assert f"{message}: 1 key: /app/1x" in stack.run("/app/1", "--prefix", "--before", "71", "--yes")
+
+
+def test_keys_that_are_too_large_fail_the_command_after_all_others_are_written(stack):
+    stack.extra["bring_back"] = {"too_large": key_names(["/app/1x"])}
+    output = stack.run("/app/1", "--prefix", "--before", "71", "--yes", exit_code=2)
+    assert list(stack.written) == ["/app/1", "/app/10"]
+    assert "Too large for etcd's limit on a request: 1 key: /app/1x" in output
+    assert ": 2 of the keys were too large" in output
 
 
 # Before anything is written
@@ -244,7 +284,9 @@ def test_a_key_that_did_not_exist_then_either_is_an_error(stack, selection, prob
 
 
 def test_a_key_that_needs_no_write_is_no_error(stack):
-    assert "Nothing was changed" in stack.run("/app/2", "--only-deleted", "--before", "71", "--yes")
+    arguments = ["/app/2", "--only-deleted", "--before", "71", "--yes"]
+    assert "Nothing was changed. For all keys that begin with it, add --prefix.\n" in stack.run(*arguments)
+    assert "Nothing was changed.\n" in stack.run(*arguments, "--prefix")
 
 
 def test_an_earlier_stack_restores_keys_and_does_not_claim_to_know_a_name_with_escapes(stack):
@@ -287,7 +329,16 @@ def test_ctrl_c_stops_after_the_running_call_and_says_what_was_written(stack, pr
     stack.during_write = lambda: stack.written and press_ctrl_c(until="Stopping")
     output = stack.run("/app/", "--prefix", "--before", "71", "--yes", exit_code=130)
     assert list(stack.written) == ["/app/1", "/app/10"]
-    assert "Stopped. 2 of 3 keys were written, in their order up to /app/10." in output
+    assert "which takes some seconds." in output
+    assert "Stopped. 2 of 3 keys were written, in their order up to /app/10. To restore the others, run" in output
+
+
+def test_ctrl_c_during_the_last_call_of_an_earlier_stack_waits_and_leaves_nothing_to_do(stack, press_ctrl_c):
+    stack.is_old_release = True
+    stack.during_write = lambda: press_ctrl_c(until="Stopping")
+    output = stack.run("/app/1", "--before", "71", "--yes", exit_code=130)
+    assert "which takes up to 13 minutes" in output
+    assert "Stopped. 1 of 1 keys were written.\n" in output
 
 
 def test_a_call_that_fails_after_ctrl_c_leaves_the_number_open(stack, press_ctrl_c):
