@@ -13,6 +13,7 @@ _POLLER = "Lambda's poller calls it, with the function's role"
 _INTERFACES = "Lambda calls it, to put the function into its subnets"
 _DAEMON = "Lambda's X-Ray daemon calls it"
 _LOGS = "Lambda calls it, to write the function's log"
+_SSM_AGENT = "the Systems Manager agent calls it, and the lab's hosts have none"
 
 UNSEEN: Mapping[str, str] = {
     "ec2:AssignPrivateIpAddresses": _INTERFACES,
@@ -28,6 +29,11 @@ UNSEEN: Mapping[str, str] = {
     "sqs:GetQueueAttributes": _POLLER,
     "sqs:GetQueueUrl": _POLLER,
     "sqs:ReceiveMessage": _POLLER,
+    "ssm:UpdateInstanceInformation": _SSM_AGENT,
+    "ssmmessages:CreateControlChannel": _SSM_AGENT,
+    "ssmmessages:CreateDataChannel": _SSM_AGENT,
+    "ssmmessages:OpenControlChannel": _SSM_AGENT,
+    "ssmmessages:OpenDataChannel": _SSM_AGENT,
     "xray:PutTelemetryRecords": _DAEMON,
     "xray:PutTraceSegments": _DAEMON,
 }

@@ -109,7 +109,8 @@ def test_a_quota_below_the_size_of_the_database_is_refused(lab: Lab) -> None:
 def test_the_guards_role_used_all_its_permissions_and_needed_no_others(lab: Lab) -> None:
     roles = DeployedRoles(lab)
     assert not_granted(roles.grants(), roles.calls()) == []
-    assert unused(roles.grants("Guard"), roles.calls()) == []
+    # It reads the stack's status only when etcd:auth changes: test_authentication.py.
+    assert [each.action for each in unused(roles.grants("Guard"), roles.calls())] == ["cloudformation:DescribeStacks"]
 
 
 def test_without_a_snapshot_etcd_is_not_upgraded_and_the_stack_rolls_back(lab: Lab) -> None:

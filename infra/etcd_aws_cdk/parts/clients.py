@@ -165,7 +165,8 @@ class Clients(Construct):
         secret = self._secret_of(FUNCTIONS_USER)
         for function in self._functions.etcd_clients:
             function.add_environment("OWN_USER_SECRET", secret.secret_arn)
-            secret.grant_read(function)
+            reading = iam.PolicyStatement(actions=["secretsmanager:GetSecretValue"], resources=[secret.secret_arn])
+            function.add_to_role_policy(reading)
         self._allow_reading_clients(self._controller)
         allow_wildcard(self._controller, ["secretsmanager:GetSecretValue"], self._secret_arn("*"), "It sets passwords.")
         if self._guard:
