@@ -51,6 +51,9 @@ def test_with_the_remedies_it_works_and_warns_of_the_rest(lab, settings):
     lab.client("ec2").modify_vpc_attribute(VpcId=settings["etcd:vpc_id"], EnableDnsHostnames={"Value": True})
     denial = {"action": "autoscaling:CompleteLifecycleAction", "code": "AccessDenied", "status": 403}
     lab.control.tell("/faults", **denial)  # the first call is that for a group that does not exist yet
+    # The CDK CLI has protected the stack of the failed attempt too, and has to delete it before the next one.
+    assert stack(lab)["EnableTerminationProtection"]
+    lab.disable_deletion_protection()
 
     lab.deploy(settings | FITTING)
 
