@@ -135,7 +135,10 @@ class BackupClient:
     def _take(self, **event: Unpack[payloads.BackupRequest]) -> payloads.TakenSnapshot:
         taken: payloads.TakenSnapshot = self._ask(**event)
         if not taken["bytes"]:
-            raise CommandError(f"there is no cluster {self._cluster} to take a snapshot of")
+            raise CommandError(
+                f"there is no cluster {self._cluster} to take a snapshot of: it is stopped, or has not formed yet. "
+                f"To see its snapshots: etcd-aws backup {self._cluster} --list"
+            )
         return taken
 
     def list(self) -> list[Snapshot]:

@@ -26,6 +26,11 @@ def health(status: Status) -> str:
     return "unavailable" if tolerance < 0 else "degraded"
 
 
+def see_status(cluster: str) -> str:
+    """Return the sentence that ends a message about an unhealthy cluster."""
+    return f"For the cause and the remedy: etcd-aws status {cluster}"
+
+
 def versions(status: Status) -> list[str]:
     """Return the releases of etcd that the members run."""
     return sorted({member["version"] for member in status["members"] or () if member["version"]})

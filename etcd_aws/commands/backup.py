@@ -9,6 +9,8 @@ from pathlib import Path
 
 from boto3.session import Session
 
+from etcd_aws_cluster.api.snapshots import REPLACED
+
 from ..client.backups import BackupClient, Snapshot, as_table
 from ..client.transfer import Transfers
 from ..console import say
@@ -34,8 +36,19 @@ def backup(session: Session, options: Namespace) -> None:
     elif options.at:
         raise CommandError("--at needs --out: it chooses what to download")
     else:
-        found = backups.list() if options.list else [backups.take()]
+        found = backups.list() if options.list else [_take(backups)]
     say(json.dumps([each._asdict() for each in found]) if options.output == "json" else as_table(found))
+
+
+def _take(backups: BackupClient) -> Snapshot:
+    snapshot = backups.take()
+    if snapshot.key == REPLACED:
+        say(
+            "The members have different data, so this snapshot may be corrupt. It is restored only if you name it.\n"
+            "For the remedy: etcd-aws explain Corrupt",
+            file=sys.stderr,
+        )
+    return snapshot
 
 
 def _export(session: Session, options: Namespace) -> Snapshot:
@@ -50,7 +63,7 @@ def _export(session: Session, options: Namespace) -> Snapshot:
         say("\n".join([f"The data is that of {show_time(point.time)}.", *point.notes, *suspects]), file=sys.stderr)
         snapshot, shown = backups.assembled(point), point.time
     else:
-        snapshot = backups.take()
+        snapshot = _take(backups)
         shown = snapshot.time
     Transfers(session, options.cluster).export(snapshot, path)
     return snapshot._replace(time=shown)

@@ -9,10 +9,11 @@ from typing import Any
 from boto3.session import Session
 
 from etcd_aws_cluster.api.names import ACTIVE_REFRESH_STATES
+from etcd_aws_cluster.api.payloads import Status
 
 from ..client.functions import status_reader
 from ..client.group import describe_group, in_service, what_keeps_instances
-from ..client.health import health
+from ..client.health import health, see_status
 from ..client.progress import Progress
 from ..console import Consent, say
 from ..errors import CommandError
@@ -20,6 +21,7 @@ from ..subcommand import CLUSTER, YES, command, option
 from ..times import to_minute
 
 _MOST_MEMBERS = 9
+_BLOCKING_ALARMS = {"NOSPACE": "its database is full", "CORRUPT": "its members have different data"}
 
 
 @command("stop", "save the data and terminate all instances, until you start the cluster again", CLUSTER, YES)
@@ -30,7 +32,10 @@ def stop(session: Session, options: Namespace) -> None:
         if reason := cluster.status.get("size_zero", "its stack is too old to tell whether its data would be kept"):
             raise CommandError(f"{cluster.name} was not stopped, because {reason}")
         if cluster.status["failure_tolerance"] is None or cluster.status["failure_tolerance"] < 0:
-            raise CommandError(f"{cluster.name} was not stopped, because its data cannot be saved without a quorum")
+            raise CommandError(
+                f"{cluster.name} was not stopped, because its data cannot be saved without a quorum. "
+                f"{see_status(cluster.name)}"
+            )
         say(f"This stores a final snapshot of {cluster.name} and terminates its instances. etcd is then unavailable.")
         Consent(cluster.name, ask=not options.yes).agree()
         cluster.resize(0)
@@ -61,12 +66,15 @@ def start(session: Session, options: Namespace) -> None:
     size = cluster.group["DesiredCapacity"]
     if size and options.size not in {None, size}:
         raise CommandError(f"{cluster.name} is already running with {size} members. To resize it, deploy etcd:size")
+    if size and cluster.status["plan"]["reason"] == "QUORUM_LOST":
+        raise CommandError(f"{cluster.name} is not stopped, but it has no quorum. {see_status(cluster.name)}")
     if not size:
         cluster.refuse_pause()
         size = options.size or cluster.status.get("size")
         if not size:
             raise CommandError(f"the stack of {cluster.name} does not tell its size. Add --size, such as --size 3")
         cluster.resize(size)
+    _require_writable(cluster.status)  # no member can join a corrupt cluster, so the wait might never end
     cluster.progress.wait("Instances in service", cluster.count_in_service, until=size)
     cluster.wait_until_healthy(size)
 
@@ -82,7 +90,9 @@ def refresh(session: Session, options: Namespace) -> None:
         cluster.refuse_hindrances()
         status = cluster.status
         if not status["voters"] or status["healthy_voters"] != status["voters"] or "Corrupt" in status["alarms"]:
-            raise CommandError(f"nothing was changed, because {cluster.name} is {health(status)}")
+            raise CommandError(
+                f"nothing was changed, because {cluster.name} is {health(status)}. {see_status(cluster.name)}"
+            )
         say(f"This replaces all instances of {cluster.name}. Each new member joins before an old one leaves.")
         Consent(cluster.name, ask=not options.yes).agree()
         refresh_id = cluster.autoscaling.start_instance_refresh(
@@ -146,4 +156,13 @@ class _Cluster:
             return f"{status['healthy_voters'] or 0:.0f} of {status['voters'] or size:.0f}{pending}"
 
         self.progress.wait("Healthy members", members, until=f"{size} of {size}")
+        _require_writable(self.read_status())
         say(f"{self.name} is ready.")
+
+
+def _require_writable(status: Status) -> None:
+    """Raise an error if an alarm of etcd blocks all writes."""
+    name = status["cluster"]
+    for alarm in status.get("etcd_alarms", ()):
+        if cause := _BLOCKING_ALARMS.get(alarm["kind"]):
+            raise CommandError(f"{name} is running, but accepts no writes, because {cause}. {see_status(name)}")

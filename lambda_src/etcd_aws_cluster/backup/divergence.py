@@ -14,7 +14,7 @@ from ..core.model import MemberStatus
 from ..core.ports import EtcdApi
 from ..core.record import ClusterRecord, FinalSnapshot
 from ..core.view import alarms_of
-from ..runtime.members import best_member
+from ..etcd.snapshot import SnapshotError
 from ..runtime.observe import with_hash
 from .final import Take, take_of_any
 
@@ -64,7 +64,8 @@ def take_diverged(
     attempt: int, divergence: Divergence, take_wrong: Callable[[MemberStatus], TakenSnapshot], take_right: Take
 ) -> FinalSnapshot:
     """Store a snapshot of each wrong data, and a verified one of the right data."""
-    best_member(divergence.right)  # without one, nothing needs to be stored
+    if not divergence.right:  # then nothing needs to be stored
+        raise SnapshotError("the members have different data, and it is unknown which of them are right (Corrupt)")
     different = {status.data_hash: status for status in divergence.others}
     # First what can fail each time, because a disk is damaged. Otherwise each attempt would store the right data again.
     taken = [take_wrong(status) for status in different.values()][-1]

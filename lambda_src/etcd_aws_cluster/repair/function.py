@@ -56,6 +56,16 @@ _MARGIN_S = 120
 """A call begins nothing new when less time is left."""
 _PLAN_CACHE = PlanCache()
 """Lambda usually keeps the process between the calls of one command."""
+_BLOCKED_BY_ALARM = {
+    "etcdserver: mvcc: database space exceeded": (
+        "etcd's database is full and accepts no writes. For the remedy: etcd-aws explain NoSpace"
+    ),
+    "etcdserver: corrupt cluster": (
+        "etcd refuses requests, because the members have different data or the cluster is stopping. "
+        "For the cause and the remedy, run etcd-aws status"
+    ),
+}
+"""What to tell the operator in place of these errors of etcd."""
 
 
 class RefusedError(ClusterError):
@@ -104,6 +114,8 @@ def _problem(error: ClusterError) -> Mapping[str, Any]:
             "problem": f"etcd's history no longer has what was before that revision. {remedy}",
             "is_compacted": True,
         }
+    if isinstance(error, EtcdError) and error.message in _BLOCKED_BY_ALARM:
+        return {"problem": _BLOCKED_BY_ALARM[error.message]}
     return {"problem": str(error)}
 
 
@@ -121,9 +133,14 @@ def _endpoints(cluster: Connections, settings: FunctionSettings) -> Sequence[str
     stored = cluster.store.read()
     if stored.error:
         raise RefusedError(f"{stored.error}. To repair that: etcd-aws repair-record {settings.cluster_name}")
+    name = settings.cluster_name
+    if stored.record and stored.record.state is RecordState.RETIRED:
+        raise RefusedError(f"{name} is stopped. Start it first: etcd-aws start {name}")
     if stored.record is None or stored.record.state is not RecordState.EXISTING:
-        remedy = f"etcd-aws repair-record {settings.cluster_name}"
-        raise RefusedError(f"the record has no cluster. If somebody has deleted it: {remedy}")
+        raise RefusedError(
+            f"the record has no cluster. If {name} is starting, wait until etcd-aws status {name} says that it is "
+            f"healthy. If somebody has deleted the record: etcd-aws repair-record {name}"
+        )
     return list(voter_endpoints(stored.record, settings.policy))
 
 

@@ -44,7 +44,7 @@ def _problems(statuses: Sequence[MemberStatus]) -> Iterator[str]:
     members = next((status.members for status in statuses if status.members), None)
     if members is None:
         errors = "; ".join(status.error for status in statuses if status.error)
-        yield f"most members do not answer, so nothing can be changed: {errors}"
+        yield f"the cluster has no quorum ({errors}). For the remedy: etcd-aws explain QuorumLost"
         return
     healthy = {status.member_id for status in statuses if status.is_linearizable}
     for member in members:
@@ -54,7 +54,7 @@ def _problems(statuses: Sequence[MemberStatus]) -> Iterator[str]:
             yield f"a member does not answer while it is defragmented, and this one does not answer now: {member}"
     alarms = alarms_of(statuses)
     if any(map(is_corruption, alarms)):
-        yield "etcd says that the members' data differ: see Corrupt in docs/runbook.md"
+        yield "etcd says that the members' data differ. For the remedy: etcd-aws explain Corrupt"
     if any(map(is_write_fence, alarms)):
         yield "writes are stopped, because the group's size is 0 and its data is being saved"
     for status in statuses:

@@ -59,7 +59,8 @@ class NoQuorumError(EtcdError):
     def __init__(self, statuses: Sequence[MemberStatus]) -> None:
         # The status has the whole error of each member.
         causes = dict.fromkeys(s.error.rpartition(": ")[2] for s in statuses if s.error)
-        message = f"the cluster has no quorum ({'; '.join(causes) or 'no member is healthy'})"
+        detail = "; ".join(causes) or "no member is healthy"
+        message = f"the cluster has no quorum ({detail}). For the remedy: etcd-aws explain QuorumLost"
         super().__init__(message if statuses else "the cluster has no voter")
         self.statuses = statuses
 

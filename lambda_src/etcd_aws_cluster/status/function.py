@@ -28,14 +28,14 @@ from ..buckets.changes import ChangeBucket
 from ..buckets.snapshots import as_time
 from ..core.actions import Act, Decision, PublishRecord, Reason
 from ..core.errors import LOCKED_OUT, NO_USER, AwsError, EtcdError
-from ..core.etcd_alarms import is_write_fence
+from ..core.etcd_alarms import is_corruption, is_write_fence
 from ..core.health import measure
 from ..core.lost_cluster import is_recent_recovery
 from ..core.model import MemberStatus
 from ..core.planner import plan
 from ..core.policy import Policy
 from ..core.ports import Clock, EtcdApi, InstanceGroup, RecordStore
-from ..core.publish import current_record
+from ..core.publish import current_record, discards_data
 from ..core.record import RecordState
 from ..core.view import View, alarms_of, recorded_membership
 from ..runtime.connect import CLIENT_CONFIG, SystemClock, connect
@@ -90,7 +90,7 @@ def handle(_event: object, _context: LambdaContext) -> Status:
         "last_run_at": _time(last_run),
         "log_group": settings.controller_log,
         "group": _read(cluster.group.interventions),
-        "size_zero": problem_of_size_zero(settings, cluster.group),
+        "size_zero": problem_of_size_zero(settings, cluster.group) or obstacle_to_final_snapshot(view) or "",
         "backup": backup,
         "changes": report_changes(changes, view.stored.record) if changes else None,
         "stack_version": VERSION,
@@ -217,6 +217,13 @@ def problem_of_size_zero(settings: FunctionSettings, group: AutoScalingInstanceG
     if settings.group_is_attached and _read(group.retains) is False:
         return "if its data could not be saved, AWS would still terminate the instances (docs/attach.md#size-0)"
     return ""
+
+
+def obstacle_to_final_snapshot(view: View) -> str | None:
+    """Return why a stop could not save the data now. The instances would wait, and could not return to service."""
+    if discards_data(view) or not any(map(is_corruption, alarms_of(view.answering()))):
+        return None
+    return "the members have different data, so the final snapshot would fail (etcd-aws explain Corrupt)"
 
 
 def _describe_plan(decision: Decision) -> Plan:

@@ -10,6 +10,7 @@ from tests.unit.command.test_status import status
 from tests.world import formed
 
 PAUSED = {"paused": {"until": "2026-12-17T03:00:00+00:00", "reason": "disk test"}}
+IN_SERVICE = [{"LifecycleState": "InService"}] * 3
 
 
 @pytest.fixture
@@ -41,6 +42,9 @@ def run(monkeypatch, capsys):
         ("start etcd", {}, {"DesiredCapacity": 0}, "Add --size"),
         ("start etcd --size 3", PAUSED, {"DesiredCapacity": 0}, "is paused"),
         ("start etcd --size 5", {}, {}, "already running"),
+        ("start etcd", {"plan": {"reason": "QUORUM_LOST"}}, {}, "has no quorum"),
+        ("start etcd", {"etcd_alarms": [{"kind": "NOSPACE"}]}, {}, "accepts no writes"),
+        ("start etcd", {"etcd_alarms": [{"kind": "CORRUPT"}]}, {}, "accepts no writes"),
         ("refresh etcd -y", {"healthy_voters": 2, "well": False}, {}, "is degraded"),
         ("refresh etcd -y", {"alarms": ["Corrupt"], "well": False}, {}, "is degraded"),
         ("refresh etcd -y", PAUSED, {}, "is paused"),
@@ -54,6 +58,24 @@ def test_it_changes_nothing_that_would_hang_or_risk_data(run, line, changes, gro
 
 def test_a_stop_whose_data_is_not_saved_says_how_to_cancel_it(run):
     assert "To cancel the stop: etcd-aws start etcd --size 3" in run("stop etcd -y", {"alarms": ["DataNotSaved"]})[0]
+
+
+def test_start_cancels_the_stop_of_a_corrupt_cluster_and_does_not_wait_for_new_members(run):
+    message, has_changed = run("start etcd", {"size": 3, "etcd_alarms": [{"kind": "CORRUPT"}]}, DesiredCapacity=0)
+    assert "different data" in message
+    assert has_changed
+
+
+def test_a_cluster_that_fills_up_while_it_starts_is_not_called_ready(run):
+    class FillsUp(list):
+        """No alarm at the first reading, and NOSPACE from then on."""
+
+        def __iter__(self):
+            alarms = self.copy()
+            self[:] = [{"kind": "NOSPACE"}]
+            return iter(alarms)
+
+    assert "accepts no writes" in run("start etcd", {"etcd_alarms": FillsUp()}, Instances=IN_SERVICE)[0]
 
 
 def test_a_cancelled_refresh_is_an_error(run):
