@@ -65,6 +65,7 @@ class TransferStack(Stack):
         return SnapshotBucket(self.s3, cluster, Owner(cluster))
 
     def _invoke(self, function, event):
+        assert "orders" in function or "users" in function
         cluster = "users" if function == backup_name("users") else "orders"
         if "where" in event:
             return {"bucket": cluster}
