@@ -31,7 +31,7 @@ def _run(names: list[str], outages: dict[str, dict[str, float]], *, jwt: bool) -
         raise LabError("The clients need their own DNS resolver, which needs unshare and port 53. Run this as root.")
     programs = install(_say)
     with one_at_a_time(_DIRECTORY.with_suffix(".lock")), Lab(_DIRECTORY) as lab:
-        _say("Deploying a cluster with authentication enabled")
+        _say("Deploying a cluster with the settings of init --production")
         deploy(lab, {"etcd:maintenance_window": "Sun 3:00"} if "patch" in names else {}, jwt=jwt)
         _say("Starting the clients")
         with RunningClients(lab, programs, jwt=jwt) as clients:

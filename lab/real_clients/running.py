@@ -19,6 +19,7 @@ from lab.real_clients.outages import Monitor, outage_s, working_s
 from lab.real_clients.patroni import Patroni
 from lab.real_clients.recipes import CLUSTER, declared_clients, jwt_settings
 from lab.resolver import Records, Resolver
+from lab.settings import PRODUCTION
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -42,16 +43,18 @@ _USERS: Final = {
 
 
 def deploy(lab: Lab, settings: Mapping[str, str] | None = None, *, jwt: bool = True) -> None:
-    """Deploy the cluster of docs/clients.md into an empty lab, and wait for its three members.
+    """Deploy the production settings with the clients of docs/clients.md, and wait for the three members.
 
     Args:
-        settings: are added to those of the page.
-        jwt: use JWT tokens in place of etcd's simple tokens.
+        settings: are added to those.
+        jwt: use JWT tokens in place of etcd's simple tokens. This differs from the production settings: the page
+            offers JWT so that Patroni needs no restart after a stop or a restore.
     """
     clients = declared_clients()
     for client in clients:
         lab.make_role(client["role"])
-    documented = {"etcd:cluster_name": CLUSTER, "etcd:auth": "true", "etcd:clients": json.dumps(clients)}
+    administrators = json.loads(PRODUCTION["etcd:clients"])
+    documented = {**PRODUCTION, "etcd:cluster_name": CLUSTER, "etcd:clients": json.dumps([*administrators, *clients])}
     if jwt:
         key = lab.state.plain(lab.directory) / "jwt.key"  # the lab's hosts share a file system in place of an image
         key.write_text(key_pem(new_key()), "ascii")
