@@ -76,7 +76,7 @@ def spend_night(lab: Lab, clients: Clients, *, fails: bool) -> float:
 def _without_backups(lab: Lab) -> Iterator[None]:
     """Take the backup function's rights to the bucket away."""
     s3 = lab.client("s3")
-    (bucket,) = (each["Name"] for each in s3.list_buckets()["Buckets"] if "backups" in each["Name"])
+    bucket = lab.backup_bucket()
     policy = s3.get_bucket_policy(Bucket=bucket)["Policy"]
     s3.put_bucket_policy(Bucket=bucket, Policy=policy.replace("/backup/", "/nobody/"))
     try:
