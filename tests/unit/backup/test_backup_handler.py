@@ -352,6 +352,15 @@ def test_a_change_of_users_needs_a_new_snapshot(backup):
     assert len(backup.snapshots) == 2
 
 
+def test_a_snapshot_without_the_revision_of_users_is_followed_by_another(backup):
+    backup.configure(changes_bucket="changes")
+    backup.invoke(STORE_CHANGES)
+    del backup.snapshots[0].metadata["users-revision"]
+    backup.clock.sleep(60)
+
+    assert backup.invoke(STORE_CHANGES) == {"stored": 0}
+
+
 def test_the_log_of_etcd_3_4_stands_in_for_the_revision_of_users_only_in_the_schedule(backup):
     """The log grows with each write, so continuous backup would take a snapshot each minute."""
     backup.configure(changes_bucket="changes")

@@ -244,7 +244,11 @@ def test_roles_that_were_granted_by_hand_are_revoked_at_once():
 
 @pytest.mark.parametrize(
     ("failing_path", "clients"),
-    [("user/delete", []), ("role/grant", [SHOP._replace(write=["/store/"])]), ("role/add", [SHOP, BANK])],
+    [
+        ("user/delete", []),
+        ("role/grant", [SHOP._replace(write=["/store/"])]),
+        ("role/add", [SHOP, Client(user="ops", admin=True)]),
+    ],
 )
 def test_after_a_failed_call_a_user_is_left_unchanged_until_the_retry(failing_path, clients):
     """A user without its role would count as created by hand, and would never be removed."""
