@@ -52,7 +52,9 @@ class FinalSnapshot:
             replaced = self._backups.take_final()
         except CommandError as error:
             self._say(f"There is no final snapshot of its data: {str(error)[:_MAX_ERROR_CHARS]}")
-            unsaved = self.report_unsaved(group, _instances_with_data(group))
+            members = self._members()
+            # A new member receives the data before its instance is in service.
+            unsaved = self._report(_in_group(group, [*_instances_that_served(group), *members]), members)
             self._consent.accept("lose what was written since the last backup", _remedy(unsaved), error)
             return None
 
@@ -71,7 +73,11 @@ class FinalSnapshot:
 
     def report_unsaved(self, group: Mapping[str, Any], unread: Collection[str]) -> Unsaved:
         """Print and return which of the unread instances still exist."""
-        unsaved = self._classify(sorted(set(unread) & {instance["InstanceId"] for instance in group["Instances"]}))
+        instances = _in_group(group, unread)
+        return self._report(instances, self._members() if instances else {})
+
+    def _report(self, instances: list[str], members: Mapping[str, MemberRow]) -> Unsaved:
+        unsaved = _classify(instances, members)
         for instance in unsaved.running:
             self._say(f"{instance} is running, but its data could not be read. It may hold writes that no backup has.")
         for instance in unsaved.others:
@@ -80,30 +86,33 @@ class FinalSnapshot:
             self._say(SAVE_BY_HAND)
         return unsaved
 
-    def _classify(self, instances: list[str]) -> Unsaved:
-        members = self._members() if instances else {}
-        unsaved = Unsaved(running=[], others=[])
-        for instance in instances:
-            member = members.get(instance)
-            if member is not None and member["instance_state"] in _GONE_STATES:
-                continue
-            if member is not None and is_running(member):
-                unsaved.running.append(instance)
-            else:
-                unsaved.others.append(instance)
-        return unsaved
-
-    def _members(self) -> dict[str | None, MemberRow]:
+    def _members(self) -> dict[str, MemberRow]:
         """Return the members by instance. The documented policy for ``destroy`` does not allow reading the status."""
         try:
             members = self._read_status()["members"] or ()
         except (CommandError, BotoCoreError):
             return {}
-        return {member["instance"]: member for member in members}
+        return {member["instance"]: member for member in members if member["instance"]}
 
 
-def _instances_with_data(group: Mapping[str, Any]) -> list[str]:
-    """Return the instances that have been in service."""
+def _classify(instances: list[str], members: Mapping[str, MemberRow]) -> Unsaved:
+    unsaved = Unsaved(running=[], others=[])
+    for instance in instances:
+        member = members.get(instance)
+        if member is not None and member["instance_state"] in _GONE_STATES:
+            continue
+        if member is not None and is_running(member):
+            unsaved.running.append(instance)
+        else:
+            unsaved.others.append(instance)
+    return unsaved
+
+
+def _in_group(group: Mapping[str, Any], instances: Collection[str]) -> list[str]:
+    return sorted(set(instances) & {instance["InstanceId"] for instance in group["Instances"]})
+
+
+def _instances_that_served(group: Mapping[str, Any]) -> list[str]:
     instances = group["Instances"]
     return [instance["InstanceId"] for instance in instances if not instance["LifecycleState"].startswith("Pending")]
 

@@ -58,6 +58,23 @@ def test_a_running_member_that_cannot_be_read_is_never_called_lost(stack, comman
 
 
 @each_command
+@pytest.mark.usefixtures("no_snapshot")
+def test_a_new_member_is_named_before_its_instance_is_in_service(stack, command):
+    """A learner sends no snapshot, but it has the only copy of the data if all voters have died."""
+    stack.lifecycle = "Pending:Wait"
+    stack.member |= {"running": True, "role": "learner"}
+    assert "Save the data of i-1 first" in refusal(stack, command)
+
+
+@each_command
+@pytest.mark.usefixtures("no_snapshot")
+def test_an_instance_that_has_not_joined_is_not_named(stack, command):
+    stack.lifecycle = "Pending:Wait"
+    stack.member["instance"] = "i-terminated"
+    assert "i-1" not in refusal(stack, command)
+
+
+@each_command
 def test_a_running_member_is_named_although_another_member_sent_a_snapshot(stack, command):
     stack.lose_quorum(silent=["i-1"])
     stack.member |= UNREADABLE
