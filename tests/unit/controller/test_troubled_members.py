@@ -9,8 +9,10 @@ import pytest
 
 from etcd_aws_cluster.backup.divergence import choose_source
 from etcd_aws_cluster.core.errors import EtcdError
+from etcd_aws_cluster.core.grace import is_grace_over
 from etcd_aws_cluster.core.model import DataHash, InstanceId, MemberStatus, Result, Transition
 from etcd_aws_cluster.core.record import MAX_BYTES, ClusterRecord, FinalSnapshot
+from etcd_aws_cluster.status.function import observe
 from tests.fakes.fake_membership import FakeEtcd
 from tests.world import World, formed
 
@@ -116,6 +118,19 @@ def test_a_member_that_is_cut_off_and_accepts_no_login_has_the_usual_grace_perio
     answer(world, cut_off, lambda r: MemberStatus(endpoint=r.endpoint, version=r.version, reports_no_leader=True))
     world.live(minutes=4)
     assert cut_off not in world.in_service()
+
+
+@pytest.mark.parametrize(("version", "is_over"), [("3.7.4", False), ("", True)], ids=["running", "unresponsive"])
+def test_a_failed_status_check_shortens_the_grace_period_only_if_etcd_does_not_respond(version, is_over) -> None:
+    world = formed()
+    view = observe(world.etcd, world.group, world.store, world.clock, world.policy)
+    instance = view.group.instances[0]
+    instance_id = instance.instance_id
+    status = MemberStatus(endpoint=endpoint(world, instance_id), version=version, reports_no_leader=bool(version))
+    view = replace(view, statuses=(status,), failed_hosts=frozenset({instance_id}), run_age_s=10)
+    record = replace(view.stored.record, unresponsive_since={instance_id: int(view.observed_at) - 10})
+
+    assert is_grace_over(view, world.policy, record, instance) is is_over
 
 
 def test_an_instance_is_marked_unhealthy_once_in_a_run() -> None:

@@ -1,0 +1,113 @@
+"""What the client does when a member cannot check a password. tests/contract/test_without_quorum.py uses real etcd."""
+
+import ssl
+from datetime import timedelta
+from unittest.mock import Mock
+
+import pytest
+
+from etcd_aws_cluster.core.errors import AwsError, EtcdError
+from etcd_aws_cluster.etcd import grpc
+from etcd_aws_cluster.etcd.client import EtcdClient
+from etcd_aws_cluster.etcd.login import Login
+from etcd_aws_cluster.etcd.protobuf import encode
+from tests.unit.etcd import recorded
+from tests.unit.etcd.scripted_server import http, ok, serving_paths
+from tests.unit.etcd.test_etcd_login import LOGIN, NO_LEADER, NO_NAME, TOKEN, USER, WRONG
+
+ROOT_TLS = Mock(ssl.SSLContext)
+TIMED_OUT = http(503, recorded.refusal_3_5("etcdserver: request timed out", 14).encode())
+CLUSTER_ID, MEMBER_ID, REVISION, APPLIED_INDEX = 11, 12, 13, 14
+
+
+def member(login, *, has_leader=False):
+    return serving_paths(
+        {
+            "/version": ok('{"etcdserver":"3.5.1","etcdcluster":"3.5.0"}'),
+            "/v3/maintenance/status": NO_NAME,
+            "/metrics": ok(f"etcd_server_has_leader {int(has_leader)}\n"),
+            LOGIN: login,
+        }
+    )
+
+
+def client_with(root_tls):
+    timeout = timedelta(seconds=30)
+    return EtcdClient(connect_timeout=timeout, read_timeout=timeout, login=Login(lambda: USER), root_tls=root_tls)
+
+
+@pytest.fixture
+def grpc_call(monkeypatch):
+    """Responds with the status of a member that knows no leader."""
+    status = encode(encode(CLUSTER_ID, MEMBER_ID, REVISION), b"3.5.1", 4096, 0, APPLIED_INDEX + 1, 2, APPLIED_INDEX)
+    call = Mock(return_value=[status])
+    monkeypatch.setattr(grpc, "call", call)
+    return call
+
+
+@pytest.mark.parametrize("login", [NO_LEADER, TIMED_OUT], ids=["no leader", "timed out"])
+def test_the_status_is_read_with_the_certificate(grpc_call, login):
+    with member(login) as server, client_with(lambda: ROOT_TLS) as etcd:
+        status = etcd.read(server.endpoint)
+
+    assert grpc_call.call_args.kwargs["tls"] is ROOT_TLS
+    assert (status.cluster_id, status.member_id) == (CLUSTER_ID, MEMBER_ID)
+    assert (status.revision, status.raft_index) == (REVISION, APPLIED_INDEX)
+    assert (status.error, status.is_busy) == ("it knows no leader", False)
+
+
+def test_a_login_that_times_out_in_the_client_may_lack_a_quorum():
+    assert EtcdError("no response", timed_out=True).may_lack_quorum
+    assert not EtcdError("connection refused").may_lack_quorum
+
+
+@pytest.mark.parametrize("login", [TOKEN, WRONG], ids=["accepted", "rejected"])
+def test_no_certificate_is_requested_if_the_member_checks_the_password(login):
+    signer = Mock()
+    with member(login) as server, client_with(signer) as etcd:
+        etcd.read(server.endpoint)
+
+    assert server.asked(LOGIN)
+    signer.assert_not_called()
+
+
+@pytest.mark.parametrize("root_tls", [None, Mock(side_effect=AwsError("throttled"))], ids=["none", "signer fails"])
+def test_without_a_certificate_the_metrics_show_that_the_member_is_cut_off(root_tls):
+    with member(NO_LEADER) as server, client_with(root_tls) as etcd:
+        status = etcd.read(server.endpoint)
+
+    assert (status.is_running, status.is_busy) == (True, False)
+    assert status.error.startswith("it knows no leader, and a login needs a quorum")
+
+
+def test_a_member_that_has_a_leader_and_a_blocked_database_is_busy(grpc_call):
+    """So a member that is being defragmented keeps its longer grace period."""
+    grpc_call.side_effect = EtcdError("timed out")
+    with member(TIMED_OUT, has_leader=True) as server, client_with(lambda: ROOT_TLS) as etcd:
+        assert etcd.read(server.endpoint).is_busy
+
+
+@pytest.mark.parametrize("metrics", [ok("other_metric 0\n"), http(500, b"")], ids=["missing", "error"])
+def test_a_member_whose_leader_is_unknown_is_busy(metrics):
+    with member(TIMED_OUT) as server, client_with(None) as etcd:
+        server.answers["/metrics"] = metrics
+        assert etcd.read(server.endpoint).is_busy
+
+
+@pytest.mark.parametrize(
+    ("login", "root_tls", "credentials"),
+    [
+        (NO_LEADER, lambda: ROOT_TLS, (ROOT_TLS, "")),
+        (NO_LEADER, None, (None, "")),  # this succeeds if authentication is disabled
+        (NO_LEADER, Mock(side_effect=AwsError("throttled")), (None, "")),
+        (TOKEN, lambda: ROOT_TLS, (None, "cuDmbbHGRVjgUCgZ.21")),
+    ],
+    ids=["certificate", "no certificate", "signer fails", "login works"],
+)
+def test_a_snapshot_uses_the_certificate_only_in_place_of_a_login(grpc_call, login, root_tls, credentials):
+    grpc_call.return_value = [encode(0, 0, b"database")]
+    with member(login) as server, client_with(root_tls) as etcd, etcd.snapshot(server.endpoint) as blobs:
+        assert list(blobs) == [b"database"]
+
+    options = grpc_call.call_args.kwargs
+    assert (options["tls"], options["token"]) == credentials
