@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import json
+from unittest.mock import Mock
 
 import pytest
 
+from etcd_aws.client.functions import Function
 from etcd_aws.commands.destroy import DestroyCommand
+from etcd_aws.errors import CommandError
 from tests.unit.aws.stubs import ARN, SESSION, asg, asg_instance, scripted
 
 
@@ -33,3 +36,18 @@ def test_an_instance_that_has_served_has_data_whatever_the_record_says(
         monkeypatch.setattr(destroy, "_ssm", ssm)
         (group,) = asg(asg_instance("i-1", instance))["AutoScalingGroups"]
         assert destroy._may_have_data(group) == has_data
+
+
+def test_the_stack_is_not_deleted_if_the_data_cannot_be_saved(monkeypatch):
+    (group,) = asg(asg_instance("i-1", "InService"))["AutoScalingGroups"]
+    destroy, delete = DestroyCommand(SESSION, "orders", ask=False, say=Mock()), Mock()
+    monkeypatch.setattr(destroy, "_find_stack", lambda: {"StackId": "arn"})
+    monkeypatch.setattr(destroy, "_group", lambda _: group)
+    monkeypatch.setattr(destroy, "_explain", Mock())
+    monkeypatch.setattr(destroy, "_delete", delete)
+    monkeypatch.setattr(Function, "invoke", Mock(side_effect=CommandError("the cluster has no quorum")))
+
+    with pytest.raises(CommandError, match="nothing was changed"):
+        destroy.run()
+
+    delete.assert_not_called()

@@ -78,6 +78,11 @@ def test_no_alarm_calls_the_data_safe_while_another_says_that_it_is_at_risk(caps
     assert "NoLeader: etcd has no leader" in output
 
 
+def test_no_alarm_calls_the_data_of_an_unavailable_cluster_safe(capsys):
+    output = printed(capsys, status(without_quorum()) | {"alarms": ["BackupOverdue"]})
+    assert "BackupOverdue: Recent snapshots are missing." in output
+
+
 def test_logs_reports_an_outage_that_the_controller_has_not_logged(monkeypatch):
     report = status(without_quorum()) | {"log_group": "controller"}
     monkeypatch.setattr(Function, "invoke", lambda _: report)
