@@ -27,6 +27,7 @@ pytest_plugins = ["tests.unharmed"]
 
 LONGEST_FIRST = (
     "end_to_end/test_acceptance.py",
+    "end_to_end/test_outages.py",
     "end_to_end/test_tls.py",
     "end_to_end/test_patching.py",
     "contract/test_membership_api.py",

@@ -17,7 +17,7 @@ from .functions import status_reader
 from .health import SAVE_BY_HAND, is_running
 
 _MAX_ERROR_CHARS = 300
-_GONE_STATES = frozenset({"shutting-down", "terminated", "absent"})
+_GONE_STATES = frozenset({"shutting-down", "terminated"})
 """EC2's states of an instance that can never run again."""
 
 

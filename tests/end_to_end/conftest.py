@@ -87,10 +87,13 @@ class Deployed:
         assert self.lab.wait_for(self.voters, SETTLE_S, "etcd to answer") == set(self.lab.instances())
 
 
-def lose_most_members(lab: Lab, value: str) -> None:
+def lose_most_members(lab: Lab, value: str, *, ec2: str = "terminated") -> None:
     """Write the key ``orders``, and lose two hosts of three. The one that is left has the write.
 
     etcd acknowledges what two members have, and a host still runs for a moment after its power was cut.
+
+    Args:
+        ec2: What EC2 reports of the lost hosts. The lab's EC2 forgets a terminated instance after a minute.
     """
     lab.etcdctl.run("put", "orders", value)
     read = ("get", "orders", "--consistency=s", "--print-value-only")
@@ -103,7 +106,7 @@ def lose_most_members(lab: Lab, value: str) -> None:
     lab.wait_for(is_everywhere, SETTLE_S, "all members to have it")
     lost = sorted(lab.instances())[:2]
     for instance_id in lost:
-        lab.kill(instance_id)
+        lab.kill(instance_id, ec2=ec2)
     lab.wait_for(
         lambda: not any((lab.folder(each) / "etcd.pid").exists() for each in lost), SETTLE_S, "the hosts to be off"
     )

@@ -314,7 +314,7 @@ def test_while_corrupt(lab, operator):
 def test_without_a_quorum_the_write_that_no_backup_has_is_restored(lab, operator):
     has_no_quorum = refuses(f"quorum.*({SEE_STATUS}|etcd-aws explain QuorumLost)")
     operator.run_jobs()
-    lose_most_members(lab, "in no backup")
+    lose_most_members(lab, "in no backup", ec2="running")
     wait_until_quorum_is_lost(lab)
     operator.run_jobs(Schedule="no quorum", Changes="no quorum")
     outputs = operator.run_all(
@@ -333,7 +333,9 @@ def test_without_a_quorum_the_write_that_no_backup_has_is_restored(lab, operator
             "stop etcd --yes": has_no_quorum,
             "start etcd": has_no_quorum,
             "connect etcd -- etcdctl snapshot save {folder}/by-hand.db": works("saved"),
-            "restore etcd --yes": works("A surviving member has the newest data.*is back"),
+            # The other two could be running behind a broken network, with still newer data.
+            "restore etcd --yes": refuses("A surviving member has the newest data.*could not be read.*add --force"),
+            "restore etcd --yes --force": works("A surviving member has the newest data.*is back"),
         }
     )
     assert_outage_is_reported(outputs, "QuorumLost")
@@ -343,11 +345,12 @@ def test_without_a_quorum_the_write_that_no_backup_has_is_restored(lab, operator
 
 def test_without_a_quorum_destroy_saves_the_write_that_no_backup_has(lab, operator):
     bucket = lab.backup_bucket()
-    lose_most_members(lab, "written just before the end")
+    lose_most_members(lab, "written just before the end", ec2="running")
     wait_until_quorum_is_lost(lab)
     lab.disable_deletion_protection()
 
-    operator.run("destroy etcd --yes", works("Took a final snapshot.*is deleted"))
+    operator.run("destroy etcd --yes", refuses("could not be read.*add --force"))
+    operator.run("destroy etcd --yes --force", works("Took a final snapshot.*is deleted"))
 
     assert not operator.failures
     final_snapshot = lab.client("s3").get_object(Bucket=bucket, Key="replaced.db")["Body"].read()
