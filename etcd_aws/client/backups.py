@@ -91,6 +91,7 @@ class ReplacedData(NamedTuple):
         unresponsive: The instances of the voters that did not answer.
         cluster: Without a quorum, the cluster's ID.
         revision: Without a quorum, that of the member.
+        members_differ: Whether the members have different data, of which the snapshot has one member's.
     """
 
     snapshot: Snapshot
@@ -98,6 +99,7 @@ class ReplacedData(NamedTuple):
     unresponsive: Sequence[str]
     cluster: str = ""
     revision: int = 0
+    members_differ: bool = False
 
     def is_behind(self, point: RestorePoint) -> bool:
         """Whether the member has older data than the backups, because it was cut off before the others were lost."""
@@ -126,8 +128,14 @@ class BackupClient:
             CommandError: There is none; the message has the function's reason.
         """
         taken = self._take(take="replaced", without_quorum=True)
-        place = taken.get("cluster", ""), taken.get("revision") or 0
-        return ReplacedData(_snapshot(taken), taken.get("has_quorum", True), taken.get("silent", ()), *place)
+        return ReplacedData(
+            snapshot=_snapshot(taken),
+            has_quorum=taken.get("has_quorum", True),
+            unresponsive=taken.get("silent", ()),
+            cluster=taken.get("cluster", ""),
+            revision=taken.get("revision") or 0,
+            members_differ=taken.get("members_differ", False),
+        )
 
     def _ask(self, **request: Unpack[payloads.BackupRequest]) -> Any:  # noqa: ANN401 - it depends on the request
         return self._function.invoke(**request)

@@ -59,6 +59,8 @@ class FinalSnapshot:
             return None
 
         self._say(f"Took a final snapshot of its data: {replaced.snapshot.name}")
+        if replaced.members_differ:
+            self._say("The members have different data. This snapshot has the data of only one, which may be corrupt.")
         return replaced
 
     def accept_unread_members(self, group: Mapping[str, Any], replaced: ReplacedData) -> None:

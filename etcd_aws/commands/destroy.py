@@ -180,8 +180,13 @@ class DestroyCommand:
             CommandError: The operator did not. Nothing was changed.
         """
         replaced = self._final_snapshot.take(group)
-        if replaced is not None:
-            self._final_snapshot.accept_unread_members(group, replaced)
+        if replaced is None:
+            return
+
+        self._final_snapshot.accept_unread_members(group, replaced)
+        if replaced.members_differ:
+            remedy = "Repair the cluster first (etcd-aws explain Corrupt), or add --force"
+            self._consent.accept("lose the data of the other members", remedy)
 
     def _delete(self, stack_id: str) -> None:
         """Delete the stack and wait until it is gone. Remove whatever blocks the deletion."""

@@ -33,6 +33,7 @@ class TakenSnapshot(TypedDict, total=False):
     """A snapshot that was just taken. Without a cluster it has only ``bytes``, which is 0.
 
     Without a quorum it also has the member's ``cluster`` and ``revision``, and in ``silent`` the unresponsive voters.
+    ``members_differ`` marks a snapshot of replaced data while etcd has a CORRUPT alarm.
     """
 
     time: str
@@ -40,6 +41,7 @@ class TakenSnapshot(TypedDict, total=False):
     version: str
     bytes: int
     member: str
+    members_differ: bool
     has_quorum: bool
     silent: Sequence[str]
     cluster: str

@@ -27,7 +27,7 @@ from .continuous.capture import capture
 from .continuous.restore_points import RestorePoints
 from .continuous.verify import verify
 from .copy import copied_kinds, seconds_behind
-from .divergence import choose_source, find_divergence, take_diverged
+from .divergence import choose_source, do_differ, find_divergence, take_diverged
 from .final import report_final, take_final
 from .inspection import Inspector
 from .restores import Restores
@@ -196,6 +196,8 @@ def _take(
         statuses, key = choose_source(cluster.etcd, read_members(cluster.etcd, endpoints), record, key)
         try:
             taken = backups.take(cluster.etcd, best_member(statuses, same_zone(cluster.group, endpoints)), key)
+            if without_quorum and do_differ(statuses):
+                taken["members_differ"] = True
         except NoQuorumError as error:
             left = [status for status in error.statuses if status.raft_index]
             if not without_quorum or not left:

@@ -224,6 +224,14 @@ def test_a_snapshot_counts_as_wrong_data_if_no_majority_agrees(backup):
     assert backup.invoke({"take": "manual"})["key"] == "replaced.db"
 
 
+def test_a_snapshot_of_replaced_data_reports_that_the_members_have_different_data(backup):
+    request = {"take": "replaced", "without_quorum": True}
+    assert "members_differ" not in backup.invoke(request)
+
+    backup.corrupt(0, 1)
+    assert backup.invoke(request)["members_differ"]
+
+
 # Without a quorum
 
 

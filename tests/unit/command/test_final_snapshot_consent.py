@@ -122,3 +122,15 @@ def test_a_restore_to_an_earlier_time_names_a_running_member_too(stack):
     stack.member |= UNREADABLE
     assert stack.restore("2026-01-17 03:14 UTC") == "backup"
     assert any("i-1 is running" in line for line in stack.said)
+
+
+def test_destroy_stops_if_the_snapshot_may_be_of_a_corrupt_member(stack):
+    stack.final = {"members_differ": True}
+    assert "etcd-aws explain Corrupt" in refusal(stack, "destroy")
+    run(stack, "destroy", force=True)
+
+
+def test_restore_is_a_remedy_for_corruption_and_only_warns_of_its_final_snapshot(stack):
+    stack.final = {"members_differ": True}
+    assert stack.restore() == "backup"
+    assert any("may be corrupt" in line for line in stack.said)
