@@ -138,7 +138,13 @@ def test_fragments_are_requested_only_if_the_writes_since_the_last_run_were_larg
         return watches.call_args.args[2]["fragment"]
 
     monkeypatch.setattr(capture, "watch", watches := Mock(wraps=capture.watch))
+    cluster.put(b"old")
     cluster.begin()
+    cluster.put(b"config", bytes(10_000))
+    cluster.call("/kv/deleterange", **ALL)
+    assert not asks_for_fragments(), "one large value must not make a mass deletion expensive"
+
+    monkeypatch.setattr(limits, "_SMALL_TOTAL_BYTES", -1)
     cluster.put(b"large", bytes(300_000))
     assert asks_for_fragments()
 
@@ -154,6 +160,7 @@ def test_fragments_are_requested_only_if_the_writes_since_the_last_run_were_larg
     assert asks_for_fragments()
 
 
+@pytest.mark.parametrize("cluster", V3[1:], indirect=True)
 def test_users_and_passwords_are_restored_and_an_old_alarm_is_not(cluster: Cluster) -> None:
     cluster.begin()
     for name in ("root", "bob"):

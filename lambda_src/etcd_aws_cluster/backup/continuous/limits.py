@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 MOST_BYTES = 128 * 1024**2
 """A member needs more than twice as much memory as the changes that it sends."""
 _LARGE_WRITE_BYTES = 2048
+_SMALL_TOTAL_BYTES = 16 * 1024**2
 _STATE = "written"
 
 
@@ -36,7 +37,10 @@ class Written(NamedTuple):
 
         Without fragments, the member holds a second copy of what it sends. With fragments, it measures the whole
         fragment again for each event that it adds (``sendFragments``), which takes minutes for 100,000 small events.
+        etcd counts the deletion of a prefix as one write, so the mean size can hide such events.
         """
+        if self.max_bytes <= _SMALL_TOTAL_BYTES:
+            return False
         return self.mean_bytes is None or self.mean_bytes >= _LARGE_WRITE_BYTES
 
 
