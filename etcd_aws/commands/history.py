@@ -100,7 +100,7 @@ def _reach(options: Namespace, found: History) -> Iterator[str]:
         yield "To search further back:"
         yield _command("history", options, [*lines, "--at", continue_at])
     elif "continue_at" in found:
-        yield "Neither etcd nor the backups have earlier changes."
+        yield "There is no earlier backup that can be searched."
 
 
 def _how_to_restore(options: Namespace, found: History) -> Iterator[str]:

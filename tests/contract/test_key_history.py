@@ -15,7 +15,7 @@ from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.errors import AwsError, EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.repair import keys, member_history, restore_keys, search, timeline
-from etcd_aws_cluster.repair.function import Repair
+from etcd_aws_cluster.repair.function import RefusedError, Repair
 from tests.contract.backed_up import ALL, backed_up, text
 from tests.contract.test_repair_calls import PATIENT, Database
 from tests.real_etcd import V3, RealEtcd, eventually, find_binary
@@ -137,6 +137,28 @@ def test_a_compaction_during_the_search_does_not_end_it(cluster, monkeypatch):
     assert summary(repair(cluster).changes("/app/", 20)) == [("created", "/app/key")]
 
 
+@pytest.mark.parametrize("cluster", V3, indirect=True)
+def test_a_full_database_is_searched(cluster):
+    cluster.put(b"/app/key")
+    delete(cluster, b"/app/key")
+    cluster.call("/maintenance/alarm", action="ACTIVATE", memberID="1", alarm="NOSPACE")
+    assert summary(repair(cluster).changes("/app/", 20)) == [("deleted", "/app/key"), ("created", "/app/key")]
+
+
+def test_a_corrupt_cluster_is_not_searched(cluster):
+    cluster.call("/maintenance/alarm", action="ACTIVATE", memberID="1", alarm="CORRUPT")
+    with pytest.raises(RefusedError, match="different data"):
+        repair(cluster).changes("/app/", 20)
+
+
+def test_the_newest_revision_is_read_whole_if_it_comes_in_fragments(cluster, monkeypatch):
+    for number in range(5):
+        cluster.put(b"/app/%d" % number)
+    cluster.call("/kv/deleterange", **ALL)
+    monkeypatch.setattr("etcd_aws_cluster.etcd.watch_messages._FRAGMENT_BYTES", 1)
+    assert repair(cluster).changes("/app/", 20)["changes"][0]["deleted"] == 5
+
+
 def restart(cluster, generation, point=None):
     """Form the next cluster as a start or a restore does: from a snapshot, with a higher revision."""
     final = cluster.backups.info(cluster.snapshot("replaced.db" if point else "last.db"))
@@ -241,6 +263,16 @@ def test_another_clusters_snapshots_in_a_shared_bucket_are_not_searched(cluster)
     cluster.call("/kv/compaction", revision=str(revision))
     (found,) = pages(cluster, "/app/")
     assert (found["changes"], found["searched_after"]) == ([], revision)
+    assert found["notes"] == []
+
+
+def test_a_snapshot_without_a_revision_is_reported_as_not_searched(cluster):
+    revision = cluster.put(b"/app/key")
+    metadata = {"owner": cluster.backups.owner.name, "cluster-id": "abc"}  # as it is stored without a quorum
+    cluster.s3.put_object(Bucket=cluster.snapshots, Key="replaced.db", Body=b"data", Metadata=metadata)
+    cluster.call("/kv/compaction", revision=str(revision))
+    (found,) = pages(cluster, "/app/")
+    assert "were not searched, such as replaced.db@" in found["notes"][0]
 
 
 def test_backups_that_cannot_be_read_are_not_taken_for_empty_ones(cluster, monkeypatch):

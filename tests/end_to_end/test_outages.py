@@ -238,7 +238,6 @@ def test_while_full(lab, operator):
             "status etcd": Result(1, "NoSpace"),
             "plan etcd": Result(1),
             "logs etcd": works("the database is full"),
-            "history etcd /app/": is_full,
             "restore-keys etcd /app/deleted --at {snapshot} --yes": is_full,
             "start etcd": is_full,
             "refresh etcd --yes": works("Instances replaced: 100 %"),

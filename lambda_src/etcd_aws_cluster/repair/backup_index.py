@@ -43,6 +43,7 @@ class BackupIndex:
 
     Attributes:
         problem: Why some backups are missing from the index.
+        without_revision: One of the cluster's snapshots that was left out, because its revision is unknown.
     """
 
     def __init__(self, snapshots: SnapshotBucket | None, changes: ChangeBucket | None) -> None:
@@ -50,6 +51,7 @@ class BackupIndex:
         self._change_bucket = changes
         self._infos: dict[int, SnapshotInfo | None] = {}
         self.problem: str | None = None
+        self.without_revision: Snapshot | None = None
 
     def select(self, selection: Selection, present: Position) -> Position:
         """Return the position from which a search finds all changes up to a time, a revision or a snapshot."""
@@ -179,8 +181,13 @@ class BackupIndex:
             except AwsError as error:
                 self.problem = f"A snapshot cannot be read: {error}"
                 return None
-            if info.cluster and not bucket.owner.origin_of(info):
+
+            if bucket.owner.origin_of(info):
+                return None
+            if info.cluster:
                 self._infos[index] = info
+            else:
+                self.without_revision = info.snapshot
         return self._infos[index]
 
 

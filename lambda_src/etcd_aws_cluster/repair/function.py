@@ -56,11 +56,12 @@ _MARGIN_S = 120
 """A call begins nothing new when less time is left."""
 _PLAN_CACHE = PlanCache()
 """Lambda usually keeps the process between the calls of one command."""
+_CORRUPT = "etcdserver: corrupt cluster"
 _BLOCKED_BY_ALARM = {
     "etcdserver: mvcc: database space exceeded": (
         "etcd's database is full and accepts no writes. For the remedy: etcd-aws explain NoSpace"
     ),
-    "etcdserver: corrupt cluster": (
+    _CORRUPT: (
         "etcd refuses requests, because the members have different data or the cluster is stopping. "
         "For the cause and the remedy, run etcd-aws status"
     ),
@@ -236,7 +237,11 @@ class Repair:
         """Return the last changes below a prefix, newest first, or the last ones up to ``at``."""
         if most < 1:
             raise RefusedError(f"--lines: got {most}, expected 1 or more")
-        member = self._member()
+
+        statuses = read_members(self._etcd, self._endpoints)
+        member = best_member(statuses)
+        if any(alarm.kind == "CORRUPT" for alarm in alarms_of(statuses)):  # etcd would respond, maybe with wrong data
+            raise RefusedError(_BLOCKED_BY_ALARM[_CORRUPT])
         return HistorySearch(prefix, self._keys_of(member), f"{member.cluster_id or 0:x}", self._buckets).run(most, at)
 
     def lost(self, **wanted: Unpack[KeySelection]) -> LostKeys:

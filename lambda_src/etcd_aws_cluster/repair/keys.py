@@ -109,15 +109,6 @@ class Keys:
                 key = b64decode(kv["key"])
                 yield key, len(key) + len(kv.get("value", "")) * 3 // 4
 
-    def mark(self) -> int:
-        """Write and delete a key of our own, and return the revision before that.
-
-        etcd does not say when a watch has told all that has happened. But it tells of this in any case, and last.
-        """
-        written = self._call("/kv/put", _key(PROBE))
-        self._call("/kv/deleterange", _key(PROBE))
-        return int(written["header"]["revision"]) - 1
-
     def accepts_writes(self) -> bool:
         """Whether etcd accepts a write. It checks the quota before the condition, which is never true."""
         never = {**_key(PROBE), "target": "VERSION", "result": "LESS", "version": "0"}
@@ -130,7 +121,7 @@ class Keys:
         return True
 
     def events(self, patterns: Sequence[KeyPattern], start: int, end: int) -> Watched:
-        """Return what has happened after ``start``, up to ``end``, which is a revision before the last ``mark``.
+        """Return what has happened after ``start``, up to ``end``, which is a later revision that exists.
 
         The member sends all events without fragments, so the caller must limit their size.
         """
@@ -233,18 +224,25 @@ class Keys:
         return self._etcd.call(self._endpoint, path, body, read_timeout)
 
 
-def _until(answers: Generator[Mapping[str, Any]], end: int) -> Iterator[Mapping[str, Any]]:
-    """Yield the events of a watch up to a revision."""
-    with closing(answers):
-        for told in answers:
-            if "compact_revision" in told:
-                raise EtcdError(f"etcd has dropped its history before revision {told['compact_revision']}", COMPACTED)
-            if told.get("canceled"):
-                raise EtcdError(f"etcd has ended the watch: {told}")
-            for event in told.get("events", ()):
-                if int(event["kv"]["mod_revision"]) > end:
+def _until(responses: Generator[Mapping[str, Any]], end: int) -> Iterator[Mapping[str, Any]]:
+    """Yield the events of a watch on all keys up to a revision."""
+    revision = 0
+    with closing(responses):
+        for response in responses:
+            if compacted := response.get("compact_revision"):
+                raise EtcdError(f"etcd has dropped its history before revision {compacted}", COMPACTED)
+            if response.get("canceled"):
+                raise EtcdError(f"etcd has ended the watch: {response}")
+
+            for event in response.get("events", ()):
+                revision = int(event["kv"]["mod_revision"])
+                if revision > end:
                     return
                 yield event
+
+            # Each revision has an event, and only a fragment ends in the middle of a revision.
+            if revision == end and not response.get("fragment"):
+                return
 
 
 def event_of(event: Mapping[str, Any]) -> Event:

@@ -37,7 +37,7 @@ class MemberHistory:
     def __init__(self, keys: Keys, patterns: Sequence[KeyPattern]) -> None:
         self._keys = keys
         self._patterns = patterns
-        self.newest = keys.mark()
+        self.newest = keys.revision()
         self.oldest = keys.oldest()
 
     def watched(self, floor: int, end: int) -> Iterator[Step]:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from ..api.key_names import readings, show
 from ..api.payloads import History, HistoryRow, Selection
+from ..api.snapshots import name_of
 from ..buckets.snapshots import as_time
 from .backup_index import BackupIndex, Position
 from .history import Event, Kind, Run, runs
@@ -69,6 +70,8 @@ class HistorySearch:
         elif discarded := self._timeline.discarded:
             notes.append("The cluster started empty. Earlier backups have the data that it had before.")
             continue_at = as_time(discarded.time)
+        if not has_more and (skipped := self._index.without_revision):
+            notes.append(f"Snapshots whose revision is unknown were not searched, such as {name_of(skipped)}.")
         if self._index.problem:
             notes.append(self._index.problem)
 
@@ -90,6 +93,7 @@ class HistorySearch:
         with closing(timeline.back_from(start)) as steps:
             for step in steps:
                 self._cluster_ends.setdefault(timeline.position.cluster, timeline.position)
+                # Releases up to 0.4.0 wrote the probe key for each search.
                 events.extendleft(event for event in reversed(step) if event.key != PROBE)
 
                 has_enough = False

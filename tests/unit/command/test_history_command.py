@@ -58,7 +58,7 @@ def test_a_finished_search_says_that_there_is_nothing_earlier(stack):
     stack.response |= {"changes": [ROW], "continue_at": None}
     output = stack.run("history", "orders", "/app/")
     assert "Searched back to 2026-01-17 03:00:07 UTC" in output
-    assert "Neither etcd nor the backups have earlier changes" in output
+    assert "There is no earlier backup that can be searched" in output
     assert "--at" not in output
 
 
