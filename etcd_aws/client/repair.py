@@ -53,6 +53,11 @@ class RepairClient:
         self.steps = cast("RepairSteps", _Steps(Function(session, repair_name(cluster))))
         self._snapshot = snapshot
 
+    @property
+    def announcement(self) -> str:
+        """The beginning of the sentence that says what the command will do."""
+        return "This stores a snapshot, and then" if self._snapshot else "Without storing a snapshot, this"
+
     def store_snapshot(self) -> None:
         """Store a snapshot, to which the data can be restored.
 

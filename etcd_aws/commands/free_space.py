@@ -34,7 +34,7 @@ def free_space(session: Session, options: Namespace) -> int:
     files = ", ".join(decimal(each["bytes"]) for each in members)
     say(f"The members' database files have {files}.{' etcd is full, and accepts no writes.' * found['is_full']}")
     say(
-        "This stores a snapshot, and then:\n"
+        f"{repair.announcement}:\n"
         "- drops etcd's history. Deleted keys cannot be restored after that, and clients whose watches are behind\n"
         "  have to read their keys again\n"
         f"- defragments {len(members)} members, one after the other and the leader last. Each does not answer\n"

@@ -130,7 +130,7 @@ def _restore(
         hint = " For all keys that begin with it, add --prefix." if wanted.get("exact") else ""
         say(f"No key has to be written to get {values}. Nothing was changed.{hint}")
         return
-    say(f"This stores a snapshot, and then writes {values} to {names(found['writes'])}")
+    say(f"{repair.announcement} writes {values} to {names(found['writes'])}")
     if found["newer"]["count"]:
         say(f"Of these, some were written since, and lose what they have now: {names(found['newer'])}")
     if is_dry_run:

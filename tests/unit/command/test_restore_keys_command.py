@@ -267,7 +267,8 @@ def test_a_failed_snapshot_stops_the_command_unless_it_is_waived(stack):
     assert "add --without-snapshot" in stack.run("/app/1", "--before", "71", "--yes", exit_code=2)
     assert stack.written == {}
 
-    stack.run("/app/1", "--before", "71", "--yes", "--without-snapshot")
+    output = stack.run("/app/1", "--before", "71", "--yes", "--without-snapshot")
+    assert "Without storing a snapshot, this writes" in output
     assert stack.written == {"/app/1": "c2@70"}
 
 
