@@ -15,6 +15,9 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from botocore.exceptions import BotoCoreError, ClientError
 
 from etcd_aws_cluster.api.parameters import Parameter
+from etcd_aws_cluster.core.etcd_alarms import is_corruption
+from etcd_aws_cluster.core.model import MemberStatus
+from etcd_aws_cluster.etcd.wire import parse_status
 from lab.control import ControlError
 from lab.history import Restore
 from lab.kv import FAILURES, Kv
@@ -162,7 +165,8 @@ class Operator:
         with Kv(self._lab.tls) as kv:
             for url in self._roster.urls():
                 with contextlib.suppress(*FAILURES):
-                    return "CORRUPT" in str(kv.post(url, "/v3/maintenance/status", {}).get("errors"))
+                    status = parse_status(kv.post(url, "/v3/maintenance/status", {}), MemberStatus(endpoint=url))
+                    return any(map(is_corruption, status.alarms or ()))  # a stop's write fence is a CORRUPT alarm too
         return False
 
     def _resize(self) -> None:
