@@ -90,8 +90,12 @@ class Backups:
                 with contextlib.suppress(LabError, ClientError, BotoCoreError):  # a fault; the next run comes soon
                     step()
 
-    def verify_new_snapshot(self, write: Callable[[], object]) -> None:
+    def verify_new_snapshot(self, write: Callable[[], object], *, had_corruption: bool) -> None:
         """Show that verification works on the healed cluster: without this, it could pass by comparing nothing.
+
+        Args:
+            had_corruption: a failed verification shows it too. No later snapshot passes until the key is written
+                again, because the function cannot know which of two snapshots was the corrupt one.
 
         Raises:
             LabError: a step failed, or no snapshot was verified.
@@ -104,13 +108,15 @@ class Backups:
         write()
         self.take_snapshot()
         self.store_changes()
-        if not self._verify():
+        report = self._verify()
+        has_found_corruption = had_corruption and report["doubts"] > 0
+        if not report["proven"] and not has_found_corruption:
             raise LabError("continuous backup did not verify a snapshot of the healed cluster")
 
-    def _verify(self) -> int:
-        count = int(self._invoke(prove=True, list=True)["proven"])
-        self.verified += count
-        return count
+    def _verify(self) -> dict[str, Any]:
+        report = self._invoke(prove=True, list=True)
+        self.verified += report["proven"]
+        return report
 
     def _store(self, success: str, **event: object) -> dict[str, Any]:
         began, answer = time.time(), self._invoke(**event)

@@ -184,7 +184,10 @@ class Trial:
             return
 
         if self._schedule.continuous_backup:
-            self._backups.verify_new_snapshot(lambda: self._lab.etcdctl.run("put", "verified", "last"))
+            self._backups.verify_new_snapshot(
+                lambda: self._lab.etcdctl.run("put", "verified", "last"),
+                had_corruption=self._schedule.has(Kind.CORRUPTED),
+            )
         self._judge(clients, applied, epoch_ms)
         if self._schedule.seed % _RESTORE_EACH == 0:
             self._lose_everything(clients, operator)
