@@ -190,7 +190,7 @@ class Observed:
         return listed
 
     def backup_bucket(self, cluster: str | None = None) -> str:
-        """The name of the bucket with a cluster's snapshots (default: those of the lab's cluster)."""
+        """The name of the bucket with a cluster's snapshots (default: the lab's cluster)."""
         name = stack_name(cluster or self.state.cluster)
         (stack,) = self.client("cloudformation").describe_stacks(StackName=name)["Stacks"]
         return next(str(each["OutputValue"]) for each in stack["Outputs"] if each["OutputKey"] == "BackupBucket")

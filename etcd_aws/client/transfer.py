@@ -205,9 +205,9 @@ class Transfers:
         if "revision" in wanted:
             raise CommandError("a revision can be restored only from cluster:NAME. Give a time")
         pages = self._s3.get_paginator("list_object_versions").paginate(Bucket=bucket, Prefix=key)
-        versions = [each for page in pages for each in page.get("Versions", ()) if key in {"", each["Key"]}]
+        versions = [entry for page in pages for entry in page.get("Versions", ()) if key in {"", entry["Key"]}]
         if not key:
-            versions = [each for each in versions if each["Key"] != _STAGED]
+            versions = [entry for entry in versions if entry["Key"] != _STAGED]
         listed = [
             Snapshot(_as_time(each["LastModified"]), each["Key"], each["VersionId"], each["Size"]).sent()
             for each in sorted(versions, key=lambda each: each["LastModified"], reverse=True)

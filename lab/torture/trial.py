@@ -50,7 +50,7 @@ class Result:
     """The result of one seed.
 
     Attributes:
-        settings: those of its cluster (:attr:`Schedule.settings`).
+        settings: the cluster's settings (:attr:`Schedule.settings`).
         etcd: its version.
         applied: each fault with its targets, and why it could not be done if so.
         problems: what is wrong; nothing if it passed.

@@ -63,7 +63,7 @@ class ChangeBucket:
         )
         with aws_call("ListObjectsV2", self._bucket):
             for segment in filter(
-                None, (Segment.of(each["Key"]) for page in pages for each in page.get("Contents", ()))
+                None, (Segment.of(entry["Key"]) for page in pages for entry in page.get("Contents", ()))
             ):
                 found.append(segment)
                 if segment.read_ms / 1000 < since - _LONGEST_SNAPSHOT_S:
@@ -74,7 +74,7 @@ class ChangeBucket:
         """Return the segments of all cluster IDs. The newest is the first."""
         pages = self._s3.get_paginator("list_objects_v2").paginate(Bucket=self._bucket, Prefix=FOLDER)
         with aws_call("ListObjectsV2", self._bucket):
-            segments = [Segment.of(each["Key"]) for page in pages for each in page.get("Contents", ())]
+            segments = [Segment.of(entry["Key"]) for page in pages for entry in page.get("Contents", ())]
         return sorted(filter(None, segments), key=lambda segment: segment.read_ms, reverse=True)
 
     def add(self, segment: Segment, content: Iterable[Mapping[str, Any]]) -> None:

@@ -115,7 +115,7 @@ class Database:
         """Write a snapshot of the data at a revision. It has no history, and only leases that have keys.
 
         A lease without keys may have ended. If it came back, its owner could believe that it still holds a lock.
-        Of the alarms only those of corruption stay, unless a later write shows that they were disarmed.
+        Only CORRUPT alarms are kept, unless a later write shows that they were disarmed.
 
         Args:
             file: An empty one, which can be read too. It is read back and compared.

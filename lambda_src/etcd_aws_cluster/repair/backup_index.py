@@ -1,6 +1,6 @@
 """Which backups have which revisions, in all generations of a cluster. It reads names and metadata, but no data.
 
-Each start and each restore forms a cluster with a new ID, whose revisions are above those of the cluster before it.
+Each start and each restore forms a cluster with a new ID, whose revisions are above the previous cluster's revisions.
 """
 
 from __future__ import annotations
@@ -88,8 +88,10 @@ class BackupIndex:
 
     def stored_until(self, position: Position) -> int:
         """Return the last revision before a position that is in a segment of its cluster; 0 if there is none."""
-        segments = (each for each in self._segments if each.cluster == position.cluster and not each.is_start)
-        return max((each.until for each in segments if each.until < position.revision), default=0)
+        segments = (
+            segment for segment in self._segments if segment.cluster == position.cluster and not segment.is_start
+        )
+        return max((segment.until for segment in segments if segment.until < position.revision), default=0)
 
     def snapshot_after(self, position: Position) -> Snapshot | None:
         """Return the cluster's first snapshot at or after a position, whose history reaches back the furthest."""
@@ -104,9 +106,9 @@ class BackupIndex:
         if segment_end := next((end for end in ends if not _is_at_or_after(end, position)), None):
             candidates.append(segment_end)
 
-        if len({each.cluster for each in candidates}) == 1:
-            return max(candidates, key=lambda each: each.revision)
-        return max(candidates, key=lambda each: each.time, default=None)
+        if len({candidate.cluster for candidate in candidates}) == 1:
+            return max(candidates, key=lambda candidate: candidate.revision)
+        return max(candidates, key=lambda candidate: candidate.time, default=None)
 
     def time_before(self, position: Position) -> float | None:
         """Return the last known time at which a revision had not been written."""
@@ -123,8 +125,8 @@ class BackupIndex:
 
     def time_after(self, position: Position) -> float | None:
         """Return the first known time at which a revision had been written."""
-        segments = [each for each in self._segments if each.cluster == position.cluster]
-        times = [each.read_ms / 1000 for each in segments if each.until >= position.revision]
+        segments = [segment for segment in self._segments if segment.cluster == position.cluster]
+        times = [segment.read_ms / 1000 for segment in segments if segment.until >= position.revision]
         if not self.chain(position):
             _, info = self._around(position)
             if info:
