@@ -41,6 +41,7 @@ def main() -> None:
 
 
 def _make_stacks(app: cdk.App) -> None:
+    """Validate the settings and create a stack for each cluster, with the findings of read-only checks in AWS."""
     # The CDK CLI sets both variables if it has credentials. It then looks up zones, the newest image and existing VPCs.
     env = cdk.Environment(account=os.environ.get("CDK_DEFAULT_ACCOUNT"), region=os.environ.get("CDK_DEFAULT_REGION"))
     has_environment = bool(env.account and env.region)
@@ -65,6 +66,7 @@ def _make_stacks(app: cdk.App) -> None:
 
 
 def _advise_on_first_deployment(stack: cdk.Stack, settings: Settings, account: str, region: str) -> None:
+    """Add a notice about Lambda's memory limit, and an error if deletion protection blocks another attempt."""
     session = Session(region_name=region)
     if not settings.function_memory_mib:
         notice = memory_limit_notice(session, stack.stack_name)
@@ -82,6 +84,7 @@ def _ignored_setting_warnings() -> list[str]:
     warnings = []
 
     def note_repeated_keys(pairs: list[tuple[str, object]]) -> dict[str, object]:
+        """Build a JSON object as the parser would, and warn of a setting that is repeated with another value."""
         last_values = dict(pairs)
         for key, value in pairs:
             if key.startswith(KEY_PREFIX) and value != last_values[key]:
@@ -90,7 +93,7 @@ def _ignored_setting_warnings() -> list[str]:
 
     try:
         config = json.loads(Path("cdk.json").read_bytes(), object_pairs_hook=note_repeated_keys)
-    except (OSError, ValueError):
+    except (OSError, ValueError):  # there is no readable cdk.json, so there is nothing to warn of
         return []
 
     outside_context = [key for key in config if key.lower().startswith("etcd")]

@@ -34,10 +34,11 @@ def read_arguments(cluster: Construct, arguments: Mapping[str, Any], vpc: ec2.IV
     _warn_of_ignored_context(cluster, arguments)
 
     known_values, tokens = _separate_tokens(cluster, arguments)
-    # These values cannot be validated. Other rules still need to know that they are set, and show them in messages.
+    # A CDK token stands for a value that only the deployment knows, so it cannot be validated. Other rules still need
+    # to know that its setting is set, and show the value in messages.
     unvalidated = {key: str(Stack.of(cluster).resolve(token)) for key, token in tokens.items()}
     if vpc:
-        unvalidated["vpc_id"] = vpc.node.path
+        unvalidated["vpc_id"] = vpc.node.path  # a stand-in, which tells the rules that the VPC is not the cluster's own
     context = {f"{KEY_PREFIX}{key}": value for key, value in known_values.items()}
     settings = read_settings(context, unread=unvalidated)
 
@@ -59,6 +60,7 @@ def _warn_of_ignored_context(cluster: Construct, arguments: Mapping[str, Any]) -
             )
 
     for lookalike in lookalikes(cluster.node.get_all_context()):
+        # Other keys that resemble a setting, such as vpc_id, may belong to the user's own app.
         starts_with_etcd = lookalike.key.strip().lower().startswith("etcd")
         if starts_with_etcd and lookalike.setting not in arguments:
             Annotations.of(cluster).add_warning_v2(
@@ -96,7 +98,8 @@ def select_subnets(
             "vpc_subnets: got public subnets, expected private or isolated subnets, because a Lambda function in a "
             "public subnet cannot reach AWS's APIs"
         )
-    # Without this check, the cluster would silently use the default subnets.
+    # Without this check, the cluster would silently use the default subnets. While CDK's lookup of the VPC is pending,
+    # the subnets are only dummies.
     if not selected.subnets and not selected.is_pending_lookup:
         raise SettingsError(f"vpc_subnets: got no subnet of {vpc.node.path}, expected one or more")
     return selected.subnets
@@ -164,6 +167,7 @@ def _separate_tokens(cluster: Construct, arguments: Mapping[str, Any]) -> tuple[
     tokens = {}
     problems = []
     for key, value in arguments.items():
+        # A machine image has a method for its id, where other constructs have an attribute.
         if key == "ami_id" and hasattr(value, "get_image"):
             known_values[key] = value.get_image(cluster).image_id
         elif key in _CONSTRUCT_ATTRIBUTES and hasattr(value, _CONSTRUCT_ATTRIBUTES[key]):
@@ -185,6 +189,7 @@ def _separate_tokens(cluster: Construct, arguments: Mapping[str, Any]) -> tuple[
 
 
 def _is_unversioned_bucket(construct: Construct) -> bool:
+    """Whether this is a bucket that the app creates without versioning. An imported bucket cannot be checked."""
     resource = construct.node.default_child
     return isinstance(resource, s3.CfnBucket) and not resource.versioning_configuration
 

@@ -56,7 +56,12 @@ def make_parts(
     *,
     has_own_stack: bool,
 ) -> Parts:
-    """Create the parts of a cluster in ``scope``, and connect them."""
+    """Create the parts of a cluster in ``scope``, and connect them.
+
+    Args:
+        groups: The security groups.
+        has_own_stack: False if the cluster is a construct in a user's stack.
+    """
     settings = functions.settings
     shared: dict[str, Any] = {"settings": settings, "functions": functions}
 
@@ -106,6 +111,7 @@ def make_parts(
         guard = Guard(scope, "Guard", members=members, **shared)
         if backups:
             backups.take_before_new_image(members)
+        # The image is a stack parameter only with a maintenance window.
         if image := members.image.parameter:
             window = Maintenance(scope, "Maintenance", settings=settings, image=image, status=status.function)
             guard.resource.node.add_dependency(preflight.require_service_role(window))
@@ -153,7 +159,9 @@ def check_account_first(parts: Parts, *network: Construct) -> None:
 
 
 def order_parts(parts: Parts, *network: Construct) -> None:
-    """Order the creation of the parts. CloudFormation deletes them in the opposite order.
+    """Order the creation of the parts, and add the preflight step in which the functions test their AWS calls.
+
+    CloudFormation deletes the parts in the opposite order. ``preflight.first`` is the step that checks the egress.
 
     Instances launch after everything that they need, so the controller still exists when the last instance terminates.
     Alarms are created last, because they would fire for a controller that has not run yet.
@@ -188,7 +196,11 @@ def order_parts(parts: Parts, *network: Construct) -> None:
 
 
 def _order_own_group(parts: Parts, group: Construct, guard: Guard, *network: Construct) -> None:
-    """Order the guard, the snapshots and the alarms around a group that the stack creates."""
+    """Order the guard, the snapshots and the alarms around a group that the stack creates.
+
+    This also adds the resources that act when the stack is deleted: one takes the final snapshot if there are backups,
+    and the other then lets the controller release the instances.
+    """
     # The guard runs early, so that nothing has changed yet if it refuses a deployment.
     guard.resource.node.add_dependency(parts.preflight.first)
     for guarded_part in (_resource(parts.controller.function), parts.certificates):
@@ -207,8 +219,8 @@ def _order_own_group(parts: Parts, group: Construct, guard: Guard, *network: Con
 def _archive_to_check(settings: Settings, *, has_own_stack: bool) -> tuple[str, str]:
     """Return the URL and SHA-256 of the etcd archive that the preflight check downloads.
 
-    Both are empty if a failed download would not mean that instances fail too: a custom image may have a proxy or
-    contain etcd, and the user's own stack may still be uploading the archive.
+    Both are empty if a failed download would not mean that instances fail too: an attached group installs etcd itself,
+    a custom image may have a proxy or contain etcd, and the user's own stack may still be uploading the archive.
     """
     may_be_uploaded_later = "etcd_url" in settings.model_fields_set and not has_own_stack
     if settings.attach or settings.ami_id or may_be_uploaded_later:

@@ -14,7 +14,10 @@ from .settings.sizing import log_warning, retention_warning, volume_warning
 
 
 def claim_name(cluster: Construct, name: str) -> None:
-    """Refuse a second cluster with this name in the same account and region, or in the same stack if it has no env."""
+    """Reserve a cluster's name in the app, and refuse it if another cluster has reserved it.
+
+    A name must be unique in its account and region. If these are unknown, it must be unique in its stack.
+    """
     stack = Stack.of(cluster)
     app = cluster.node.root
     location = stack.environment if has_environment(stack) else stack.node.path
@@ -36,6 +39,7 @@ def check_cluster(cluster: Construct, settings: Settings, *, has_own_stack: bool
     account = Stack.of(cluster).account
     for key, role_accounts in settings.role_accounts.items():
         other_accounts = role_accounts - {account}
+        # The stack's account is a token if only the deployment knows it, and then cannot be compared.
         if not Token.is_unresolved(account) and other_accounts:
             raise SettingsError(
                 f"{KEY_PREFIX}{key}: got a role of account {min(other_accounts)}, expected a role of account {account}"
@@ -45,6 +49,7 @@ def check_cluster(cluster: Construct, settings: Settings, *, has_own_stack: bool
 
 
 def _add_warnings(cluster: Construct, settings: Settings) -> None:
+    """Add CDK warnings and notices for settings that are valid, but risky."""
     annotations = Annotations.of(cluster)
     if settings.attach and settings.egress == "endpoints" and settings.backup_interval_min and not settings.has_signer:
         annotations.add_warning_v2(

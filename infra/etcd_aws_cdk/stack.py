@@ -71,7 +71,7 @@ class EtcdCluster(Construct):
             settings = read_arguments(self, {"cluster_name": construct_id, **arguments}, vpc)
         elif arguments:
             raise SettingsError(f"settings: cannot be combined with these arguments: {', '.join(arguments)}")
-        elif vpc:
+        elif vpc:  # the path stands in for the id, and tells the parts that the VPC is not the cluster's own
             settings = settings.model_copy(update={"vpc_id": vpc.node.path})
 
         has_own_stack = isinstance(self.node.scope, EtcdClusterStack)
@@ -206,7 +206,7 @@ class EtcdCluster(Construct):
             raise SettingsError("grant_read_backups: expected a cluster with backups")
 
         read_denial = self._backups.read_denial
-        if read_denial:
+        if read_denial:  # the stack's own bucket denies reading to all roles except those in this condition
             exempt_roles = read_denial.conditions["ArnNotLike"]["aws:PrincipalArn"]
             read_denial.add_condition("ArnNotLike", {"aws:PrincipalArn": [*exempt_roles, role.role_arn]})
 
@@ -223,6 +223,7 @@ class EtcdCluster(Construct):
         return self._metrics.get(name, statistic)
 
     def _add_outputs(self, outputs: Mapping[str, str]) -> None:
+        """Add these outputs to the stack, and the ids of the security groups for metrics and for clients."""
         if self.metrics_security_group:
             outputs = {**outputs, "MetricsSecurityGroupId": self.metrics_security_group.security_group_id}
         for name, value in outputs.items():

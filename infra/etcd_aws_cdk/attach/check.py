@@ -89,7 +89,7 @@ class ExistingGroup:
         response = self.autoscaling.describe_lifecycle_hooks(AutoScalingGroupName=self.name)
         hooks = {}
         for hook in response["LifecycleHooks"]:
-            transition = hook["LifecycleTransition"].rpartition("_")[2]
+            transition = hook["LifecycleTransition"].rpartition("_")[2]  # as in autoscaling:EC2_INSTANCE_LAUNCHING
             hooks[hook["LifecycleHookName"]] = Hook(transition, hook["DefaultResult"])
         return hooks
 
@@ -175,7 +175,7 @@ def refusals(group: ExistingGroup) -> list[str]:
 
 def recommendations(group: ExistingGroup) -> list[str]:
     """Return what should be changed in the group, and how."""
-    if group.count != 1:
+    if group.count != 1:  # there is no group to inspect, which refusals() reports
         return []
     return [
         *_recommend_capacity(group),
@@ -190,6 +190,7 @@ def recommendations(group: ExistingGroup) -> list[str]:
 
 
 def _check_ownership(group: ExistingGroup) -> Iterator[str]:
+    """Refuse a group that the managing stack has created itself, or that is being deleted."""
     if group.creating_stack == group.own_stack:
         yield (
             f"the stack {group.creating_stack} created this group, and with etcd:attach it would delete the group and "
@@ -218,10 +219,11 @@ def _check_capacity_unit(group: ExistingGroup) -> Iterator[str]:
 
 
 def _check_network(group: ExistingGroup) -> Iterator[str]:
+    """Refuse a VPC or a security group in the settings that is not the one that the group's instances use."""
     if group.vpc_id and group.vpcs != {group.vpc_id}:
         vpcs = ", ".join(sorted(group.vpcs)) or "no VPC that could be found"
         yield f"etcd:vpc_id is {group.vpc_id}, but the group's subnets are in {vpcs}"
-    if not group.security_group:
+    if not group.security_group:  # the setting is not set yet
         return
 
     setting = f"etcd:members_security_group_id is {group.security_group}"
@@ -266,6 +268,7 @@ def _check_size_and_activity(group: ExistingGroup) -> Iterator[str]:
 
 
 def _check_existing_hooks(group: ExistingGroup) -> Iterator[str]:
+    """Before the first deployment, refuse hooks that have our names, or that could skip our terminate hook."""
     for name, hook in group.hooks.items():
         if name in _OUR_HOOKS:
             yield (
@@ -280,9 +283,12 @@ def _check_existing_hooks(group: ExistingGroup) -> Iterator[str]:
 
 
 def _check_existing_record(group: ExistingGroup) -> Iterator[str]:
-    """Refuse the group if Parameter Store has a record that does not describe this group's running cluster."""
+    """Refuse the group if Parameter Store has a record that does not describe this group's running cluster.
+
+    The record is the controller's stored state. It says ``existing`` for a cluster that has formed.
+    """
     response = group.client("ssm").get_parameters(Names=[Parameter.RECORD.of(group.name)])
-    for parameter in response["Parameters"]:
+    for parameter in response["Parameters"]:  # empty if there is no record
         try:
             record = RecordSummary.from_json(parameter["Value"])
             state = record.state
@@ -299,6 +305,7 @@ def _check_existing_record(group: ExistingGroup) -> Iterator[str]:
 
 
 def _recommend_capacity(group: ExistingGroup) -> Iterator[str]:
+    """Recommend an odd size, room for a replacement, and retaining instances whose terminate hook times out."""
     desired = group.description["DesiredCapacity"]
     if desired == 0:
         yield "the desired capacity is 0, so there is no cluster; the first instances will form one"
@@ -325,6 +332,7 @@ def _recommend_capacity(group: ExistingGroup) -> Iterator[str]:
 
 
 def _recommend_scaling(group: ExistingGroup) -> Iterator[str]:
+    """Warn of Auto Scaling features that block replacements, or that launch and terminate instances unasked."""
     all_suspended = {process["ProcessName"] for process in group.description.get("SuspendedProcesses", [])}
     suspended = [process for process in _NEEDED_PROCESSES if process in all_suspended]
     if suspended:
@@ -350,6 +358,7 @@ def _recommend_scaling(group: ExistingGroup) -> Iterator[str]:
 
 
 def _recommend_health_checks(group: ExistingGroup) -> Iterator[str]:
+    """Warn of ELB health checks, and of instances in Standby."""
     if "ELB" in group.description.get("HealthCheckType", ""):
         yield (
             "the group uses ELB health checks: if the load balancer fails, every member is replaced; use EC2 health "
@@ -365,6 +374,7 @@ def _recommend_health_checks(group: ExistingGroup) -> Iterator[str]:
 
 
 def _recommend_user_data(group: ExistingGroup) -> Iterator[str]:
+    """Warn if new instances lack the agent or its backup bucket, or still run the old bash container."""
     user_data = _read_user_data(group)
     if user_data is None:
         yield "the user data of new instances is unreadable: make sure that it installs the agent (docs/agent.md)"
@@ -399,6 +409,7 @@ def _read_user_data(group: ExistingGroup) -> str | None:
 
 
 def _recommend_instance_role(group: ExistingGroup) -> Iterator[str]:
+    """Warn if anything other than EC2 may assume the role of new instances."""
     launch_data = group.launch_data or {}
     profile = launch_data.get("IamInstanceProfile") or {}
     # A launch configuration has the profile's name or ARN as a string. A launch template has it in an object.
@@ -418,6 +429,7 @@ def _recommend_instance_role(group: ExistingGroup) -> Iterator[str]:
 
 
 def _recommend_launch_security_group(group: ExistingGroup) -> Iterator[str]:
+    """Warn if the launch template or configuration names security groups, but not the members' security group."""
     launch_data = group.launch_data or {}
     group_ids = list(launch_data.get("SecurityGroupIds", []))
     for interface in launch_data.get("NetworkInterfaces", []):
@@ -430,6 +442,7 @@ def _recommend_launch_security_group(group: ExistingGroup) -> Iterator[str]:
 
 
 def _recommend_hooks(group: ExistingGroup) -> Iterator[str]:
+    """Warn if our hooks are missing, if other hooks can interfere with them, or if another stack may delete them."""
     if group.is_attached and not _OUR_HOOKS.issubset(group.hooks):
         yield (
             f"the stack {group.own_stack} exists, but at least one of its two hooks is missing: create the hooks again "

@@ -49,6 +49,7 @@ class Archives(Construct):
         # With internet access, instances can fall back to the archive's source if the copy fails.
         is_required = settings.preflight and settings.egress == "endpoints"
         archives = [{"Url": url, "Sha256": sha256, "Required": is_required}]
+        # The daily restore test runs in Lambda, so it may need the archive of another processor or patch release.
         test_url, test_sha256 = restore_test_archive(settings)
         if settings.backup_interval_min and test_url and test_sha256 != sha256:
             archives.append({"Url": test_url, "Sha256": test_sha256, "Required": False})
@@ -65,7 +66,7 @@ class Archives(Construct):
     def use_in_restore_test(self, function: lambda_.Function) -> None:
         """Let the backup function's restore test use the copy of the archive for the function's processor."""
         _, sha256 = restore_test_archive(self._settings)
-        if sha256:
+        if sha256:  # otherwise there is no restore test
             function.add_environment("ETCD_COPY", self._url(sha256))
             self.allow_reading(cast("iam.Role", function.role))
 

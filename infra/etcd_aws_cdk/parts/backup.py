@@ -76,6 +76,7 @@ def restore_test_archive(settings: Settings) -> tuple[str, str]:
     processor = {"arm64": "arm64", "x86_64": "amd64"}[settings.function_architecture]
     url = etcd_url(settings.model_copy(update={"etcd_version": version}), processor)
     checksum = known_sha256(version).get(processor, "")
+    # The user's checksum is for the members' archive, so it applies only if the test uses the same archive.
     if settings.etcd_sha256:
         members_url, _ = etcd_archive(settings)
         if url == members_url:
@@ -85,6 +86,7 @@ def restore_test_archive(settings: Settings) -> tuple[str, str]:
 
 def has_restore_test(settings: Settings) -> bool:
     """Whether the backup function tests a restore every day."""
+    # Both the URL and the checksum are empty if there is no archive to test with.
     return settings.backup_interval_min > 0 and any(restore_test_archive(settings))
 
 
@@ -148,7 +150,11 @@ class Backups(Construct):
         self.before_upgrade = self._snapshot_resource("Create", "Update", **triggers)
 
     def _schedule_snapshots(self, *, has_nat: bool) -> None:
-        """Schedule the snapshots and the daily restore test."""
+        """Schedule the snapshots and the daily restore test.
+
+        Without a set interval, the function runs every hour and every minute, and decides whether a snapshot is due.
+        That depends on the cost, which is higher with ``has_nat``: if the route to S3 may be a NAT gateway.
+        """
         if is_interval_set(self._settings):
             interval = Duration.minutes(self._settings.backup_interval_min)
             self._schedule(interval, "Schedule", operations.TakeScheduledSnapshot())
@@ -162,12 +168,14 @@ class Backups(Construct):
             self._schedule(Duration.days(1), "DrillSchedule", operations.RunRestoreTest())
 
     def _set_up_continuous_backup(self, *, has_nat: bool) -> None:
+        """Store etcd's changes every minute, and regularly verify that replaying them reproduces the next snapshot."""
         self._allow_access_to_changes(self.function, ["s3:GetObject", "s3:PutObject"], "*")
         self._schedule(Duration.minutes(1), "ChangesSchedule", operations.StoreChanges(has_nat=has_nat))
         # The interval is the function's timeout, so that two verifications never overlap.
         self._schedule(_TIMEOUT, "ProofSchedule", operations.VerifyChanges())
 
     def _set_up_backup_copy(self) -> None:
+        """Have the function tag snapshots for S3's replication, and regularly measure how far the copy is behind."""
         self.function.add_environment("BACKUP_COPY", self._settings.backup_copy)
         reason = "The function tags the snapshots that S3 should replicate."
         allow_wildcard(self.function, ["s3:PutObjectTagging"], self.bucket.arn_for_objects("*"), reason)
@@ -202,7 +210,7 @@ class Backups(Construct):
         self._allow_access_to_changes(function, ["s3:GetObject"], "changes/*")
 
     def _allow_access_to_changes(self, function: lambda_.Function, actions: list[str], key_pattern: str) -> None:
-        """Let a function use the continuous backup's bucket, if the cluster has one."""
+        """Give a function the name of the continuous backup's bucket and access to it, if the cluster has one."""
         if bucket := self._changes_bucket:
             function.add_environment("CHANGES_BUCKET", bucket.bucket_name)
             function.add_to_role_policy(iam.PolicyStatement(actions=["s3:ListBucket"], resources=[bucket.bucket_arn]))
@@ -215,9 +223,9 @@ class Backups(Construct):
         cannot be deleted, and would block the VPC's deletion.
         """
         for child in self.node.children:
-            if child.node.id == "Function":
+            if child.node.id == "Function":  # its default child is the function without its role
                 cast("Construct", child.node.default_child).node.add_dependency(*constructs)
-            elif not child.node.id.startswith("Bucket"):
+            elif not child.node.id.startswith("Bucket"):  # the buckets, their key and their replication
                 child.node.add_dependency(*constructs)
 
     def take_before_deletion_of(self, *constructs: Construct) -> None:
@@ -296,6 +304,7 @@ class Backups(Construct):
                 )
             )
 
+        # An attached group's role is known by its name, and the stack's own role by its path.
         members_role = settings.members_role_name if settings.attach else self._role_pattern("members")
         readers = [members_role]
         if settings.backup_copy:
@@ -331,7 +340,7 @@ class Backups(Construct):
         return denial
 
     def _role_pattern(self, purpose: str) -> str:
-        """Return the name pattern that matches the cluster's roles for a purpose, by their path."""
+        """Return the pattern for the cluster's roles of one purpose: their IAM path without the first slash, and *."""
         return f"{role_path(purpose, self._settings.cluster_name)[1:]}*"
 
     def _grant(self, settings: Settings) -> None:
@@ -357,11 +366,15 @@ class Backups(Construct):
         allow_wildcard(function, ["autoscaling:DescribeAutoScalingGroups"], "*", reason)
 
     def _schedule(self, interval: Duration, construct_id: str, operation: operations.Operation) -> None:
+        """Invoke the backup function with this operation at a fixed interval."""
         target = targets.LambdaFunction(self.function, event=events.RuleTargetInput.from_object(operation.event()))
         events.Rule(self, construct_id, schedule=events.Schedule.rate(interval), targets=[target])
 
     def _snapshot_resource(self, *request_types: str, **properties: str) -> CustomResource:
-        """Create a custom resource that takes a snapshot on these CloudFormation requests (Create, Update, Delete)."""
+        """Create a custom resource that takes a snapshot on these CloudFormation requests (Create, Update, Delete).
+
+        CloudFormation sends Update whenever one of ``properties`` changes.
+        """
         return CustomResource(
             self,
             f"SnapshotOn{request_types[-1]}",

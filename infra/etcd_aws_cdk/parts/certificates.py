@@ -79,6 +79,7 @@ class Certificates(Construct):
             "member_role": _without_path(member_role),
             "member_hours": settings.certificate_hours,
             "dns_names": dns_names,
+            # The stack's own functions are clients too. The empty string means that they name no etcd user here.
             "client_roles": {role.role_name: "" for role in self._function_roles},
         }
 
@@ -103,17 +104,17 @@ class Certificates(Construct):
         self._warm_up_at_launch(signer)
 
     def _restrict_ca_to_signer(self, signer: lambda_.Function, secret: secretsmanager.Secret) -> None:
-        """Let the signer read and write the CA, and deny that to everybody else."""
+        """Let the signer read and write the CA and its parameters. Deny the CA's secret to everybody else."""
         signer_role = cast("iam.IRole", signer.role)
         read = "secretsmanager:GetSecretValue"
         write = "secretsmanager:PutSecretValue"
         signer.add_to_role_policy(iam.PolicyStatement(actions=[read, write], resources=[secret.secret_arn]))
 
-        notes = Stack.of(self).format_arn(
+        generation_parameters = Stack.of(self).format_arn(
             service="ssm", resource="parameter", resource_name=f"{ca_notes_prefix(self._settings.cluster_name)[1:]}/*"
         )
         reason = "There is one parameter for each generation of the CA."
-        allow_wildcard(signer, ["ssm:GetParameters", "ssm:PutParameter"], notes, reason)
+        allow_wildcard(signer, ["ssm:GetParameters", "ssm:PutParameter"], generation_parameters, reason)
         allow_key(signer_role, self._settings, writes=True)
 
         def deny_to_others(actions: list[str], conditions: Mapping[str, object]) -> None:
@@ -158,7 +159,10 @@ class Certificates(Construct):
             signer.add_permission(role_name, principal=iam.ArnPrincipal(role_arn(self, role_name)))
 
     def _grant_read(self, role: iam.IRole, source: str) -> None:
-        """Allow a role to read ``source``: a secret's ARN, or ``ssm:/`` and a parameter's name. It may be empty."""
+        """Allow a role to read ``source``, which is a secret's ARN, or ``ssm:/`` and a parameter's name.
+
+        An empty ``source`` is a setting that is not set, and grants nothing.
+        """
         if not source:
             return
 

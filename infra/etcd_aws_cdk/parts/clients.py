@@ -100,6 +100,7 @@ class Clients(Construct):
 
     @property
     def _manages_users(self) -> bool:
+        """Whether ``_manage_users`` has run, which creates the secret of the functions' own etcd user."""
         return FUNCTIONS_USER in self._secrets
 
     def add(self, client: Client, role: iam.IRole | None = None, *, source: str) -> secretsmanager.ISecret | None:
@@ -120,9 +121,9 @@ class Clients(Construct):
         if problems:
             raise SettingsError("\n".join(f"{source}: {problem}" for problem in problems))
 
-        if client.is_managed:
+        if client.is_managed:  # the controller has to set up the client's etcd user
             self._manage_users()
-        # A token is different in each synthesis, so the construct's path identifies such a role.
+        # A role's name may be a CDK token, which differs in each synthesis. The construct's path then identifies it.
         role_id = role.node.path if role and Token.is_unresolved(identity.name) else identity.name
         key = self._declare(client, role_id)
         self._withhold_shared_users(source)
@@ -157,11 +158,17 @@ class Clients(Construct):
         name = name_with_path.rpartition("/")[2]
         arn = role_arn(self, name_with_path) if client.role else ""
         is_arn = ":" in client.role
-        account = client.role.split(":")[4] if is_arn else ""
+        account = client.role.split(":")[4] if is_arn else ""  # arn:partition:service:region:account:resource
         return _RoleIdentity(name, name_with_path, arn, account)
 
     def _warn_of_surprises(self, client: Client, key: str, role_id: str, source: str) -> None:
-        """Warn of entries that are valid, but may not do what their author expects."""
+        """Warn of entries that are valid, but may not do what their author expects.
+
+        Args:
+            key: The client's key in ``self._clients``.
+            role_id: The name of the client's role, or its construct's path, for messages.
+            source: The setting or method that declared the client, for messages.
+        """
         stored_client = self._clients[key]  # it may have lost its user in _withhold_shared_users
         if warning := self._undeclared_permissions_warning(stored_client, role_id):
             self._warn(str(len(self._clients)), f"{source}: {warning}")
@@ -191,7 +198,10 @@ class Clients(Construct):
             )
 
     def _undeclared_permissions_warning(self, client: Client, role_id: str) -> str | None:
-        """Return a warning if a role gets permissions that its own entry does not declare."""
+        """Return a warning if a role's permissions in etcd do not follow from its own entry.
+
+        An entry is managed if it declares permissions or a password, so that the controller sets up its etcd user.
+        """
         if client.user in {ROOT, FUNCTIONS_USER}:
             condition = "" if client.user == ROOT else " if the stack manages users"
             return (
@@ -217,7 +227,10 @@ class Clients(Construct):
         )
 
     def _stale_token_warning(self, client: Client) -> str | None:
-        """Return a warning if a client's token can become invalid while no operator is there to restart it."""
+        """Return a warning if a client's etcd login token can become invalid while nobody is there to restart it.
+
+        After a start or a restore, etcd does not respond to requests with an old token, unless it uses JWT tokens.
+        """
         settings = self._settings
         causes = [KEY_PREFIX + name for name in ("working_hours", "restore_lost_cluster") if getattr(settings, name)]
         if not client.password or not causes:
@@ -232,11 +245,14 @@ class Clients(Construct):
         )
 
     def _problems(self, client: Client, role_account: str) -> Iterator[str]:
-        """Yield the reasons why a client does not fit the cluster's settings."""
+        """Yield the reasons why a client does not fit the cluster's settings.
+
+        A client is managed if the controller sets up its etcd user. Any other client gets only a certificate.
+        """
         settings = self._settings
         stack_account = Stack.of(self).account
-        is_token = Token.is_unresolved(role_account) or Token.is_unresolved(stack_account)
-        if role_account and role_account != stack_account and not is_token:
+        is_account_unknown = Token.is_unresolved(role_account) or Token.is_unresolved(stack_account)
+        if role_account and role_account != stack_account and not is_account_unknown:
             yield f"got a role of account {role_account}, expected a role of account {stack_account}"
 
         needs_certificate = client.secret or not client.is_managed
@@ -261,7 +277,11 @@ class Clients(Construct):
             )
 
     def _declare(self, client: Client, role_id: str) -> str:
-        """Store a client in a parameter whose name changes with its content. Return the last part of that name."""
+        """Store a client in an SSM parameter, and make the functions that read it depend on that parameter.
+
+        Returns:
+            The client's key: a hash of its content, which is the last part of the parameter's name.
+        """
         content = json.dumps(client._replace(role=role_id))
         key = hashlib.sha256(content.encode()).hexdigest()[:10]
         if key in self._clients:  # two identical entries without a role are one client
@@ -301,6 +321,7 @@ class Clients(Construct):
             actions = ["secretsmanager:GetSecretValue", "secretsmanager:DescribeSecret"]
             secret_statement = iam.PolicyStatement(principals=[iam.ArnPrincipal(arn)], actions=actions, resources=["*"])
             self._secrets[secret_user].add_to_resource_policy(secret_statement)
+            # Secrets Manager adds six random characters to a secret's name.
             secret_arn = self._secret_arn(f"{secret_user}-??????")
             role_statements.append(iam.PolicyStatement(actions=actions, resources=[secret_arn]))
             if self._settings.kms_key:
@@ -359,6 +380,7 @@ class Clients(Construct):
     def _fill_secret(self, user: str) -> None:
         """Have the signer put a certificate into a user's secret during the deployment, and renew it."""
         signer = cast("lambda_.Function", self._signer)
+        # One custom resource and one renewal schedule serve all users' secrets.
         if self._secret_filler is None:
             actions = ["secretsmanager:GetSecretValue", "secretsmanager:PutSecretValue"]
             allow_wildcard(signer, actions, self._secret_arn("*"), "The signer renews their certificates.")
@@ -368,13 +390,17 @@ class Clients(Construct):
         self._secret_filler.node.add_dependency(self._secrets[user])
 
     def _configure_functions(self) -> None:
-        """Pass the current list of clients to the functions and the custom resources that need it."""
+        """Pass the current list of clients to the functions and the custom resources that need it.
+
+        Each call overwrites the values of the previous one. A client's key is the last part of its parameter's name.
+        """
         client_keys = ",".join(sorted(self._clients))
         if self._manages_users:
             for function in (self._controller, *self._observers):
                 function.add_environment("CLIENTS", client_keys)
 
         if self._signer and (client_keys or self._manages_users):
+            # If this is set, the signer gives the stack's functions certificates for etcd's root user.
             root_role = cast("iam.IRole", self._controller.role).role_name if self._manages_users else ""
             signer_settings = {"clients": client_keys, "root_role": root_role, "endpoint": self._endpoint}
             self._signer.add_environment(MORE_SETTINGS, json.dumps(signer_settings))
@@ -405,6 +431,7 @@ class Clients(Construct):
         allow_wildcard(function, ["ssm:GetParameters"], parameters, "The clients of this one cluster.")
 
     def _secret_arn(self, user: str) -> str:
+        """Return the ARN of a user's secret without AWS's random suffix. ``user`` may contain wildcards."""
         return self._arn("secretsmanager", "secret", user_secret_name(self._settings.cluster_name, user))
 
     def _arn(self, service: str, resource: str, name: str) -> str:
@@ -429,4 +456,5 @@ def _token_type(settings: Settings) -> str:
 
 
 def _resource(construct: Construct) -> CfnResource:
+    """Return a construct's own CloudFormation resource, without its roles, policies and other children."""
     return cast("CfnResource", construct.node.default_child)

@@ -68,7 +68,7 @@ class Controller(Construct):
         )
 
     def _grant(self, settings: Settings) -> None:
-        """Allow the function to change its own group and parameters."""
+        """Allow the function to inspect and change its own group and parameters, and to invoke the backup function."""
         name = settings.cluster_name
         stack = Stack.of(self)
 

@@ -80,7 +80,8 @@ class Guard(Construct):
     def allow_deletion_of(self, *constructs: Construct) -> CustomResource:
         """Create the resource whose deletion lets the controller release the instances without a final snapshot.
 
-        CloudFormation deletes that resource before any of these constructs.
+        CloudFormation deletes that resource before any of these constructs. If the cluster has backups, another
+        resource has taken the final snapshot by then (``Backups.take_before_deletion_of``).
         """
         resource = CustomResource(
             self,

@@ -60,7 +60,7 @@ class Image:
             query = {"parameterName": ssm_name}
             lookup = ContextProvider.get_value(scope, provider="ssm", props=query, dummy_value="ami-12345678")
             self.image_id = str(lookup.value)
-        else:
+        else:  # without an account and a region, the CDK CLI cannot look up the image, so CloudFormation does
             self.image_id = ec2.MachineImage.from_ssm_parameter(ssm_name).get_image(scope).image_id
 
     def get_image(self, _scope: Construct) -> ec2.MachineImageConfig:
@@ -76,7 +76,7 @@ def processor_names(settings: Settings) -> tuple[str, str]:
 
 
 def newest_image_parameter(settings: Settings) -> str:
-    """Return the public parameter that names the newest image; empty if there is none."""
+    """Return AWS's public SSM parameter that names the newest image. Empty for Flatcar and for an attached group."""
     etcd_name, amazon_name = processor_names(settings)
     if settings.attach:
         return ""

@@ -153,7 +153,11 @@ class Members(Construct):
             )
 
     def _make_role(self) -> iam.Role:
-        """Create a role that can read the cluster's record, the agent, snapshots, and etcd's archive if it is in S3."""
+        """Create the instances' role.
+
+        It can read the cluster's record, the agent, snapshots, and etcd's archive if it is in S3. With
+        ``session_manager``, it can also connect to Session Manager.
+        """
         stack = Stack.of(self)
         path = role_path("members", self._settings.cluster_name)
         role = iam.Role(self, "Role", path=path, assumed_by=iam.ServicePrincipal("ec2.amazonaws.com"))
@@ -166,7 +170,7 @@ class Members(Construct):
         # The role may read all versions of the agent, because instances launch with the old one during a deployment.
         agent_versions = self._agent.bucket.arn_for_objects("*.pyz")
         downloads = [agent_versions]
-        agent_image_url = self._settings.agent_image.partition("@")[0]
+        agent_image_url = self._settings.agent_image.partition("@")[0]  # without "@sha256:..."
         for url in (etcd_url(self._settings, self._processor), agent_image_url):
             if url.startswith("s3://"):
                 object_path = url.removeprefix("s3://")
@@ -191,6 +195,7 @@ class Members(Construct):
     def _launch_template(
         self, security_group: ec2.ISecurityGroup, subnets: Sequence[ec2.ISubnet]
     ) -> ec2.LaunchTemplate:
+        """Create the launch template, and set ``template_id`` to its logical id."""
         deploy_time_values = DeployTimeValues(
             region=Aws.REGION,
             url_suffix=Aws.URL_SUFFIX,
@@ -226,7 +231,7 @@ class Members(Construct):
         content_hash = self._content_hash(resource, subnets)
         self.template_id = f"LaunchTemplate{content_hash}"
         resource.override_logical_id(self.template_id)
-        if self.image.parameter:
+        if self.image.parameter:  # with a maintenance window, a new image must replace the launch template too
             # A logical id cannot depend on a stack parameter. A name can, and a new name also replaces the resource.
             resource.launch_template_name = f"etcd-{self._settings.cluster_name}-{content_hash}-{self.image.image_id}"
         return template
@@ -244,6 +249,7 @@ class Members(Construct):
         return hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()[:16]
 
     def _volumes(self) -> list[ec2.BlockDevice]:
+        """Return the root volume, and the data volume if etcd has its own EBS volume."""
         settings = self._settings
         key_arn = settings.volume_kms_key or settings.kms_key
         key = kms.Key.from_key_arn(self, "VolumeKey", key_arn) if key_arn else None

@@ -62,7 +62,7 @@ class Metrics:
         )
 
     def alarm_period_min(self, condition: Condition) -> int:
-        """Return an alarm's period, which is at least as long as a run of the controller."""
+        """Return an alarm's period. For the controller's metrics, it is at least as long as a run."""
         if condition.metric is Metric.BACKUP_SIZE:  # the backup function publishes this metric, not the controller
             return condition.period_min
         return max(condition.period_min, self.period_min)
@@ -75,7 +75,8 @@ class Metrics:
         https://docs.aws.amazon.com/AmazonCloudWatch/latest/monitoring/alarms-and-missing-data.html
         """
         metric = self.get(str(condition.metric), condition.statistic, minutes=self.alarm_period_min(condition))
-        if condition.below and condition.missing == "BREACHING":
+        fires_if_nothing_happens = condition.below and condition.missing == "BREACHING"
+        if fires_if_nothing_happens:
             return cloudwatch.MathExpression(
                 expression="FILL(found, 0)", using_metrics={"found": metric}, period=metric.period
             )
@@ -125,8 +126,9 @@ class Monitoring(Construct):
         metrics: Metrics,
         cluster_name: str,
     ) -> cloudwatch.Alarm:
+        """Create an alarm. It evaluates ``special_metric`` if there is one, and otherwise its condition's metric."""
         period_min = metrics.alarm_period_min(condition)
-        # A condition has either a duration or a number of periods.
+        # A condition has either a duration or a number of periods. Without a duration, for_min is 0.
         periods = math.ceil(condition.for_min / period_min) or condition.periods
         operator = _BELOW if condition.below else _AT_LEAST
         alarm = cloudwatch.Alarm(
@@ -141,11 +143,13 @@ class Monitoring(Construct):
             treat_missing_data=TreatMissingData[condition.missing],
         )
 
+        # An alarm that covers more than a day sees no data in a new cluster, so its first evaluation is delayed.
         if periods * period_min > _DAY_MIN:
             cast("CfnResource", alarm.node.default_child).add_property_override("WarmUpConfiguration", _WARM_UP)
         return alarm
 
     def _mail_topic(self, settings: Settings) -> sns.Topic:
+        """Create the SNS topic that emails the alarms to the addresses in ``alarm_email``."""
         # CloudWatch cannot use AWS's own key for SNS, so the topic is encrypted only with a customer's key:
         # https://docs.aws.amazon.com/sns/latest/dg/sns-key-management.html#compatibility-with-aws-services
         topic = sns.Topic(self, "Email", display_name=f"Alarms of etcd cluster {settings.cluster_name}"[:100])

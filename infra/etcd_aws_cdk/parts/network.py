@@ -87,7 +87,7 @@ class Network(Construct):
 
     def address_ranges(self) -> list[str] | None:
         """Return the VPC's IPv4 ranges, or None if they are unknown."""
-        if not self._settings.vpc_id:
+        if not self._settings.vpc_id:  # the stack creates the VPC
             return [self._settings.vpc_cidr]
         if ranges := self.node.try_get_context(VPC_RANGES):
             return list(ranges)
@@ -96,7 +96,7 @@ class Network(Construct):
             primary = self.vpc.vpc_cidr_block
         except RuntimeError:  # the VPC was imported without its range
             return None
-        if Token.is_unresolved(primary):
+        if Token.is_unresolved(primary):  # only the deployment knows the range, so it cannot be merged with others
             return [primary]
 
         # Only its subnets show that a VPC has secondary ranges.
@@ -228,6 +228,7 @@ class SecurityGroups(Construct):
         self._create_endpoints(settings)
 
     def _create_endpoints(self, settings: Settings) -> None:
+        """Create the VPC endpoints that the settings call for, and a security group that admits their callers."""
         endpoints = endpoints_to_create(settings)
         if not endpoints:
             return
@@ -291,7 +292,7 @@ class SecurityGroups(Construct):
         zones = {subnet.availability_zone for subnet in self._network.subnets}
         if len(zones) > max_zones:
             raise SettingsError(problem(key, value, expectation))
-        if not value:
+        if not value:  # the user has not chosen the zones, so an unsupported one may be among them
             warning = f"{KEY_PREFIX}{key} should name {expectation}."
             Annotations.of(self).add_warning_v2("etcd-aws-cluster:route53", warning)
 
@@ -299,6 +300,7 @@ class SecurityGroups(Construct):
         return ec2.SecurityGroup(self, name, vpc=self._network.vpc, description=description, allow_all_outbound=False)
 
     def _create_endpoint(self, name: str, group: ec2.ISecurityGroup) -> None:
+        """Create the VPC endpoint for one AWS service: a gateway endpoint for S3, and otherwise an interface one."""
         construct_id = f"{name.capitalize()}Endpoint"
         subnets = self._network.subnets
         if name == "s3":

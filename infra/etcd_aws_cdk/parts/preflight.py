@@ -150,7 +150,7 @@ class Preflight(Construct):
         function.add_to_role_policy(iam.PolicyStatement(actions=["iam:CreateServiceLinkedRole"], resources=[role]))
 
     def _account_checks(self, functions: Functions) -> dict[str, object]:
-        """Return the properties that tell the function what to check in the account."""
+        """Return the custom resource's properties. The function runs a check only if its property is present."""
         settings = self._settings
         checks: dict[str, object] = {"Roles": Lazy.list(self._roles)}
         if settings.vpc_id:
@@ -158,14 +158,14 @@ class Preflight(Construct):
         else:  # a new VPC's subnets are created only after this check
             checks["Zones"] = [subnet.availability_zone for subnet in functions.subnets]
         if settings.vpc_id and settings.dns_zone_name:
-            checks["Zone"] = "existing" if settings.dns_zone_id else "new"
+            checks["Zone"] = "existing" if settings.dns_zone_id else "new"  # the DNS zone, not an availability zone
 
         if not settings.attach:
             checks |= {"InstanceType": settings.instance_type, "Size": settings.size}
             if settings.ami_id:
                 checks["Image"] = settings.ami_id
             if not (settings.volume_kms_key or settings.kms_key):
-                checks["DefaultKey"] = True
+                checks["DefaultKey"] = True  # the volumes will use the account's default key for EBS
         return checks
 
     @property
@@ -188,7 +188,10 @@ class Preflight(Construct):
         self._roles.add(arn, name)
 
     def try_egress(self, egress_check: EgressCheck) -> None:
-        """Add the step ``first``, which checks the VPC's egress."""
+        """Add the step that checks the VPC's egress, and store it in ``self.first``.
+
+        If ``etcd:preflight`` is false, the step checks nothing. It still exists, because other resources depend on it.
+        """
         settings = self._settings
         checks: dict[str, object] = {}
         if settings.preflight:
@@ -216,7 +219,7 @@ class Preflight(Construct):
             cast("CfnResource", step.node.default_child).add_property_override("Template", launch_template)
 
     def try_functions(self, *functions: lambda_.Function) -> CustomResource:
-        """Add the step in which these functions test their AWS calls. It runs after the step ``first``."""
+        """Add the step in which these functions test their AWS calls. It runs after the egress check, ``first``."""
         # A separate policy avoids a cycle: these functions depend on the step "first", which depends on the role's
         # default policy.
         self._invoke_policy = iam.Policy(self, "Invoke", statements=[_invoke_statement(*functions)])

@@ -43,7 +43,10 @@ class WithoutPermissions(Client):
 
 
 def role_with_path(text: str) -> str:
-    """Return ``path/name`` for a role's name or ARN. The ARN of an assumed role has no path, so it gives the name."""
+    """Return ``path/name`` for a role's name or ARN, and any other string unchanged.
+
+    The ARN of an assumed role has no path, so it gives only the name.
+    """
     match = _ROLE.fullmatch(text)
     if match is None:
         return text
@@ -57,7 +60,7 @@ def read_clients(raw: object) -> tuple[Client, ...]:
         try:
             entries = json.loads(raw or "[]")
         except (ValueError, RecursionError):
-            entries = None
+            entries = None  # refused below
     if isinstance(entries, Mapping):  # a single client needs no list
         entries = [entries]
     if not isinstance(entries, list | tuple) or not all(isinstance(entry, Mapping) for entry in entries):
@@ -73,8 +76,11 @@ def read_clients(raw: object) -> tuple[Client, ...]:
 
 
 def read_client(entry: Mapping[str, object]) -> Client:
-    """Read and validate one client."""
-    for key in entry.keys() - set(Client._fields):
+    """Read and validate one client, or raise ClientError.
+
+    A client is managed if it declares permissions or a password, so that the controller sets up its etcd user.
+    """
+    for key in entry.keys() - set(Client._fields):  # only one unknown key is reported
         similar_keys = difflib.get_close_matches(str(key).lower(), Client._fields, n=1)
         suggestion = similar_keys[0] if similar_keys else f"one of {_KEYS}"
         raise ClientError(f"{key}: no such key; expected {suggestion}")
@@ -86,7 +92,7 @@ def read_client(entry: Mapping[str, object]) -> Client:
     except ValidationError as error:
         invalid_key = str(error.errors()[0]["loc"][0])
     if invalid_key:
-        expected = _EXPECTED.get(invalid_key, "true or false")
+        expected = _EXPECTED.get(invalid_key, "true or false")  # all other keys are booleans
         raise ClientError(f"{invalid_key}: got {entry.get(invalid_key)!r:.200}, expected {expected}")
 
     if client.is_managed and client.user in {ROOT, FUNCTIONS_USER}:
@@ -98,7 +104,7 @@ def read_client(entry: Mapping[str, object]) -> Client:
         raise ClientError(f"read and write: expected at most {_MAX_PREFIX_BYTES} bytes of prefixes together")
 
     client = client._replace(read=tuple(client.read), write=tuple(client.write))
-    if not client.is_managed and values.keys() & {"read", "write"}:
+    if not client.is_managed and values.keys() & {"read", "write"}:  # these keys are present, but their lists are empty
         return WithoutPermissions(*client)
     return client
 
@@ -117,7 +123,10 @@ def _normalize_entry(entry: Mapping[str, object]) -> dict[str, object]:
 
 
 def _invalid_keys(client: Client, values: Mapping[str, object]) -> Iterator[str]:
-    """Yield the keys whose values are invalid. A managed client needs a user, and any other client needs a role."""
+    """Yield the keys whose values are invalid.
+
+    A managed client, whose etcd user the controller sets up, needs a user. Any other client needs a role.
+    """
     if (client.role or not client.is_managed) and not _ROLE.fullmatch(client.role):
         yield "role"
     if (client.user or client.is_managed) and not re.fullmatch(ETCD_USER, client.user):
@@ -144,7 +153,7 @@ def conflicts(client: Client, earlier: Sequence[Client]) -> Iterator[str]:
 
 
 def _contradicts(client: Client, other: Client) -> bool:
-    """Whether two clients have the same user, but differ in more than their roles."""
+    """Whether two clients both have the controller set up the same user, but differ in more than their roles."""
     share_a_user = client.is_managed and other.is_managed and client.user == other.user
     return share_a_user and other._replace(role=client.role) != client
 
@@ -160,5 +169,6 @@ def prefix_warnings(client: Client) -> Iterator[str]:
 
 
 def _as_list(prefix: str) -> str:
+    """Return a prefix that contains commas as the JSON list that its author probably meant."""
     # Empty parts are dropped, because an empty prefix would mean all keys.
     return json.dumps([part.strip() for part in prefix.split(",") if part.strip()])

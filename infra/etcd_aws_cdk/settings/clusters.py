@@ -126,6 +126,7 @@ def _shared_vpc_problems(clusters: Sequence[Settings]) -> Iterator[str]:
 
 
 def _have_separate_subnets(clusters: Sequence[Settings]) -> bool:
+    """Whether all of these clusters name their subnets, and no subnet is named twice."""
     if not all(cluster.subnet_ids for cluster in clusters):
         return False
     subnets = [subnet for cluster in clusters for subnet in cluster.subnet_ids.split(",")]
@@ -133,5 +134,6 @@ def _have_separate_subnets(clusters: Sequence[Settings]) -> bool:
 
 
 def _label(number: int, entry: Mapping[str, Any]) -> str:
+    """Return how messages refer to an entry, such as ``etcd:clusters, entry 2 (orders)``."""
     name = f" ({entry[_NAME]})" if _NAME in entry else ""
     return f"{CLUSTERS_KEY}, entry {number}{name}"

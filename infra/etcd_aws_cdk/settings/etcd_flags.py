@@ -127,6 +127,7 @@ def with_hash_check(flags: Mapping[str, str], version: tuple[int, ...]) -> Mappi
     if version < (3, 6):
         return {enable_flag: "true", interval_flag: "10m", **flags}
 
+    # Since 3.6, a feature gate enables the check, and the interval's flag has no "experimental-".
     gate = _GATES[enable_flag]
     operator_gates = flags.get("feature-gates", "")
     if enable_flag not in flags and f"{gate}=" not in operator_gates:
@@ -147,19 +148,22 @@ def known_flags(minor: Minor) -> frozenset[str]:
 def flag_problems(flags: Mapping[str, str], minor: Minor) -> Iterator[str]:
     """Yield what to use instead, and why, for each flag that this version lacks or that conflicts with another flag.
 
+    Each message continues the word "expected" in a SettingsError.
+
     Args:
         flags: The values by flag name, without ``--``.
         minor: A minor version such as (3, 6).
     """
     known = known_flags(minor)
-    if not known:
+    if not known:  # there is no list of flags for versions before 3.4
         return
 
+    major_number, minor_number = minor
     gates = flags.get("feature-gates", "")
     for flag, value in flags.items():
         stable_name = flag.removeprefix("experimental-")
         if flag not in known:
-            yield f"{_replacement(flag, value, known)}, because etcd {minor[0]}.{minor[1]} has no flag --{flag}"
+            yield f"{_replacement(flag, value, known)}, because etcd {major_number}.{minor_number} has no flag --{flag}"
         elif stable_name != flag and stable_name in flags and stable_name in known:
             yield f"only --{stable_name} and not --{flag} too, because etcd does not start with both"
         elif flag in _GATES and f"{_GATES[flag]}=" in gates:
@@ -170,7 +174,7 @@ def _replacement(flag: str, value: str, known: frozenset[str]) -> str:
     """Return what to use instead of a flag that is not among the version's known flags. It may be "nothing"."""
     if flag in _GATES and "feature-gates" in known:
         return f"--feature-gates={_GATES[flag]}={value}"
-    if flag == "feature-gates":
+    if flag == "feature-gates":  # before 3.6, each of these features has an experimental flag
         gates = [gate.partition("=")[0] for gate in value.split(",")]
         old_flags = [f"--{old_flag}" for old_flag, gate in _GATES.items() if gate in gates and old_flag in known]
         return " and ".join(old_flags) or "nothing"

@@ -77,7 +77,7 @@ def value_problems(flags: Mapping[str, str], minor: Minor) -> list[str]:
     for flag, value in flags.items():
         if problem := _type_problem(flag, value, minor):
             type_problems.append(problem)
-    if type_problems:
+    if type_problems:  # the rules below assume that each value can be parsed
         return type_problems
 
     stable_flags = {flag.removeprefix("experimental-"): value for flag, value in flags.items()}
@@ -101,6 +101,7 @@ def _type_problem(flag: str, value: str, minor: Minor) -> str | None:
 
 
 def _feature_gates_problem(value: str, minor: Minor) -> str | None:
+    """Return None if each pair in the value sets a known gate to a boolean, and otherwise what was expected."""
     gates = known_gates(minor)
     pair_pattern = f"({'|'.join(gates)})=({_BOOLEAN})"
     if all(re.fullmatch(pair_pattern, pair) for pair in value.split(",") if pair):
@@ -109,6 +110,7 @@ def _feature_gates_problem(value: str, minor: Minor) -> str | None:
 
 
 def _timeout_problems(flags: Mapping[str, str]) -> Iterator[str]:
+    """Yield what was expected if etcd refuses this combination of heartbeat interval and election timeout."""
     heartbeat_ms = whole_number(flags.get("heartbeat-interval", str(_DEFAULT_HEARTBEAT_MS))) or 0
     election_ms = whole_number(flags.get("election-timeout", str(_DEFAULT_ELECTION_MS))) or 0
     if not heartbeat_ms:
@@ -128,7 +130,7 @@ def _combination_problems(flags: Mapping[str, str], minor: Minor) -> Iterator[st
     if persists_checkpoints and not takes_checkpoints:
         yield "lease checkpoints to be enabled too, because etcd cannot persist them otherwise"
 
-    negative_or_zero = r"-.*|[^1-9]+"
+    negative_or_zero = r"-.*|[^1-9]+"  # a duration such as -5m or 0s
     if re.fullmatch(negative_or_zero, flags.get("compact-hash-check-time", "1m")):
         yield "a time above 0 between two hash checks"
 
@@ -151,6 +153,7 @@ def _combination_problems(flags: Mapping[str, str], minor: Minor) -> Iterator[st
 
 
 def _enabled_flags_and_gates(flags: Mapping[str, str]) -> set[str]:
+    """Return the names of the flags and feature gates whose value Go reads as true."""
     gates = dict(pair.split("=") for pair in flags.get("feature-gates", "").split(",") if pair)
     values = {**flags, **gates}
     return {name for name, value in values.items() if value.lower() in {"1", "t", "true"}}

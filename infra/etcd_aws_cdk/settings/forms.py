@@ -33,7 +33,7 @@ _SYNONYMS = {
 
 def normalize(name: str, field: FieldInfo, raw: object) -> object:
     """Return the normal form of a value. A value that is not recognized is left for validation to reject."""
-    if name == "clients":
+    if name == "clients":  # read_clients parses this setting itself
         return raw
     if isinstance(raw, bool):
         return str(raw).lower()  # otherwise pydantic would accept true as the number 1
@@ -77,7 +77,7 @@ def _join_items(name: str, raw: object) -> object:
 
 
 def _format_item(name: str, key: str, value: object) -> str:
-    """Format an entry of a JSON object as ``--flag=value`` or ``role:user``."""
+    """Format an entry of a JSON object as ``--flag=value`` or ``role:user``. A null value gives only the key."""
     if value is None:
         return key
     text = value if isinstance(value, str) else json.dumps(value)
@@ -106,6 +106,7 @@ def _normalize_flags(text: str) -> str:
 
 
 def _apply_marker(marker: object, text: str) -> str:
+    """Normalize a value as one of its setting's annotations (markers.py) says. Other annotations change nothing."""
     match marker:
         case LowerCase():
             return text.lower()
@@ -122,7 +123,7 @@ def _convert_unit(name: str, text: str) -> object:
     If the result would not be a whole number, return the string, which validation then rejects.
     """
     unit = name.rpartition("_")[2]
-    if name.endswith("_mib_s"):
+    if name.endswith("_mib_s"):  # a throughput in MiB/s, and not a number of seconds
         unit = "mib"
         text = text.removesuffix("/s")
 
@@ -143,7 +144,8 @@ def _amount_in(unit: str, text: str) -> float | None:
         return None
     number, typed_unit = size.groups()
     mib = float(number) * _MIB_PER_UNIT[typed_unit.lower()]
-    return mib / _MIB_PER_UNIT[unit[0]]
+    unit_letter = unit[0]  # "m" or "g"
+    return mib / _MIB_PER_UNIT[unit_letter]
 
 
 def _match_choice(field: FieldInfo, text: str) -> str:

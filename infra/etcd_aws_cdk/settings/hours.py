@@ -79,7 +79,7 @@ class Hours(NamedTuple):
         return [(start + self.minutes) % _WEEK for start in self.starts]
 
     def contain(self, window: "Window") -> bool:
-        """Whether a maintenance window has the same time zone, and always begins while the cluster runs."""
+        """Whether a maintenance window has the same time zone, and always begins well within the working hours."""
         has_time = all(self._has_time_for_maintenance(window_start) for window_start in window.starts)
         return has_time and window.time_zone == self.time_zone
 
@@ -128,6 +128,7 @@ def is_canonical(time_zone: str) -> bool:
     Auto Scaling is documented to accept only canonical names.
     """
     table = resources.files("tzdata").joinpath("zoneinfo", "zone.tab").read_text(encoding="utf-8")
+    # The table lists the zones of all countries by names such as Europe/Berlin. Zones such as Etc/UTC have no country.
     return time_zone.startswith("Etc/") or time_zone in re.findall(r"\t(\w+/\S+)", table)
 
 
@@ -168,12 +169,14 @@ def _parse_clock(text: str) -> int:
     minute = numbers[1] if len(numbers) > 1 else "00"
     total = int(hour) * _HOUR + int(minute)
 
+    # 1:00 to 12:59 with am or pm, and otherwise 0:00 to 24:00.
     valid_range = range(_HOUR, 13 * _HOUR) if _has_am_or_pm(text) else range(_DAY + 1)
     if total not in valid_range or not re.fullmatch("[0-5][0-9]", minute):
         raise HoursError(f"a time such as 7:00, 19:30 or 5pm in place of {text!r}")
 
     if not _has_am_or_pm(text):
         return total
+    # The remainder turns the hour 12 into 0: 12am is midnight, and 12pm is noon.
     if text.lower().endswith("pm"):
         return total % _NOON + _NOON
     return total % _NOON
@@ -205,6 +208,6 @@ def _parse_day(word: str) -> int:
 
 def _parse_time_zone(text: str) -> str:
     zone = read_time_zone(text)
-    if zone is None or zone.name is None:
+    if zone is None or zone.name is None:  # a schedule needs an IANA name, which an offset such as +05:30 lacks
         raise HoursError(f"a time zone such as Europe/Berlin, America/Chicago or UTC+1 in place of {text!r}")
     return zone.name

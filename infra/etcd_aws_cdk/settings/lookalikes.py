@@ -56,6 +56,7 @@ def lookalikes(context: Mapping[str, Any]) -> Iterator[Lookalike]:
 
 
 def _nested_lookalikes(outer_key: str, nested: Mapping[Any, Any]) -> Iterator[Lookalike]:
+    """Yield the keys that resemble a setting in an object such as ``"etcd": {"size": 5}``."""
     for key, value in nested.items():
         setting = closest_setting(str(key), cutoff=0.8)
         if setting:
@@ -63,6 +64,10 @@ def _nested_lookalikes(outer_key: str, nested: Mapping[Any, Any]) -> Iterator[Lo
 
 
 def _is_certainly_a_setting(key: str) -> bool:
+    """Whether a key without the exact prefix must have been meant as a setting, and not for the user's own code.
+
+    That is so for a setting's name with a misspelled prefix, and for a few reserved names without any prefix.
+    """
     if squashed(key).startswith("etcd"):
         return _matches_a_setting(key)
     is_camel_case = re.search("[a-z][A-Z]", key) is not None  # the usual spelling of other apps' keys

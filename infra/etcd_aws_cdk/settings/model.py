@@ -77,7 +77,7 @@ def problem(key: str, value: object, expected: str) -> str:
 
 def _string(default: str, pattern: str, expected: str, **field_options: Any) -> Any:  # noqa: ANN401 - as pydantic.Field
     """Declare a string setting that must match a pattern. ``expected`` describes the pattern for error messages."""
-    may_be_empty = pattern.startswith("|")
+    may_be_empty = pattern.startswith("|")  # its first alternative is the empty string
     title = f"{expected}, or empty" if may_be_empty else expected
     return Field(default, pattern=f"^({pattern})$", title=title, **field_options)
 
@@ -115,7 +115,7 @@ def _to_tag_list(raw: object) -> object:
 
 def _validate_cidr(value: str) -> str:
     if "/" not in value or ipaddress.IPv4Network(value).prefixlen not in range(16, 25):
-        raise ValueError
+        raise ValueError  # without a message, because the error shows the setting's title
     return value
 
 
@@ -477,6 +477,7 @@ class Settings(
     @property
     def alarm_emails(self) -> tuple[str, ...]:
         """The addresses in ``alarm_email``, without duplicates."""
+        # The part before the @ may contain a comma, so the value cannot be split at each comma.
         addresses = re.findall("(?:^|,)([^@]+@[^,]+)", self.alarm_email)
         if not addresses and self.alarm_email:  # a CDK token, which is resolved during the deployment
             return (self.alarm_email,)
@@ -530,7 +531,7 @@ class Settings(
     def all_clients(self) -> tuple[Client, ...]:
         """The clients in ``client_roles`` and in ``clients``."""
         pairs = (entry.partition(":") for entry in self.client_roles.split(",") if entry)
-        role_clients = dict.fromkeys(Client(role, user) for role, _, user in pairs)
+        role_clients = dict.fromkeys(Client(role, user) for role, _, user in pairs)  # without duplicates
         return (*role_clients, *self.clients)
 
     @property
@@ -559,7 +560,7 @@ class Settings(
 
 
 def marked(kind: type[_Marker]) -> dict[str, _Marker]:
-    """Return the settings that have a marker of this kind, each with its marker."""
+    """Return the settings that are annotated with this class of markers.py, each with its annotation."""
     markers = {}
     for name, field in Settings.model_fields.items():
         for marker in field.metadata:
@@ -577,6 +578,7 @@ def expected(field: FieldInfo) -> str:
     if choices := get_args(field.annotation):
         return f"one of {', '.join(map(str, choices))}"
 
+    # Every other setting is an integer with both limits.
     (minimum,) = (constraint.ge for constraint in field.metadata if hasattr(constraint, "ge"))
     (maximum,) = (constraint.le for constraint in field.metadata if hasattr(constraint, "le"))
     return f"a whole number from {minimum} to {maximum}"

@@ -59,7 +59,7 @@ def _validation_problems(error: ValidationError, raw_values: Mapping[str, Any]) 
     """Yield one line for each setting that pydantic has rejected."""
     causes = {}
     for details in error.errors():
-        key = str(details["loc"][0])
+        key = str(details["loc"][0])  # the error's location begins with the setting's name
         causes[key] = details.get("ctx", {}).get("error")  # the exception of one of our validators, if any
 
     for key, cause in causes.items():
@@ -96,7 +96,7 @@ def _is_oversized(key: str, raw: object) -> bool:
             if characters > _MAX_CHARACTERS or is_huge_number:
                 return True
         level = [child for value in level for child in _children(value)]
-    return bool(level)
+    return bool(level)  # values that remain are nested too deeply
 
 
 def _children(value: object) -> Iterable[object]:

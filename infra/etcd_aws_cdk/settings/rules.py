@@ -154,6 +154,7 @@ def _explicitly_set(settings: Settings, keys: Iterable[str]) -> list[str]:
 
 
 def _new_group_conflicts(settings: Settings) -> Iterator[Conflict]:
+    """A group that the stack creates has stricter rules for its name, and takes no settings of attached groups."""
     if not _NEW_GROUP_NAME.fullmatch(settings.cluster_name):
         yield Conflict("cluster_name", expected(ClusterSettings.model_fields["cluster_name"]))
     for key in _explicitly_set(settings, AttachSettings.model_fields.keys() - {"attach"}):
@@ -161,6 +162,7 @@ def _new_group_conflicts(settings: Settings) -> Iterator[Conflict]:
 
 
 def _attached_group_conflicts(settings: Settings) -> Iterator[Conflict]:
+    """An existing group must be described completely, and the stack cannot configure its instances."""
     because_attached = f"because {KEY_PREFIX}attach is true"
     if not settings.vpc_id:
         yield Conflict("vpc_id", f"the VPC of the group's instances, {because_attached}")
@@ -229,7 +231,7 @@ def _network_conflicts(settings: Settings) -> Iterator[Conflict]:
     if settings.create_vpc_endpoints and settings.egress != "endpoints":
         yield Conflict("create_vpc_endpoints", f"{KEY_PREFIX}egress=endpoints too")
     needed = needed_endpoints(settings)
-    unneeded = set(settings.create_vpc_endpoints.split(",")) - {"", "all", *needed}
+    unneeded = set(settings.create_vpc_endpoints.split(",")) - {"", "all", *needed}  # an empty setting splits into ""
     if unneeded:
         yield Conflict("create_vpc_endpoints", f"only the endpoints that this cluster needs: {', '.join(needed)}")
 
@@ -255,7 +257,7 @@ def _port_conflicts(settings: Settings) -> Iterator[Conflict]:
 
 
 def _release_conflicts(settings: Settings) -> Iterator[Conflict]:
-    """The etcd release must be downloadable, tested, safe and verifiable."""
+    """The etcd release must be downloadable, tested, safe and verifiable, and support ``tls_transition`` if set."""
     is_in_s3 = settings.copies_etcd or settings.etcd_url.startswith("s3://")
     if settings.egress == "endpoints" and not settings.attach and not is_in_s3:
         yield Conflict("etcd_url", f"the default or an s3:// URL, because {_NO_INTERNET}")
@@ -277,6 +279,7 @@ def _release_conflicts(settings: Settings) -> Iterator[Conflict]:
         )
 
     major, minor, patch = release(version)
+    # SERVES_BOTH_SINCE has the first patch releases of 3.4 and 3.5. Later minor versions can do it from the start.
     serves_both_schemes = (major, minor) >= (3, 4) and patch >= SERVES_BOTH_SINCE.get((major, minor), 0)
     if settings.tls_transition and not serves_both_schemes:
         yield Conflict(
@@ -292,6 +295,7 @@ def _is_tested(version: str) -> bool:
 
 
 def _flag_conflicts(settings: Settings) -> Iterator[Conflict]:
+    """Refuse flags that the stack controls, flags that this etcd version lacks, and values that etcd refuses."""
     unreserved_flags = dict(settings.etcd_flag_values)
     for flag in settings.etcd_flag_values:
         for pattern, key in _RESERVED_FLAGS.items():
@@ -376,6 +380,7 @@ def _instance_family(settings: Settings) -> str:
 
 
 def _backup_conflicts(settings: Settings) -> Iterator[Conflict]:
+    """Without backups, refuse the settings that need them. With backups, a restore must be possible and safe."""
     if not settings.backup_interval_min:
         for key in marked(NeedsBackups):
             if value := getattr(settings, key):
@@ -389,8 +394,9 @@ def _backup_conflicts(settings: Settings) -> Iterator[Conflict]:
 
     version = settings.etcd_version
     major, minor, patch = release(version)
-    is_already_refused = version in LOSE_WRITES or not _is_tested(version)
-    min_restorable_patch = RESTORABLE_SINCE.get((major, minor), 1000)  # no release of other minor versions
+    is_already_refused = version in LOSE_WRITES or not _is_tested(version)  # by _release_conflicts
+    # Other minor versions cannot restore at all, so their default is higher than any patch release.
+    min_restorable_patch = RESTORABLE_SINCE.get((major, minor), 1000)
     if not is_already_refused and patch < min_restorable_patch:
         yield Conflict(
             "backup_interval_min",
@@ -402,7 +408,7 @@ def _backup_conflicts(settings: Settings) -> Iterator[Conflict]:
 
 
 def _maintenance_conflicts(settings: Settings) -> Iterator[Conflict]:
-    if not settings.maintenance_window or settings.attach:
+    if not settings.maintenance_window or settings.attach:  # _attached_group_conflicts refuses any window
         return
     if settings.ami_id:
         yield Conflict("maintenance_window", f"nothing, because {KEY_PREFIX}ami_id pins the image")
@@ -447,7 +453,8 @@ def _tag_conflicts(settings: Settings) -> Iterator[Conflict]:
 
 
 def _auth_conflicts(settings: Settings) -> Iterator[Conflict]:
-    if not settings.auth or settings.attach:
+    """Authentication needs an etcd release that enforces permissions correctly."""
+    if not settings.auth or settings.attach:  # _attached_group_conflicts refuses auth for an attached group
         return
     if reason := permissions_problem(settings.etcd_version):
         yield Conflict("etcd_version", f"a newer release with {KEY_PREFIX}auth=true, because {reason}")
@@ -466,6 +473,7 @@ def _certificate_conflicts(settings: Settings) -> Iterator[Conflict]:
 
 
 def _own_pki_conflicts(settings: Settings) -> Iterator[Conflict]:
+    """With ``pki=own``, the user provides the controller's certificate, and the hosts must not be able to read it."""
     if settings.client_roles:
         yield Conflict("client_roles", f"nothing, because with {KEY_PREFIX}pki=own the stack issues no certificates")
     if settings.etcd_client_scheme == "https" and not settings.controller_tls_source:

@@ -73,12 +73,15 @@ def retention_warning(settings: Settings) -> str | None:
 
 
 def snapshot_count(settings: Settings) -> int:
-    """Return a ``--snapshot-count`` with which etcd's log fits the volume, even if every entry has the maximum size."""
+    """Return a ``--snapshot-count`` with which etcd's log fits the volume, even if every entry has the maximum size.
+
+    That flag is the number of write-ahead log entries after which etcd may discard old ones. It is not about backups.
+    """
     return min(_MAX_ENTRIES, _entries_that_fit(settings) or _MAX_ENTRIES)
 
 
 def log_warning(settings: Settings) -> str | None:
-    """Return a warning if the user's own ``--snapshot-count`` lets the log fill the volume; None otherwise."""
+    """Return a warning if the user's own ``--snapshot-count`` lets etcd's write-ahead log fill the volume."""
     count = whole_number(settings.etcd_flag_values.get("snapshot-count", ""))
     max_count = _entries_that_fit(settings)
     if not count or not max_count or count <= max_count:
@@ -93,7 +96,7 @@ def log_warning(settings: Settings) -> str | None:
 def _entries_that_fit(settings: Settings) -> int | None:
     """Return how many log entries of the maximum size fit the volume, or None if its size is unknown."""
     key = data_volume_setting(settings)
-    if key is None:
+    if key is None:  # an attached group, or an instance store
         return None  # no limit is needed for an instance store: the smallest has 59 GB
 
     free_mib = usable_mib(getattr(settings, key)) - _reserved_mib(settings)

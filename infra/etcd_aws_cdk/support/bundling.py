@@ -79,7 +79,7 @@ class _Bundling:
 
 
 def fill(output: Path, source: Path, lock: str, settings: Settings) -> None:
-    """Put a function's code and its packages into a folder, and compile them."""
+    """Put the code in ``source``, and the packages in its lock file ``lock``, into ``output``, and compile them."""
     options = (*_pip_options(settings), f"--requirement={source / lock}", f"--target={output}")
     _run([sys.executable, "-m", "pip", "install", *options])
     shutil.copytree(source, output, dirs_exist_ok=True, ignore=shutil.ignore_patterns("requirements*", *_CACHES))

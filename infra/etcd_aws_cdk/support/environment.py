@@ -25,7 +25,9 @@ _MAX_SNAPSHOT_DURATION_MIN = 15
 def function_environment(settings: Settings, domain: dict[str, str] | None = None) -> dict[str, str]:
     """Return the environment of a function that calls members.
 
-    The keys are the fields of ``FunctionSettings``. Add no key to ``SETTINGS``: ``api/settings.py`` says why.
+    ``SETTINGS`` and ``MORE_SETTINGS`` are JSON objects with the fields of ``FunctionSettings``. Add new keys only to
+    ``MORE_SETTINGS``: a rollback briefly runs old code with this environment, and releases up to 0.3.0 fail on an
+    unknown key in ``SETTINGS``.
     """
     signer = signer_name(settings.cluster_name) if settings.has_signer else ""
     backup_function = backup_name(settings.cluster_name) if settings.backup_interval_min else ""
@@ -66,7 +68,8 @@ def function_environment(settings: Settings, domain: dict[str, str] | None = Non
 
 def _policy(settings: Settings) -> dict[str, Any]:
     """Return the fields of the controller's ``Policy``."""
-    oldest_recovery_s = 0  # a lost cluster is not restored automatically
+    # A lost cluster is restored automatically if its newest snapshot was at most this old at the loss. 0: never.
+    oldest_recovery_s = 0
     if settings.restore_lost_cluster:
         oldest_recovery_s = (settings.backup_interval_min + _MAX_SNAPSHOT_DURATION_MIN) * 60
 

@@ -9,7 +9,7 @@ _SHORT_TIMEOUTS = Config(connect_timeout=2, read_timeout=5, retries={"total_max_
 
 
 def memory_limit_notice(session: Session, stack_name: str) -> str | None:
-    """Return the remedy for Lambda's memory limit if the stack has not been created yet. This only reads.
+    """Return the remedy for Lambda's memory limit if the stack is new or its creation has failed. This only reads.
 
     No API returns that limit, and Lambda's refusal of the first function does not name our setting.
     """
@@ -18,7 +18,7 @@ def memory_limit_notice(session: Session, stack_name: str) -> str | None:
         (stack,) = cloudformation.describe_stacks(StackName=stack_name)["Stacks"]
         is_first_deployment = stack["StackStatus"] in _FAILED_CREATION
     except (BotoCoreError, ClientError) as error:
-        is_first_deployment = "does not exist" in str(error)
+        is_first_deployment = "does not exist" in str(error)  # after any other error, give no advice
 
     if not is_first_deployment:
         return None

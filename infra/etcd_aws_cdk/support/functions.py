@@ -85,7 +85,7 @@ class Functions:
 
     @property
     def etcd_clients(self) -> Sequence[lambda_.Function]:
-        """The functions that call etcd. Each needs a certificate."""
+        """The functions that call etcd, in the order of ``Handler``. With https, each needs a certificate."""
         return [self._etcd_clients[handler] for handler in Handler if handler in self._etcd_clients]
 
     def add(self, scope: Construct, handler: Handler, **properties: Any) -> lambda_.Function:
@@ -127,7 +127,11 @@ class Functions:
         domain: dict[str, str] | None = None,
         **properties: Any,
     ) -> lambda_.Function:
-        """Create a function that calls etcd. It gets the cluster's settings, and a certificate."""
+        """Create a function that calls etcd. It gets the cluster's settings, and is added to ``etcd_clients``.
+
+        Args:
+            domain: The cluster's DNS zone and name, for a function that writes DNS records.
+        """
         variables = function_environment(self.settings, domain)
         variables.update(environment or {})
         function = self.add_in_vpc(scope, handler, environment=variables, **properties)
@@ -154,7 +158,10 @@ def allow_parameter(function: lambda_.Function, name: str) -> None:
 
 
 def allow_parameters(function: lambda_.Function, actions: list[str], cluster_name: str) -> None:
-    """Allow a function to call Parameter Store for the parameters of one cluster."""
+    """Allow a function to call Parameter Store for the parameters of one cluster.
+
+    To allow only some of them, add a path to ``cluster_name``, as in ``orders/generations``.
+    """
     parameters = Stack.of(function).format_arn(
         service="ssm", resource="parameter", resource_name=f"{parameter_prefix(cluster_name)[1:]}/*"
     )

@@ -23,6 +23,7 @@ def acknowledge(construct: IConstruct, rule: str, reason: str) -> None:
 def acknowledge_wildcard(role: IConstruct, resource: str, reason: str) -> None:
     """Accept a resource ARN with a wildcard in a role's policy. The ARN may contain CDK tokens."""
     resolved = cdk.Stack.of(role).resolve(resource)
+    # An ARN with tokens resolves to {"Fn::Join": [separator, parts]}.
     parts = [resolved] if isinstance(resolved, str) else resolved["Fn::Join"][1]
     arn = "".join(_as_substitution(part) for part in parts)
 

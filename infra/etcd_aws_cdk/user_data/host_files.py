@@ -99,8 +99,8 @@ def etcd_sha256(settings: Settings, architecture: str) -> str:
 def host_files(settings: Settings, *, architecture: str) -> tuple[HostFile, ...]:
     """Return the files for a processor, with placeholders for the values of :class:`DeployTimeValues`."""
     library, programs = _directories(settings)
-    extra_wants = " docker.service" if _runs_in_container(settings) else ""
-    data_volume_gib = settings.data_volume_gib if settings.data_volume == "ebs" else 0
+    extra_wants = " docker.service" if _runs_in_container(settings) else ""  # for the units' Wants= and After=
+    data_volume_gib = settings.data_volume_gib if settings.data_volume == "ebs" else 0  # 0: a disk of any size
     template_fields = {
         "agent": _agent_command(settings),
         "cluster_name": settings.cluster_name,
@@ -114,6 +114,7 @@ def host_files(settings: Settings, *, architecture: str) -> tuple[HostFile, ...]
     }
 
     def unit(name: str, *, is_started: bool = False) -> HostFile:
+        """Return a systemd unit from the folder ``files``, where it is either a plain file or a template."""
         if (_FILES / name).exists():
             text = _read_minified(name)
         else:
@@ -135,6 +136,7 @@ def host_files(settings: Settings, *, architecture: str) -> tuple[HostFile, ...]
             unit("etcd-data-volume.service"),
             unit("var-lib-etcd.mount"),
         ]
+    # These units renew the certificates. They are not needed if the machine image provides the certificates.
     if settings.has_signer or (settings.uses_tls and settings.host_tls_source):
         files += [unit("etcd-certificates.service"), unit("etcd-certificates.timer", is_started=True)]
     if settings.member_logs:
@@ -154,7 +156,7 @@ def agent_environment(settings: Settings, architecture: str) -> dict[str, str | 
         "ETCD_CLIENT_SCHEME": settings.etcd_client_scheme,
         "ETCD_PEER_SCHEME": settings.etcd_peer_scheme,
         "ETCD_CLIENT_PORT": settings.etcd_client_port,
-        "ETCD_SERVER_PORT": settings.etcd_peer_port,
+        "ETCD_SERVER_PORT": settings.etcd_peer_port,  # the agent's name for the peer port
         "ETCD_QUOTA_BACKEND_BYTES": settings.quota_mib * 1024**2,
         # https://etcd.io/docs/v3.5/op-guide/maintenance/#auto-compaction
         "ETCD_AUTO_COMPACTION_MODE": "periodic",
