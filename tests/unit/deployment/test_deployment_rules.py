@@ -66,8 +66,10 @@ def test_any_patch_release_and_the_next_minor_version_may_be_deployed(running: s
         (
             ["3.5.30", "3.5.25"],
             "3.6.0",
-            "3.5.26 or a later patch release (https://etcd.io/blog/2025/zombie_members_upgrade/); "
-            "these do not: i-01 3.5.25.",
+            (
+                "3.5.26 or a later patch release (https://etcd.io/blog/2025/zombie_members_upgrade/); "
+                "these do not: i-01 3.5.25."
+            ),
         ),
         (["3.6.10"] * 3, "3.7.0", "3.6.11 or a later patch release"),
     ],
