@@ -90,7 +90,7 @@ class Certificates:
             NoCertificateError: an AWS call failed, or the signer refused.
             UnusableCertificatesError: the certificates in HOST_TLS_SOURCE are invalid. The files stay as they are.
         """
-        source = self._settings.source
+        source = self._settings.tls_source
         try:
             files = self._from_source(source) if source else self._from_signer(with_new_key=with_new_key)
         except ReadError as error:

@@ -36,7 +36,7 @@ def inspect(data_dir: Path, peers_file: Path, identity: Identity) -> Local:
     has_wal = _has_wal(data_dir)
     marker = _read_marker(marker_path(data_dir))
     peers_lines = (read(peers_file) or "").splitlines()
-    return Local(has_wal=has_wal, marker=marker, has_own_file=f"ETCD_NAME={identity.instance_id}" in peers_lines)
+    return Local(has_wal=has_wal, marker=marker, has_own_peers_file=f"ETCD_NAME={identity.instance_id}" in peers_lines)
 
 
 def write_marker(data_dir: Path, marker: Marker) -> None:

@@ -30,10 +30,10 @@ class Absent(NamedTuple):
 
 
 class Unreadable(NamedTuple):
-    """Reading the record has failed for `for_s` seconds. This says nothing about the cluster."""
+    """Reading the record has failed for `failing_for_s` seconds. This says nothing about the cluster."""
 
     problem: str
-    for_s: float
+    failing_for_s: float
 
 
 ReadResult = Union[Record, Absent, Unreadable, RecordError]
@@ -56,12 +56,12 @@ class Local(NamedTuple):
     Attributes:
         has_wal: there is a write-ahead log, so etcd has run here.
         marker: the marker beside the data directory, or None.
-        has_own_file: the peers file names this instance. A file that came with an image names another instance.
+        has_own_peers_file: the peers file names this instance. A file that came with an image names another instance.
     """
 
     has_wal: bool
     marker: Marker | None
-    has_own_file: bool
+    has_own_peers_file: bool
 
 
 class Action(enum.Enum):
@@ -95,7 +95,7 @@ class Decision(NamedTuple):
 
 def plan_member(result: ReadResult, identity: Identity, local: Local) -> Decision:
     """Decide what to do on a member of the cluster. A retired record, whose cluster has ended, counts as absent."""
-    can_restart = local.has_wal and local.has_own_file
+    can_restart = local.has_wal and local.has_own_peers_file
     if isinstance(result, (RecordError, Unreadable)):
         return _without_record(result, may_keep=can_restart)
     if isinstance(result, Absent) or result.state == "retired":
@@ -109,19 +109,19 @@ def plan_member(result: ReadResult, identity: Identity, local: Local) -> Decisio
     return _listed(result, own, identity, local)
 
 
-def plan_proxy(result: ReadResult, *, has_own_file: bool) -> Decision:
+def plan_proxy(result: ReadResult, *, has_own_peers_file: bool) -> Decision:
     """Decide what to do on an etcd proxy. A proxy stores no keys, so writing its peers file is always safe.
 
-    `has_own_file` is whether the existing peers file names this instance. A retired record, whose cluster has ended,
-    counts as having no members.
+    `has_own_peers_file` is whether the existing peers file names this instance. A record in the state "retired"
+    describes a cluster that has ended, so it counts as having no members.
     """
     if isinstance(result, (RecordError, Unreadable)):
-        return _without_record(result, may_keep=has_own_file)
+        return _without_record(result, may_keep=has_own_peers_file)
 
     members = result.members if isinstance(result, Record) and result.state != "retired" else ()
     if any(not member.learner for member in members):
         return Decision(Action.WRITE, "the record lists voters")
-    if has_own_file:
+    if has_own_peers_file:
         return Decision(Action.KEEP, "the record lists no voters")
     return Decision(Action.WAIT, "the record lists no voters yet", ExitCode.NOT_LISTED_IN_TIME)
 
@@ -133,7 +133,7 @@ def _without_record(result: RecordError | Unreadable, *, may_keep: bool) -> Deci
             return Decision(Action.KEEP, str(result))
         return _refuse(result.exit_code, str(result))
 
-    if may_keep and result.for_s >= MAX_OUTAGE_WAIT_S:
+    if may_keep and result.failing_for_s >= MAX_OUTAGE_WAIT_S:
         return Decision(Action.KEEP, f"the record cannot be read: {result.problem}")
     return Decision(Action.WAIT, result.problem, ExitCode.RECORD_NOT_READ_IN_TIME)
 
@@ -189,7 +189,7 @@ def _listed_not_started(record: Record, own: Member, local: Local) -> Decision:
     if local.marker == marker:
         reason = "the record lists this member, and the local data belongs to it"
         return Decision(Action.WRITE, reason, state=state, marker=marker)
-    if state == "new" and local.has_own_file:
+    if state == "new" and local.has_own_peers_file:
         # The peers file names this instance, so it was a member before. If the record is wrong, moving its data aside
         # would lose the cluster.
         return _refuse(

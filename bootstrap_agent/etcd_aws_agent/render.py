@@ -100,7 +100,7 @@ def _listen_client_urls(identity: Identity, settings: Settings) -> str:
 
     # With both schemes on one port, etcd before 3.4.25 and 3.5.8 may not serve gRPC over http:
     # https://github.com/etcd-io/etcd/issues/15495
-    schemes = ("http", "https") if settings.is_transition else (settings.client_scheme,)
+    schemes = ("http", "https") if settings.in_tls_transition else (settings.client_scheme,)
     return ",".join(f"{scheme}://{address}:{settings.client_port}" for address in addresses for scheme in schemes)
 
 
@@ -115,7 +115,7 @@ def _tls_variables(settings: Settings) -> dict[str, str]:
         variables[f"{prefix}_KEY_FILE"] = str(settings.pki_dir / "host.key")
         variables[f"{prefix}_TRUSTED_CA_FILE"] = str(settings.pki_dir / "ca.crt")
         variables[f"{prefix}_CLIENT_CERT_AUTH"] = "true"
-    if settings.checks_peers:
+    if settings.checks_peer_cn:
         variables["ETCD_PEER_CERT_ALLOWED_CN"] = MEMBER_CN
     return variables
 

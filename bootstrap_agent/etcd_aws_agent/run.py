@@ -69,7 +69,7 @@ class Agent:
         result = self._read_record()
         local = disk.inspect(self.settings.data_dir, self.settings.peers_file, self._identity)
         if self.settings.is_proxy:
-            decision = plan_proxy(result, has_own_file=local.has_own_file)
+            decision = plan_proxy(result, has_own_peers_file=local.has_own_peers_file)
         else:
             decision = plan_member(result, self._identity, local)
 
@@ -101,7 +101,7 @@ class Agent:
             if not self._failures:
                 self._failing_since = now
             self._failures += 1
-            return Unreadable(str(error), for_s=now - self._failing_since)
+            return Unreadable(str(error), failing_for_s=now - self._failing_since)
 
         self._failures = 0
         return result

@@ -92,7 +92,7 @@ class Settings:
         deadline_s: how long to wait, in seconds; None means forever.
         ignored: variables of the bash container that are set but have no effect.
         signer: the function that issues certificates.
-        source: the secret or parameter that holds the user's own certificates.
+        tls_source: the secret or parameter that holds the user's own certificates.
     """
 
     def __init__(self, environ: Mapping[str, str], *, is_client: bool = False) -> None:
@@ -120,11 +120,11 @@ class Settings:
         self.deadline_s = float(values["AGENT_DEADLINE_S"]) or None
 
         self.signer = values["CERTIFICATE_SIGNER"]
-        self.source = values["HOST_TLS_SOURCE"]
+        self.tls_source = values["HOST_TLS_SOURCE"]
         self.pki_dir = Path(values["ETCD_PKI_DIR"])
         self.user = values["ETCD_USER"]
-        self.is_transition = values["ETCD_TLS_TRANSITION"] == "on"
-        self.checks_peers = values["ETCD_PEER_CN_CHECK"] == "on"
+        self.in_tls_transition = values["ETCD_TLS_TRANSITION"] == "on"
+        self.checks_peer_cn = values["ETCD_PEER_CN_CHECK"] == "on"
 
         region = environ.get("AWS_REGION") or environ.get("AWS_DEFAULT_REGION") or ""
         self.region = _unquote(region) or None
@@ -134,24 +134,24 @@ class Settings:
         self._check_combinations()
 
     def _check_combinations(self) -> None:
-        if self.signer and self.source:
+        if self.signer and self.tls_source:
             raise SettingsError("CERTIFICATE_SIGNER and HOST_TLS_SOURCE are both set; set only one of them")
         if self.signer and self.is_proxy:
             raise SettingsError(
                 "CERTIFICATE_SIGNER cannot be used with PROXY_ASG, because the signer issues host certificates "
                 "only to members; set HOST_TLS_SOURCE instead"
             )
-        if self.checks_peers and not self.signer:
+        if self.checks_peer_cn and not self.signer:
             raise SettingsError("ETCD_PEER_CN_CHECK=on requires CERTIFICATE_SIGNER")
-        if self.checks_peers and self.has_minimal_keys:
+        if self.checks_peer_cn and self.has_minimal_keys:
             raise SettingsError("ETCD_PEER_CN_CHECK=on requires ETCD_PEERS_KEYS=all")
-        if self.is_transition and self.has_minimal_keys:
+        if self.in_tls_transition and self.has_minimal_keys:
             raise SettingsError("ETCD_TLS_TRANSITION=on requires ETCD_PEERS_KEYS=all")
 
     @property
     def has_certificates(self) -> bool:
         """Whether this host gets certificates."""
-        return bool(self.signer or self.source)
+        return bool(self.signer or self.tls_source)
 
 
 def record_parameter(cluster_name: str) -> str:

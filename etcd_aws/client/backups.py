@@ -47,9 +47,9 @@ class Snapshot(NamedTuple):
     @property
     def name(self) -> str:
         """The name that selects exactly this snapshot in ``etcd-aws restore``."""
-        return name_of(self.sent())
+        return name_of(self.as_payload())
 
-    def sent(self) -> payloads.Snapshot:
+    def as_payload(self) -> payloads.Snapshot:
         """Return the snapshot as a payload for the backup function."""
         return payloads.Snapshot(time=self.time, key=self.key, version=self.version, bytes=self.bytes)
 
@@ -63,7 +63,7 @@ class RestorePoint(NamedTuple):
         complete_until: The data contains every write that was acknowledged before this time; empty if unknown.
         cluster: The cluster's ID; empty if unknown.
         revision: The data's newest revision; 0 if unknown.
-        is_assembled: Whether a new snapshot has to be built from ``snapshot`` and the changes up to ``revision``.
+        needs_assembly: Whether a new snapshot has to be built from ``snapshot`` and the changes up to ``revision``.
         notes: Remarks to show to the operator.
         suspects: The objects of this restore point that have failed verification.
         origin: Where the snapshot came from. Empty if it is the cluster's own; None if the function does not report it.
@@ -77,7 +77,7 @@ class RestorePoint(NamedTuple):
     time: str
     cluster: str = ""
     revision: int = 0
-    is_assembled: bool = False
+    needs_assembly: bool = False
     notes: Sequence[str] = ()
     suspects: Sequence[str] = ()
     origin: str | None = ""
@@ -95,7 +95,7 @@ class RestorePoint(NamedTuple):
     @property
     def source(self) -> tuple[str, int]:
         """Identifies the data: the snapshot's version, and the revision up to which changes are added (0 for none)."""
-        added_until = self.revision if self.is_assembled else 0
+        added_until = self.revision if self.needs_assembly else 0
         return self.snapshot.version, added_until
 
 
@@ -175,7 +175,9 @@ class BackupClient:
     def list_with_origins(self) -> Sequence[payloads.ListedSnapshot]:
         """Return the snapshots that are kept, the newest first, each with its origin if the function reports that."""
         listed = self._call(operations.ListWithOrigins())
-        return [payloads.ListedSnapshot(**_snapshot(entry).sent(), origin=entry.get("origin")) for entry in listed]
+        return [
+            payloads.ListedSnapshot(**_snapshot(entry).as_payload(), origin=entry.get("origin")) for entry in listed
+        ]
 
     def find(self, selection: payloads.Selection) -> RestorePoint:
         """Return the restore point that matches the operator's selection.
@@ -188,7 +190,7 @@ class BackupClient:
         point = self._select_from(response, selection) if isinstance(response, list) else _restore_point(response)
 
         if "revision" in selection:
-            return point._replace(is_assembled=True, is_exact=True)
+            return point._replace(needs_assembly=True, is_exact=True)
         return point
 
     def has_quorum(self) -> bool:
@@ -226,7 +228,7 @@ class BackupClient:
 
     def _with_changes(self, snapshot: Snapshot, until: float | None) -> RestorePoint:
         """Return the restore point of a snapshot and the changes up to a time. None means all changes."""
-        response = self._call(operations.FindRestorePoint({"snapshot": snapshot.sent(), "until": until}))
+        response = self._call(operations.FindRestorePoint({"snapshot": snapshot.as_payload(), "until": until}))
         if isinstance(response, list):  # functions up to 0.2.0 have no continuous backup
             return RestorePoint(snapshot, snapshot.time, origin=None)
         return _restore_point(response)
@@ -253,11 +255,11 @@ class BackupClient:
 
     def assembled(self, point: RestorePoint) -> Snapshot:
         """Return a single snapshot with a restore point's data. If changes have to be added, the function builds it."""
-        if not point.is_assembled:
+        if not point.needs_assembly:
             return point.snapshot
         with _suggesting_snapshot_only(self._cluster, point.snapshot):
             search = payloads.Search(
-                snapshot=point.snapshot.sent(), revision=point.revision, or_later=not point.is_exact
+                snapshot=point.snapshot.as_payload(), revision=point.revision, or_later=not point.is_exact
             )
             return _snapshot(self._call(operations.AssembleSnapshot(search)))
 
@@ -272,7 +274,9 @@ class BackupClient:
         """
         snapshot = self.assembled(point)
         try:
-            inspection: payloads.Inspection = self._call(operations.InspectSnapshot(snapshot.sent(), any_origin=True))
+            inspection: payloads.Inspection = self._call(
+                operations.InspectSnapshot(snapshot.as_payload(), any_origin=True)
+            )
         except FunctionFailedError as error:
             # After an AwsError the snapshot may be unreadable for the new instances too.
             if consent is None or error.error_type == "AwsError":
@@ -315,7 +319,7 @@ def _restore_point(report: payloads.RestorePointReport) -> RestorePoint:
         time=report["time"],
         cluster=report["cluster"],
         revision=report["revision"],
-        is_assembled=report["pieces"] > 0,
+        needs_assembly=report["pieces"] > 0,
         notes=report["notes"],
         suspects=report["doubts"],
         origin=report.get("origin"),

@@ -23,11 +23,13 @@ class Progress:
     """Shows the progress of one cluster.
 
     Args:
-        patience: Multiplies the timeout. The default timeout is long enough for one restore.
+        timeout_factor: Multiplies the timeout. The default timeout is long enough for one restore.
     """
 
-    def __init__(self, read_status: Callable[[], Status], say: Callable[[str], object], *, patience: int = 1) -> None:
-        self._timeout_s = patience * _TIMEOUT_S
+    def __init__(
+        self, read_status: Callable[[], Status], say: Callable[[str], object], *, timeout_factor: int = 1
+    ) -> None:
+        self._timeout_s = timeout_factor * _TIMEOUT_S
         self._read_status = read_status
         self._say = say
 

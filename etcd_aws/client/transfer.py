@@ -258,7 +258,9 @@ class Transfers:
             versions = [version for version in versions if version["Key"] != _STAGED]
         versions.sort(key=lambda version: version["LastModified"], reverse=True)
         snapshots = [
-            Snapshot(_as_time(version["LastModified"]), version["Key"], version["VersionId"], version["Size"]).sent()
+            Snapshot(
+                _as_time(version["LastModified"]), version["Key"], version["VersionId"], version["Size"]
+            ).as_payload()
             for version in versions
         ]
 

@@ -41,8 +41,8 @@ def backup(session: Session, options: Namespace) -> None:
         return
 
     snapshot = _export(session, options) if options.out else _take(backups)
-    row = ListedSnapshot(**snapshot.sent(), origin=None)
-    say(json.dumps([snapshot.sent()]) if options.output == "json" else as_table([row]))
+    row = ListedSnapshot(**snapshot.as_payload(), origin=None)
+    say(json.dumps([snapshot.as_payload()]) if options.output == "json" else as_table([row]))
 
 
 def _take(backups: BackupClient) -> Snapshot:

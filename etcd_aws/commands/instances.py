@@ -169,7 +169,7 @@ def refresh(session: Session, options: Namespace) -> None:
             Preferences={"MinHealthyPercentage": 100, "MaxHealthyPercentage": 100, "SkipMatching": False},
         )["InstanceRefreshId"]
 
-    progress = Progress(cluster.read_status, say, patience=size or 1)  # the timeout grows with the number of instances
+    progress = Progress(cluster.read_status, say, timeout_factor=size or 1)
     progress.wait("Instances replaced", lambda: _refresh_progress(cluster, refresh_id), until="100 %")
     cluster.wait_until_ready(size)
 

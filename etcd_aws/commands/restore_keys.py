@@ -110,7 +110,7 @@ def _find_lost_keys(repair: RepairClient, keys: KeySelection, at: str | None) ->
     say(f"etcd's history does not reach back that far. Reading {point.snapshot.name}{origin}.")
     if point.suspects:
         say(f"These failed verification, so check the values afterwards: {', '.join(point.suspects)}")
-    keys["snapshot"] = backups.assembled(point).sent()
+    keys["snapshot"] = backups.assembled(point).as_payload()
     return repair.steps.lost(**keys), description
 
 

@@ -37,7 +37,7 @@ def boot(head: Head, entry: Entry, data: int) -> Boot:
     local = Local(
         has_wal=data in (OWN, FOREIGN, RESTORED),
         marker=None if data in (EMPTY, LOST) else marker,
-        has_own_file=data not in (EMPTY, MARKED, RESTORED),
+        has_own_peers_file=data not in (EMPTY, MARKED, RESTORED),
     )
     decision = plan_member(reading, identity, local)  # type: ignore[arg-type]
     if decision.action is Action.KEEP:

@@ -219,7 +219,7 @@ class FinalData:
 
     def _take_without_quorum(self, group: Mapping[str, Any], backup: RestorePoint) -> str:
         """Take a snapshot of a surviving member. Return its name, or the backup's if it fails or is older."""
-        if backup.is_assembled:
+        if backup.needs_assembly:
             self._say(
                 f"The continuous backup has writes after {backup.name}, and a new stack cannot read them. "
                 f"To keep them, first run: etcd-aws backup {self._cluster} --out FILE --at now"

@@ -115,7 +115,7 @@ class Negotiation:
 
     def _agree_on(self, point: RestorePoint) -> Agreement:
         """Verify a restore point, describe it, and have the operator confirm it. Then store it, if it is an import."""
-        with_changes = " with its changes" if point.is_assembled else ""
+        with_changes = " with its changes" if point.needs_assembly else ""
         self._say(f"Verifying {point.name}{with_changes}.")
         snapshot, inspection = self._backups.verified(point, self._consent)
         if "users" in inspection and not self.can_take_over:
@@ -243,7 +243,7 @@ def _describe(cluster: str, point: RestorePoint, snapshot: Snapshot, inspection:
     revision = f"revision {point.revision}, from backups of " if point.is_exact else ""
     yield f"{cluster} will have the data of {revision}{show_time(point.time)}."
 
-    changes = f", with the changes up to revision {point.revision}" if point.is_assembled else ""
+    changes = f", with the changes up to revision {point.revision}" if point.needs_assembly else ""
     yield f"  Snapshot: {point.name}{changes}"
     yield f"  Origin:   {_describe_origin(point)}"
 

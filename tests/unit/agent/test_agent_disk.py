@@ -129,10 +129,10 @@ def test_a_corrupt_marker_is_treated_as_missing(host: Host, content: str) -> Non
 
 def test_the_peers_file_of_another_instance_does_not_count_as_its_own(host: Host) -> None:
     host.has_peers_file(INSTANCE + "4")
-    assert not inspect(host).has_own_file
+    assert not inspect(host).has_own_peers_file
 
     host.has_peers_file(INSTANCE)
-    assert inspect(host).has_own_file
+    assert inspect(host).has_own_peers_file
 
 
 def test_a_wal_directory_without_logs_is_no_wal(host: Host) -> None:

@@ -34,7 +34,7 @@ def record(*entries: dict[str, Any], state: str = "existing") -> ReadResult:
 
 
 def disk(*, wal: bool = False, marker: Marker | None = None, own_file: bool = False) -> Local:
-    return Local(has_wal=wal, marker=marker, has_own_file=own_file)
+    return Local(has_wal=wal, marker=marker, has_own_peers_file=own_file)
 
 
 LISTED = record(an_entry())
@@ -43,8 +43,8 @@ STARTED = record(an_entry(started=True))
 UNLISTED = record()
 RETIRED = record(an_entry(started=True), state="retired")
 CORRUPT = RecordError("p: is not JSON")
-OUTAGE = Unreadable("p: timed out", for_s=MAX_OUTAGE_WAIT_S)
-SHORT_OUTAGE = Unreadable("p: timed out", for_s=0.1)
+OUTAGE = Unreadable("p: timed out", failing_for_s=MAX_OUTAGE_WAIT_S)
+SHORT_OUTAGE = Unreadable("p: timed out", failing_for_s=0.1)
 SNAPSHOT = Snapshot("hourly.db", "v7", 1_700_000_000_000_000)
 RESTORING = parse_record(
     a_record(an_entry(), *two_others(), state="restoring", snapshot=SNAPSHOT._asdict()), parameter="p"
@@ -230,7 +230,7 @@ def test_the_decision_for_a_member(
     ],
 )
 def test_the_decision_for_a_proxy(*, sentence: str, reading: ReadResult, own_file: bool, action: Action) -> None:
-    assert plan_proxy(reading, has_own_file=own_file).action is action, sentence
+    assert plan_proxy(reading, has_own_peers_file=own_file).action is action, sentence
 
 
 def every_case() -> list[tuple[ReadResult, Local, Decision]]:

@@ -25,7 +25,7 @@ def _noon(monkeypatch):
 
 
 def chosen(when, kept=KEPT):
-    listed = [each.sent() for each in kept]
+    listed = [each.as_payload() for each in kept]
     return choose(listed, read_selection(when), lambda each: each["version"] != "foreign")[0]["version"]
 
 
@@ -62,7 +62,7 @@ def test_any_snapshot_can_be_named(when, version):
 
 @pytest.mark.parametrize(("when", "is_named"), [("latest", False), ("2026-12-17T03:05", False), (KEPT[2].name, True)])
 def test_changes_are_added_only_to_a_snapshot_that_is_not_named(when, is_named):
-    assert choose([KEPT[2].sent()], read_selection(when), bool) == (KEPT[2].sent(), is_named)
+    assert choose([KEPT[2].as_payload()], read_selection(when), bool) == (KEPT[2].as_payload(), is_named)
 
 
 def test_two_snapshots_in_the_same_second_have_to_be_distinguished():
@@ -124,7 +124,7 @@ def test_the_table_has_one_scheduled_snapshot_of_each_hour_and_the_number_of_the
     often = [
         Snapshot(f"2026-12-17T0{n // 60}:{n % 60:02}:00+00:00", "hourly.db", f"{n}", 1) for n in range(119, -1, -1)
     ]
-    lines = as_table([{**snapshot.sent(), "origin": None} for snapshot in (KEPT[1], *often)]).splitlines()
+    lines = as_table([{**snapshot.as_payload(), "origin": None} for snapshot in (KEPT[1], *often)]).splitlines()
     assert [line.split()[0] for line in lines[1:-1]] == [KEPT[1].time, often[0].time, often[60].time]
     assert "not shown: 118" in lines[-1]
 

@@ -24,7 +24,7 @@ def respond(monkeypatch):
 
 @pytest.mark.parametrize(("snapshot", "warns"), [(REPLACED, True), (BACKUP, False)])
 def test_backup_warns_if_the_members_have_different_data(respond, capsys, snapshot, warns):
-    respond(snapshot.sent())
+    respond(snapshot.as_payload())
     assert main(["backup", "etcd"]) == 0
     assert ("may be corrupt" in capsys.readouterr().err) is warns
 

@@ -42,7 +42,7 @@ class Stack:
         self.record = {"state": "existing", "generation": 1}
         self.requested_at = int(time.time())
         self.lifecycle, self.desired, self.request = "InService", 1, None
-        self.point = {"snapshot": BACKUP.sent(), "time": BACKUP.time, "cluster": "c1", "revision": 9, "pieces": 0}
+        self.point = {"snapshot": BACKUP.as_payload(), "time": BACKUP.time, "cluster": "c1", "revision": 9, "pieces": 0}
         self.point |= {"notes": [], "doubts": [], "origin": "", "has_quorum": True}
         self.inspections, self.final = {}, {}
         self.member = {"healthy": False, "instance": "i-1", "address": "", "error": "connection refused"}
@@ -69,13 +69,13 @@ class Stack:
                 event["check"]["version"], {}
             )
         if "take" in event:
-            return REPLACED.sent() | self.final
+            return REPLACED.as_payload() | self.final
         if "assemble" in event:
-            return ASSEMBLED.sent()
+            return ASSEMBLED.as_payload()
         if "select" in event:
             return self.point
         if "list" in event:
-            return [BACKUP.sent()]
+            return [BACKUP.as_payload()]
         if self.status_error:
             raise self.status_error
         plan = {"reason": "FORMING", "because": "the members are restoring the snapshot", "detail": ""}
@@ -201,7 +201,7 @@ def test_the_function_of_an_earlier_release_is_understood(stack, monkeypatch):
             return stack.invoke()
         if "check" in event:
             return {"problem": ""}
-        return REPLACED.sent() if "take" in event else [BACKUP.sent()]
+        return REPLACED.as_payload() if "take" in event else [BACKUP.as_payload()]
 
     monkeypatch.setattr(Function, "invoke", invoke)
     assert stack.refuses("this stack cannot restore a revision", "revision=9")
