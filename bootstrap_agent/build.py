@@ -68,9 +68,11 @@ def without_comments(source: str) -> str:
     If the bundle changes, the next deployment replaces all members. Editing a comment must not cause that.
     """
     lines = source.splitlines(keepends=True)
-    line_offsets = [0, 0, *accumulate(map(len, lines))]  # tokenize counts lines from 1
+    # The offset at which each line begins. tokenize counts lines from 1, so index 0 is a filler.
+    line_offsets = [0, 0, *accumulate(map(len, lines))]
     tokens = list(tokenize.generate_tokens(iter(lines).__next__))
 
+    # Copy the source to the result, up to each token that is to be dropped, and then skip that token.
     result = ""
     copied_until = 0
     last_code_row = 0
@@ -86,7 +88,7 @@ def without_comments(source: str) -> str:
             result += source[copied_until:start].rstrip(" ")
             copied_until = end
         elif is_docstring:
-            result += source[copied_until:start] + '""'  # it may be the only statement of its block
+            result += source[copied_until:start] + '""'  # dropping it could leave its block empty
             copied_until = end
 
         if token.type not in {tokenize.COMMENT, tokenize.NL}:

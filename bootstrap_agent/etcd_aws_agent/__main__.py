@@ -90,7 +90,7 @@ def _configure_etcd(environ: Mapping[str, str], watch_s: float | None, *, is_dry
 
 class _Parser(argparse.ArgumentParser):
     def error(self, message: str) -> NoReturn:
-        # argparse would exit with 2, which means "instance id unknown".
+        # argparse would exit with 2, which is the agent's exit code for "instance id unknown".
         self.exit(ExitCode.USAGE, f"{self.prog}: {message}\n")
 
 
@@ -131,7 +131,9 @@ def _read_settings(environ: Mapping[str, str], watch_s: float | None) -> Setting
     """Read the settings, check that `--watch` is allowed with them, and warn of variables that have no effect."""
     settings = Settings(environ)
     if watch_s is not None and not (settings.is_proxy and watch_s >= 1):
-        raise SettingsError(f"--watch {watch_s:g}; expected 1 second or more, and only on a proxy (PROXY_ASG)")
+        raise SettingsError(
+            f"--watch {watch_s:g}; expected 1 second or more. Only a proxy (PROXY_ASG) can watch the record"
+        )
     for name in settings.ignored:
         log("warning", reason=f"{name} is ignored")
     return settings
@@ -199,7 +201,7 @@ def _dry_run(agent: Agent, certificate_problem: str | None) -> int:
 
 
 def _stop(_signal_number: int, _frame: FrameType | None) -> NoReturn:
-    # Every write is atomic, so there is nothing to finish.
+    """Exit on SIGTERM. The agent replaces its files atomically, so it can stop at any moment."""
     sys.exit(ExitCode.OK)
 
 

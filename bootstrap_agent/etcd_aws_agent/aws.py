@@ -57,7 +57,7 @@ class Aws:
         try:
             yield
         except (BotoCoreError, ClientError, ResponseParserError, KeyError) as error:  # KeyError: a field is missing
-            # The role of a new instance may arrive late, and a client keeps the credentials that it found first.
+            # A new instance may get its IAM role late. A client never looks for credentials again, so start afresh.
             self._reset_session()
             one_line = " ".join(str(error).split())
             raise ReadError(f"{operation}: {one_line}") from error
@@ -113,7 +113,8 @@ class Aws:
         self._clients: dict[tuple[str, str], Any] = {}
         self._session = Session(profile=self._profile)
         self._session.set_config_variable("ec2_metadata_v1_disabled", True)  # noqa: FBT003 - botocore's signature
-        # The signer sends a host's proof of identity to the regional STS endpoint, so sign it for that endpoint.
+        # The signer identifies a host by sending the host's presigned request to the regional STS endpoint. So the
+        # request must be signed for that endpoint.
         self._session.set_config_variable("sts_regional_endpoints", "regional")
 
 

@@ -48,7 +48,7 @@ class Certificates:
         self._identity = identity
         self._aws = aws
         self._log = log
-        name = "host" if identity else "client"
+        name = "host" if identity else "client"  # only members and proxies pass their instance's identity
         self._key_file = f"{name}.key"
         self._certificate_file = f"{name}.crt"
         self._ca_file = "ca.crt"
@@ -68,7 +68,7 @@ class Certificates:
         attempts = 0
         while True:
             try:
-                # If the old key came with an image or a snapshot, another host has it too.
+                # Do not reuse the old key: if it came with an AMI or an EBS snapshot, another host has it too.
                 self.renew(with_new_key=True)
             except NoCertificateError as error:
                 if not self.problem():  # the old files may only have seemed invalid because the clock was wrong
@@ -189,7 +189,7 @@ class Certificates:
             # Without a password, OpenSSL would prompt for one on the terminal.
             ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(certificate, key, password="")
         except (OSError, ValueError) as error:
-            return f"key and certificate cannot be used together: {error}"
+            return f"the key and certificate cannot be used together: {error}"
 
         if self._identity:
             purposes = ["sslserver", "sslclient"]  # members are clients of each other
@@ -228,7 +228,10 @@ class Certificates:
 
 
 def _proof(sts: Any, csr: str) -> str:  # noqa: ANN401 - botocore's client
-    """Return the query string of a presigned GetCallerIdentity request whose signature covers the CSR's digest."""
+    """Return the query string of a presigned GetCallerIdentity request, which proves our IAM identity to the signer.
+
+    The signature also covers the digest of the certificate signing request, so the proof is valid for no other key.
+    """
 
     def add_digest(request: Any, **_: object) -> None:  # noqa: ANN401 - botocore's
         request.headers["x-etcd-request"] = hashlib.sha256(csr.encode()).hexdigest()
@@ -257,7 +260,7 @@ def _uid_and_gid(user: str) -> tuple[int, int] | None:
 
 def _openssl(*arguments: str, stdin: str = "") -> str:
     """Run the openssl command and return its output. Python's library can create neither keys nor CSRs."""
-    # Do not trust the system's CAs.
+    # Paths that do not exist keep openssl from trusting the system's CAs.
     environment = {**os.environ, "SSL_CERT_DIR": "/none", "SSL_CERT_FILE": "/none"}
     command = f"openssl {arguments[0]}"
     try:

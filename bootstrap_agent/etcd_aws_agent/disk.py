@@ -28,7 +28,7 @@ def marker_path(data_dir: Path) -> Path:
 
 
 def inspect(data_dir: Path, peers_file: Path, identity: Identity) -> Local:
-    """Return whether the disk has etcd data, whom that data belongs to, and whether the peers file is this instance's.
+    """Return whether the disk has etcd data, which member it belongs to, and if the peers file names this instance.
 
     Raises:
         OSError: something exists but cannot be read.
@@ -48,7 +48,7 @@ def write_marker(data_dir: Path, marker: Marker) -> None:
 def write_if_changed(path: Path, text: str, *, mode: int = FILE_MODE, owner: tuple[int, int] | None = None) -> bool:
     """Replace a file atomically if its text, mode or uid differs. Return whether it was written.
 
-    `owner` is a uid and a gid. The file keeps the agent's uid or gid where that is -1, and both if `owner` is None.
+    `owner` is a uid and a gid for chown, where -1 means unchanged. With None, the agent's own user owns the file.
     """
     if read(path) == text and _has_mode_and_owner(path.stat(), mode, owner):
         return False

@@ -14,10 +14,10 @@ class ExitCode(enum.IntEnum):
     REGION_UNKNOWN = 1, "region unknown"
     INSTANCE_ID_UNKNOWN = 2, "instance id unknown"
     PRIVATE_IP_UNKNOWN = 3, "private IPv4 address unknown"
-    GROUP_UNKNOWN = 4, "CLUSTER_NAME is not set, or not exactly one group has the Name tag"
+    GROUP_UNKNOWN = 4, "CLUSTER_NAME is not set, or ASG_BY_TAG finds no group or several groups"
     METADATA_UNAVAILABLE = 11, "the instance metadata service (IMDSv2) does not respond"
-    NOT_LISTED_IN_TIME = 12, "at the deadline the record did not list this instance"
-    RECORD_NOT_READ_IN_TIME = 13, "at the deadline the record could not be read"
+    NOT_LISTED_IN_TIME = 12, "timed out waiting for the record to list this instance"
+    RECORD_NOT_READ_IN_TIME = 13, "timed out trying to read the record"
     RECORD_UNUSABLE = 14, "the record is corrupt, or has a newer schema"
     MEMBER_REMOVED = 15, "refused: this member was removed from its cluster"
     DATA_LOST = 16, "refused: the member's data was lost; replace the instance"
@@ -45,7 +45,7 @@ class AgentError(Exception):
 
     def __init__(self, message: str, exit_code: ExitCode | None = None) -> None:
         super().__init__(message)
-        self.exit_code = exit_code or self.exit_code
+        self.exit_code = exit_code or self.exit_code  # each subclass has a default
 
 
 class SettingsError(AgentError):

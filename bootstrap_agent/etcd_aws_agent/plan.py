@@ -94,7 +94,10 @@ class Decision(NamedTuple):
 
 
 def plan_member(result: ReadResult, identity: Identity, local: Local) -> Decision:
-    """Decide what to do on a member of the cluster. A retired record, whose cluster has ended, counts as absent."""
+    """Decide what to do on a member of the cluster.
+
+    A record in the state "retired" describes a cluster that has ended, so it counts as absent.
+    """
     can_restart = local.has_wal and local.has_own_peers_file
     if isinstance(result, (RecordError, Unreadable)):
         return _without_record(result, may_keep=can_restart)
@@ -127,7 +130,10 @@ def plan_proxy(result: ReadResult, *, has_own_peers_file: bool) -> Decision:
 
 
 def _without_record(result: RecordError | Unreadable, *, may_keep: bool) -> Decision:
-    """Decide what to do if the record is corrupt or unreadable. `may_keep`: the existing peers file is usable."""
+    """Decide what to do if the record is corrupt (RecordError), or reading it fails (Unreadable).
+
+    `may_keep` is whether etcd can start with the existing peers file. A failed read is first retried for a while.
+    """
     if isinstance(result, RecordError):
         if may_keep:
             return Decision(Action.KEEP, str(result))
@@ -161,7 +167,7 @@ def _listed_and_started(record: Record, local: Local) -> Decision:
     if not local.has_wal:
         return _refuse(ExitCode.DATA_LOST, "the member has run before, and its data is gone: replace the instance")
 
-    # The marker says which cluster the data belongs to. A cluster that formed without this project has none.
+    # The marker file says which cluster the data belongs to. It is missing if the cluster formed without this agent.
     if local.marker and local.marker.initial_cluster_token != record.initial_cluster_token:
         return _refuse(
             ExitCode.DATA_OF_ANOTHER_CLUSTER,
@@ -174,11 +180,12 @@ def _listed_and_started(record: Record, local: Local) -> Decision:
 def _listed_not_started(record: Record, own: Member, local: Local) -> Decision:
     """Decide for a member that has not started according to the record.
 
-    It may have data all the same: its own if it started a moment ago, or that of an earlier member or of the image. The
-    marker, which the agent writes before etcd's first start, tells these cases apart.
+    The disk may hold data anyway: the member's own if it started a moment ago, or data from an earlier member or from
+    the AMI. To tell these apart, the agent writes a marker file before etcd's first start. It names the cluster and the
+    member's incarnation, an ID that changes whenever the instance is added to a cluster.
     """
     marker = Marker(initial_cluster_token=record.initial_cluster_token, incarnation=own.incarnation)
-    # Only the initial members form the cluster. Their incarnation is `g<generation>`. Members added later join it.
+    # The initial members, whose incarnation is `g<generation>`, form a new cluster. All others join an existing one.
     is_initial = record.state in ("new", "restoring") and own.incarnation.startswith("g")
     state = "new" if is_initial else "existing"
     snapshot = record.snapshot if is_initial else None
@@ -190,8 +197,8 @@ def _listed_not_started(record: Record, own: Member, local: Local) -> Decision:
         reason = "the record lists this member, and the local data belongs to it"
         return Decision(Action.WRITE, reason, state=state, marker=marker)
     if state == "new" and local.has_own_peers_file:
-        # The peers file names this instance, so it was a member before. If the record is wrong, moving its data aside
-        # would lose the cluster.
+        # The peers file names this instance, so it was a member before. If the record is wrong about the cluster being
+        # new, moving the local data aside would destroy the real cluster.
         return _refuse(
             ExitCode.DATA_OF_ANOTHER_CLUSTER,
             "the record describes a new cluster, but this instance has data from another cluster",
@@ -202,7 +209,7 @@ def _listed_not_started(record: Record, own: Member, local: Local) -> Decision:
 
 
 def _has_address(member: Member, private_ip: str) -> bool:
-    """Whether one of the member's peer URLs has this address. A host name cannot be compared, so it matches."""
+    """Whether one of the member's peer URLs has this IP address. A URL with a host name is assumed to have it."""
     return any(_host_may_be(urlsplit(url).hostname or "", private_ip) for url in member.peer_urls)
 
 

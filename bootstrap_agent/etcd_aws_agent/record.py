@@ -60,7 +60,7 @@ class Record(NamedTuple):
     snapshot: Snapshot | None = None
 
     def entry_of(self, instance_id: str) -> Member | None:
-        """Return this instance's member. A member whose instance is not recorded is matched by its name."""
+        """Return the member on this instance, or None. A member without an instance ID is matched by its name."""
         by_instance = (member for member in self.members if member.instance == instance_id)
         by_name = (member for member in self.members if member.instance is None and member.name == instance_id)
         return next(by_instance, None) or next(by_name, None)
@@ -95,8 +95,8 @@ def parse_record(text: str, *, parameter: str, version: int | None = None) -> Re
     previous_version = document.get("previous_version")
     if version is not None and previous_version not in (None, version - 1):
         raise ReadError(
-            f"{parameter}: version {version} is a stale write, because it is based on the outdated version "
-            f"{previous_version!r}"
+            f"{parameter}: version {version} is a stale write, and is ignored: its writer had read version "
+            f"{previous_version!r}, which was already outdated"
         )
 
     fields = _Fields(document, f"{parameter}: ")

@@ -26,7 +26,8 @@ def initial_cluster(members: Iterable[Member], *, own: Member | None, own_name: 
 
     pairs = []
     for member, name in zip(members, names):
-        can_keep_name = member is own or (name_counts[name] == 1 and name != own_name)
+        name_is_unique = name_counts[name] == 1 and name != own_name
+        can_keep_name = member is own or name_is_unique
         unique_name = name if can_keep_name else (member.member_id or member.instance)
         pairs += [f"{unique_name}={url}" for url in member.peer_urls]
     return ",".join(pairs)
@@ -98,14 +99,14 @@ def _listen_client_urls(identity: Identity, settings: Settings) -> str:
     if settings.listens_on_loopback:
         addresses.append("127.0.0.1")
 
-    # With both schemes on one port, etcd before 3.4.25 and 3.5.8 may not serve gRPC over http:
+    # A known limit: with both schemes on one port, etcd before 3.4.25 and 3.5.8 may not serve gRPC over http:
     # https://github.com/etcd-io/etcd/issues/15495
     schemes = ("http", "https") if settings.in_tls_transition else (settings.client_scheme,)
     return ",".join(f"{scheme}://{address}:{settings.client_port}" for address in addresses for scheme in schemes)
 
 
 def _tls_variables(settings: Settings) -> dict[str, str]:
-    """Return etcd's TLS settings. etcd ignores them for http URLs, and a proxy uses the peer settings."""
+    """Return etcd's TLS settings for clients and for peers. etcd ignores them for http URLs."""
     if not settings.has_certificates:
         return {}
 

@@ -59,13 +59,13 @@ def restore(
         *("--initial-cluster", render.initial_cluster(record.members, own=own, own_name=identity.instance_id)),
         *("--initial-cluster-token", record.initial_cluster_token),
         *("--initial-advertise-peer-urls", ",".join(own.peer_urls)),
-        # A client that has seen a later revision would miss all writes until the cluster reached that revision again.
+        # Without the bump, a client that has seen a later revision would miss all writes up to that revision.
         *("--bump-revision", str(revision_bump), "--mark-compacted"),
     )
     snapshot_file.unlink()
 
-    # Give the restored files to the data directory's owner, so that etcd can use them. If that is root, the agent may
-    # just have created the directory. Then use the owner of its parent.
+    # Give the restored files to etcd's user, who normally owns the data directory. If root owns it, the agent may have
+    # created it just now, so use the owner of the parent directory instead.
     owner = data_dir.stat() if data_dir.stat().st_uid != 0 else data_dir.parent.stat()
     for path in (data_dir, *restored_dir.rglob("*")):
         os.lchown(path, owner.st_uid, owner.st_gid)

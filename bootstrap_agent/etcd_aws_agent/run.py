@@ -25,9 +25,9 @@ class Agent:
         self._aws = aws
         self._cluster_name = settings.cluster_name
         self._started_at = time.monotonic()
-        self._reads = 0
+        self._reads = 0  # all attempts to read the record
         self._failures = 0  # consecutive failed reads of the record
-        self._failing_since = 0.0
+        self._failing_since = 0.0  # when the first of those failed reads happened
 
     def run(self) -> ExitCode:
         """Poll the record until there is something to do or the deadline passes. Act, and return the exit code."""
@@ -55,7 +55,8 @@ class Agent:
             # Proxies that were started at the same time must not all call AWS at the same time.
             time.sleep(interval_s * random.uniform(0.5, 1.5))  # noqa: S311
             try:
-                self._cluster_name = self.settings.cluster_name  # with ASG_BY_TAG, look up the group again
+                # With ASG_BY_TAG this resets the name to empty, which makes decide() look up the group again.
+                self._cluster_name = self.settings.cluster_name
                 decision, record = self.decide()
                 if decision.action is Action.WRITE:
                     self._act(decision, record)
@@ -111,10 +112,11 @@ class Agent:
         fields: dict[str, object] = {"instance": self._identity.instance_id, "cluster": self._cluster_name}
         if record is not None:
             text = self.peers_file(decision, record)
-            # The order matters: the agent may be stopped after each of these steps (docs/contributing/decisions/0003).
+            # The agent may be stopped after any of these steps. In this order, its next run can safely continue
+            # (docs/contributing/decisions/0003).
             if decision.moves_data_aside:
                 fields["moved_to"] = disk.move_data_aside(self.settings.data_dir)
-            if decision.marker is not None:  # it says which cluster and member the data belongs to
+            if decision.marker is not None:  # a file that says which cluster and member the data belongs to
                 disk.write_marker(self.settings.data_dir, decision.marker)
             if decision.snapshot is not None:
                 self._log("restoring", snapshot=decision.snapshot.key, version=decision.snapshot.version)

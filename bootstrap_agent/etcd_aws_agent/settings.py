@@ -47,7 +47,7 @@ SETTINGS = {
     "METRICS_PORT": Setting("the port that serves /metrics and /health over http", "", *_PORT),
     "ETCD_LISTEN_LOOPBACK": Setting("if on, serve clients on 127.0.0.1 too", "on", *_SWITCH),
     "ETCD_PEERS_KEYS": Setting(
-        "if minimal, write only the bash container's four variables, for a unit that passes URLs as flags",
+        "minimal: write only name, peers, state and proxy mode, for systemd units that pass URLs as flags",
         "all",
         _KEYS_PATTERN,
         "all or minimal",
@@ -58,12 +58,12 @@ SETTINGS = {
         "S3 bucket with the cluster's snapshots", "", r"[a-z0-9.-]{3,63}", "the name of an S3 bucket"
     ),
     "AGENT_DEADLINE_S": Setting(
-        "how many seconds to wait; 0 means forever", "3600", r"\d{1,9}(\.\d+)?", "seconds, a number of 0 or more"
+        "how many seconds to wait; 0 means forever", "3600", r"\d{1,9}(\.\d+)?", "a number of seconds, 0 or more"
     ),
     "CERTIFICATE_SIGNER": Setting("name of the Lambda function that issues this host's certificate"),
     "HOST_TLS_SOURCE": Setting(
-        "your own certificates: a secret's ARN or a SecureString's ssm:/name, holding a JSON object of ca, cert "
-        "and key (PEM); {instance_id} and {private_ip} are filled in",
+        "your own certificates, as JSON with ca, cert and key (PEM): a secret's ARN, or a SecureString's ssm:/name. "
+        "May contain the placeholders {instance_id} and {private_ip}",
         pattern=rf"arn:[a-z-]+:secretsmanager:[a-z0-9-]+:\d{{12}}:secret:([\w/+=.@-]|{_PLACEHOLDER})+|ssm:/([\w/.-]|{_PLACEHOLDER})+",
         expected="the ARN of a Secrets Manager secret, or ssm:/name of a SecureString parameter, with no other "
         "placeholders than {instance_id} and {private_ip}",
@@ -103,6 +103,7 @@ class Settings:
         # As in the bash container, ASG_BY_TAG makes PROXY_ASG the value of a Name tag instead of a group's name.
         finds_group_by_tag = _normalize_switch(values["ASG_BY_TAG"]) not in {"", "off"}
         self.group_tag = values["PROXY_ASG"] if finds_group_by_tag else ""
+        # With a tag, the name is looked up later.
         self.cluster_name = "" if self.group_tag or is_client else _group_name(values)
         self.dns_name = values["CLUSTER_DNS_NAME"].lower().rstrip(".")
 
@@ -117,7 +118,7 @@ class Settings:
         self.data_dir = Path(values["ETCD_DATA_DIR"])
         self.peers_file = Path(values["ETCD_PEERS_FILE"])
         self.backup_bucket = values["BACKUP_BUCKET"]
-        self.deadline_s = float(values["AGENT_DEADLINE_S"]) or None
+        self.deadline_s = float(values["AGENT_DEADLINE_S"]) or None  # 0 means no deadline
 
         self.signer = values["CERTIFICATE_SIGNER"]
         self.tls_source = values["HOST_TLS_SOURCE"]
@@ -162,7 +163,7 @@ def record_parameter(cluster_name: str) -> str:
 def _parse_value(name: str, raw_value: str) -> str:
     """Return a setting's normalized and validated value, or its default if the value is empty."""
     setting = SETTINGS[name]
-    # etcd reads ETCD_DATA_DIR too, and in a container it would treat quotes as part of the path.
+    # ETCD_DATA_DIR keeps its quotes: etcd reads this variable too, and would treat them as part of the path.
     value = raw_value.strip() if name == "ETCD_DATA_DIR" else _unquote(raw_value)
 
     if setting.pattern == _SWITCH.pattern:
