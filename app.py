@@ -66,9 +66,13 @@ def _make_stacks(app: cdk.App) -> None:
 
 
 def _advise_on_first_deployment(stack: cdk.Stack, settings: Settings, account: str, region: str) -> None:
-    """Add a notice about Lambda's memory limit, and an error if deletion protection blocks another attempt."""
+    """Annotate a stack that has not been created successfully yet.
+
+    It gets a notice about Lambda's memory limit. If its creation has failed, and deletion protection keeps CDK from
+    deleting it to try again, it gets an error.
+    """
     session = Session(region_name=region)
-    if not settings.function_memory_mib:
+    if not settings.function_memory_mib:  # the notice recommends this setting
         notice = memory_limit_notice(session, stack.stack_name)
         if notice:
             cdk.Annotations.of(stack).add_info(notice)

@@ -89,7 +89,7 @@ class RestorePoint(NamedTuple):
 
     @property
     def name(self) -> str:
-        """The restore point's name in messages."""
+        """The name for messages: the source of an import that is not yet accepted, or else the snapshot's name."""
         return self.staged_from or self.snapshot.name
 
     @property
@@ -118,8 +118,12 @@ class ReplacedData(NamedTuple):
     members_differ: bool = False
 
     def is_behind(self, point: RestorePoint) -> bool:
-        """Whether the member has older data than the backups, because it was cut off before the others were lost."""
-        return self.cluster == point.cluster and 0 < self.revision < point.revision
+        """Whether this snapshot of a surviving member is known to have older data than a restore point.
+
+        That happens if the member was cut off from the cluster before the other members were lost.
+        """
+        revisions_are_comparable = self.cluster == point.cluster and self.revision > 0  # 0 means unknown
+        return revisions_are_comparable and self.revision < point.revision
 
 
 class BackupClient:
@@ -141,7 +145,8 @@ class BackupClient:
         """Take a snapshot of data that is to be replaced, even if the cluster has lost its quorum.
 
         Args:
-            kind: A restore may select a ``manual`` snapshot by default, but never a ``replaced`` one.
+            kind: How the snapshot is stored. A later restore of the latest data may select a ``manual`` snapshot, but
+                uses a ``replaced`` snapshot only if the operator asks for it.
 
         Raises:
             CommandError: No snapshot was taken. The message has the function's reason.
@@ -150,7 +155,7 @@ class BackupClient:
         return ReplacedData(
             snapshot=_snapshot(taken),
             has_quorum=taken.get("has_quorum", True),
-            unresponsive=taken.get("silent", ()),
+            unresponsive=taken.get("silent", ()),  # the function's name for the voters that did not respond
             cluster=taken.get("cluster", ""),
             revision=taken.get("revision") or 0,
             members_differ=taken.get("members_differ", False),
@@ -161,9 +166,9 @@ class BackupClient:
 
     def _take(self, operation: operations.TakeSnapshot) -> payloads.TakenSnapshot:
         taken: payloads.TakenSnapshot = self._call(operation)
-        if not taken["bytes"]:
+        if not taken["bytes"]:  # the function reports 0 bytes if the cluster is not running
             raise NotRunningError(
-                f"there is no cluster {self._cluster} to take a snapshot of: it is stopped, or has not formed yet. "
+                f"cannot take a snapshot of {self._cluster}: it is stopped, or has not formed yet. "
                 f"To see its snapshots: etcd-aws backup {self._cluster} --list"
             )
         return taken
@@ -173,7 +178,10 @@ class BackupClient:
         return [_snapshot(entry) for entry in self._call(operations.ListSnapshots())]
 
     def list_with_origins(self) -> Sequence[payloads.ListedSnapshot]:
-        """Return the snapshots that are kept, the newest first, each with its origin if the function reports that."""
+        """Return the snapshots that are kept, the newest first, each with the import or other cluster that it is from.
+
+        That origin is empty for the cluster's own snapshots, and None if the function does not report it.
+        """
         listed = self._call(operations.ListWithOrigins())
         return [
             payloads.ListedSnapshot(**_snapshot(entry).as_payload(), origin=entry.get("origin")) for entry in listed
@@ -189,52 +197,59 @@ class BackupClient:
         # Functions up to 0.3.0 cannot select a restore point, and return a list of all snapshots instead.
         point = self._select_from(response, selection) if isinstance(response, list) else _restore_point(response)
 
-        if "revision" in selection:
+        if "revision" in selection:  # a new snapshot has to be built that ends at exactly this revision
             return point._replace(needs_assembly=True, is_exact=True)
         return point
 
     def has_quorum(self) -> bool:
-        """Whether the live cluster has a quorum; True if unknown. The function reports that with a restore point."""
+        """Whether the live cluster has a quorum; True if that is unknown."""
+        # The backup function adds this fact to each restore point that it selects, so request the newest one.
         try:
-            return self.find({}).has_quorum
+            newest_point = self.find({})
         except CommandError:
             return True
+        return newest_point.has_quorum
 
     def _select_from(self, snapshots: Sequence[payloads.Snapshot], selection: payloads.Selection) -> RestorePoint:
-        """Select a restore point on the client, for a stack of release 0.3.0 or older."""
+        """Select a restore point here, because the backup function of release 0.3.0 or older cannot do that."""
         if "revision" in selection:
             response = self._call(operations.FindRestorePoint({"revision": selection["revision"]}))
             if isinstance(response, list):  # functions up to 0.2.0 have no continuous backup
-                raise CommandError("this stack cannot restore a revision. Deploy the current release, or give a time")
+                raise CommandError(
+                    "this stack cannot restore a revision. Deploy the current release, or select by time"
+                )
             return _restore_point(response)
 
-        # Such a stack reports no origins, so every snapshot counts as the cluster's own.
+        # These releases do not report which cluster a snapshot is from, so every snapshot counts as the cluster's own.
         try:
-            chosen, is_named = choose(snapshots, selection, lambda _: True)
+            chosen, is_named = choose(snapshots, selection, is_own=lambda _: True)
         except NoSuchSnapshotError as error:
             raise CommandError(str(error)) from error
         snapshot = _snapshot(chosen)
 
         if is_named and not selection.get("with_changes"):
-            # This call only finds out whether the snapshot has failed verification. A named snapshot must be
-            # restorable even if the changes cannot be read.
+            # The operator wants only this snapshot. until=0 adds no changes, but the response still reports whether the
+            # snapshot has failed verification. That is optional, so an error must not prevent the restore.
             with suppress(CommandError):
-                return self._with_changes(snapshot, until=0)  # 0 adds no changes
+                return self._with_changes(snapshot, until=0)
             return RestorePoint(snapshot, snapshot.time, origin=None)
 
-        until = None if is_named else selection.get("until")
+        until = None if is_named else selection.get("until")  # None adds all later changes
         with _suggesting_snapshot_only(self._cluster, snapshot):
             return self._with_changes(snapshot, until)
 
     def _with_changes(self, snapshot: Snapshot, until: float | None) -> RestorePoint:
-        """Return the restore point of a snapshot and the changes up to a time. None means all changes."""
+        """Return a restore point made of a snapshot and the continuous backup's changes up to ``until`` (None: all)."""
         response = self._call(operations.FindRestorePoint({"snapshot": snapshot.as_payload(), "until": until}))
         if isinstance(response, list):  # functions up to 0.2.0 have no continuous backup
             return RestorePoint(snapshot, snapshot.time, origin=None)
         return _restore_point(response)
 
     def is_copied(self, name: str) -> bool:
-        """Whether ``backup_copy`` has this snapshot or a later one. Per-minute snapshots are never copied."""
+        """Whether S3 has replicated this snapshot, or a later one, to the bucket ``etcd:backup_copy``.
+
+        The result does not hold for per-minute snapshots, which are never replicated.
+        """
         lag: payloads.CopyLag = self._call(operations.MeasureCopyLag())
         if not lag["behind_s"]:  # the copy has the newest snapshot
             return True
@@ -243,23 +258,26 @@ class BackupClient:
             taken_at = datetime.fromisoformat(name.partition("@")[2]).timestamp()
         except ValueError:  # the name is KIND@VERSION, which has no time
             return False
-        # missing_since is the time of the oldest snapshot that is newer than the copy. Release 0.4.0 omits it.
-        return taken_at < lag.get("missing_since", 0)
+        oldest_uncopied_at = lag.get("missing_since", 0)  # release 0.4.0 omits it, which makes the result False
+        return taken_at < oldest_uncopied_at
 
     def bucket(self) -> str:
         """Return the name of the bucket with the snapshots."""
         response = self._call(operations.NameBucket())
         if isinstance(response, list):  # an old function returns all snapshots for an unknown operation
-            raise CommandError(f"the stack of {self._cluster} is too old for this. Deploy the current release")
+            raise CommandError(
+                f"the stack of {self._cluster} is too old to import or export snapshots. Deploy the current release"
+            )
         return str(response["bucket"])
 
     def assembled(self, point: RestorePoint) -> Snapshot:
-        """Return a single snapshot with a restore point's data. If changes have to be added, the function builds it."""
+        """Return one snapshot with all of a restore point's data. If necessary, have the backup function build it."""
         if not point.needs_assembly:
             return point.snapshot
         with _suggesting_snapshot_only(self._cluster, point.snapshot):
+            may_keep_later_revisions = not point.is_exact
             search = payloads.Search(
-                snapshot=point.snapshot.as_payload(), revision=point.revision, or_later=not point.is_exact
+                snapshot=point.snapshot.as_payload(), revision=point.revision, or_later=may_keep_later_revisions
             )
             return _snapshot(self._call(operations.AssembleSnapshot(search)))
 
@@ -278,21 +296,21 @@ class BackupClient:
                 operations.InspectSnapshot(snapshot.as_payload(), any_origin=True)
             )
         except FunctionFailedError as error:
-            # After an AwsError the snapshot may be unreadable for the new instances too.
+            # If an AWS call has failed, the new instances may be unable to read the snapshot too, so do not continue.
             if consent is None or error.error_type == "AwsError":
                 raise
             return snapshot, _without_inspection(point, consent, error)
 
         if problem := inspection["problem"]:
             raise CommandError(f"nothing was changed, because {point.name} cannot be restored: {problem}")
-        # Release 0.4.0 reports the checks that it has skipped, but does not know this check.
+        # Release 0.4.0 has no check for CORRUPT alarms, so add that check to its list of skipped checks.
         if "skipped" in inspection and "has_corrupt_alarm" not in inspection:
             inspection["skipped"] = [*inspection["skipped"], "This stack does not look for CORRUPT alarms."]
         return snapshot, inspection
 
 
 def _without_inspection(point: RestorePoint, consent: Consent, error: FunctionFailedError) -> payloads.Inspection:
-    """Have the operator agree to restore a snapshot whose inspection has crashed.
+    """Have the operator agree to restore a snapshot whose inspection has crashed. Return a substitute for the result.
 
     Raises:
         CommandError: The operator did not agree.
@@ -301,8 +319,8 @@ def _without_inspection(point: RestorePoint, consent: Consent, error: FunctionFa
     remedy = "Try again, or raise etcd:function_memory_mib. To restore the snapshot unverified, add --force"
     consent.accept("restore it unverified", remedy, error)
 
-    # The snapshot's revision is unknown, so estimate an upper bound. Without one, the new cluster's revisions would
-    # have 16 digits.
+    # The new cluster must start above the snapshot's revision. Only the inspection reads that exactly, so estimate an
+    # upper bound. With None, the cluster starts at the time in microseconds, which is too large for some clients.
     revision = point.revision + WRITTEN_MEANWHILE if point.revision else None
     return {"problem": "", "skipped": ["All checks, because the verification did not finish."], "revision": revision}
 
@@ -313,15 +331,15 @@ def _snapshot(response: payloads.Snapshot | payloads.TakenSnapshot) -> Snapshot:
 
 
 def _restore_point(report: payloads.RestorePointReport) -> RestorePoint:
-    """Convert the function's response. Its ``pieces`` counts the stored segments of changes after the snapshot."""
+    """Convert the backup function's report to a RestorePoint."""
     return RestorePoint(
         snapshot=_snapshot(report["snapshot"]),
         time=report["time"],
         cluster=report["cluster"],
         revision=report["revision"],
-        needs_assembly=report["pieces"] > 0,
+        needs_assembly=report["pieces"] > 0,  # the number of files with changes after the snapshot
         notes=report["notes"],
-        suspects=report["doubts"],
+        suspects=report["doubts"],  # the names of the objects that have failed verification
         origin=report.get("origin"),
         has_quorum=report.get("has_quorum", True),
         complete_until=report.get("complete_until", ""),
@@ -330,7 +348,7 @@ def _restore_point(report: payloads.RestorePointReport) -> RestorePoint:
 
 @contextmanager
 def _suggesting_snapshot_only(cluster: str, snapshot: Snapshot) -> Iterator[None]:
-    """If the changes after a snapshot cannot be used, add the command that restores only the snapshot to the error."""
+    """Add a remedy to any CommandError: restoring only the snapshot, without the changes from continuous backup."""
     try:
         yield
     except CommandError as error:
@@ -346,7 +364,8 @@ def as_table(snapshots: Sequence[payloads.ListedSnapshot]) -> str:
     lines = [f"{'TIME':<26}{'SIZE':>13}  KIND"]
     for snapshot in shown:
         kind = snapshot["key"]
-        if snapshot["origin"]:  # empty for the cluster's own snapshot, and None if the origin was not read
+        # The origin names an import or another cluster. It is empty for this cluster, and None if it was not read.
+        if snapshot["origin"]:
             kind += f"  (from {snapshot['origin']})"
         elif snapshot["origin"] is None and knows_origins:
             kind += "  (origin unknown)"
@@ -354,8 +373,9 @@ def as_table(snapshots: Sequence[payloads.ListedSnapshot]) -> str:
 
     if hidden := len(snapshots) - len(shown):
         lines.append(
-            f"Snapshots that are not shown: {hidden}. A restore to a time uses the last snapshot before that time"
+            f"Snapshots that are not shown: {hidden}. To restore one of them, give a time: the last snapshot before "
+            "that time is used"
         )
     if any(snapshot["origin"] for snapshot in shown):
-        lines.append("A snapshot from another origin is restored only if you name it as KIND@TIME")
+        lines.append("A snapshot that is not from this cluster is restored only if you name it as KIND@TIME")
     return "\n".join(lines)

@@ -28,7 +28,7 @@ def get_certificate(session: Session, profile: str | None, cluster: str, folder:
     try:
         settings = Settings(environment, is_client=True)
         aws = Aws(session.region_name, profile=profile)
-        Certificates(settings, None, aws=aws, log=lambda *_, **__: None).renew()
+        Certificates(settings, identity=None, aws=aws, log=lambda *_, **__: None).renew()
     except (AgentError, OSError) as error:
         raise CommandError(str(error)) from error
 

@@ -79,7 +79,7 @@ def _first_failure(newest_first: Iterable[Mapping[str, Any]], stack: str) -> str
         if resource == stack and event["ResourceStatus"] in _STARTS:
             break  # the deployment began here, so all further events belong to earlier ones
         if event["ResourceStatus"].endswith("_FAILED") and not _CANCELLED.match(reason):
-            failure = _explain(resource, reason)
+            failure = _explain(resource, reason)  # keep looking, because an older failure replaces this one
     return failure
 
 
@@ -89,7 +89,7 @@ def _explain(resource: str, reason: str) -> str:
         return _CUSTOM_RESOURCE.sub("", reason)
     if limit := _MEMORY_LIMIT.search(reason):
         return (
-            f"{resource}: The account allows Lambda functions {limit[1]} MB of memory. "
+            f"{resource}: This account limits Lambda functions to {limit[1]} MB of memory. "
             f"Set etcd:function_memory_mib to {limit[1]}."
         )
     return f"{resource}: {reason}"

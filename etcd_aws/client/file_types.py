@@ -47,7 +47,8 @@ def is_zip(head: bytes) -> bool:
 def current_meta(head: bytes) -> Meta | None:
     """Return the meta page that etcd would use; None if the file is not a bbolt database.
 
-    bbolt alternates between two meta pages, so either can be the newer one. The second page's offset is the page size.
+    bbolt alternates between two meta pages, so either can be the newer one. The first is at offset 0. The second is
+    one page further, and the page size is not known yet, so each possible size is tried.
     """
     candidates = []
     for offset in (0, *_PAGE_SIZES):

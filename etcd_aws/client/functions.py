@@ -47,7 +47,7 @@ class Function:
     def __init__(self, session: boto3.session.Session, name: str) -> None:
         self._lambda = session.client("lambda", config=_LONG_TIMEOUT_NO_RETRIES)
         self._name = name
-        self.log = ""
+        self.log = ""  # the end of the log of the most recent invocation
 
     def invoke(self, **event: object) -> Any:  # noqa: ANN401 - JSON
         """Invoke the function, and return its decoded response.
@@ -89,8 +89,9 @@ class Function:
                 errors.ResourceConflictException,
                 errors.TooManyRequestsException,
             ):
-                say(f"AWS is waking up the function {self._name}", file=sys.stderr)
+                say(f"The Lambda function {self._name} is not ready or is busy. Retrying.", file=sys.stderr)
                 time.sleep(_RETRY_INTERVAL_S)
+        # The last attempt lets its error propagate.
         return self._lambda.invoke(FunctionName=self._name, Payload=event, LogType="Tail")
 
 

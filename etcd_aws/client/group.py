@@ -31,7 +31,7 @@ def in_service(group: Mapping[str, Any]) -> int:
 
 
 def has_served(instance: Mapping[str, Any]) -> bool:
-    """Whether an instance has been in service, and is not about to terminate."""
+    """Whether an instance has finished launching, and is not about to terminate."""
     state = instance["LifecycleState"]
     # Despite its state's name, a retained instance keeps running until somebody terminates it.
     return bool(state == "Terminating:Retained" or not state.startswith(("Pending", "Terminating")))

@@ -18,6 +18,7 @@ def health(status: Status) -> str:
     """Return ``healthy``, ``degraded``, ``unavailable``, ``stopped`` or ``unknown``."""
     tolerance = status["failure_tolerance"]
     plan = status["plan"]
+    # A stopped cluster has no voters to count, and the controller has finished shutting it down.
     if status["voters"] is None and (plan["decision"], plan["reason"]) == ("Settled", "GROUP_SHUTDOWN"):
         return "stopped"
     if status["well"]:  # the status function's verdict, which also considers alarms and a running restore
@@ -49,17 +50,22 @@ def is_running(member: MemberRow) -> bool:
     """Whether etcd responds on a member's instance, even if it has no quorum or accepts no login."""
     if "running" in member:
         return member["running"]
-    # Stacks up to 0.4.0 lack this key. They call the v3 API only after etcd has responded with its version.
+    # Stacks up to 0.4.0 lack this key. There, a version shows that etcd has responded. So does an error from the v3
+    # API, because they call that API only after etcd has reported its version.
     return bool(member["version"]) or "/v3/" in member.get("error", "")
 
 
 def is_unreadable(member: MemberRow) -> bool:
     """Whether etcd responds on a member's instance, but has not reported its status."""
-    return is_running(member) and member["behind"] is None  # "behind" is the lag, which comes from that status
+    # "behind", the member's lag, is computed from etcd's status. So it is None if that status is missing.
+    return is_running(member) and member["behind"] is None
 
 
 def unhealthy_members(status: Status) -> Iterator[tuple[str, str]]:
-    """Group the unhealthy members by cause. Yield pairs such as ``("i-1, i-2 are", "timeout")``."""
+    """Group the unhealthy members by cause. For each group, yield the beginning of a sentence, and the cause.
+
+    An example is ``("i-1, i-2 are", "timeout")``.
+    """
     names_by_cause = defaultdict(list)
     for member in status["members"] or ():
         error = member.get("error")

@@ -47,11 +47,11 @@ def pause(session: boto3.session.Session, cluster: str, duration: str, reason: s
     lines = [
         f"{cluster} is paused until {_show(until)}. This takes effect within a minute.",
         "Paused:        adding, promoting, removing and replacing members; restores and deployments.",
-        "Still running: backups, alarms and Auto Scaling. Its launches and terminations wait until the pause ends.",
+        "Still running: backups, alarms and Auto Scaling. Instances wait to launch or terminate until the pause ends.",
         f"To end the pause earlier: etcd-aws resume {cluster}",
     ]
     if waiting:
-        lines.append(f"Instances that are already waiting: {', '.join(waiting)}")
+        lines.append(f"Instances that are not in service, and may have to wait: {', '.join(waiting)}")
     if previous_pause:
         lines.append(f"The cluster was already {previous_pause}")
     return "\n".join(lines)
@@ -69,7 +69,7 @@ def resume(session: boto3.session.Session, cluster: str) -> str:
         describe_group(session.client("autoscaling"), cluster)  # raises an error if there is no such cluster
         return f"{cluster} is not paused."
 
-    # The parameter is not deleted: the controller restarts all timeouts at the end of a pause, so it needs that time.
+    # Set the pause's end to now instead of deleting the parameter: the controller restarts its timeouts from that time.
     overwrite(ssm, Parameter.PAUSE.of(cluster), timed_request(_now(), active_pause.reason))
     return f"{cluster} was {active_pause}\nThe controller resumes within a minute."
 

@@ -34,7 +34,7 @@ class Progress:
         self._say = say
 
     def wait(self, label: str, poll: Callable[[], object], *, until: object) -> None:
-        """Call ``poll`` until it returns ``until``. Print each new value, and the reasons if the value stays the same.
+        """Call ``poll`` until it returns ``until``. Print each new value. If the value stays the same, print why.
 
         Raises:
             CommandError: The timeout has passed.
@@ -57,7 +57,9 @@ class Progress:
 
             elapsed_s = now - started_at
             if elapsed_s >= self._timeout_s:
-                raise CommandError(f"gave up after {self._timeout_s // 60} minutes. {label}: {value}, expected {until}")
+                raise CommandError(
+                    f"gave up after {self._timeout_s // 60} minutes. {label}: {value} (expected: {until})"
+                )
             time.sleep(_poll_interval_s(elapsed_s))
             value = poll()
 
@@ -72,7 +74,7 @@ class Progress:
         return reasons
 
     def reasons(self) -> list[str]:
-        """Return why the cluster is not ready. An error is not fatal: the operator may lack access to the status."""
+        """Return why the cluster is not ready. If the status cannot be read, return that error as the only reason."""
         try:
             return list(_reasons(self._read_status()))
         except (CommandError, BotoCoreError, ClientError) as error:
@@ -85,6 +87,7 @@ def _poll_interval_s(elapsed_s: float) -> float:
 
 
 def _reasons(status: Status) -> Iterator[str]:
+    """Yield what delays the cluster: the controller's current step, a failed launch, and unhealthy members."""
     plan = status["plan"]
     if "ControllerNotRunning" in status["alarms"]:
         name = status["cluster"]

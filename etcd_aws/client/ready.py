@@ -36,8 +36,8 @@ class Readiness:
         self._progress = progress
         self._read_group = read_group
         self._read_status = read_status
-        self._check = check
-        self._first_seen: dict[str, float] = {}
+        self._abort_if_failed = check
+        self._first_seen: dict[str, float] = {}  # for each condition with a time limit, when it was first observed
 
     def wait_for_instances(self, size: int) -> None:
         """Wait until all instances are in service.
@@ -48,32 +48,34 @@ class Readiness:
 
         def count_instances() -> int:
             group = self._require_size(size)
-            return min(in_service(group), size)
+            return min(in_service(group), size)  # an extra instance must not make the count skip past the size
 
         self._progress.wait("Instances in service", count_instances, until=size)
 
     def wait_for_members(self, size: int) -> Status:
-        """Wait until all members are healthy and accept writes, and for the users and DNS. Return the last status.
+        """Wait until all members are healthy and accept writes, and users and DNS are set up. Return the last status.
 
-        The wait for users and DNS is limited, and ``setup_gaps`` returns what is still missing.
+        If the setup of users and DNS fails or is slow, this returns anyway. ``setup_gaps`` reports what is missing.
 
         Raises:
             CommandError: The cluster cannot accept writes without the operator's help, or it took too long.
         """
-        latest: list[Status] = []  # describe_members leaves its status here
+        latest: list[Status] = []
 
         def describe_members() -> str:
+            """Read the status, and return a progress text such as "2 of 3". Raise an error if waiting is pointless."""
             self._require_size(size)
             status = self._read_status()
-            latest[:] = [status]
-            self._check(status)
+            latest[:] = [status]  # the enclosing function returns it
+            self._abort_if_failed(status)
             require_writable(status)
             self.require_quorum(status)
 
             healthy_voters = status["healthy_voters"] or 0
             voters = status["voters"] or size
             members = f"{healthy_voters:.0f} of {voters:.0f}"
-            step = self._remaining_step(status) if members == f"{size} of {size}" else None
+            all_are_healthy = members == f"{size} of {size}"
+            step = self._remaining_step(status) if all_are_healthy else None
             return f"{members}, {step}" if step else members
 
         self._progress.wait("Healthy members", describe_members, until=f"{size} of {size}")
@@ -92,7 +94,7 @@ class Readiness:
     def require_quorum(self, status: Status) -> None:
         """Raise an error if the cluster has had no quorum for a minute. Call this with every status."""
         if status["plan"]["reason"] != "QUORUM_LOST":
-            self._first_seen.pop("no quorum", None)
+            self._first_seen.pop("no quorum", None)  # reset the timer
         elif self._has_lasted("no quorum", _MAX_WITHOUT_QUORUM_S):
             raise CommandError(f"{status['cluster']} has lost its quorum. {status_hint(status['cluster'])}")
 
@@ -108,7 +110,8 @@ class Readiness:
 
         setup = status.get("setup")
         setup_has_failed = setup and setup["problems"]
-        if not setup_gaps(status) or setup_has_failed or self._has_lasted("setup", _MAX_SETUP_S):
+        setup_is_complete = not setup_gaps(status)
+        if setup_is_complete or setup_has_failed or self._has_lasted("setup", _MAX_SETUP_S):
             return None
         return "enabling authentication" if lacks_authentication(status) else "setting up users and DNS"
 
@@ -119,7 +122,11 @@ class Readiness:
 
 
 def require_writable(status: Status) -> None:
-    """Raise an error if an alarm of etcd blocks all writes, unless all instances are still launching."""
+    """Raise an error if an alarm of etcd blocks all writes.
+
+    Alarms are ignored while all instances are launching: they then come from the restored snapshot, and the controller
+    disarms them.
+    """
     name = status["cluster"]
     for alarm in status.get("etcd_alarms", ()):
         cause = _BLOCKING_ALARMS.get(alarm["kind"])
@@ -128,7 +135,7 @@ def require_writable(status: Status) -> None:
 
 
 def _is_launching(status: Status) -> bool:
-    """Whether all instances are still launching. In that phase the controller disarms the alarms from a snapshot."""
+    """Whether all instances are still launching, so that none is in service yet."""
     return all((instance["lifecycle"] or "").startswith("Pending") for instance in status["instances"])
 
 

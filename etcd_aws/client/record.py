@@ -19,7 +19,7 @@ class StoredValue(NamedTuple):
 
 
 def read_parameter(ssm: Any, name: str) -> StoredValue | None:  # noqa: ANN401 - boto3's client
-    """Return a parameter, or its version ``name:version``. None if it does not exist."""
+    """Return a parameter's value, or None if it does not exist. A name that ends in ``:N`` selects version N."""
     try:
         parameter = ssm.get_parameter(Name=name)["Parameter"]
     except ssm.exceptions.ParameterNotFound:

@@ -27,7 +27,10 @@ class _Steps:
         self._function = function
 
     def __getattr__(self, step: str) -> Callable[..., object]:
+        """Return a callable that runs the step of this name in the repair function."""
+
         def call(**arguments: object) -> object:
+            """Invoke the repair function with ``{step: arguments}``, and raise the problem that it reports, if any."""
             result = self._function.invoke(**{step: arguments})
             if problem := result.get("problem"):
                 error_type = CompactedError if result.get("is_compacted") else CommandError
@@ -53,21 +56,22 @@ class RepairClient:
         self.session = session
         self.cluster = cluster
         self.consent = Consent(cluster, ask=ask)
+        # _Steps accepts any method name. The cast makes mypy check the calls against the repair function's steps.
         self.steps = cast("RepairSteps", _Steps(Function(session, repair_name(cluster))))
-        self._snapshot = snapshot
+        self._stores_snapshot = snapshot
 
     @property
     def announcement(self) -> str:
-        """The beginning of the sentence that says what the command will do."""
-        return "This stores a snapshot, and then" if self._snapshot else "Without storing a snapshot, this"
+        """The first words of the command's plan. The caller continues with a verb, such as "writes 5 keys"."""
+        return "This stores a snapshot, and then" if self._stores_snapshot else "Without storing a snapshot, this"
 
     def store_snapshot(self) -> None:
-        """Store a snapshot, to which the data can be restored.
+        """Store a snapshot with which the repair can be undone, unless the operator has opted out.
 
         Raises:
             CommandError: The snapshot failed.
         """
-        if not self._snapshot:
+        if not self._stores_snapshot:
             return
         try:
             taken = BackupClient(self.session, self.cluster).take()

@@ -53,7 +53,7 @@ _OWNED_KINDS = frozenset({HOURLY, DAILY, MANUAL, FINAL})
 _MAX_COMPARED_VERSIONS = 10
 """How many versions of each kind are read to find out whether several clusters share a bucket."""
 _SNAPSHOT_CONTENTS = (
-    "A snapshot has keys, leases and users, but no keys of etcd's v2 API and nothing that was written later."
+    "The snapshot has keys, leases and users, but no keys of etcd's v2 API, and no writes from after it was taken."
 )
 
 
@@ -97,7 +97,7 @@ class Transfers:
                     raise CommandError(f"{snapshot.name} is damaged: its checksum is wrong")
                 try:
                     remove_write_fence(file)
-                except UnreadableDatabaseError:  # somebody may want to repair it
+                except UnreadableDatabaseError:  # export it anyway, because somebody may want to repair it
                     say(f"Warning: the database in {snapshot.name} is damaged. It is exported as it is.", sys.stderr)
             partial.chmod(0o600)
             partial.replace(path)
@@ -132,12 +132,13 @@ class Transfers:
         )
 
     def keep(self, staged: Snapshot) -> Snapshot:
-        """Store an import that was verified and accepted as ``imported.db``, and return that snapshot."""
+        """Copy an accepted import from its temporary key to ``imported.db``, and return the new snapshot."""
         bucket = self._backups.bucket()
         source = {"Bucket": bucket, "Key": staged.key}
         with _bucket_errors(self._cluster):
             head = self._s3.head_object(**source)
-            # Reading by version needs s3:GetObjectVersion, which a role that only imports files may lack.
+            # Name the version only if it is no longer the newest. That needs s3:GetObjectVersion, which a role that
+            # only imports files may lack.
             if head["VersionId"] != staged.version:
                 source["VersionId"] = staged.version
                 head = self._s3.head_object(**source)
@@ -148,9 +149,10 @@ class Transfers:
             return self._just_stored(bucket, IMPORTED, head["Metadata"][UPLOAD])
 
     def _stage(self, bucket: str, source: _Source) -> Snapshot:
-        """Copy a source to the staging key, where it can be verified."""
+        """Copy an import's source to a temporary key in the cluster's bucket, where it can be verified."""
         # S3's metadata has to be ASCII, and is limited to 2 KB.
-        metadata = {IMPORTED_FROM: quote(os.fsencode(source.name), "/:@+ ")[:500], UPLOAD: source.identity}
+        ascii_name = quote(os.fsencode(source.name), safe="/:@+ ")[:500]
+        metadata = {IMPORTED_FROM: ascii_name, UPLOAD: source.identity}
         if source.point.revision:
             metadata["revision"] = f"{source.point.revision}"
         with progress_bar("Copying", source.size) as advance:
@@ -170,10 +172,15 @@ class Transfers:
         return None
 
     def _just_stored(self, bucket: str, key: str, identity: str) -> Snapshot:
-        """Return the version that this command has just written. boto3's transfers do not return it."""
+        """Look up the object version that this command has just written, because boto3's transfers do not return it.
+
+        ``identity`` is the hash in the object's metadata that identifies the import's source.
+        """
         snapshot = self._newest_copy(bucket, key, identity)
         if snapshot is None:
-            raise CommandError("nothing was changed, because another command has stored a snapshot at the same time")
+            raise CommandError(
+                "nothing was changed, because another command was storing a snapshot at the same time. Try again"
+            )
         return snapshot
 
     def _newest_copy(self, bucket: str, key: str, identity: str) -> Snapshot | None:
@@ -184,7 +191,7 @@ class Transfers:
     def _from_file(self, path: Path, selection: Selection, open_files: ExitStack) -> _Source:
         """Return the source for a local file. The file, or its converted copy, stays open in ``open_files``."""
         if selection:
-            raise CommandError("a file has only one restore point, so omit the time")
+            raise CommandError("a file has only one restore point, so do not give a time or a revision")
         with _local_errors(path):
             stat = path.stat()
             if path.is_dir():
@@ -194,8 +201,9 @@ class Transfers:
             file = open_files.enter_context(path.open("rb"))
             local = open_files.enter_context(as_snapshot(str(path), file))
 
-        snapshot = Snapshot(_as_time(datetime.fromtimestamp(stat.st_mtime, UTC)), path.name, "", stat.st_size)
-        note = "This time is the file's modification time. The data in the file can be older."
+        modified_at = _as_time(datetime.fromtimestamp(stat.st_mtime, UTC))
+        snapshot = Snapshot(time=modified_at, key=path.name, version="", bytes=stat.st_size)
+        note = "The time shown is the file's modification time. The data in the file can be older."
         return self._upload_of(path.name, local, RestorePoint(snapshot, snapshot.time, notes=[note]))
 
     def _from_cluster(self, name: str, selection: Selection) -> _Source:
@@ -211,7 +219,8 @@ class Transfers:
     def _from_s3(self, url: str, selection: Selection, open_files: ExitStack) -> _Source:
         """Return the source for an s3:// URL.
 
-        A URL without a key selects among all snapshots in a backup bucket. A URL with a key selects among its versions.
+        If the URL names only a bucket, ``selection`` picks one of its snapshots. If the URL also has a key,
+        ``selection`` picks a version of that object, by default the newest.
         """
         bucket, _, key = url[len("s3://") :].partition("/")
         with _source_errors(url):
@@ -226,8 +235,8 @@ class Transfers:
         revision = int(stored_revision) if stored_revision.isdecimal() else 0
         point = RestorePoint(snapshot, snapshot.time, revision=revision)
         address = f"s3://{bucket}/{snapshot.key}"
-        name = f"{address} of {metadata[OWNER]}" if OWNER in metadata else address
-        if is_snapshot(first_bytes, snapshot.bytes):  # S3 can copy it, and the verification checks its checksum
+        name = f"{address} of {metadata[OWNER]}" if OWNER in metadata else address  # OWNER names a cluster
+        if is_snapshot(first_bytes, snapshot.bytes):  # it needs no conversion, so S3 can copy it directly
             return self._copy_of(name, bucket, snapshot, point)
 
         # Archives and database files have to be downloaded and converted to a snapshot.
@@ -247,14 +256,17 @@ class Transfers:
         return body.read()
 
     def _choose(self, bucket: str, key: str, selection: Selection) -> dict[str, str]:
-        """Return the ``Key`` and ``VersionId`` of the object that matches the selection. The key may be empty."""
+        """Return the ``Key`` and ``VersionId`` of the object that matches the selection.
+
+        With a ``key``, choose among that object's versions. With an empty ``key``, choose among the whole bucket.
+        """
         if "revision" in selection:
-            raise CommandError("a revision can be chosen only with --from cluster:NAME. For this source, give a time")
+            raise CommandError("a revision can be chosen only with --from cluster:NAME. With --from s3://, give a time")
         pages = self._s3.get_paginator("list_object_versions").paginate(Bucket=bucket, Prefix=key)
         versions = [version for page in pages for version in page.get("Versions", ())]
         if key:
             versions = [version for version in versions if version["Key"] == key]
-        else:
+        else:  # leave out temporary copies, such as imports that nobody has accepted
             versions = [version for version in versions if version["Key"] != _STAGED]
         versions.sort(key=lambda version: version["LastModified"], reverse=True)
         snapshots = [
@@ -264,8 +276,8 @@ class Transfers:
             for version in versions
         ]
 
-        # An earlier import is chosen only if the operator names it.
-        chosen, _ = choose(snapshots, selection, lambda snapshot: bool(key) or snapshot["key"] != IMPORTED)
+        # An earlier import is chosen only if the operator names it, in the URL or in the selection.
+        chosen, _ = choose(snapshots, selection, is_own=lambda snapshot: bool(key) or snapshot["key"] != IMPORTED)
         if "key" not in selection:  # the operator has not named the snapshot
             chosen_and_older = snapshots[snapshots.index(chosen) :]
             self._refuse_several_owners(bucket, chosen_and_older)
@@ -279,37 +291,41 @@ class Transfers:
                 the cluster that took them.
         """
         newest_by_owner: dict[str, payloads.Snapshot] = {}
-        compared = Counter[str]()
+        versions_seen = Counter[str]()
         for snapshot in snapshots:
-            compared[snapshot["key"]] += 1
-            if snapshot["key"] not in _OWNED_KINDS or compared[snapshot["key"]] > _MAX_COMPARED_VERSIONS:
+            kind = snapshot["key"]
+            versions_seen[kind] += 1
+            # Each owner costs a request to S3, so read only the newest few versions of each kind.
+            if kind not in _OWNED_KINDS or versions_seen[kind] > _MAX_COMPARED_VERSIONS:
                 continue
             with suppress(ClientError):  # an unreadable older snapshot must not stop the restore
-                head = self._s3.head_object(Bucket=bucket, Key=snapshot["key"], VersionId=snapshot["version"])
+                head = self._s3.head_object(Bucket=bucket, Key=kind, VersionId=snapshot["version"])
                 if owner := head["Metadata"].get(OWNER):
                     newest_by_owner.setdefault(owner, snapshot)
 
         if len(newest_by_owner) > 1:
             choices = [f"  --at {name_of(snapshot)} (of {owner!a})" for owner, snapshot in newest_by_owner.items()]
-            problem = f"nothing was changed, because s3://{bucket} has snapshots of several clusters. Name one:"
+            problem = (
+                f"nothing was changed, because s3://{bucket} has snapshots of several clusters. Choose a snapshot:"
+            )
             raise CommandError("\n".join([problem, *choices]))
 
     def _copy_of(self, name: str, bucket: str, snapshot: Snapshot, point: RestorePoint) -> _Source:
-        """Return a source that S3 copies from another bucket, without a download."""
+        """Return an import source that S3 copies from another bucket, without a download."""
         source = {"Bucket": bucket, "Key": snapshot.key} | _version_of(snapshot)
 
-        def send(*target: str, metadata: Mapping[str, str], **options: Any) -> None:
-            self._s3.copy(source, *target, ExtraArgs=_copy_arguments(metadata), **options)
+        def send(*bucket_and_key: str, metadata: Mapping[str, str], **options: Any) -> None:
+            self._s3.copy(source, *bucket_and_key, ExtraArgs=_copy_arguments(metadata), **options)
 
         identity = hashlib.sha256(f"{bucket} {snapshot}".encode()).hexdigest()
         return _Source(name, identity, snapshot.bytes, point, send)
 
     def _upload_of(self, name: str, local: LocalSnapshot, point: RestorePoint) -> _Source:
-        """Return a source that is uploaded from a local file."""
+        """Return an import source that is uploaded from a local file."""
 
-        def send(*target: str, metadata: Mapping[str, str], **options: Any) -> None:
+        def send(*bucket_and_key: str, metadata: Mapping[str, str], **options: Any) -> None:
             local.file.seek(0)
-            self._s3.upload_fileobj(local.file, *target, ExtraArgs={"Metadata": metadata}, **options)
+            self._s3.upload_fileobj(local.file, *bucket_and_key, ExtraArgs={"Metadata": metadata}, **options)
 
         return _Source(name, local.digest, local.size, point._replace(notes=[*point.notes, *local.notes]), send)
 
@@ -324,7 +340,8 @@ def _version_of(snapshot: Snapshot) -> dict[str, str]:
 
 
 def _copy_arguments(metadata: Mapping[str, str]) -> dict[str, object]:
-    """Return the arguments for a copy that gets this metadata and no tags. A tag could make S3 replicate the copy."""
+    """Return S3's arguments for a copy that gets this metadata and no tags."""
+    # REPLACE without new tags drops the source's tags, which could make S3 replicate the copy to etcd:backup_copy.
     return {"Metadata": metadata, "MetadataDirective": "REPLACE", "TaggingDirective": "REPLACE"}
 
 
@@ -350,8 +367,8 @@ def _bucket_errors(cluster: str) -> Iterator[None]:
         if not any(word in str(error) for word in ("AccessDenied", "Forbidden")):
             raise CommandError(f"the transfer failed: {error}") from error
         raise CommandError(
-            f"you may not read or upload the backups of {cluster}: {error}\nDeploy {cluster} with the name of your IAM "
-            "role in etcd:backup_operator_role. The role's own policy has to allow S3 too."
+            f"you have no access to the backups of {cluster}: {error}\nSet etcd:backup_operator_role to the name of "
+            f"your IAM role, and deploy {cluster}. The role's own policy has to allow S3 too."
         ) from error
 
 

@@ -27,7 +27,9 @@ _PROGRAMS = {
     "session-manager-working-with-install-plugin.html",
 }
 _REMEDIES = {
-    "TargetNotConnected": "Deploy etcd:session_manager=true. On running instances, it can take 30 minutes to apply.",
+    "TargetNotConnected": (
+        "Set etcd:session_manager=true and deploy. Running instances can then take 30 minutes to accept sessions."
+    ),
     "AccessDenied": "Your role needs the permissions in docs/connect.md#permissions.",
 }
 _OPEN_TIMEOUT_S = 60

@@ -46,10 +46,10 @@ class UnfencedSnapshot:
         self._read_status = status_reader(session, cluster)
         self._consent = consent
         self._say = say
-        self.accepted_loss = AcceptedLoss.LATER_WRITES
+        self.accepted_loss = AcceptedLoss.LATER_WRITES  # the smallest loss; it grows as the operator accepts more
 
     def take(self, group: Mapping[str, Any], kind: Literal["manual", "replaced"] = "replaced") -> ReplacedData | None:
-        """Take the snapshot. If that fails and the operator agrees to continue without it, return None.
+        """Take a final snapshot. If that fails and the operator agrees to continue without it, return None.
 
         Raises:
             CommandError: The operator did not agree. Nothing was changed.
@@ -57,7 +57,7 @@ class UnfencedSnapshot:
         try:
             replaced = self._backups.take_final(kind)
         except CommandError as error:
-            self._say(f"There is no final snapshot of its data: {str(error)[:_MAX_ERROR_CHARS]}")
+            self._say(f"There is no final snapshot of the cluster's data: {str(error)[:_MAX_ERROR_CHARS]}")
             members = self._members()
             # Members count too, because a new member receives the data before its instance is in service.
             instances_with_data = _in_group(group, [*_instances_that_served(group), *members])
@@ -66,9 +66,9 @@ class UnfencedSnapshot:
             self.accepted_loss = AcceptedLoss.UNSAVED_DATA
             return None
 
-        self._say(f"Took a final snapshot of its data: {replaced.snapshot.name}")
+        self._say(f"Took a final snapshot of the cluster's data: {replaced.snapshot.name}")
         if replaced.members_differ:
-            self._say("The members have different data. This snapshot has the data of only one, which may be corrupt.")
+            self._say("The members have different data. This snapshot is from only one member, and may be corrupt.")
         return replaced
 
     def accept_unread_members(self, group: Mapping[str, Any], replaced: ReplacedData) -> None:
@@ -85,7 +85,10 @@ class UnfencedSnapshot:
             self.accepted_loss = AcceptedLoss.UNREAD_MEMBERS
 
     def report_unsaved(self, group: Mapping[str, Any], unread: Collection[str]) -> Unsaved:
-        """Warn of the instances whose data could not be read, and return them. Terminated ones are left out."""
+        """Warn that the ``unread`` instances may hold unsaved writes, and return them.
+
+        Instances that are terminated or have left the group are omitted.
+        """
         instances = _in_group(group, unread)
         members = self._members() if instances else {}
         return self._report(instances, members)
@@ -96,7 +99,7 @@ class UnfencedSnapshot:
         for instance in unsaved.running:
             self._say(f"{instance} is running, but its data could not be read. It may hold writes that no backup has.")
         for instance in unsaved.others:
-            self._say(f"{instance} could not be read. Its disk may hold writes that no backup has.")
+            self._say(f"The data of {instance} could not be read. Its disk may hold writes that no backup has.")
         if unsaved.running or unsaved.others:
             self._say(SAVE_BY_HAND)
         return unsaved
@@ -114,7 +117,7 @@ class UnfencedSnapshot:
 
 
 def _classify(instances: list[str], members: Mapping[str, MemberRow]) -> Unsaved:
-    """Sort instances by whether etcd responds on them. Terminated instances are left out."""
+    """Split instances into those on which etcd responds, and the others. Terminated instances are left out."""
     unsaved = Unsaved(running=[], others=[])
     for instance in instances:
         member = members.get(instance)
@@ -138,8 +141,9 @@ def _instances_that_served(group: Mapping[str, Any]) -> list[str]:
 
 
 def _remedy(unsaved: Unsaved) -> str:
+    """Return how to continue despite unsaved data. Where etcd still responds, its data should be saved first."""
     if unsaved.running:
         return f"Save the data of {', '.join(unsaved.running)} first. To continue after that, add --force"
     if unsaved.others:
         return "If you have saved that data or do not need it, add --force"
-    return "To lose what was written since the last backup, add --force"
+    return "If you accept losing what was written since the last backup, add --force"

@@ -33,8 +33,8 @@ _DIGEST_BYTES = 32
 _CHUNK_BYTES = 1024**2
 _EXPECTED = "Expected an etcd snapshot or a copy of member/snap/db, as it is or in a zip or gzip file"
 _NO_CHECKSUM = (
-    "This is a copy of a member's database. It has no checksum, so changed bytes can go unnoticed, and it may lack the "
-    "last writes. If etcd accepted writes during the copy, it can also lack earlier ones."
+    "This is a copy of a member's database. It has no checksum, so corruption can go unnoticed. It may lack the last "
+    "writes, and also older writes if etcd accepted writes while the file was copied."
 )
 
 
@@ -48,16 +48,17 @@ class LocalSnapshot(NamedTuple):
 
 
 def is_snapshot(head: bytes, size: int) -> bool:
-    """Whether a file with these first bytes is an ordinary snapshot, provided that its checksum is right."""
+    """Whether a file has the layout of a snapshot: a database followed by a checksum. The checksum is not verified."""
     meta = current_meta(head)
     return meta is not None and size == meta.database_bytes + _DIGEST_BYTES
 
 
 def refuse_early(name: str, head: bytes, size: int) -> None:
     """Refuse a file before reading all of it, if its first bytes and its size show that it cannot be imported."""
-    _require_limit(name, size)
+    _require_within_size_limit(name, size)
     if not is_zip(head) and not is_gzip(head):
-        _require_all_pages(name, _require_database(name, head), size)
+        meta = _require_database(name, head)
+        _require_all_pages(name, meta, size)
 
 
 def checksum_of(file: IO[bytes]) -> str | None:
@@ -89,7 +90,7 @@ def as_snapshot(name: str, file: IO[bytes]) -> Iterator[LocalSnapshot]:
     with temporary_file() as output:
         with _content(name, file, head) as (content_name, content):
             snapshot = _write_snapshot(content_name, content, output)
-        if _head_of(file) != head:
+        if _head_of(file) != head:  # etcd rewrites a meta page at the start of the file with every commit
             raise CommandError(f"{name} has changed while it was read. Stop etcd first, or run etcdctl snapshot save")
         yield snapshot
 
@@ -121,6 +122,7 @@ class _TrailingChecksum:
         self.last_bytes = b""
 
     def update(self, chunk: bytes) -> None:
+        """Hash the next chunk, but hold back the stream's last 32 bytes so far, because they may be the checksum."""
         pending = self.last_bytes + chunk
         self._digest.update(pending[:-_DIGEST_BYTES])
         self.last_bytes = pending[-_DIGEST_BYTES:]
@@ -131,6 +133,7 @@ class _TrailingChecksum:
 
 
 def _head_of(file: IO[bytes]) -> bytes:
+    """Return a file's first bytes, and rewind it."""
     file.seek(0)
     head = file.read(HEAD_BYTES)
     file.seek(0)
@@ -159,7 +162,7 @@ def _content(name: str, file: IO[bytes], head: bytes) -> Iterator[tuple[str, IO[
 
 
 def _database_in(name: str, archive: zipfile.ZipFile) -> zipfile.ZipInfo:
-    """Return the archive's only database. Other tools add files beside it, and so does macOS."""
+    """Return the archive's only etcd database. Extra files, such as those that macOS adds, are ignored."""
     entries = [entry for entry in archive.infolist() if not entry.filename.endswith("/")]
     if not entries:
         raise CommandError(f"{name} is a zip archive without files")
@@ -185,6 +188,7 @@ def _database_in(name: str, archive: zipfile.ZipFile) -> zipfile.ZipInfo:
 
 
 def _names(entries: Sequence[zipfile.ZipInfo]) -> str:
+    """List the first few file names, and count the rest."""
     names = ", ".join(entry.filename for entry in entries[:_NAMED_ZIP_ENTRIES])
     unnamed = len(entries) - _NAMED_ZIP_ENTRIES
     return f"{names} and {unnamed} more" if unnamed > 0 else names
@@ -198,10 +202,11 @@ def _write_snapshot(name: str, content: IO[bytes], output: IO[bytes]) -> LocalSn
     """
     chunk = content.read(HEAD_BYTES)
     meta = _require_database(name, chunk)
-    _require_limit(name, meta.database_bytes)
+    _require_within_size_limit(name, meta.database_bytes)
     require_space(meta.database_bytes + _DIGEST_BYTES)
 
-    # In a snapshot both meta pages describe the same state, and the verification reads only the first.
+    # A database begins with two meta pages, and in a live file either can be the current one. Write the current one to
+    # both, as etcd does in a snapshot, because our verification reads only the first.
     older_meta = meta._replace(transaction=max(0, meta.transaction - 1))
     meta_pages = meta.as_page(0) + older_meta.as_page(1)
     output.write(meta_pages)
@@ -222,11 +227,11 @@ def _write_snapshot(name: str, content: IO[bytes], output: IO[bytes]) -> LocalSn
 
             old_checksum.update(chunk)
             bytes_read += len(chunk)
-            _require_limit(name, bytes_read)
+            _require_within_size_limit(name, bytes_read)
             chunk = content.read(_CHUNK_BYTES)
 
     _require_all_pages(name, meta, bytes_read)
-    has_checksum = bytes_read % meta.page_bytes != 0  # a member's file consists of whole pages
+    has_checksum = bytes_read % meta.page_bytes != 0  # without a checksum, the file consists of whole pages
     if has_checksum and not old_checksum.is_right:
         raise _wrong_checksum(name)
 
@@ -237,6 +242,7 @@ def _write_snapshot(name: str, content: IO[bytes], output: IO[bytes]) -> LocalSn
 
 
 def _require_database(name: str, head: bytes) -> Meta:
+    """Return the database's meta page, or raise an error that says what the file seems to be instead."""
     meta = current_meta(head)
     if meta is None:
         raise CommandError(f"{name} {describe(head)}.\n{_EXPECTED}")
@@ -248,7 +254,7 @@ def _require_all_pages(name: str, meta: Meta, size: int) -> None:
         raise CommandError(f"{name} is incomplete: it has {size:,} of {meta.database_bytes:,} bytes. Copy it again")
 
 
-def _require_limit(name: str, size: int) -> None:
+def _require_within_size_limit(name: str, size: int) -> None:
     if size > MAX_BYTES:
         raise CommandError(f"{name} is larger than {MAX_BYTES / 1024**3:g} GiB, which is the limit for an import")
 

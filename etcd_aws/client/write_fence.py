@@ -44,7 +44,7 @@ class _Element(NamedTuple):
 
 
 def remove_write_fence(file: IO[bytes]) -> None:
-    """Remove the fence in place, if the snapshot has one. Other alarms stay.
+    """Remove the write fence from a snapshot file, if it has one, and update its checksum. Other alarms stay.
 
     Raises:
         UnreadableDatabaseError: The snapshot's alarms cannot be read.
@@ -70,7 +70,7 @@ def remove_write_fence(file: IO[bytes]) -> None:
 
 
 def _alarm_leaves(data: mmap) -> Iterator[int]:
-    """Yield the offset of each leaf page of the bucket ``alarm``."""
+    """Yield the offset of each leaf page of the bbolt bucket ``alarm``, in which etcd stores its alarms."""
     meta = read_meta(data[:META_BYTES])
     if meta is None:
         raise UnreadableDatabaseError
@@ -78,7 +78,7 @@ def _alarm_leaves(data: mmap) -> Iterator[int]:
     for leaf in _leaves(data, meta.root * meta.page_bytes, meta.page_bytes):
         for bucket in _elements(data, leaf):
             if bucket.key == b"alarm":
-                header_at = bucket.key_at + len(bucket.key)
+                header_at = bucket.key_at + len(bucket.key)  # the value, which follows the key, is the bucket's header
                 root, _ = BUCKET_HEADER.unpack_from(data, header_at)
                 # A small bucket has no root page: bbolt stores its page inline, after the header.
                 page_at = root * meta.page_bytes if root else header_at + BUCKET_HEADER.size
@@ -112,11 +112,11 @@ def _elements(data: mmap, leaf_at: int) -> list[_Element]:
 
 def _set_elements(data: mmap, leaf_at: int, elements: list[_Element]) -> None:
     """Rewrite a leaf page so that it lists only these elements. Their keys and values stay where they are."""
-    number, kind, _, overflow = PAGE_HEADER.unpack_from(data, leaf_at)
-    PAGE_HEADER.pack_into(data, leaf_at, number, kind, len(elements), overflow)
+    page_number, kind, _old_count, overflow = PAGE_HEADER.unpack_from(data, leaf_at)
+    PAGE_HEADER.pack_into(data, leaf_at, page_number, kind, len(elements), overflow)
     for index, element in enumerate(elements):
         element_at = leaf_at + PAGE_HEADER.size + index * LEAF_ELEMENT.size
-        distance = element.key_at - element_at
+        distance = element.key_at - element_at  # bbolt stores a key's offset relative to its element
         LEAF_ELEMENT.pack_into(data, element_at, element.flags, distance, len(element.key), element.value_bytes)
 
 

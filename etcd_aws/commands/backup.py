@@ -46,9 +46,9 @@ def backup(session: Session, options: Namespace) -> None:
 
 
 def _take(backups: BackupClient) -> Snapshot:
-    """Take a snapshot, and warn if the function has stored it as ``replaced.db`` because of corruption."""
+    """Take a snapshot, and warn if the members have different data."""
     snapshot = backups.take()
-    if snapshot.key == REPLACED:
+    if snapshot.key == REPLACED:  # the backup function uses this key instead of manual.db if the members' data differs
         say(
             "The members have different data, so this snapshot may be corrupt. It is restored only if you name it.\n"
             "For the remedy: etcd-aws explain Corrupt",
@@ -86,7 +86,7 @@ def _snapshot_at(backups: BackupClient, when: str) -> Snapshot:
 
     point = backups.find(selection)
     lines = [f"The exported data is from {show_time(point.time)}.", *point.notes]
-    if point.origin:
+    if point.origin:  # an import or another cluster
         lines.append(f"It comes from {point.origin}, NOT this cluster.")
     if point.suspects:
         lines.append(f"These failed verification: {', '.join(point.suspects)}")

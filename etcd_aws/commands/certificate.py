@@ -26,8 +26,11 @@ from ..subcommand import CLUSTER, command, option
     examples=["orders --out ~/.etcd"],
 )
 def certificate(session: Session, options: Namespace) -> None:
+    """Write or renew the client's key and certificate, and print the environment variables for etcdctl."""
     variables = get_certificate(session, options.profile, options.cluster, options.out)
-    if sys.stdout.isatty():  # a scheduled renewal skips this, because its role can seldom read the status
+    # Only a person needs the endpoint. A scheduled renewal often has a role that may not read the status.
+    is_interactive = sys.stdout.isatty()
+    if is_interactive:
         with suppress(CommandError, BotoCoreError):
             variables["ETCDCTL_ENDPOINTS"] = status_reader(session, options.cluster)().get("endpoint", "")
 

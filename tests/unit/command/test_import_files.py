@@ -343,7 +343,7 @@ def test_a_concurrent_import_by_another_operator_is_not_restored(stack, tmp_path
 
     stack.s3.copy = copy_both
     (tmp_path / "old.db").write_bytes(SNAPSHOT)
-    assert stack.refuses("another command has stored a snapshot", source=str(tmp_path / "old.db"))
+    assert stack.refuses("another command was storing a snapshot", source=str(tmp_path / "old.db"))
 
 
 def test_a_role_that_may_only_get_and_put_objects_can_import_a_file(stack, tmp_path):

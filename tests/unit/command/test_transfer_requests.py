@@ -48,7 +48,7 @@ def test_an_imported_file_has_its_name_and_the_time_of_its_last_change(stack, fi
 
     assert stack.s3.objects["orders"][-1].metadata["imported-from"] == "M%C3%A4rz 1.db"
     assert stack.request["time"] == "2026-01-05T12:00:00+00:00"
-    assert "This time is the file's modification time. The data in the file can be older." in stack.said
+    assert "The time shown is the file's modification time. The data in the file can be older." in stack.said
 
 
 def test_a_clone_warns_of_the_writes_that_its_source_may_lack(stack):
@@ -145,7 +145,7 @@ def test_a_missing_permission_for_the_source_of_a_clone_names_that_cluster(stack
         return head_object(**request)
 
     stack.s3.head_object = deny_versions_of_the_assembled_snapshot
-    assert stack.refuses("(?s)the backups of users: .*Deploy users with the name of your IAM", source="cluster:users")
+    assert stack.refuses("(?s)the backups of users: .*backup_operator_role.*deploy users", source="cluster:users")
 
 
 @pytest.mark.parametrize("call", ["upload_fileobj", "copy"])
