@@ -10,7 +10,7 @@ from .errors import CommandError
 
 
 def say(text: str, file: TextIO | None = None) -> None:
-    """Print and flush a message. Control characters are escaped, because it may quote keys that anyone can write."""
+    """Print and flush a message. Escape control characters, because messages may quote untrusted etcd keys."""
     print("\n".join(map(printable, text.split("\n"))), file=file, flush=True)
 
 
@@ -39,10 +39,10 @@ class Consent:
     def __init__(self, cluster: str, *, ask: bool, force: bool = False) -> None:
         self._cluster = cluster
         self.asks = ask
-        self.is_forced = force and not ask
+        self.is_forced = force and not ask  # --force counts only together with --yes
 
     def agree(self) -> None:
-        """Have the operator type yes.
+        """Have the operator type yes, unless the command has ``--yes``.
 
         Raises:
             CommandError: The operator typed something else, or there is no terminal. Nothing was changed.
@@ -51,7 +51,7 @@ class Consent:
             raise CommandError("nothing was changed, because the answer was not yes")
 
     def confirm(self, question: str) -> None:
-        """Have the operator type the cluster's name.
+        """Have the operator type the cluster's name, unless the command has ``--yes``.
 
         Raises:
             CommandError: The operator typed something else, or there is no terminal. Nothing was changed.
@@ -63,12 +63,12 @@ class Consent:
         """Have the operator accept a possible loss of data, by typing the cluster's name or with ``--force``.
 
         Args:
-            action: Completes the prompt "Type the cluster's name to ...".
+            action: Completes the prompt "Type the cluster's name to ...". There is no prompt with ``--yes``.
             remedy: What the error message advises if the command has ``--yes`` but not ``--force``.
 
         Raises:
             CommandError: The operator did not accept the loss. Nothing was changed.
         """
-        if not self.asks and not self.is_forced:
+        if not self.asks and not self.is_forced:  # --yes alone never accepts a loss
             raise CommandError(f"nothing was changed. {remedy}") from cause
         self.confirm(f"Type the cluster's name to {action}: ")

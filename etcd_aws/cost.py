@@ -57,13 +57,16 @@ def describe(counts: Mapping[str, int], settings: Settings) -> Iterator[str]:
         yield f"  {row.quantity:>3} {name:<32}{price:>9}".rstrip()
 
     total = sum(row.price for row in rows)
-    condition = ", if it were always on" if settings.working_hours else ""
+    condition = ", if the cluster ran around the clock" if settings.working_hours else ""
     excluded = ", ".join(_excluded_costs(settings))
     yield f"About ${total:.0f} a month at the prices of us-east-1{condition}. Not counted: {excluded}."
 
 
 def estimate(settings: Settings) -> str:
-    """Return the sentence with the total for the settings that ``etcd-aws init`` writes, without a template."""
+    """Return a sentence with the estimated monthly cost, for ``etcd-aws init``.
+
+    There is no template yet, so the resources are counted here. ``init`` never sets up a backup copy.
+    """
     disabled_features = {Feature.BACKUP_COPY}
     if not settings.continuous_backup:
         disabled_features.add(Feature.CONTINUOUS_BACKUP)
@@ -76,8 +79,8 @@ def estimate(settings: Settings) -> str:
         "AWS::CloudWatch::Dashboard": 1,
         "AWS::Route53::HostedZone": 1,
     }
-    lines = list(describe(counts, settings))
-    return lines[-1]
+    *_, total_sentence = describe(counts, settings)
+    return total_sentence
 
 
 def _excluded_costs(settings: Settings) -> Iterator[str]:
@@ -98,8 +101,9 @@ def _excluded_costs(settings: Settings) -> Iterator[str]:
 
 
 def _rows(counts: Mapping[str, int], settings: Settings) -> Iterator[_Row]:
-    instances = 0 if settings.attach else settings.size
-    instance_price = _INSTANCE_PER_HOUR.get(settings.instance_type, 0) * _HOURS_PER_MONTH
+    """Yield the rows of the cost table. ``counts`` has the number of resources by their CloudFormation type."""
+    instances = 0 if settings.attach else settings.size  # an attached group's instances are not part of the stack
+    instance_price = _INSTANCE_PER_HOUR.get(settings.instance_type, 0) * _HOURS_PER_MONTH  # 0 if the price is unknown
     yield _Row(instances, f"{settings.instance_type} instance", instance_price)
     yield _Row(instances, "root volume", settings.volume_gib * _GIB_PER_MONTH)
     if settings.data_volume == "ebs":
@@ -109,7 +113,7 @@ def _rows(counts: Mapping[str, int], settings: Settings) -> Iterator[_Row]:
     yield _Row(interfaces, "VPC endpoint interface", _ENDPOINT_PER_HOUR * _HOURS_PER_MONTH)
 
     functions = counts["AWS::Lambda::Function"]
-    yield _Row(functions, "Lambda function", _FUNCTIONS_PER_MONTH / functions)
+    yield _Row(functions, "Lambda function", _FUNCTIONS_PER_MONTH / functions)  # the price is for all of them
 
     metrics = _ALARM_METRIC_COUNT
     if settings.dashboard:

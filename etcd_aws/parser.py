@@ -66,6 +66,7 @@ class Parser:
 
         self._commands = _commands_by_name(groups)
         for name, command in self._commands.items():
+            # Shell completion needs argparse to know the summaries. Otherwise the help would list them twice.
             listing: dict[str, Any] = {"help": command.summary} if for_completion else {}
             parser = self._subparsers.add_parser(name, formatter_class=_LAYOUT, **listing)
             parser.set_defaults(run=command.run, needs_region=command.needs_region, groups=groups)
@@ -97,7 +98,7 @@ class Parser:
             return "The command comes first, and then the cluster"
 
         similar = difflib.get_close_matches(name.lower(), self._commands, n=1)
-        if similar and self._commands[similar[0]].name in _READ_ONLY:
+        if similar and self._commands[similar[0]].name in _READ_ONLY:  # a wrong guess must not change anything
             return f"Did you mean {self._commands[similar[0]].name}?"
         return "etcd-aws --help lists them all"
 
@@ -136,12 +137,13 @@ class Parser:
         options: argparse.Namespace
         options, unknown = parser.parse_known_args(words)
         if unknown:
-            # Intermixed parsing is only the fallback, because it ignores -- before Python 3.13.
+            # Options between positional arguments need intermixed parsing. That is only the second attempt, because
+            # before Python 3.13 it does not treat -- as the end of the options.
             options, unknown = parser.parse_known_intermixed_args(words)
         if unknown:
             message = f"unrecognized arguments: {' '.join(unknown)}"
             if PROGRAM in command.options and options.program:
-                message += f". Put -- before {options.program[0]}, so that it gets its own options"
+                message += f". Put -- before {options.program[0]}, so that the options after it go to that program"
             elif suggestion := _suggest_flag(command, words, unknown[0]):
                 message += f". Did you mean {suggestion}?"
             parser.error(message)
@@ -188,6 +190,7 @@ def _options_of(command: Command) -> list[Option]:
     """Return a command's own options, ``--json`` if it has ``--output``, and the options that all commands share."""
     options = list(command.options)
     output_options = [declared for declared in command.options if declared.flags == OUTPUT.flags]
+    # --json is short for --output json, so it excludes the same options as --output does.
     options += [_JSON._replace(one_of=output.one_of) for output in output_options]
 
     region = os.environ.get("AWS_REGION")  # boto3 reads only AWS_DEFAULT_REGION
@@ -201,6 +204,7 @@ def _add_help_and_options(parser: argparse.ArgumentParser, command: Command) -> 
     parser.description = f"{command.summary[0].upper()}{command.summary[1:]}."
     parser.epilog = f"examples:\n{examples}\n{_EXIT_CODES}"
 
+    # Options with the same one_of exclude each other.
     group_names = {declared.one_of for declared in command.options if declared.one_of}
     exclusive_groups = {name: parser.add_mutually_exclusive_group() for name in group_names}
     for declared in _options_of(command):

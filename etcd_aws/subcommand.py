@@ -58,7 +58,7 @@ def command(
     is_listed: bool = True,
     needs_region: bool = True,
 ) -> Callable[[Run], Command]:
-    """Turn a function into a subcommand. ``__main__.py`` lists them all."""
+    """Return a decorator that turns a function into a subcommand. Add each subcommand to ``__main__.py`` too."""
     return lambda run: Command(name, summary, options, run, aliases, examples, is_listed, needs_region)
 
 

@@ -34,6 +34,9 @@ _SECONDS_PER_UNIT = {"d": 86400, "h": 3600, "min": 60, "s": 1}
 def read_selection(when: str) -> Selection:
     """Parse what an operator wants to restore: ``latest``, a time, ``revision=N``, ``KIND@TIME`` or ``KIND@VERSION``.
 
+    Returns:
+        The selection. It is empty for the latest data. ``until`` is in epoch seconds, and ``key`` is a snapshot's kind.
+
     Raises:
         CommandError: The string has none of these forms, is ambiguous, or is a time in the future.
     """
@@ -50,7 +53,7 @@ def read_selection(when: str) -> Selection:
         return {"key": key, "until": until}
 
     until = None
-    if len(text) <= _MAX_CHARACTERS:
+    if len(text) <= _MAX_CHARACTERS:  # no time is longer
         # Operators may paste a time from show_time, which ends with a remark in parentheses.
         until = _read_time(text.partition(" (")[0])
     if until is None:
@@ -65,8 +68,9 @@ def read_selection(when: str) -> Selection:
 
 
 def describe_selection(when: str, selection: Selection) -> list[str]:
-    """Return a line that shows how a typed time was interpreted. Other selections need no line."""
-    if "until" not in selection or "key" in selection:
+    """Return a line that shows how the operator's ``when`` was understood, or no line unless it is a plain time."""
+    is_plain_time = "until" in selection and "key" not in selection  # not a revision, a snapshot's name, or "latest"
+    if not is_plain_time:
         return []
     moment = datetime.fromtimestamp(selection["until"], UTC)
     return [f"{when!r} means {show_time(moment.isoformat())}."]
@@ -102,7 +106,7 @@ def _read_clock_time(text: str) -> float | None:
 
     try:
         wall_time = _parse_wall_time(date_and_time, default_day)
-        if wall_time.year <= _EPOCH_YEAR:
+        if wall_time.year <= _EPOCH_YEAR:  # its epoch seconds might be negative
             return None
         return _in_zone(text, wall_time, zone).timestamp()
     except (ValueError, OverflowError):
@@ -143,11 +147,12 @@ def _split_zone(text: str) -> tuple[str, TimeZone]:
 
 
 def _local_zone(name: str) -> TimeZone | None:
-    """Return this computer's time zone if the name is ``local``, or one of the abbreviations that ``date`` prints."""
+    """Return this computer's time zone if ``name`` is ``local`` or that zone's abbreviation. Otherwise return None."""
     standard, daylight_saving = time.tzname
     seconds_west = {daylight_saving.upper(): time.altzone, standard.upper(): time.timezone}
     if name.upper() in seconds_west:
-        return TimeZone(None, tz.tzlocal(), timedelta(seconds=-seconds_west[name.upper()]))
+        utc_offset = timedelta(seconds=-seconds_west[name.upper()])
+        return TimeZone(None, tz.tzlocal(), stated_offset=utc_offset)
     return TimeZone(None, tz.tzlocal()) if name.lower() == "local" else None
 
 
@@ -161,7 +166,8 @@ def _in_zone(text: str, wall_time: datetime, zone: TimeZone) -> datetime:
         moment = wall_time.replace(tzinfo=zone.clock)
         if not tz.datetime_exists(moment) or tz.datetime_ambiguous(moment):
             raise CommandError(
-                f"{text!r} is ambiguous, because the clocks were changed then: give an offset such as +01:00"
+                f"{text!r} is ambiguous or does not exist, because the clocks were changed for daylight "
+                "saving time. Give an offset such as +01:00"
             )
         return moment
 
@@ -169,16 +175,17 @@ def _in_zone(text: str, wall_time: datetime, zone: TimeZone) -> datetime:
     as_stated = wall_time.replace(tzinfo=timezone(zone.stated_offset))
     in_region = as_stated.astimezone(zone.clock)
     on_this_computer = as_stated.astimezone()
-    # Some places, such as Arizona, use the winter abbreviation all year.
+    # Also accept an abbreviation that this computer uses on that date. Arizona, for example, uses MST all year.
     is_local = on_this_computer.utcoffset() == zone.stated_offset and on_this_computer.tzname() in text.upper().split()
-    if in_region.utcoffset() == zone.stated_offset or is_local:
+    offset_applies = in_region.utcoffset() == zone.stated_offset
+    if offset_applies or is_local:
         return as_stated
 
-    on_clocks = wall_time.replace(tzinfo=timezone(in_region.utcoffset() or timedelta()))
+    as_region_time = wall_time.replace(tzinfo=timezone(in_region.utcoffset() or timedelta()))
     season = "summer" if in_region.dst() else "winter"
     raise CommandError(
         f"{text!r} is ambiguous, because that date is in {season} time ({in_region.tzname()}). Give one of these:\n"
-        f"  {_as_choice(on_clocks)}: the local time in that region\n"
+        f"  {_as_choice(as_region_time)}: what the clocks in that time zone showed\n"
         f"  {_as_choice(as_stated)}: with the offset of the abbreviation that you typed"
     )
 
@@ -210,7 +217,7 @@ def show_time(text: str) -> str:
 
 
 def duration(seconds: float) -> str:
-    """Return a duration in its largest unit, such as ``3 h``."""
+    """Return a duration rounded down to its largest unit, such as ``3 h``."""
     unit = next((unit for unit, unit_seconds in _SECONDS_PER_UNIT.items() if seconds >= unit_seconds), "s")
     return f"{seconds // _SECONDS_PER_UNIT[unit]:.0f} {unit}"
 

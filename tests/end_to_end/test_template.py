@@ -99,7 +99,7 @@ def test_a_cluster_is_created_in_a_later_vpc_refreshed_guarded_and_deleted(tmp_p
         lab.state.cluster = "orders"
         settings = ORDERS | {"vpc_id": "parameter"}
         run(lab, documented("aws s3 mb"))
-        assert "It does not exist yet" in make_template(lab, tmp_path / "first", settings)
+        assert "The stack does not exist yet" in make_template(lab, tmp_path / "first", settings)
 
         ec2 = lab.client("ec2")
         vpc = ec2.create_vpc(CidrBlock=lab.state.cidr)["Vpc"]["VpcId"]
@@ -114,7 +114,7 @@ def test_a_cluster_is_created_in_a_later_vpc_refreshed_guarded_and_deleted(tmp_p
 
         old = set(lab.instances())
         lab.refresh()
-        assert "Nothing changes" in make_template(lab, tmp_path / "elsewhere", settings)
+        assert "already has this template" in make_template(lab, tmp_path / "elsewhere", settings)
         for name in ("orders.template.json", "orders.template.url"):
             assert (tmp_path / "elsewhere" / name).read_bytes() == (tmp_path / "first" / name).read_bytes()
         lab.wait_for(lambda: lab.refresh_status()[0] == "Successful", SETTLE_S, "the refresh to end")

@@ -36,7 +36,7 @@ class Bucket:
         self._bucket_arguments: dict[str, Any] = {"Bucket": place.bucket, "ExpectedBucketOwner": place.account}
 
     def create_if_missing(self) -> bool:
-        """Create the bucket if it is missing, and return whether it was. ``check`` reports all other problems."""
+        """Return True if the bucket was missing and has been created. Other problems are left to ``check``."""
         try:
             self._s3.head_bucket(**self._bucket_arguments)
         except ClientError as error:
@@ -49,7 +49,7 @@ class Bucket:
         return False
 
     def check(self) -> None:
-        """Refuse a bucket from which functions or instances could not get their files, now or later."""
+        """Refuse a bucket that is missing, is in another account or region, or has a rule that expires our files."""
         self._check_location()
         self._check_lifecycle_rules()
 
@@ -80,8 +80,8 @@ class Bucket:
 
         if rule := next(filter(takes_files_away, rules), None):
             raise self._refusal(
-                f"a bucket that keeps the files in {PREFIX}, because each new instance downloads the agent from there. "
-                f"Its lifecycle rule {rule.get('ID', '')!r} deletes or archives them"
+                f"a bucket without the lifecycle rule {rule.get('ID', '')!r}, which deletes or archives files "
+                f"in {PREFIX}. Each new instance downloads the agent from there"
             )
 
     def last_template(self) -> Template:
@@ -92,7 +92,9 @@ class Bucket:
         except self._s3.exceptions.NoSuchKey:
             return {}
         except ValueError as error:
-            raise CommandError(f"s3://{self._place.bucket}/{key} is not a template: {error}. Delete it") from error
+            raise CommandError(
+                f"s3://{self._place.bucket}/{key} is not a template: {error}. Delete that file"
+            ) from error
 
     def publish(self, template: bytes, files: Mapping[str, Path]) -> str:
         """Upload the files that are missing, and then the template. Return its URL, which changes with its content."""
@@ -104,7 +106,7 @@ class Bucket:
 
         key = f"{self._folder}/{hashlib.sha256(template).hexdigest()[:32]}.json"
         self._put(key, template)
-        self._put(f"{self._folder}/last.json", template)
+        self._put(f"{self._folder}/last.json", template)  # the next run reuses this template's image and subnets
         return f"{self._s3.meta.endpoint_url}/{self._place.bucket}/{key}"
 
     def _put(self, key: str, content: bytes) -> None:
@@ -121,11 +123,11 @@ def takes_files_away(rule: Mapping[str, Any]) -> bool:
     conditions = rule.get("Filter", rule)
     conditions = conditions.get("And", conditions)
     requires_tags = conditions.get("Tag") or conditions.get("Tags")
-    applies = PREFIX.startswith(conditions.get("Prefix", "")) and not requires_tags
+    applies_to_our_files = PREFIX.startswith(conditions.get("Prefix", "")) and not requires_tags
 
     expires = bool(rule.get("Expiration", {}).keys() & {"Days", "Date"})
     archives = any(transition["StorageClass"] in _ARCHIVE_CLASSES for transition in rule.get("Transitions", ()))
-    return rule["Status"] == "Enabled" and applies and (expires or archives)
+    return rule["Status"] == "Enabled" and applies_to_our_files and (expires or archives)
 
 
 def _zip(folder: Path) -> bytes:

@@ -9,12 +9,12 @@ from typing import Any
 
 from etcd_aws_cluster.api.clients import clients_path
 
-from .content import GROUP, LAUNCH_TEMPLATE, Template, noted, of_type
+from .content import GROUP, LAUNCH_TEMPLATE, Template, of_type, own_metadata
 
-_PRECIOUS = {
+_WHAT_IS_LOST = {
     GROUP: "the members and their data",
     "AWS::S3::Bucket": "the backups",
-    "AWS::SecretsManager::Secret": "a key of the CA",
+    "AWS::SecretsManager::Secret": "a key of the CA, or a user's credentials",
     "AWS::Route53::HostedZone": "the DNS name",
     "AWS::EC2::VPC": "the members' network",
     "AWS::EC2::Subnet": "the members' network",
@@ -33,7 +33,7 @@ def refusal(old: Template, new: Template) -> str | None:
     """Return why a stack must not be updated from the old template to the new one, or None if it may."""
     old_groups = _group_names(old)
     new_groups = _group_names(new)
-    if old_groups and old_groups != new_groups:
+    if old_groups and old_groups != new_groups:  # a change of the name or the logical id replaces the group
         return f"it would delete the Auto Scaling group {', '.join(old_groups.values())} with its data"
     if old and _changes_vpc(old, new):
         return "a running cluster cannot move to another VPC. Leave etcd:vpc_id as it was"
@@ -46,7 +46,7 @@ def _group_names(template: Template) -> dict[str, str]:
 
 
 def _changes_vpc(old: Template, new: Template) -> bool:
-    """Whether the templates use different VPCs. If the VPC is a parameter, only the deployment guard can check that."""
+    """Whether the templates use different VPCs. A VPC that is a parameter is only checked during the deployment."""
     existing_vpcs = set()  # the VPCs that either template uses without creating them
     for template in (old, new):
         for security_group in of_type(template, "AWS::EC2::SecurityGroup").values():
@@ -54,7 +54,8 @@ def _changes_vpc(old: Template, new: Template) -> bool:
                 existing_vpcs.add(security_group["VpcId"])
 
     creates_same_vpc = of_type(old, "AWS::EC2::VPC").keys() == of_type(new, "AWS::EC2::VPC").keys()
-    return len(existing_vpcs) > 1 or not creates_same_vpc
+    uses_different_existing_vpcs = len(existing_vpcs) > 1
+    return uses_different_existing_vpcs or not creates_same_vpc
 
 
 def describe(old: Template, new: Template, changes: Sequence[Mapping[str, Any]]) -> Iterator[str]:
@@ -68,7 +69,8 @@ def describe(old: Template, new: Template, changes: Sequence[Mapping[str, Any]])
         resources[_action(change), change["ResourceType"]].append(name)
     yield from _resource_table(resources)
 
-    if any(resource_type == LAUNCH_TEMPLATE for _, resource_type in resources):
+    changes_launch_template = any(resource_type == LAUNCH_TEMPLATE for _, resource_type in resources)
+    if changes_launch_template:
         yield "All members are replaced, one by one. Each new one copies the data."
     else:
         yield "No member is replaced."
@@ -86,13 +88,13 @@ def _resource_table(resources: _ResourceNames) -> Iterator[str]:
 
 
 def _loss_warnings(resources: _ResourceNames) -> Iterator[str]:
-    """Yield a warning for each precious resource type that the update removes, replaces or may replace."""
+    """Warn if the update removes, replaces or may replace a resource that cannot simply be created again."""
     for (action, resource_type), names in resources.items():
-        if resource_type not in _PRECIOUS or action in {"add", "change"}:
+        if resource_type not in _WHAT_IS_LOST or action in {"add", "change"}:
             continue
-        precious = [name for name in names if name != "ArchivesBucket"]  # that bucket has only etcd's public archive
-        if precious:
-            yield f"CAREFUL: {action} {', '.join(precious)}: that is {_PRECIOUS[resource_type]}."
+        at_risk = [name for name in names if name != "ArchivesBucket"]  # that bucket has only etcd's public archive
+        if at_risk:
+            yield f"CAREFUL: {action} {', '.join(at_risk)}: that is {_WHAT_IS_LOST[resource_type]}."
 
 
 def _setting_changes(old: Template, new: Template) -> Iterator[str]:
@@ -108,7 +110,7 @@ def _comparable_settings(template: Template) -> dict[str, Any]:
     launch_templates = list(of_type(template, LAUNCH_TEMPLATE).values())
     image = launch_templates[0]["LaunchTemplateData"]["ImageId"] if launch_templates else ""
 
-    settings = noted(template, "Settings")
+    settings = own_metadata(template, "Settings")
     settings.pop("clients", None)  # the metadata has only their names, so _client_changes compares them
     return {**settings, "ami_id": image}
 
@@ -142,7 +144,8 @@ def _action(change: Mapping[str, Any]) -> str:
     if replacement == "True":
         return "replace"
 
-    # CloudFormation cannot replace a group that keeps its name, and custom resources are only function calls.
+    # "Conditional" means that a replacement is possible. That needs no warning for the group, which CloudFormation
+    # cannot replace while it keeps its name, nor for custom resources, which are only function calls.
     is_harmless = (
         resource_type == GROUP or resource_type.startswith("Custom::") or resource_type in _HARMLESS_TO_REPLACE
     )

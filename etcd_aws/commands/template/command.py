@@ -20,7 +20,7 @@ from ...subcommand import CLUSTER, command, option
         "--settings",
         type=Path,
         metavar="FILE",
-        help="the settings; the template is written beside this file (default: etcd.json, or in a clone cdk.json)",
+        help="the settings file; the template is written beside it (default: etcd.json, or cdk.json in a clone)",
     ),
     option(
         "--bucket",
@@ -32,16 +32,16 @@ from ...subcommand import CLUSTER, command, option
 )
 def template(session: Session, options: Namespace) -> None:
     settings = options.settings or Path("etcd.json")
-    if not options.settings and not settings.exists() and is_clone():
+    if not options.settings and not settings.exists() and is_clone():  # a clone of this project uses cdk.json
         settings = Path("cdk.json")
 
     try:
-        from .steps import write_template  # noqa: PLC0415 - it needs more packages
+        from .steps import write_template  # noqa: PLC0415 - it needs the optional packages
 
         write_template(session, options.cluster, settings=settings, bucket=options.bucket, stack=options.stack)
     except ModuleNotFoundError as error:
         raise CommandError(
-            f"this command needs more packages than the others, and {error.name} is missing. To install them, "
-            "replace ADDRESS with the repository's URL in: "
+            f"this command needs optional packages, and {error.name} is missing. Install them with this "
+            "command, where ADDRESS is the URL of this project's repository: "
             'pipx install --force "etcd-aws-cluster[template] @ git+ADDRESS"'
         ) from error

@@ -28,13 +28,14 @@ def count_resources(template: Template) -> Counter[str]:
     return counts
 
 
-def noted(template: Template, key: str) -> dict[str, Any]:
-    """Return an entry of the metadata that this command adds. It is empty in a template from ``cdk deploy``."""
+def own_metadata(template: Template, key: str) -> dict[str, Any]:
+    """Return an entry of the metadata that ``etcd-aws template`` adds. Templates from ``cdk deploy`` have none."""
     return dict(template.get("Metadata", {}).get(NOTES, {}).get(key, {}))
 
 
 def existing_subnets(template: Template) -> list[str]:
     """Return the ids of the subnets that a template uses but does not create."""
+    # All functions in the VPC have the same subnets, so the first one is enough.
     for function in of_type(template, "AWS::Lambda::Function").values():
         subnets = function.get("VpcConfig", {}).get("SubnetIds")
         if isinstance(subnets, list):

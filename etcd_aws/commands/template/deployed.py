@@ -52,10 +52,11 @@ class Deployed:
 
         if self.status not in _NEVER_CREATED:
             body = self._cloudformation.get_template(StackName=name)["TemplateBody"]
+            # This project's templates are JSON, which boto3 parses, and their descriptions end with its name.
             if not isinstance(body, dict) or not body.get("Description", "").endswith("(etcd-aws-cluster)"):
                 raise CommandError(
                     f"the stack {name} is not a cluster's own stack, "
-                    "so deploying the template would delete its resources"
+                    "so deploying the template would delete its resources. Choose another name with --stack"
                 )
             self.template = body
 
@@ -89,8 +90,11 @@ class Deployed:
 
     def new_parameters(self, template: Template) -> dict[str, str]:
         """Return the stack's current VPC and subnets if the update turns them into parameters, or else nothing."""
-        if "VpcId" not in template["Parameters"] or "VpcId" in self.template.get("Parameters", {}):
+        adds_vpc_parameter = "VpcId" in template["Parameters"] and "VpcId" not in self.template.get("Parameters", {})
+        if not adds_vpc_parameter:
             return {}
+
+        # Each of the stack's security groups names the current VPC.
         security_group, *_ = of_type(self.template, "AWS::EC2::SecurityGroup").values()
         return {"VpcId": security_group["VpcId"], "SubnetIds": ",".join(existing_subnets(self.template))}
 

@@ -43,15 +43,16 @@ class Instructions:
             options += ["--parameter-overrides", *(f"{key}={value}" for key, value in parameters.items())]
         if self._deployed.tags:  # the command always sends a list of tags, which replaces the stack's tags
             options += ["--tags", *(f"{key}={value}" for key, value in self._deployed.tags.items())]
-        if self._settings.maintenance_window and not (self._is_update and self._deployed.role):
+        has_service_role = self._is_update and self._deployed.role
+        if self._settings.maintenance_window and not has_service_role:
             options += ["--role-arn", "SERVICE_ROLE"]
-            yield "A maintenance window needs a service role. Replace SERVICE_ROLE with its ARN. To create one:"
+            yield "A maintenance window needs a service role. Put its ARN in place of SERVICE_ROLE below. To create it:"
             yield "  etcd-aws explain template.md#a-service-role"
 
         yield "Run terraform apply, or this command, which waits for the result:"
         yield self._cloudformation("deploy", *options)
         yield "If it fails, this command shows the reason:"
-        if self._has_default_name:
+        if self._has_default_name:  # etcd-aws status finds the stack only under its default name
             yield self._command("etcd-aws", "status", self._settings.cluster_name)
         else:
             failures = "StackEvents[?ends_with(ResourceStatus, `FAILED`)].[Timestamp, ResourceStatusReason]"
@@ -80,7 +81,8 @@ class Instructions:
         """Return the parameters to pass. For a new stack, their values are placeholders that the user replaces."""
         if self._is_update:
             return self._deployed.new_parameters(template)
-        if self._settings.vpc_id == SOME_VPC:
+        vpc_is_parameter = self._settings.vpc_id == SOME_VPC
+        if vpc_is_parameter:
             return {"VpcId": "VPC", "SubnetIds": "SUBNETS"}
         return {}
 

@@ -8,7 +8,7 @@ import boto3.session
 
 from etcd_aws_cdk.settings.model import Settings, SettingsError, problem
 
-from .content import Template, existing_subnets, noted, of_type
+from .content import Template, existing_subnets, of_type, own_metadata
 from .settings_file import SOME_SUBNET, SOME_VPC
 
 
@@ -34,23 +34,25 @@ class Lookups:
         self.vpc_ranges: list[str] = []
 
     def answer(self, provider: str, query: Mapping[str, Any]) -> object:
-        """Return the context value for an entry of ``missing`` in CDK's manifest."""
+        """Look up a value that CDK has requested from the account: the image, the zones or the VPC."""
         lookups = {"ssm": self._image, "availability-zones": self._zones, "vpc-provider": self._vpc}
         return lookups[provider](query)
 
     def _image(self, query: Mapping[str, Any]) -> str:
-        """Return the image of an earlier template, or else the newest. A different image would replace all members.
+        """Return the machine image that an earlier template uses, or else the newest image.
 
-        This also updates ``images`` and ``newer_image``.
+        The earlier image is preferred, because changing it would replace all members. The choice is stored in
+        ``self.images``. If a newer image exists, it is stored in ``self.newer_image``.
         """
         name = query["parameterName"]
         parameters = self._session.client("ssm").get_parameters(Names=[name])["Parameters"]
         newest = parameters[0]["Value"] if parameters else ""
 
-        earlier_images = (noted(template, "Images").get(name) for template in self._earlier_templates)
+        earlier_images = (own_metadata(template, "Images").get(name) for template in self._earlier_templates)
         chosen = next(filter(None, earlier_images), newest)
         if not chosen:
-            raise SettingsError(problem("ami_id", "", f"an image id, because this region has no parameter {name}"))
+            expectation = f"an image id, because this region lacks the SSM parameter {name} with the default image"
+            raise SettingsError(problem("ami_id", "", expectation))
 
         self.images[name] = chosen
         self.newer_image = newest if newest != chosen else ""
@@ -80,7 +82,8 @@ class Lookups:
         vpc_id = self._settings.vpc_id
         region = query["region"]
 
-        if vpc_id == SOME_VPC:
+        vpc_is_parameter = vpc_id == SOME_VPC
+        if vpc_is_parameter:
             subnet_type = "Private" if self._settings.egress == "nat" else "Isolated"
             owner = query["account"]
             groups = [_subnet_group(SOME_SUBNET, subnet_type, f"{region}a", "unknown")]
@@ -99,7 +102,7 @@ class Lookups:
         return {"vpcId": vpc_id, "ownerAccountId": owner, "availabilityZones": [], "subnetGroups": groups}
 
     def _subnet_groups(self) -> list[dict[str, Any]]:
-        """Describe the VPC's subnets in CDK's format, as one group for each subnet."""
+        """Describe the subnets that the cluster may use in CDK's format, as one subnet group for each subnet."""
         in_vpc: Any = [{"Name": "vpc-id", "Values": [self._settings.vpc_id]}]
         route_tables = {}
         for table in self._ec2.get_paginator("describe_route_tables").paginate(Filters=in_vpc).search("RouteTables"):

@@ -21,7 +21,7 @@ _EXAMPLE = 'a JSON object such as {"etcd_version": "3.7", "size": 3}'
 _OTHER_FORMATS = {
     "a tfvars or INI file": (r'"?[\w:-]+"?\s*=', 'Write each line as "name": value, between braces and with commas'),
     "YAML": (r"---|[\w:-]+:(\s|$)", "Convert it with: yq -o=json"),
-    "a list of settings without braces": (r'"[\w:-]+"\s*:', "Put { before it and } after it"),
+    "a list of settings without braces": (r'"[\w:-]+"\s*:', "Put { at the start of the file and } at its end"),
 }
 """For each format that users mistake for JSON: a pattern that matches the start of such a file, and the remedy."""
 _JSON_STRING = r'"(?:[^"\\\n]|\\.)*+"?'
@@ -45,18 +45,21 @@ def read_file(path: Path, cluster: str) -> SettingsFile:
     """
     try:
         context = _context(_load(path))
-        if CLUSTERS_KEY not in context and context.get(f"{KEY_PREFIX}cluster_name") is None:
+        names_no_cluster = CLUSTERS_KEY not in context and context.get(f"{KEY_PREFIX}cluster_name") is None
+        if names_no_cluster:
             context[f"{KEY_PREFIX}cluster_name"] = cluster
         settings = _select_cluster(clusters_from_context(context), cluster)
     except SettingsError as error:
-        lines = str(error).replace(SOME_VPC, PARAMETER).splitlines()
+        lines = str(error).replace(SOME_VPC, PARAMETER).splitlines()  # show what the user wrote, not our placeholder
         raise SettingsError("\n".join(f"{path}: {line}" for line in lines)) from error
 
     flags = {key: value for key, value in context.items() if key.startswith(_CDK_FLAG_PREFIX)}
-    return SettingsFile(settings, flags, [*map(str, lookalikes(context))])
+    warnings = [str(lookalike) for lookalike in lookalikes(context)]  # of keys that look like misspelled settings
+    return SettingsFile(settings, flags, warnings)
 
 
 def _load(path: Path) -> object:
+    """Parse a JSON file that may have comments and trailing commas. Raise a ``SettingsError`` for any failure."""
     try:
         with path.open("rb") as file:
             content = file.read(_MAX_BYTES + 1)
@@ -71,7 +74,9 @@ def _load(path: Path) -> object:
     except RecursionError:
         raise SettingsError(f"got hundreds of nested lists or objects, expected {_EXAMPLE}") from None
     except OSError as error:
-        raise SettingsError(f"{error.strerror}, expected a file with {_EXAMPLE}. etcd-aws init writes one") from error
+        raise SettingsError(
+            f"{error.strerror}, expected a file with {_EXAMPLE}. To create the file, run etcd-aws init"
+        ) from error
     except UnicodeError as error:
         raise SettingsError(f"expected a file in UTF-8 or UTF-16: {error}") from error
     except json.JSONDecodeError as error:
@@ -100,7 +105,10 @@ def _plain_json(text: str) -> str:
 
 
 def _build_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    """Build a JSON object. Refuse conflicting duplicate keys, and replace ``vpc_id=parameter`` with its placeholder."""
+    """Build a JSON object from its pairs, and refuse a key that appears twice with different values.
+
+    ``vpc_id=parameter`` asks for the VPC as a template parameter. CDK needs an id, so it becomes a placeholder id.
+    """
     values: dict[str, Any] = {}
     for key, value in pairs:
         if key in values and values[key] != value:
@@ -114,7 +122,7 @@ def _context(content: object) -> dict[str, Any]:
     """Return the CDK context from the content of a ``cdk.json``, or of a plain settings file."""
     if not isinstance(content, dict) or not isinstance(content.get("context", {}), dict):
         raise SettingsError(f"got {json.dumps(content)[:80]}, expected {_EXAMPLE}")
-    if "context" not in content:
+    if "context" not in content:  # a plain settings file, whose keys may omit the prefix etcd:
         return _build_object([(_with_prefix(key), value) for key, value in content.items()])
 
     misplaced_keys = [key for key in content if key.startswith(KEY_PREFIX) or key in Settings.model_fields]
@@ -128,17 +136,18 @@ def _with_prefix(key: str) -> str:
 
 
 def _select_cluster(clusters: tuple[Settings, ...], cluster: str) -> Settings:
-    """Return the settings of the named cluster. Refuse settings that need a VPC's id if the VPC is a parameter."""
+    """Return the named cluster's settings. If the VPC is a template parameter, refuse settings that need its id."""
     by_name = {settings.cluster_name: settings for settings in clusters}
     if cluster not in by_name:
-        raise SettingsError(problem("cluster_name", ", ".join(by_name), f"{cluster}, as on the command line"))
+        raise SettingsError(problem("cluster_name", ", ".join(by_name), f"{cluster}, the name on the command line"))
 
     settings = by_name[cluster]
+    vpc_is_parameter = settings.vpc_id == SOME_VPC
     for key in ("subnet_ids", "create_vpc_endpoints", "attach"):
-        if settings.vpc_id == SOME_VPC and getattr(settings, key):
+        if vpc_is_parameter and getattr(settings, key):
             expected = (
-                f"nothing, because {KEY_PREFIX}vpc_id is {PARAMETER}. To use this setting, set {KEY_PREFIX}vpc_id "
-                "to a VPC's id"
+                f"nothing, because {KEY_PREFIX}vpc_id={PARAMETER} leaves the VPC open until the deployment. "
+                f"Remove this setting, or set {KEY_PREFIX}vpc_id to a VPC's id"
             )
             raise SettingsError(problem(key, getattr(settings, key), expected))
     return settings

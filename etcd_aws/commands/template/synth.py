@@ -48,7 +48,7 @@ def synthesize(settings_file: SettingsFile, place: Place, lookups: Lookups, fold
     Raises:
         SettingsError: The settings do not fit the account.
     """
-    # As with the CDK CLI, a first run reports what has to be looked up. It builds nothing.
+    # As with the CDK CLI, the app runs twice. The first run builds nothing, and only lists what to look up in AWS.
     _run_app(settings_file, place, {"aws:cdk:bundling-stacks": []}, folder / "questions")
     manifest = json.loads((folder / "questions" / "manifest.json").read_bytes())
     context = {query["key"]: lookups.answer(query["provider"], query["props"]) for query in manifest.get("missing", ())}
@@ -67,11 +67,14 @@ def synthesize(settings_file: SettingsFile, place: Place, lookups: Lookups, fold
 
     files = _asset_files(stack, folder)
     template = _with_references(json.loads((folder / stack.template_file).read_bytes()))
+    # Terraform notices a rollback only in a stack's parameters, so the template gets one for that purpose.
     template["Parameters"] = {**template.get("Parameters", {}), "Revision": _REVISION}
     template["Outputs"]["Revision"] = {"Value": {"Ref": "Revision"}, "Description": _REVISION["Description"]}
-    if settings_file.settings.vpc_id == SOME_VPC:
+    vpc_is_parameter = settings_file.settings.vpc_id == SOME_VPC
+    if vpc_is_parameter:
         template["Parameters"] |= _NETWORK_PARAMETERS
 
+    # The next run reads this metadata, to keep the image and to show which settings have changed.
     notes = {"Settings": _settings_for_metadata(settings_file.settings), "Images": lookups.images}
     template.setdefault("Metadata", {})[NOTES] = notes
     return Synthesized(template, files, warnings)
@@ -95,7 +98,7 @@ def _settings_for_metadata(settings: Settings) -> dict[str, Any]:
     # A template may not contain null.
     values = {name: "" if value is None else value for name, value in settings.model_dump().items()}
     values["clients"] = [client.user or client.role for client in settings.clients]
-    if settings.vpc_id == SOME_VPC:
+    if settings.vpc_id == SOME_VPC:  # record what the user wrote, not the placeholder that stands for it
         values["vpc_id"] = PARAMETER
     return values
 
@@ -105,7 +108,8 @@ def _run_app(
 ) -> "cdk.cx_api.CloudFormationStackArtifact":
     """Synthesize the cluster's stack into a folder, with additional CDK context."""
     added_parameters = ["Revision"]  # synthesize() adds these to the template afterwards
-    if settings_file.settings.vpc_id == SOME_VPC:
+    vpc_is_parameter = settings_file.settings.vpc_id == SOME_VPC
+    if vpc_is_parameter:
         added_parameters.extend(_NETWORK_PARAMETERS)
 
     app = cdk.App(

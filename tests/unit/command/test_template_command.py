@@ -117,7 +117,7 @@ def test_a_bucket_that_cannot_serve_the_cluster_is_refused(aws: Aws) -> None:
         aws["s3"].add_response("head_bucket", {"BucketRegion": region})
     rule = {"ID": "tidy", "Status": "Enabled", "Expiration": {"Days": 30}}
     aws["s3"].add_response("get_bucket_lifecycle_configuration", {"Rules": [rule]})
-    for message in ("aws s3 mb s3://files", "of account 111122223333", "not in us-east-2", "rule 'tidy' deletes"):
+    for message in ("aws s3 mb s3://files", "of account 111122223333", "not in us-east-2", "rule 'tidy', which"):
         with pytest.raises(CommandError, match=message):
             Bucket(aws, PLACE, "orders").check()
 

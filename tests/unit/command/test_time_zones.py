@@ -75,7 +75,7 @@ def test_the_error_explains_both_readings_of_the_time():
         read_selection("2026-07-01 14:00 CET")
     assert str(refusal.value).splitlines() == [
         "'2026-07-01 14:00 CET' is ambiguous, because that date is in summer time (CEST). Give one of these:",
-        "  2026-07-01T14:00+02:00 (12:00 UTC): the local time in that region",
+        "  2026-07-01T14:00+02:00 (12:00 UTC): what the clocks in that time zone showed",
         "  2026-07-01T14:00+01:00 (13:00 UTC): with the offset of the abbreviation that you typed",
     ]
 
