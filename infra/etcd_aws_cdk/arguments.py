@@ -34,8 +34,8 @@ def read_arguments(cluster: Construct, arguments: Mapping[str, Any], vpc: ec2.IV
     _warn_of_ignored_context(cluster, arguments)
 
     known_values, tokens = _separate_tokens(cluster, arguments)
-    # A CDK token stands for a value that only the deployment knows, so it cannot be validated. Other rules still need
-    # to know that its setting is set, and show the value in messages.
+    # A CDK token stands for a value that only the deployment knows, so it cannot be validated. The rules that compare
+    # settings get a printable stand-in for each token. The last line puts the real tokens back.
     unvalidated = {key: str(Stack.of(cluster).resolve(token)) for key, token in tokens.items()}
     if vpc:
         unvalidated["vpc_id"] = vpc.node.path  # a stand-in, which tells the rules that the VPC is not the cluster's own
@@ -108,7 +108,7 @@ def select_subnets(
 def allow_keys(arguments: Mapping[str, Any], function_roles: Sequence[iam.IRole], members_role: iam.IRole) -> None:
     """Allow the cluster to use the KMS keys that were passed as constructs, or that encrypt such constructs.
 
-    An argument that is a plain ARN has none of the attributes below, so its owner has to change the key's policy.
+    A key that was passed as a plain ARN fails the attribute checks and is skipped. Its owner has to change its policy.
     """
     stack = Stack.of(members_role)
     volume_key = arguments.get("volume_kms_key") or arguments.get("kms_key")
@@ -158,7 +158,9 @@ def _auto_scaling_key_statement(stack: Stack) -> iam.PolicyStatement:
 
 
 def _separate_tokens(cluster: Construct, arguments: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
-    """Replace constructs with their values. Return the values that are known now, and those that are CDK tokens.
+    """Split the arguments into those whose values are known now, and those whose values are CDK tokens.
+
+    An argument that is a construct is first replaced with its id, name or ARN.
 
     Raises:
         SettingsError: A value that synthesis needs is a token, or the backup bucket is not versioned.
@@ -172,7 +174,7 @@ def _separate_tokens(cluster: Construct, arguments: Mapping[str, Any]) -> tuple[
             known_values[key] = value.get_image(cluster).image_id
         elif key in _CONSTRUCT_ATTRIBUTES and hasattr(value, _CONSTRUCT_ATTRIBUTES[key]):
             known_values[key] = getattr(value, _CONSTRUCT_ATTRIBUTES[key])
-            # Read zone_name only if it is needed, because it fails for a zone that was imported by its id.
+            # A hosted zone also supplies its name, unless that is an argument: a zone imported by its id has no name.
             if key == "dns_zone_id" and "dns_zone_name" not in arguments:
                 known_values["dns_zone_name"] = value.zone_name
             if _is_unversioned_bucket(value):
@@ -196,6 +198,6 @@ def _is_unversioned_bucket(construct: Construct) -> bool:
 
 def _token_problem(key: str) -> str:
     """Return the error message for an argument that must not be a CDK token."""
-    field = Settings.model_fields.get(key)
+    field = Settings.model_fields.get(key)  # None if the argument is not a setting at all
     expectation = expected(field) if field else "the name of a setting"
     return f"{KEY_PREFIX}{key}: got a value that is unknown until the deployment (a CDK token), expected {expectation}"

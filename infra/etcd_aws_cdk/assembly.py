@@ -65,13 +65,14 @@ def make_parts(
     settings = functions.settings
     shared: dict[str, Any] = {"settings": settings, "functions": functions}
 
+    # Construct ids are part of the resources' names, so the preflight check and its egress test keep their old ids.
     preflight = Preflight(scope, "Rehearsal", **shared)
     archives = Archives(scope, "Archives", settings=settings, preflight=preflight) if settings.copies_etcd else None
-    etcd_copy = archives.url_for_members if archives else ""
+    etcd_copy_url = archives.url_for_members if archives else ""
     archive = _archive_to_check(settings, has_own_stack=has_own_stack)
-    preflight.try_egress(EgressCheck(scope, "WayOut", archive=archive, etcd_copy=etcd_copy, **shared))
+    preflight.try_egress(EgressCheck(scope, "WayOut", archive=archive, etcd_copy=etcd_copy_url, **shared))
 
-    # The construct's id names the zone, so that after a change of zone the old cleanup function empties the old zone.
+    # The id contains the zone, so a change of zone replaces the construct. Deleting the old one empties the old zone.
     zone_id = Stack.of(scope).resolve(settings.dns_zone_id)  # a construct's id cannot contain a token
     dns = Dns(scope, f"Dns-{settings.dns_zone_name}-{zone_id}", **shared) if settings.dns_zone_name else None
     controller = Controller(scope, "Controller", dns=dns, **shared)
@@ -85,7 +86,7 @@ def make_parts(
     status = StatusFunction(scope, "StatusFunction", backups=backup_bucket, log_group=log_group, **shared)
     repair = RepairFunction(scope, "RepairFunction", **shared)
     if backups:
-        backups.show_changes_in(status.function)
+        backups.allow_listing_changes(status.function)
         backups.allow_reading(repair.function)
         if archives:
             archives.use_in_restore_test(backups.function)
@@ -93,7 +94,7 @@ def make_parts(
     agent = AgentFile(scope, "Agent")
     members = None
     guard = None
-    if not settings.attach:
+    if not settings.attach:  # the stack creates the Auto Scaling group, and a guard that refuses unsafe deployments
         bucket_name = backups.bucket.bucket_name if backups else ""
         members = Members(
             scope,
@@ -103,7 +104,7 @@ def make_parts(
             security_group=groups.members,
             agent=agent,
             backup_bucket=bucket_name,
-            etcd_copy=etcd_copy,
+            etcd_copy=etcd_copy_url,
         )
         if archives:
             archives.allow_reading(members.role)
@@ -119,7 +120,7 @@ def make_parts(
     members_role = members.role if members else None
     certificates = Certificates(scope, "Certificates", hosts=members_role, **shared)
     hooks = AttachedHooks(scope, "Hooks", settings=settings) if settings.attach else None
-    key_check = KeyCheck(scope, "KeyCheck", **shared) if settings.kms_key and guard else None
+    key_check = KeyCheck(scope, "KeyCheck", **shared) if settings.kms_key and not settings.attach else None
     return Parts(
         preflight=preflight,
         archives=archives,
@@ -141,18 +142,18 @@ def check_account_first(parts: Parts, *network: Construct) -> None:
     """Make the network wait for the quick checks, so that a deployment that cannot work is rolled back quickly.
 
     A NAT gateway takes minutes to create and to delete, and a function in a VPC takes up to half an hour to delete.
-    Those functions wait for their security group, which is part of ``network``. The signer waits for the account check
-    too, so that only one function fails if the account limits Lambda's memory.
+    Such functions wait too, because their security group is part of ``network``.
     """
-    account = parts.preflight.account
-    quick_steps: list[Construct] = [account]
+    account_check = parts.preflight.account
+    quick_steps: list[Construct] = [account_check]
     if parts.archives:
         quick_steps.append(parts.archives.copy)
     if parts.key_check:
-        parts.key_check.node.add_dependency(account)
+        parts.key_check.node.add_dependency(account_check)
         quick_steps.append(parts.key_check)
     if parts.certificates.signer:
-        _resource(parts.certificates.signer).node.add_dependency(account)
+        # The signer is outside the VPC. It waits too, so that only one function fails if Lambda's memory is limited.
+        _resource(parts.certificates.signer).node.add_dependency(account_check)
 
     for part in network:
         part.node.add_dependency(*quick_steps)
@@ -161,7 +162,7 @@ def check_account_first(parts: Parts, *network: Construct) -> None:
 def order_parts(parts: Parts, *network: Construct) -> None:
     """Order the creation of the parts, and add the preflight step in which the functions test their AWS calls.
 
-    CloudFormation deletes the parts in the opposite order. ``preflight.first`` is the step that checks the egress.
+    CloudFormation deletes the parts in the opposite order.
 
     Instances launch after everything that they need, so the controller still exists when the last instance terminates.
     Alarms are created last, because they would fire for a controller that has not run yet.
@@ -170,12 +171,13 @@ def order_parts(parts: Parts, *network: Construct) -> None:
     controller = parts.controller
     backups = parts.backups
 
-    preflight.first.node.add_dependency(*network)
-    if parts.dns:  # Route 53's own error for a shared VPC names no remedy, so the preflight check runs before it
-        parts.dns.node.add_dependency(preflight.first)
+    egress_check = preflight.first
+    egress_check.node.add_dependency(*network)
+    if parts.dns:  # in a shared VPC the zone fails, and the preflight check explains that better than Route 53 does
+        parts.dns.node.add_dependency(egress_check)
     if backups:
-        backups.use_after(*network)
-        backups.before_upgrade.node.add_dependency(preflight.first)
+        backups.create_after(*network)
+        backups.before_upgrade.node.add_dependency(egress_check)
         parts.monitoring.node.add_dependency(backups)
 
     _resource(controller.function).node.add_dependency(parts.certificates)
@@ -185,10 +187,10 @@ def order_parts(parts: Parts, *network: Construct) -> None:
     function_check = preflight.try_functions(*functions_to_check)
     function_check.node.add_dependency(controller, parts.certificates)
 
-    if parts.hooks:
+    if parts.hooks:  # an attached group
         parts.hooks.node.add_dependency(function_check)
-        # The alarms do not wait for the hooks. If an alarm then failed to be created, the rollback would delete hooks
-        # in which instances are waiting.
+        # The alarms must not wait for the hooks: if a later alarm failed to be created, the rollback would delete hooks
+        # in which instances are already waiting.
         parts.monitoring.node.add_dependency(controller)
     if parts.members and parts.guard:
         parts.members.group.node.add_dependency(function_check)
@@ -196,24 +198,24 @@ def order_parts(parts: Parts, *network: Construct) -> None:
 
 
 def _order_own_group(parts: Parts, group: Construct, guard: Guard, *network: Construct) -> None:
-    """Order the guard, the snapshots and the alarms around a group that the stack creates.
+    """Set what CloudFormation does before and after it changes an Auto Scaling group that the stack creates.
 
-    This also adds the resources that act when the stack is deleted: one takes the final snapshot if there are backups,
-    and the other then lets the controller release the instances.
+    This also adds two resources that act when the stack is deleted. The first takes the final snapshot, if there are
+    backups. The second then tells the controller to let the instances terminate.
     """
-    # The guard runs early, so that nothing has changed yet if it refuses a deployment.
+    # The guard refuses unsafe deployments. It runs early, so that nothing has changed yet if it refuses.
     guard.resource.node.add_dependency(parts.preflight.first)
     for guarded_part in (_resource(parts.controller.function), parts.certificates):
         guarded_part.node.add_dependency(guard.resource)
 
     parts.monitoring.node.add_dependency(group)
-    deletion = guard.allow_deletion_of(group, parts.certificates, *network)
+    deletion_permit = guard.allow_deletion_of(group, parts.certificates, *network)
 
     if backups := parts.backups:
-        # The snapshot's function assumes that the guard has accepted the change.
+        # The snapshot before an upgrade comes after the guard has accepted the change, and before the group changes.
         backups.before_upgrade.node.add_dependency(guard.resource)
         group.node.add_dependency(backups.before_upgrade)
-        backups.take_before_deletion_of(deletion, group, parts.controller, parts.certificates, *network)
+        backups.take_before_deletion_of(deletion_permit, group, parts.controller, parts.certificates, *network)
 
 
 def _archive_to_check(settings: Settings, *, has_own_stack: bool) -> tuple[str, str]:
@@ -258,8 +260,8 @@ def output_values(settings: Settings, parts: Parts, endpoint: str) -> dict[str, 
 
 
 def _resource(function: lambda_.Function) -> IConstruct:
-    """Return only the function's own resource, so that a dependency that is added to it does not delay its role.
+    """Return a function's own CloudFormation resource, so that a dependency added to it does not apply to its role.
 
-    The signer's settings name the role, so the role must exist before the function does.
+    This avoids a cycle: the controller waits for the signer, whose settings refer to the controller's role.
     """
     return cast("IConstruct", function.node.default_child)

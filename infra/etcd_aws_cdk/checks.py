@@ -34,7 +34,8 @@ def check_cluster(cluster: Construct, settings: Settings, *, has_own_stack: bool
     """Refuse settings that do not fit the cluster's stack, and warn of risky settings."""
     if settings.attach and not has_own_stack:
         # The checks in attach/check.py assume that the group is attached if its dedicated stack exists.
-        raise SettingsError(problem("attach", True, "a stack of its own for an existing group (docs/attach.md)"))  # noqa: FBT003
+        expectation = "false, because attaching to an existing group needs a stack of its own (docs/attach.md)"
+        raise SettingsError(problem("attach", settings.attach, expectation))
 
     account = Stack.of(cluster).account
     for key, role_accounts in settings.role_accounts.items():
@@ -51,12 +52,14 @@ def check_cluster(cluster: Construct, settings: Settings, *, has_own_stack: bool
 def _add_warnings(cluster: Construct, settings: Settings) -> None:
     """Add CDK warnings and notices for settings that are valid, but risky."""
     annotations = Annotations.of(cluster)
-    if settings.attach and settings.egress == "endpoints" and settings.backup_interval_min and not settings.has_signer:
+    # An attached group's owner creates the endpoints, and may think that only the signer needs the endpoint for Lambda.
+    uses_own_endpoints = settings.attach and settings.egress == "endpoints"
+    if uses_own_endpoints and settings.backup_interval_min and not settings.has_signer:
         annotations.add_warning_v2(
             "etcd-aws-cluster:lambda_endpoint",
-            "The VPC needs an endpoint for Lambda, even though the stack issues no certificates. Without that endpoint "
-            "the controller cannot request a snapshot, so instances are not terminated when the group is scaled to 0, "
-            "and corrupt members are not replaced (docs/network.md).",
+            "The VPC needs an endpoint for Lambda, through which the controller requests snapshots. Without "
+            "that endpoint, instances are not terminated when the group is scaled to 0, and corrupt members "
+            "are not replaced (docs/network.md).",
         )
     if not settings.attach and "etcd_version" not in settings.model_fields_set:
         annotations.add_info_v2(
@@ -73,12 +76,14 @@ def _add_warnings(cluster: Construct, settings: Settings) -> None:
         annotations.add_warning_v2("etcd-aws-cluster:compaction_retention_hours", long_retention)
 
     # This is only a warning, because an existing cluster may have to return to such a release.
-    # The guard refuses the release for a new cluster.
+    # For a new cluster, a check during the deployment refuses the release.
     version = settings.etcd_version
     if not settings.attach and can_corrupt_data(version):
         minor_version = version.rpartition(".")[0]
         annotations.add_warning_v2(
             "etcd-aws-cluster:etcd_version",
-            f"etcd {version} can corrupt its data when it is defragmented or members are replaced, so a new cluster is "
-            f"refused. Deploy {KEY_PREFIX}etcd_version={minor_version}, the newest patch release of {minor_version}.",
+            f"etcd {version} can corrupt its data when it is defragmented or members are replaced, so "
+            "deploying a new cluster with this release will fail. Set "
+            f"{KEY_PREFIX}etcd_version={minor_version}, which selects the newest patch release of "
+            f"{minor_version}.",
         )

@@ -166,7 +166,7 @@ def test_an_unknown_group_and_a_wrong_security_group_are_refused(attachment: Att
         GroupName="other", Description="x", VpcId=attachment.group.vpc_id
     )
     code, output = attachment.check_group(NAME, "--members-security-group-id", other["GroupId"])
-    assert (code, "could not connect to them" in output) == (1, True)
+    assert (code, "unable to connect to them" in output) == (1, True)
 
 
 def test_cdk_deploy_adopts_the_cluster_and_replaces_no_instance(attachment: Attachment) -> None:
@@ -264,7 +264,7 @@ def test_a_deleted_hook_is_reported_until_it_is_created_again(attachment: Attach
     warnings = cluster.logged("hook check failed")
     assert len(warnings) > before
     assert "the lifecycle hook etcd-terminate" in warnings[-1]["error"]
-    assert "one of its two hooks is missing" in attachment.check_group(NAME)[1]
+    assert "one of its two lifecycle hooks is missing" in attachment.check_group(NAME)[1]
     lab.autoscaling.put_lifecycle_hook(
         **hooks,
         LifecycleTransition="autoscaling:EC2_INSTANCE_TERMINATING",

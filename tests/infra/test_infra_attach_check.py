@@ -165,7 +165,7 @@ UNSAFE: list[tuple[dict[str, Any], str]] = [
         {"DescribeSubnets": {"Subnets": [{"VpcId": "vpc-1"}, {"VpcId": "vpc-2"}]}},
         "the group's subnets are in vpc-1, vpc-2",
     ),
-    ({"DescribeSubnets": {"Subnets": []}}, "no VPC that could be found"),
+    ({"DescribeSubnets": {"Subnets": []}}, "an unknown VPC"),
     ({"DescribeSecurityGroups": "InvalidGroup.NotFound: none"}, "there is no such security group"),
     ({"DescribeSecurityGroups": {"SecurityGroups": [{"VpcId": "vpc-2"}]}}, "sg-1, which is in vpc-2"),
     ({"DescribeInstances": hosts(security_group="sg-3")}, "not in the security group sg-1 (i-1)"),
@@ -173,7 +173,7 @@ UNSAFE: list[tuple[dict[str, Any], str]] = [
     ({"MixedInstancesPolicy": overrides("1", "2")}, "counted in weights of instance types"),
 ]
 UNSAFE_AT_FIRST: list[tuple[dict[str, Any], str]] = [
-    ({"DesiredCapacity": 10, "MaxSize": 11}, "10 instances are desired, expected at most 9"),
+    ({"DesiredCapacity": 10, "MaxSize": 11}, "desired capacity is 10, expected at most 9"),
     ({"Instances": [instance("Pending")]}, "i-1 Pending"),
     ({"Instances": [instance("Terminating:Wait")]}, "i-1 Terminating:Wait"),
     ({"DescribeInstanceRefreshes": {"InstanceRefreshes": [{"Status": "Baking"}]}}, "refresh is running (Baking)"),
@@ -246,20 +246,20 @@ def test_harmless_variations_have_no_findings(fact: dict[str, Any]) -> None:
         ({"Instances": [instance("Standby")]}, "in Standby (i-1)"),
         ({"DescribeLaunchTemplateVersions": launches(gzip.compress(b"agent"))}, "is unreadable"),
         ({"DescribeLaunchTemplateVersions": {"LaunchTemplateVersions": []}}, "is unreadable"),
-        ({"DescribeLaunchTemplateVersions": launches("etcd-aws-agent")}, "never set the group's size to 0"),
+        ({"DescribeLaunchTemplateVersions": launches("etcd-aws-agent")}, "Never set the group's size to 0"),
         ({"DescribeLaunchTemplateVersions": launches("systemctl start etcd")}, "does not contain the agent"),
         (
             {"DescribeLaunchTemplateVersions": launches(NetworkInterfaces=[{"Groups": ["sg-2"]}])},
             "new instances are not in the security group sg-1",
         ),
-        ({"GetInstanceProfile": profile("*")}, "other than EC2 may assume the role apps/hosts"),
+        ({"GetInstanceProfile": profile("*")}, "the role apps/hosts. Principals other than EC2 may assume it"),
         (
             {"DescribeLifecycleHooks": hooks("warm-up", transition="LAUNCHING")},
             "the hook warm-up also holds launching instances",
         ),
         (made_by("shop"), "the stack shop created the group"),
         ({"DescribeInstances": hosts("proxies")}, "instances of proxies are in the security group sg-1 too"),
-        ({**IS_ATTACHED, "DescribeLifecycleHooks": hooks("etcd-launch")}, "one of its two hooks is missing"),
+        ({**IS_ATTACHED, "DescribeLifecycleHooks": hooks("etcd-launch")}, "one of its two lifecycle hooks is missing"),
     ],
 )
 def test_recommendations_do_not_refuse_the_group(fact: dict[str, Any], message: str) -> None:
@@ -301,7 +301,7 @@ def test_the_command_finds_vpc_and_security_group_if_there_is_one_choice(
     assert command.main(["legacy", "--members-security-group-id", "sg-1"]) == 0
     message = capsys.readouterr().out
     assert '"etcd:vpc_id": "vpc-1",' in message
-    assert "in common    sg-1, sg-2" in message
+    assert "groups that all instances have: sg-1, sg-2" in message
 
 
 def notes_of(

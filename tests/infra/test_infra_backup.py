@@ -49,7 +49,7 @@ def test_the_newest_snapshot_never_expires(template: Template) -> None:
 
 def test_the_bucket_of_an_earlier_cluster_is_used_as_it_is() -> None:
     stack = make_stack({"etcd:backup_bucket": "earlier", "etcd:backup_operator_role": "Admin"})
-    warning = assertions.Match.string_like_regexp("does not change the policy of etcd:backup_bucket")
+    warning = assertions.Match.string_like_regexp("does not control who can read the snapshots in etcd:backup_bucket")
     assertions.Annotations.from_stack(stack).has_warning("*", warning)
 
     template = assertions.Template.from_stack(stack).to_json()

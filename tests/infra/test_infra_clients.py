@@ -136,9 +136,9 @@ def test_an_empty_list_inherits_no_permissions_in_any_order():
 @pytest.mark.parametrize(
     ("clients", "settings", "warning"),
     [
-        ([SHOP, READER], {}, "The roles of both entries get these permissions"),
-        ([SHOP], {"client_roles": "reader:shop", "auth": None}, "The roles of both entries get these permissions"),
-        ([SHOP, READER | {"read": []}], {}, "The role with the empty list gets certificates without a user"),
+        ([SHOP, READER], {}, "the roles of both entries get them"),
+        ([SHOP], {"client_roles": "reader:shop", "auth": None}, "the roles of both entries get them"),
+        ([SHOP, READER | {"read": []}], {}, "The role with the empty list gets certificates that name no user"),
         ([READER | {"read": []}], {}, "the role reader gets all permissions of the etcd user shop"),
         ([{"role": "legacy"}], {}, "the role legacy has no etcd user"),
         ([READER | {"user": "root"}], {}, "user root, which may do everything. Removing the entry does not revoke"),
@@ -149,8 +149,8 @@ def test_an_empty_list_inherits_no_permissions_in_any_order():
             'one prefix with a comma. For several, write a list such as ["/a/", "/b/"]',
         ),
         ([SHOP | {"read": [" /a/"]}], {}, "the prefix ' /a/' of the user shop begins or ends with white space"),
-        ([PATRONI], {"working_hours": "Mon-Fri 07:00-19:00 UTC"}, "automatic start or restore (etcd:working_hours)"),
-        ([PATRONI], {"restore_lost_cluster": True}, "automatic start or restore (etcd:restore_lost_cluster)"),
+        ([PATRONI], {"working_hours": "Mon-Fri 07:00-19:00 UTC"}, "With etcd:working_hours, the cluster is started"),
+        ([PATRONI], {"restore_lost_cluster": True}, "With etcd:restore_lost_cluster, the cluster is started"),
     ],
 )
 def test_a_surprising_client_is_accepted_with_a_warning(clients, settings, warning):

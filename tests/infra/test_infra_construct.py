@@ -141,7 +141,7 @@ def test_two_clusters_and_their_client_fit_into_one_stack(stack: cdk.Stack, vpc:
         ({"vpc_subnets": ec2.SubnetSelection(availability_zones=["eu-west-1c"])}, "vpc_subnets: got no subnet of Shop"),
         (
             {"attach": True, "members_security_group_id": "sg-01234567", "members_role_name": "members"},
-            "etcd:attach: got True, expected a stack of its own",
+            "etcd:attach: got True, expected false, because attaching to an existing group needs a stack of its own",
         ),
     ],
 )
@@ -156,7 +156,7 @@ def test_synthesis_warns_of_an_etcd_release_that_can_corrupt_data(stack: cdk.Sta
         EtcdCluster(stack, f"Etcd{version[-2:]}", vpc=vpc, etcd_version=version)
     (warning,) = Annotations.from_stack(stack).find_warning("*", Match.string_like_regexp("can corrupt its data"))
     assert warning.id == "/Shop/Etcd22"
-    assert "Deploy etcd:etcd_version=3.5, the newest" in str(warning.entry.data)
+    assert "Set etcd:etcd_version=3.5, which selects the newest" in str(warning.entry.data)
 
 
 def test_a_cluster_without_etcd_version_gets_the_default_and_a_notice(stack: cdk.Stack, vpc: ec2.IVpc) -> None:

@@ -74,7 +74,7 @@ class ExistingGroup:
 
     @cached_property
     def is_attached(self) -> bool:
-        """Whether the stack that would manage the group is deployed."""
+        """Whether the group is already attached, that is, whether the stack that manages it is deployed."""
         try:
             stacks = self.client("cloudformation").describe_stacks(StackName=self.own_stack)["Stacks"]
         except ClientError as error:
@@ -94,7 +94,7 @@ class ExistingGroup:
         return hooks
 
     @cached_property
-    def members(self) -> list[Mapping[str, Any]]:
+    def instances(self) -> list[Mapping[str, Any]]:
         """The group's instances, as EC2 describes them."""
         return self.find_instances("instance-id", list(self.states))
 
@@ -103,14 +103,14 @@ class ExistingGroup:
         """The VPCs of the group's subnets, or of its instances if the group names only zones."""
         subnet_list = self.description.get("VPCZoneIdentifier", "")
         subnet_ids = [subnet_id.strip() for subnet_id in subnet_list.split(",") if subnet_id.strip()]
-        resources = self.ec2.describe_subnets(SubnetIds=subnet_ids)["Subnets"] if subnet_ids else self.members
+        resources = self.ec2.describe_subnets(SubnetIds=subnet_ids)["Subnets"] if subnet_ids else self.instances
         return {resource["VpcId"] for resource in resources if "VpcId" in resource}
 
     @property
     def security_groups(self) -> Mapping[str, set[str]]:
         """The ids of each instance's security groups, by instance id."""
         groups_by_instance = {}
-        for instance in self.members:
+        for instance in self.instances:
             group_ids = {group["GroupId"] for group in instance.get("SecurityGroups", [])}
             groups_by_instance[instance["InstanceId"]] = group_ids
         return groups_by_instance
@@ -190,11 +190,11 @@ def recommendations(group: ExistingGroup) -> list[str]:
 
 
 def _check_ownership(group: ExistingGroup) -> Iterator[str]:
-    """Refuse a group that the managing stack has created itself, or that is being deleted."""
+    """Refuse a group that is being deleted, or that was created by the very stack that would attach to it."""
     if group.creating_stack == group.own_stack:
         yield (
-            f"the stack {group.creating_stack} created this group, and with etcd:attach it would delete the group and "
-            "all its members; remove etcd:attach"
+            f"the stack {group.creating_stack} created this group. Deploying that stack with etcd:attach "
+            "would delete the group and all its members; remove etcd:attach"
         )
     if group.description.get("Status"):  # AWS sets this field only during a deletion
         yield "the group is being deleted"
@@ -221,7 +221,7 @@ def _check_capacity_unit(group: ExistingGroup) -> Iterator[str]:
 def _check_network(group: ExistingGroup) -> Iterator[str]:
     """Refuse a VPC or a security group in the settings that is not the one that the group's instances use."""
     if group.vpc_id and group.vpcs != {group.vpc_id}:
-        vpcs = ", ".join(sorted(group.vpcs)) or "no VPC that could be found"
+        vpcs = ", ".join(sorted(group.vpcs)) or "an unknown VPC"
         yield f"etcd:vpc_id is {group.vpc_id}, but the group's subnets are in {vpcs}"
     if not group.security_group:  # the setting is not set yet
         return
@@ -241,8 +241,9 @@ def _check_network(group: ExistingGroup) -> Iterator[str]:
     )
     if unreachable:
         yield (
-            f"some instances are not in the security group {group.security_group} ({', '.join(unreachable)}): the "
-            "controller could not connect to them, and would replace them"
+            f"some instances are not in the security group {group.security_group} ({', '.join(unreachable)}): "
+            "the controller would be unable to connect to them, and would replace them. Add them to that "
+            "security group"
         )
 
 
@@ -250,15 +251,18 @@ def _check_size_and_activity(group: ExistingGroup) -> Iterator[str]:
     """Refuse a group that is too large, or whose instances are being launched, terminated or replaced."""
     desired = group.description["DesiredCapacity"]
     if desired > MAX_MEMBERS:
-        yield f"{desired} instances are desired, expected at most {MAX_MEMBERS}: each member slows etcd down"
+        yield (
+            f"the group's desired capacity is {desired}, expected at most {MAX_MEMBERS}, because each additional "
+            "member slows etcd down"
+        )
 
     in_transition = sorted(
         f"{instance_id} {state}" for instance_id, state in group.states.items() if state not in {"InService", "Standby"}
     )
     if in_transition:
         yield (
-            f"some instances are changing state ({', '.join(in_transition)}), and a new lifecycle hook would not apply "
-            "to them; wait until they have finished"
+            f"some instances are changing state ({', '.join(in_transition)}), and the controller's lifecycle "
+            "hooks would not apply to them; wait until they are in service or terminated"
         )
 
     refreshes = group.autoscaling.describe_instance_refreshes(AutoScalingGroupName=group.name)["InstanceRefreshes"]
@@ -277,8 +281,9 @@ def _check_existing_hooks(group: ExistingGroup) -> Iterator[str]:
             )
         elif hook.transition == "TERMINATING" and hook.default_result == "ABANDON":
             yield (
-                f"the hook {name} for terminating instances has the default result ABANDON, which skips all other "
-                "hooks: AWS would terminate an instance before etcd has removed its member; change it to CONTINUE"
+                f"the hook {name} for terminating instances has the default result ABANDON, which skips all "
+                "other hooks. AWS might then terminate an instance before its member has left etcd. Change "
+                "the default result to CONTINUE"
             )
 
 
@@ -299,8 +304,9 @@ def _check_existing_record(group: ExistingGroup) -> Iterator[str]:
 
         if state != "existing" or recorded_group != group.description["AutoScalingGroupARN"]:
             yield (
-                f"there is a record of an earlier cluster ({state}, group {recorded_group}), so the controller would "
-                f"refuse to manage this cluster; delete the parameters below {parameter_prefix(group.name)}/"
+                f"Parameter Store still has the record of an earlier cluster ({state}, group "
+                f"{recorded_group}). The controller will not manage this group until you delete the "
+                f"parameters below {parameter_prefix(group.name)}/"
             )
 
 
@@ -310,7 +316,10 @@ def _recommend_capacity(group: ExistingGroup) -> Iterator[str]:
     if desired == 0:
         yield "the desired capacity is 0, so there is no cluster; the first instances will form one"
     elif desired % 2 == 0:
-        yield f"{desired} members tolerate no more failures than {desired - 1}; choose an odd number"
+        yield (
+            f"{desired} members tolerate no more failures than {desired - 1} do; set the desired capacity to an "
+            "odd number"
+        )
 
     update_command = f"aws autoscaling update-auto-scaling-group --auto-scaling-group-name {group.name}"
     max_size = group.description["MaxSize"]
@@ -325,9 +334,9 @@ def _recommend_capacity(group: ExistingGroup) -> Iterator[str]:
     if triggers.get("TerminateHookAbandon") != "retain":
         retain_policy = '{"RetentionTriggers": {"TerminateHookAbandon": "retain"}}'
         yield (
-            "AWS terminates an instance when its terminate hook times out, even if etcd has not removed the member or "
-            "the final snapshot has not been taken. To retain such instances, run this after the first deployment has "
-            f"created the hook: {update_command} --instance-lifecycle-policy '{retain_policy}'"
+            "when the terminate hook times out, AWS terminates the instance even if its member has not left "
+            "etcd or the final snapshot has not been taken. To keep such instances running, deploy the "
+            f"stack, and then run: {update_command} --instance-lifecycle-policy '{retain_policy}'"
         )
 
 
@@ -347,14 +356,20 @@ def _recommend_scaling(group: ExistingGroup) -> Iterator[str]:
     scalers = [f"scaling policy {policy['PolicyName']}" for policy in policies]
     scalers += [f"scheduled action {action['ScheduledActionName']}" for action in scheduled_actions]
     if scalers:
-        yield f"{', '.join(scalers)} may change the number of members; set the capacity by hand instead"
+        yield (
+            f"{', '.join(scalers)} may change the number of members; turn off automatic scaling, and set the "
+            "capacity manually"
+        )
 
     if "WarmPoolConfiguration" in group.description:
-        yield "the group has a warm pool: instances must not start etcd before they leave the pool"
+        yield "the group has a warm pool: make sure that instances do not start etcd while they are in the pool"
 
     has_protected_instance = any(instance.get("ProtectedFromScaleIn") for instance in group.description["Instances"])
     if has_protected_instance or group.description.get("NewInstancesProtectedFromScaleIn"):
-        yield "instances are protected from scale-in: an instance refresh needs ScaleInProtectedInstances=Refresh"
+        yield (
+            "instances are protected from scale-in: when you start an instance refresh, set "
+            "ScaleInProtectedInstances=Refresh so that it replaces them"
+        )
 
 
 def _recommend_health_checks(group: ExistingGroup) -> Iterator[str]:
@@ -387,14 +402,15 @@ def _recommend_user_data(group: ExistingGroup) -> Iterator[str]:
         )
     elif "BACKUP_BUCKET" not in user_data:
         yield (
-            "the user data of new instances has no BACKUP_BUCKET: they cannot restore a backup, so never set the "
-            "group's size to 0 (docs/attach.md#size-0)"
+            "the user data of new instances does not set BACKUP_BUCKET, so they cannot restore a backup. "
+            "Never set the group's size to 0 without it (docs/attach.md#size-0)"
         )
 
     if _BASH_CONTAINER_PATTERN.search(user_data):
         yield (
-            "the user data of new instances runs the container etcd-aws-cluster, which adds and removes members "
-            "automatically: replace the launch template right after the deployment, before any instance launches"
+            "the user data of new instances runs the container etcd-aws-cluster, which adds and removes "
+            "members automatically and would conflict with the controller. Right after the deployment, and "
+            "before any instance launches, switch to a launch template without that container"
         )
 
 
@@ -422,9 +438,9 @@ def _recommend_instance_role(group: ExistingGroup) -> Iterator[str]:
         if not only_ec2_may_assume(role["AssumeRolePolicyDocument"]):
             role_with_path = role["Path"][1:] + role["RoleName"]
             yield (
-                f"principals other than EC2 may assume the role {role_with_path} of new instances, and could "
-                "impersonate an instance. With https and etcd:pki=automatic, instances get no certificates until the "
-                "role's trust policy allows only EC2"
+                f"new instances have the role {role_with_path}. Principals other than EC2 may assume it, and "
+                "so impersonate an instance. With https and etcd:pki=automatic, instances get no "
+                "certificates until the role's trust policy allows only EC2"
             )
 
 
@@ -437,23 +453,25 @@ def _recommend_launch_security_group(group: ExistingGroup) -> Iterator[str]:
 
     if group.security_group and group_ids and group.security_group not in group_ids:
         yield (
-            f"new instances are not in the security group {group.security_group}: the controller cannot connect to them"
+            f"new instances are not in the security group {group.security_group}, so the controller would be "
+            "unable to connect to them. Add that security group to the launch template or configuration"
         )
 
 
 def _recommend_hooks(group: ExistingGroup) -> Iterator[str]:
-    """Warn if our hooks are missing, if other hooks can interfere with them, or if another stack may delete them."""
+    """Warn if the controller's lifecycle hooks are missing, or if other hooks or stacks can interfere with them."""
     if group.is_attached and not _OUR_HOOKS.issubset(group.hooks):
         yield (
-            f"the stack {group.own_stack} exists, but at least one of its two hooks is missing: create the hooks again "
-            "(docs/attach.md)"
+            f"the stack {group.own_stack} exists, but at least one of its two lifecycle hooks is missing from "
+            "the group: create the hooks again (docs/attach.md#restore-deleted-hooks)"
         )
 
     for name, hook in group.hooks.items():
         if name not in _OUR_HOOKS:
             yield (
-                f"the hook {name} also holds {hook.transition.lower()} instances until its owner completes it; "
-                "if the owner completes it with ABANDON, Auto Scaling stops waiting for the controller too"
+                f"the hook {name} also holds {hook.transition.lower()} instances, so they wait for it as well "
+                "as for the controller. If that hook ends with ABANDON, Auto Scaling terminates the instance "
+                "without waiting for the controller"
             )
 
     if group.creating_stack and group.creating_stack != group.own_stack:

@@ -31,26 +31,33 @@ class Report(NamedTuple):
         lines += [f"RECOMMENDED  {recommendation}" for recommendation in self.recommended]
         if self.settings:
             lines += [
-                "To manage this group, put this into the context of cdk.json or into your settings file, and deploy:",
+                (
+                    "To manage this group, add these settings to the context in cdk.json or to your settings "
+                    "file, and deploy:"
+                ),
                 *(f"  {json.dumps(name)}: {json.dumps(value)}," for name, value in self.settings.items()),
-                "For https, leave out the schemes, and add etcd:pki and etcd:controller_tls_source (docs/tls.md).",
+                (
+                    "If the cluster uses https, leave out the two scheme settings, and add etcd:pki and "
+                    "etcd:controller_tls_source (docs/tls.md)."
+                ),
             ]
         return "\n".join(lines)
 
 
 def check(session: boto3.session.Session, name: str, *, vpc_id: str, security_group: str) -> Report:
-    """Check a group.
+    """Check whether a stack can manage the Auto Scaling group with this name.
 
     An empty ``vpc_id`` defaults to the VPC of the group's subnets. An empty ``security_group`` defaults to the security
     group that all its instances share.
     """
     group = ExistingGroup(session, name, vpc_id=vpc_id, security_group=security_group)
-    if group.count == 1:
+    group_exists = group.count == 1
+    if group_exists:
         group.vpc_id = group.vpc_id or _only_value(group.vpcs)
         group.security_group = group.security_group or _only_value(group.common_security_groups)
 
     refused = refusals(group)
-    summary = _summary(group) if group.count == 1 else []
+    summary = _summary(group) if group_exists else []
     recommended = recommendations(group)
     settings = {} if refused else _settings(group)
     return Report(summary, refused, recommended, settings)
@@ -66,17 +73,17 @@ def _summary(group: ExistingGroup) -> list[str]:
     description = group.description
     instances = ", ".join(f"{instance_id} {state}" for instance_id, state in sorted(group.states.items()))
     hooks = ", ".join(f"{name} ({hook.transition}, {hook.default_result})" for name, hook in group.hooks.items())
-    attached = "yes" if group.is_attached else "no"
+    attached = "yes, by the stack" if group.is_attached else "no, it would be managed by the stack"
     vpcs = ", ".join(sorted(group.vpcs))
     security_groups = ", ".join(sorted(group.common_security_groups))
     return [
         f"group        {group.name}, {description['AutoScalingGroupARN']}",
-        f"attached     {attached}, by the stack {group.own_stack}",
+        f"attached     {attached} {group.own_stack}",
         f"capacity     {description['DesiredCapacity']} desired, {description['MinSize']} to {description['MaxSize']}",
         f"instances    {instances or 'none'}",
         f"hooks        {hooks or 'none'}",
         f"VPC          {vpcs or 'none'}",
-        f"in common    {security_groups or 'no security group'}",
+        f"in common    security groups that all instances have: {security_groups or 'none'}",
     ]
 
 

@@ -46,7 +46,8 @@ class Archives(Construct):
 
         url, sha256 = etcd_archive(settings)
         self.url_for_members = self._url(sha256)
-        # With internet access, instances can fall back to the archive's source if the copy fails.
+        # A failure to copy a required archive fails the deployment. With internet access the copy is optional, because
+        # instances can download the archive from its original URL.
         is_required = settings.preflight and settings.egress == "endpoints"
         archives = [{"Url": url, "Sha256": sha256, "Required": is_required}]
         # The daily restore test runs in Lambda, so it may need the archive of another processor or patch release.
@@ -59,12 +60,12 @@ class Archives(Construct):
         self.copy.node.add_dependency(self._bucket, write_policy)
 
     def allow_reading(self, role: iam.Role) -> None:
-        """Let a role read all archives, because the previous one is still in use during a deployment."""
+        """Let a role read all archives in the bucket, because the previous release is still used during an upgrade."""
         role.add_to_policy(iam.PolicyStatement(actions=["s3:GetObject"], resources=[self._objects]))
         acknowledge_wildcard(role, self._objects, _ONLY_PUBLIC_FILES)
 
     def use_in_restore_test(self, function: lambda_.Function) -> None:
-        """Let the backup function's restore test use the copy of the archive for the function's processor."""
+        """Have the backup function's restore test download etcd from this bucket."""
         _, sha256 = restore_test_archive(self._settings)
         if sha256:  # otherwise there is no restore test
             function.add_environment("ETCD_COPY", self._url(sha256))

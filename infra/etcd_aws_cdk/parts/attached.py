@@ -25,7 +25,7 @@ class AttachedSecurityGroups(Construct):
         allow_dns(self.controller)
         self.members.connections.allow_from(self.controller, client_port, "etcd controller")
 
-        self.metrics = None
+        self.metrics = None  # for an attached group, the stack creates no security group for Prometheus
         self.clients: ec2.SecurityGroup | None = None
         if settings.create_client_security_group:
             self.clients = ec2.SecurityGroup(
@@ -58,4 +58,4 @@ class AttachedHooks(Construct):
 
         launch = hook("Launch", LAUNCH_HOOK, "LAUNCHING", settings.launch_hook_timeout_s)
         terminate = hook("Terminate", TERMINATE_HOOK, "TERMINATING", settings.terminate_hook_timeout_s)
-        terminate.add_resource_dependency(launch)
+        terminate.add_resource_dependency(launch)  # the launch hook is created first, and deleted last

@@ -45,9 +45,10 @@ _TIMEOUT = Duration.minutes(15)
 _MAX_STORAGE_MIB = 10240
 """AWS's limit for a function: https://docs.aws.amazon.com/lambda/latest/dg/gettingstarted-limits.html"""
 _POLICY_IS_KEPT = (
-    "The stack does not change the policy of etcd:backup_bucket, so etcd:backup_operator_role does not decide who can "
-    "read its snapshots. The bucket of a destroyed cluster still admits only that cluster's operator role. Restrict "
-    "any other bucket yourself (docs/backups.md#use-an-existing-bucket)."
+    "etcd:backup_operator_role does not control who can read the snapshots in etcd:backup_bucket, because "
+    "the stack does not change an existing bucket's policy. A destroyed cluster's bucket still admits the "
+    "operator role that it had before. For any other bucket, restrict access yourself "
+    "(docs/backups.md#use-an-existing-bucket)."
 )
 
 
@@ -57,7 +58,7 @@ def is_interval_set(settings: Settings) -> bool:
 
 
 def disk_for_snapshots(settings: Settings) -> Size:
-    """Return the size of a function's disk that holds two copies of a snapshot and etcd's binaries."""
+    """Return the disk size that a function needs for two copies of a snapshot, plus 512 MiB for etcd's binaries."""
     return Size.mebibytes(min(2 * settings.quota_mib + 512, _MAX_STORAGE_MIB))
 
 
@@ -86,7 +87,7 @@ def restore_test_archive(settings: Settings) -> tuple[str, str]:
 
 def has_restore_test(settings: Settings) -> bool:
     """Whether the backup function tests a restore every day."""
-    # Both the URL and the checksum are empty if there is no archive to test with.
+    # The URL and the checksum are both empty if there is no etcd archive to test with.
     return settings.backup_interval_min > 0 and any(restore_test_archive(settings))
 
 
@@ -131,11 +132,12 @@ class Backups(Construct):
             memory_size=settings.backup_memory_mib,
             ephemeral_storage_size=disk_for_snapshots(settings),
         )
+        # The buckets' policies admit the function's role by its IAM path.
         role = cast("iam.Role", self.function.role)
         cast("iam.CfnRole", role.node.default_child).path = role_path("backup", settings.cluster_name)
         self._grant(settings)
 
-        # Only a VPC that the stack creates is known to reach S3 through a free gateway endpoint.
+        # A VPC that the stack creates has a free gateway endpoint "S3". In others, uploads may use a paid NAT gateway.
         has_nat = settings.egress == "nat" and functions.vpc.node.try_find_child("S3") is None
         self._schedule_snapshots(has_nat=has_nat)
 
@@ -146,14 +148,17 @@ class Backups(Construct):
             triggers["continuous_backup"] = "true"
         if settings.backup_copy:
             self._set_up_backup_copy()
-            triggers["backup_copy"] = settings.backup_copy  # S3 replicates only new objects
+            triggers["backup_copy"] = settings.backup_copy  # S3 replicates only new objects, so take a new snapshot
         self.before_upgrade = self._snapshot_resource("Create", "Update", **triggers)
 
     def _schedule_snapshots(self, *, has_nat: bool) -> None:
         """Schedule the snapshots and the daily restore test.
 
-        Without a set interval, the function runs every hour and every minute, and decides whether a snapshot is due.
-        That depends on the cost, which is higher with ``has_nat``: if the route to S3 may be a NAT gateway.
+        If the user has set no interval, one schedule invokes the function every hour, and a "quick" one every minute.
+        Each run decides whether a snapshot is due, which depends on what snapshots cost.
+
+        Args:
+            has_nat: Whether uploads to S3 may pass through a NAT gateway, which makes snapshots more expensive.
         """
         if is_interval_set(self._settings):
             interval = Duration.minutes(self._settings.backup_interval_min)
@@ -182,10 +187,11 @@ class Backups(Construct):
         self._schedule(_TIMEOUT, "CopySchedule", operations.MeasureCopyLag())
 
     def take_before_new_image(self, members: Members) -> None:
-        """Also take a snapshot before the members' image changes.
+        """Also take a snapshot before a deployment changes the members' machine image.
 
-        With a maintenance window, the deployment fails if that snapshot fails.
+        With a maintenance window, the deployment fails if that snapshot fails, unless it is a rollback.
         """
+        # CloudFormation invokes this custom resource, which takes the snapshot, whenever one of its properties changes.
         resource = cast("CfnResource", self.before_upgrade.node.default_child)
         resource.add_property_override("image", members.image.image_id)
         if self._settings.maintenance_window:
@@ -193,13 +199,14 @@ class Backups(Construct):
             reason = "The function reads launch templates to recognize a rollback."
             allow_wildcard(self.function, ["ec2:DescribeLaunchTemplates"], "*", reason)
 
-    def show_changes_in(self, status: lambda_.Function) -> None:
+    def allow_listing_changes(self, status: lambda_.Function) -> None:
         """Let the status function list the continuous backup's changes, and read the results of their verification."""
-        self._allow_access_to_changes(status, ["s3:GetObject"], "notes/*")
+        self._allow_access_to_changes(status, ["s3:GetObject"], "notes/*")  # the results are in notes/
 
     def allow_reading(self, function: lambda_.Function) -> None:
         """Let a function read snapshots and the continuous backup's changes."""
-        # The role gets the backup function's path, because the buckets of earlier stacks admit roles by that path.
+        # Bucket policies admit the backup function by its role's IAM path, so this role gets the same path. That also
+        # works for a bucket that an earlier stack left behind, whose policy this stack cannot change.
         role = cast("iam.Role", function.role)
         cast("iam.CfnRole", role.node.default_child).path = role_path("backup", self._settings.cluster_name)
 
@@ -216,8 +223,8 @@ class Backups(Construct):
             function.add_to_role_policy(iam.PolicyStatement(actions=["s3:ListBucket"], resources=[bucket.bucket_arn]))
             allow_wildcard(function, actions, bucket.arn_for_objects(key_pattern), "The changes of this one cluster.")
 
-    def use_after(self, *constructs: Construct) -> None:
-        """Make everything except the buckets and the function's role depend on these constructs.
+    def create_after(self, *constructs: Construct) -> None:
+        """Make everything except the buckets and the function's role depend on these constructs, such as the VPC.
 
         The buckets must not depend on the VPC. After a failed first deployment, a bucket that contains snapshots
         cannot be deleted, and would block the VPC's deletion.
@@ -251,9 +258,9 @@ class Backups(Construct):
         return bucket
 
     def _make_bucket_of_changes(self) -> s3.Bucket:
-        """Create the continuous backup's bucket.
+        """Create the bucket in which the continuous backup stores etcd's changes.
 
-        It is separate, because earlier releases list every object in the backup bucket as a snapshot.
+        It is not the snapshots' bucket, because earlier releases of this project list all objects there as snapshots.
         """
         rule = s3.LifecycleRule(expiration=Duration.days(_CHANGES_RETENTION_DAYS))
         bucket = self._make_retained_bucket("BucketOfChanges", lifecycle_rules=[rule])
@@ -290,7 +297,7 @@ class Backups(Construct):
         return bucket
 
     def _restrict_access(self, bucket: s3.Bucket) -> None:
-        """Deny access to snapshots to everybody except the function, the members and the operator's role.
+        """Deny access to snapshots to all but the backup function, the members, S3's replication and the operator.
 
         A snapshot contains all of etcd's data in clear text, and AWS's read-only policies allow reading every bucket.
         """
@@ -340,11 +347,12 @@ class Backups(Construct):
         return denial
 
     def _role_pattern(self, purpose: str) -> str:
-        """Return the pattern for the cluster's roles of one purpose: their IAM path without the first slash, and *."""
-        return f"{role_path(purpose, self._settings.cluster_name)[1:]}*"
+        """Return a ``path/*`` pattern that matches this cluster's IAM roles for a purpose, such as ``backup``."""
+        path = role_path(purpose, self._settings.cluster_name)
+        return f"{path.removeprefix('/')}*"
 
     def _grant(self, settings: Settings) -> None:
-        """Give the backup function its permissions."""
+        """Give the backup function access to its bucket, etcd's archive, the cluster's parameters and its group."""
         function = self.function
         snapshots = self.bucket.arn_for_objects("*")
         object_actions = ["s3:PutObject", "s3:AbortMultipartUpload", "s3:GetObject", "s3:GetObjectVersion"]

@@ -56,7 +56,7 @@ class Certificates(Construct):
         for role in self._function_roles:
             self._grant_read(role, settings.controller_tls_source)
             self._grant_read(role, settings.etcd_user_secret_arn)
-        if hosts:
+        if hosts:  # the members' role, unless the group is attached
             self._grant_read(hosts, settings.host_tls_source)
 
     def _make_signer(self, functions: Functions, hosts: iam.Role | None) -> None:
@@ -79,7 +79,7 @@ class Certificates(Construct):
             "member_role": _without_path(member_role),
             "member_hours": settings.certificate_hours,
             "dns_names": dns_names,
-            # The stack's own functions are clients too. The empty string means that they name no etcd user here.
+            # The etcd user by IAM role. The stack's own functions get certificates too, but are assigned no user here.
             "client_roles": {role.role_name: "" for role in self._function_roles},
         }
 
@@ -118,6 +118,7 @@ class Certificates(Construct):
         allow_key(signer_role, self._settings, writes=True)
 
         def deny_to_others(actions: list[str], conditions: Mapping[str, object]) -> None:
+            """Deny these actions on the secret to everybody but the signer, for requests that meet the conditions."""
             denial = iam.PolicyStatement(
                 effect=iam.Effect.DENY, principals=[iam.AnyPrincipal()], actions=actions, resources=["*"]
             )
@@ -125,9 +126,11 @@ class Certificates(Construct):
             secret.add_to_resource_policy(denial)
 
         # CloudFormation must be able to read the secret's current version, which is only an unused password. The CA is
-        # in other versions. So deny reading a version by its ID or its label, and making another version current.
-        deny_to_others([read], {"Null": {"secretsmanager:VersionId": "false"}})
-        deny_to_others([read], {"StringLike": {"secretsmanager:VersionStage": "generation-*"}})
+        # in other versions. So deny requests for those versions, and all writes, which could make one of them current.
+        names_a_version_id = {"Null": {"secretsmanager:VersionId": "false"}}
+        names_a_ca_label = {"StringLike": {"secretsmanager:VersionStage": "generation-*"}}
+        deny_to_others([read], names_a_version_id)
+        deny_to_others([read], names_a_ca_label)
         deny_to_others([write, *_OTHER_WRITE_ACTIONS], {})
 
     def _warm_up_at_launch(self, signer: lambda_.Function) -> None:
@@ -146,7 +149,7 @@ class Certificates(Construct):
         )
 
     def _allow_invocations(self, signer: lambda_.Function, hosts: iam.Role | None) -> None:
-        """Allow hosts and functions to invoke the signer."""
+        """Allow the members and the stack's functions to invoke the signer. ``hosts`` is the members' role."""
         callers = list(self._function_roles)
         if hosts:
             callers.append(hosts)

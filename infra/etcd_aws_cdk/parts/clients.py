@@ -78,33 +78,33 @@ class Clients(Construct):
         self._guard = guard
         self._preflight = preflight
         self._endpoint = endpoint
-        # These functions only read the clients: the status lists them, and the backup function compares a snapshot's
-        # users with them.
+        # These functions only read the clients: the status function lists them, and the backup function compares a
+        # snapshot's users with them.
         self._observers = [status, backup] if backup else [status]
         self._clients: dict[str, Client] = {}  # by the last part of the parameter's name
         self._secrets: dict[str, secretsmanager.Secret] = {}  # by etcd user
         self._secret_filler: CfnResource | None = None
 
-        if self._settings.auth is not None:
+        if self._settings.auth is not None:  # even with auth=false, the stack sets up etcd's users
             self._manage_users()
 
-        # Without a signer, etcd:client_roles has no effect.
+        # all_clients also has the roles in etcd:client_roles, which only get certificates and so need a signer.
         clients = self._settings.all_clients if signer else self._settings.clients
         for client in clients:
             setting = "clients" if client in self._settings.clients else "client_roles"
             self.add(client, source=KEY_PREFIX + setting)
 
         self._configure_functions()
-        if self._settings.etcd_user_secret_arn:
+        if self._settings.etcd_user_secret_arn:  # the operator manages users, so etcd's permission bugs matter
             self._warn_of_etcd_release()
 
     @property
     def _manages_users(self) -> bool:
-        """Whether ``_manage_users`` has run, which creates the secret of the functions' own etcd user."""
+        """Whether the stack manages etcd's users. Only then is there a secret for the functions' own etcd user."""
         return FUNCTIONS_USER in self._secrets
 
     def add(self, client: Client, role: iam.IRole | None = None, *, source: str) -> secretsmanager.ISecret | None:
-        """Add a client, and return its secret if it has one.
+        """Validate a client, store its declaration, and grant its role access. Return its secret if it has one.
 
         Args:
             role: The client's role as a construct, in place of ``client.role``.
@@ -129,17 +129,19 @@ class Clients(Construct):
         self._withhold_shared_users(source)
 
         secret = self._user_secret(client.user) if client.has_password else None
-        if client.secret:
+        if client.secret:  # this client wants a certificate in its secret too
             self._fill_secret(client.user)
 
-        if identity.name_with_path.startswith(_IDENTITY_CENTER_PREFIX):
-            # The ARN of such a role has a path, which neither its name nor a session's ARN reveals.
+        # Policies need an IAM Identity Center role's path, which neither its name nor a session's ARN reveals.
+        lacks_identity_center_path = identity.name_with_path.startswith(_IDENTITY_CENTER_PREFIX)
+        if lacks_identity_center_path:
             self._warn(
                 identity.name,
                 f"{source}: the stack cannot grant access to the IAM Identity Center role {identity.name} by its name. "
-                "Use the role's ARN, or allow the calls for its certificate or secret in its permission set.",
+                "Use the role's ARN. Or edit its permission set: allow lambda:InvokeFunction on the signer, and "
+                "secretsmanager:GetSecretValue on the client's secret if it has one.",
             )
-        elif identity.arn and (self._signer or secret):  # otherwise no policy names the role
+        elif identity.arn and (self._signer or secret):  # there is a role, and a certificate or secret to give it
             self._preflight.require_role(identity.arn, identity.name)
             permission_id = Names.unique_id(role) if role else identity.name_with_path
             secret_user = client.user if secret else None
@@ -162,7 +164,7 @@ class Clients(Construct):
         return _RoleIdentity(name, name_with_path, arn, account)
 
     def _warn_of_surprises(self, client: Client, key: str, role_id: str, source: str) -> None:
-        """Warn of entries that are valid, but may not do what their author expects.
+        """Warn if a client's declaration is valid, but may not do what its author expects.
 
         Args:
             key: The client's key in ``self._clients``.
@@ -171,16 +173,18 @@ class Clients(Construct):
         """
         stored_client = self._clients[key]  # it may have lost its user in _withhold_shared_users
         if warning := self._undeclared_permissions_warning(stored_client, role_id):
-            self._warn(str(len(self._clients)), f"{source}: {warning}")
+            warning_id = str(len(self._clients))  # the client's number
+            self._warn(warning_id, f"{source}: {warning}")
         if warnings := list(prefix_warnings(client)):
             self._warn(f"prefix:{client.user}", "\n".join(f"{source}: {warning}" for warning in warnings))
         if warning := self._stale_token_warning(client):
             self._warn(f"password:{client.user}", f"{source}: {warning}")
 
     def _withhold_shared_users(self, source: str) -> None:
-        """Remove the user from each entry that has an empty list of permissions, if another entry gives it permissions.
+        """Keep a client that declares an empty list of permissions from getting another client's permissions.
 
-        Permissions belong to the user, so only a certificate without the user's name has no permissions.
+        In etcd, permissions belong to the user. So if both clients name the same user, this removes the user from the
+        client with the empty list, also in its SSM parameter, and warns.
         """
         managed_users = {client.user for client in self._clients.values() if client.is_managed}
         for key, client in self._clients.items():
@@ -192,44 +196,48 @@ class Clients(Construct):
             parameter.value = json.dumps(self._clients[key]._asdict())
             self._warn(
                 f"empty:{key}",
-                f"{source}: an entry for the user {client.user} has an empty list of permissions, and another entry "
-                "has permissions. The role with the empty list gets certificates without a user, so it has no access "
-                "once its current certificate is renewed or expires. To share the permissions, remove the empty list.",
+                f"{source}: one client with the etcd user {client.user} has an empty list of permissions, and "
+                "another has permissions. The role with the empty list gets certificates that name no user, "
+                "so it loses access once its current certificate is renewed or expires. To share the "
+                "permissions, remove the empty list.",
             )
 
     def _undeclared_permissions_warning(self, client: Client, role_id: str) -> str | None:
-        """Return a warning if a role's permissions in etcd do not follow from its own entry.
+        """Return a warning if a client's permissions in etcd do not follow from its own entry in the list of clients.
 
-        An entry is managed if it declares permissions or a password, so that the controller sets up its etcd user.
+        A client is managed if it declares permissions or a password. The controller then sets up its etcd user.
         """
-        if client.user in {ROOT, FUNCTIONS_USER}:
+        if client.user in {ROOT, FUNCTIONS_USER}:  # the stack gives its functions' user all permissions too
             condition = "" if client.user == ROOT else " if the stack manages users"
             return (
-                f"the role {role_id} gets certificates for the etcd user {client.user}, which may do everything"
-                f"{condition}. Removing the entry does not revoke a certificate that the role already has. Declare "
-                "another user with admin instead."
+                f"the role {role_id} gets certificates for the etcd user {client.user}, which may do "
+                f"everything{condition}. Removing the entry does not revoke a certificate that the role "
+                "already has. Choose another user name instead, and set admin to true."
             )
 
         entries_of_user = [other for other in self._clients.values() if other.user == client.user]
         if any(other.is_managed != client.is_managed for other in entries_of_user):
             return (
-                f"the user {client.user} has an entry with permissions and an entry without. The roles of both "
-                "entries get these permissions."
+                f"the user {client.user} is declared both with and without permissions. "
+                "Permissions belong to the user, so the roles of both entries get them."
             )
 
         if client.is_managed or not self._settings.auth:
             return None
         if not client.user:
-            return f"the role {role_id} has no etcd user, so it has to log in with the password of another user."
+            return (
+                f"the role {role_id} has no etcd user, so its certificate grants no access to keys. Give it a "
+                "user, or have the client log in with an existing user's password."
+            )
         return (
-            f"the role {role_id} gets all permissions of the etcd user {client.user}. Unless another entry declares "
-            "permissions for that user, you have to create the user yourself."
+            f"the role {role_id} gets all permissions of the etcd user {client.user}. The stack creates that "
+            "user only if a client declares permissions for it. Otherwise, create the user yourself."
         )
 
     def _stale_token_warning(self, client: Client) -> str | None:
-        """Return a warning if a client's etcd login token can become invalid while nobody is there to restart it.
+        """Return a warning if an automatic start or restore can make a client that logs in with a password hang.
 
-        After a start or a restore, etcd does not respond to requests with an old token, unless it uses JWT tokens.
+        The client keeps its old login token, and etcd does not respond to requests with that token, unless it is a JWT.
         """
         settings = self._settings
         causes = [KEY_PREFIX + name for name in ("working_hours", "restore_lost_cluster") if getattr(settings, name)]
@@ -239,9 +247,9 @@ class Clients(Construct):
             return None
 
         return (
-            f"the user {client.user} logs in with a password. After each automatic start or restore "
-            f"({' and '.join(causes)}), its client can hang until you restart it. Use a certificate if the client "
-            "speaks gRPC (docs/clients.md#clients-with-a-password)."
+            f"the user {client.user} logs in with a password. With {' and '.join(causes)}, the cluster is "
+            "started or restored automatically, and the client can then hang until you restart it. Use a "
+            "certificate if the client speaks gRPC (docs/clients.md#clients-with-a-password)."
         )
 
     def _problems(self, client: Client, role_account: str) -> Iterator[str]:
@@ -255,7 +263,7 @@ class Clients(Construct):
         if role_account and role_account != stack_account and not is_account_unknown:
             yield f"got a role of account {role_account}, expected a role of account {stack_account}"
 
-        needs_certificate = client.secret or not client.is_managed
+        needs_certificate = client.secret or not client.is_managed  # client.secret: a certificate in a secret
         if needs_certificate and self._signer is None:
             yield f"expected a cluster with https and {KEY_PREFIX}pki=automatic, because the client needs a certificate"
         if client.user == FUNCTIONS_USER and self._manages_users:
@@ -269,11 +277,14 @@ class Clients(Construct):
                 "with a certificate"
             )
         if not settings.attach and (minor_of(settings.etcd_version) or ()) < (3, 5):
-            yield f"expected etcd 3.5 or newer, because the stack has to manage the user {client.user}"
+            yield (
+                f"expected etcd 3.5 or newer, because the stack cannot set up the user {client.user} in older releases"
+            )
         if settings.egress == "endpoints" and "secretsmanager" not in needed_endpoints(settings):
             yield (
-                f"expected a cluster with auth=True or auth=False. With {KEY_PREFIX}egress=endpoints, users need an "
-                "endpoint for Secrets Manager, which the stack includes only if auth is set"
+                "expected a cluster with auth=True or auth=False. The stack keeps users' passwords in "
+                f"Secrets Manager, and with {KEY_PREFIX}egress=endpoints it has an endpoint for that service "
+                "only if auth is set"
             )
 
     def _declare(self, client: Client, role_id: str) -> str:
@@ -284,7 +295,7 @@ class Clients(Construct):
         """
         content = json.dumps(client._replace(role=role_id))
         key = hashlib.sha256(content.encode()).hexdigest()[:10]
-        if key in self._clients:  # two identical entries without a role are one client
+        if key in self._clients:  # an identical client is already stored
             return key
 
         parameter = ssm.StringParameter(
@@ -295,7 +306,7 @@ class Clients(Construct):
             tier=ssm.ParameterTier.STANDARD,
         )
         is_first_client = not self._clients
-        if self._signer and is_first_client:
+        if self._signer and is_first_client:  # one grant covers the parameters of all clients
             self._allow_reading_clients(self._signer)
         self._clients[key] = client
 
@@ -305,7 +316,7 @@ class Clients(Construct):
         return key
 
     def _allow_credentials(self, arn: str, role: iam.IRole | None, permission_id: str, secret_user: str | None) -> None:
-        """Allow the role with this ARN to get certificates, and to read the secret of ``secret_user``.
+        """Allow the role with this ARN to get certificates from the signer, and to read the secret of ``secret_user``.
 
         A resource policy stores a role's unique ID, so it stops working if the role is deleted and created again. A
         role that this app creates therefore gets the permissions in its own policy too. Those statements build their
@@ -347,7 +358,7 @@ class Clients(Construct):
         reason = "The controller sets each user's password in etcd."
         allow_wildcard(self._controller, ["secretsmanager:GetSecretValue"], self._secret_arn("*"), reason)
 
-        if self._guard:
+        if self._guard:  # the check of authentication changes reads the stack's status, to recognize a rollback
             stack_id = Stack.of(self).stack_id
             self._guard.function.add_to_role_policy(
                 iam.PolicyStatement(actions=["cloudformation:DescribeStacks"], resources=[stack_id])
@@ -373,13 +384,13 @@ class Clients(Construct):
             acknowledge(
                 secret, "SMG4", "A new password needs a restart of the client, so it is not rotated on a schedule."
             )
-            _resource(self._controller).node.add_dependency(_resource(secret))
+            _resource(self._controller).node.add_dependency(_resource(secret))  # the controller reads the password
             self._secrets[user] = secret
         return self._secrets[user]
 
     def _fill_secret(self, user: str) -> None:
         """Have the signer put a certificate into a user's secret during the deployment, and renew it."""
-        signer = cast("lambda_.Function", self._signer)
+        signer = cast("lambda_.Function", self._signer)  # without a signer, _problems has refused the client
         # One custom resource and one renewal schedule serve all users' secrets.
         if self._secret_filler is None:
             actions = ["secretsmanager:GetSecretValue", "secretsmanager:PutSecretValue"]
@@ -400,20 +411,22 @@ class Clients(Construct):
                 function.add_environment("CLIENTS", client_keys)
 
         if self._signer and (client_keys or self._manages_users):
-            # If this is set, the signer gives the stack's functions certificates for etcd's root user.
+            # Unless root_role is empty, the signer may give the stack's functions certificates for etcd's root user.
             root_role = cast("iam.IRole", self._controller.role).role_name if self._manages_users else ""
             signer_settings = {"clients": client_keys, "root_role": root_role, "endpoint": self._endpoint}
             self._signer.add_environment(MORE_SETTINGS, json.dumps(signer_settings))
 
-        if self._secret_filler:  # when this property changes, CloudFormation has the secrets filled again
+        if self._secret_filler:
+            # This custom resource puts certificates into the users' secrets. It runs again whenever Inputs changes.
             inputs = f"{client_keys} {self._settings.ca_generations} {self._endpoint}"
             self._secret_filler.add_property_override("Inputs", inputs)
 
-        if self._guard and (self._manages_users or self._settings.etcd_user_secret_arn):
+        has_etcd_users = self._manages_users or self._settings.etcd_user_secret_arn
+        if self._guard and has_etcd_users:  # the guard refuses unsafe changes of authentication
             _resource(self._guard.resource).add_property_override("Users", self._guard_properties(client_keys))
 
     def _guard_properties(self, client_keys: str) -> dict[str, object]:
-        """Return what the guard must know to check a change of authentication."""
+        """Return the properties from which the deployment guard, a custom resource, detects unsafe changes of auth."""
         settings = self._settings
         properties: dict[str, object] = {}
         if settings.auth is not None:
@@ -426,6 +439,7 @@ class Clients(Construct):
         return properties
 
     def _allow_reading_clients(self, function: lambda_.Function) -> None:
+        """Let a function read the SSM parameters that declare the clients."""
         path = f"{clients_path(self._settings.cluster_name)[1:]}/*"
         parameters = Stack.of(self).format_arn(service="ssm", resource="parameter", resource_name=path)
         allow_wildcard(function, ["ssm:GetParameters"], parameters, "The clients of this one cluster.")
@@ -441,7 +455,7 @@ class Clients(Construct):
 
     def _warn_of_etcd_release(self) -> None:
         """Warn if this release of etcd does not enforce users' permissions correctly."""
-        if self._settings.attach:  # the version is unknown
+        if self._settings.attach:  # the stack does not know which release an attached group runs
             return
         if problem := permissions_warning(self._settings.etcd_version):
             self._warn("release", f"{problem}.")
