@@ -91,7 +91,7 @@ class Cluster:
         return self.backups.take(self.client, self.client.read(self.endpoint), key)
 
     def latest(self) -> RestorePoint:
-        return self.points.last(newest(self.backups.newest()))
+        return self.points.latest(newest(self.backups.newest()))
 
     def restore(self, point: RestorePoint, *flags: str) -> None:
         """Replace the member by one with the data of a restore point."""

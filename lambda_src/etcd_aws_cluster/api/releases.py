@@ -85,7 +85,7 @@ def is_newer(version: str, other: str) -> bool:
     return parse_release(version) > parse_release(other)
 
 
-def is_older(version: str, other: str) -> bool:
+def is_older_minor(version: str, other: str) -> bool:
     """Whether ``version`` has an older minor version than ``other``. False if either cannot be parsed."""
     minor = minor_of(version)
     other_minor = minor_of(other)

@@ -22,32 +22,32 @@ class Divergence(NamedTuple):
     """The two sides of a cluster whose members have different data.
 
     Attributes:
-        right: The members with the correct data; empty if it is unknown which data is correct.
-        others: The members with incorrect data; all members if it is unknown which data is correct.
+        correct: The members with the correct data; empty if it is unknown which data is correct.
+        suspect: The members with incorrect data; all members if it is unknown which data is correct.
     """
 
-    right: Sequence[MemberStatus]
-    others: Sequence[MemberStatus]
+    correct: Sequence[MemberStatus]
+    suspect: Sequence[MemberStatus]
 
 
-def do_differ(statuses: Sequence[MemberStatus]) -> bool:
+def data_differs(statuses: Sequence[MemberStatus]) -> bool:
     """Whether etcd has raised an alarm because the members have different data."""
     return any(map(is_corruption, alarms_of(statuses)))
 
 
 def find_divergence(etcd: EtcdApi, statuses: Sequence[MemberStatus], record: ClusterRecord) -> Divergence | None:
     """Return which members have the correct data, or None unless etcd reports corruption."""
-    if not do_differ(statuses):
+    if not data_differs(statuses):
         return None
 
     statuses = [with_hash(etcd, status) for status in statuses]
     right_hash = right_data(record, statuses)
     wrong_member_ids = wrong_data(record, statuses)
     if right_hash is None:
-        return Divergence(right=(), others=statuses)
+        return Divergence(correct=(), suspect=statuses)
     return Divergence(
-        right=[status for status in statuses if status.data_hash == right_hash],
-        others=[status for status in statuses if status.member_id in wrong_member_ids],
+        correct=[status for status in statuses if status.data_hash == right_hash],
+        suspect=[status for status in statuses if status.member_id in wrong_member_ids],
     )
 
 
@@ -62,8 +62,8 @@ def choose_source(
     divergence = find_divergence(etcd, statuses, record)
     if divergence is None:
         return statuses, key
-    if divergence.right:
-        return divergence.right, key
+    if divergence.correct:
+        return divergence.correct, key
     return statuses, REPLACED
 
 
@@ -74,14 +74,14 @@ def take_diverged(
 
     The result names a snapshot of the incorrect data, and the checks that were skipped for the correct data.
     """
-    if not divergence.right:  # no member will be replaced, so nothing needs to be stored
+    if not divergence.correct:  # no member will be replaced, so nothing needs to be stored
         raise SnapshotError("the members have different data, and it is unknown which of them are right (Corrupt)")
 
     # The incorrect data comes first: on a faulty disk it may fail in every attempt, and each attempt would otherwise
     # store the correct data again.
-    member_by_hash = {status.data_hash: status for status in divergence.others}
+    member_by_hash = {status.data_hash: status for status in divergence.suspect}
     wrong_snapshots = [take_wrong(status) for status in member_by_hash.values()]
     reported = wrong_snapshots[-1]
 
-    _, _, skipped = take_from_any_member(divergence.right, take_right)
+    _, _, skipped = take_from_any_member(divergence.correct, take_right)
     return FinalSnapshot(attempt=attempt, key=reported["key"], version=reported["version"], skipped=" ".join(skipped))

@@ -19,7 +19,7 @@ from typing import IO, TYPE_CHECKING
 
 from ..api.clients import FUNCTIONS_USER, Client
 from ..api.payloads import Inspection, Snapshot, TakenSnapshot
-from ..api.releases import is_older
+from ..api.releases import is_older_minor
 from ..api.snapshots import WRITTEN_MEANWHILE
 from ..core.errors import EtcdError, SnapshotError
 from ..core.revisions import SHORT_BELOW
@@ -216,7 +216,7 @@ class Inspector:
             findings.foreign_users = foreign_users(database)
             users = self._check_users(database, findings)
 
-            needs_newer_etcd = is_older(self._restoring_version(), database.storage_version)
+            needs_newer_etcd = is_older_minor(self._restoring_version(), database.storage_version)
             if not needs_newer_etcd:
                 self._trial_restore(path, database, counts, users, findings)
             elif is_own_version:  # a deployment is changing the version

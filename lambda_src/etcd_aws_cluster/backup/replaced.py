@@ -18,7 +18,7 @@ from ..core.ports import EtcdApi
 from ..core.record import ClusterRecord, FinalSnapshot
 from ..runtime.members import best_member, read_members
 from ..runtime.telemetry import logger
-from .divergence import do_differ, find_divergence
+from .divergence import data_differs, find_divergence
 from .final import MembersDifferError, Take, stored_as, take_final
 from .inspection import UnusableSnapshotError
 from .unfenced import take_of_best_remaining
@@ -72,8 +72,8 @@ class ReplacedCluster:
     def _take_unfenced(self, statuses: Sequence[MemberStatus]) -> FinalSnapshot:
         """Store an unverified snapshot without stopping writes, because the cluster is corrupt or has no quorum."""
         divergence = find_divergence(self.etcd, statuses, self.record)
-        if divergence and divergence.right:
-            statuses = divergence.right
+        if divergence and divergence.correct:
+            statuses = divergence.correct
 
         snapshot = take_of_best_remaining(statuses, self.voters, self.take_unverified)
         had_quorum = snapshot.get("has_quorum", True)  # the key is only set without a quorum
@@ -103,4 +103,4 @@ class ReplacedCluster:
 
 def _can_be_fenced(statuses: Sequence[MemberStatus]) -> bool:
     """Whether writes can be stopped with an alarm: the cluster has a quorum, and is not corrupt."""
-    return any(status.is_linearizable for status in statuses) and not do_differ(statuses)
+    return any(status.is_linearizable for status in statuses) and not data_differs(statuses)

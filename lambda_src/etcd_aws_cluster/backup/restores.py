@@ -44,7 +44,7 @@ class Restores:
 
         until = math.inf if search["until"] is None else search["until"]
         base = self.backups.info(search["snapshot"])
-        return self.points.describe(self.points.last(base, until))
+        return self.points.describe(self.points.latest(base, until))
 
     def assemble(self, search: Search) -> Snapshot:
         """Store a restore point as one snapshot."""
@@ -94,7 +94,7 @@ class Restores:
                 continue
             _require_restorable(base.snapshot, findings)
 
-            point = self.points.last(base)
+            point = self.points.latest(base)
             if suspects := self.points.suspects(point):
                 raise SnapshotError(f"{suspects[0]} failed verification")
             if not point.chain:  # no stored changes continue this snapshot

@@ -16,7 +16,7 @@ from ..core.errors import ClusterError
 from ..runtime.members import best_member, read_members, voter_endpoints
 from ..runtime.telemetry import logger
 from .copy import has_copy
-from .divergence import choose_source, do_differ
+from .divergence import choose_source, data_differs
 from .interval import due_kind, interval_s, is_of_earlier_cluster, newest, price
 from .source import existing_record, same_zone
 
@@ -83,7 +83,7 @@ def _take_if_due(
     now = time.time()
     statuses = read_members(cluster.etcd, voters)
     best_member(statuses)  # raises without a quorum, because then no member is known to have the newest data
-    if do_differ(statuses):
+    if data_differs(statuses):
         if run.is_quick:  # etcd accepts no writes, so once an hour is enough
             return None
         sources, key = choose_source(cluster.etcd, statuses, record, key="")  # an empty key means daily or hourly

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from ..api.payloads import TakenSnapshot
 from ..core.model import InstanceId, MemberStatus
 from ..runtime.members import NoQuorumError, best_member
-from .divergence import do_differ
+from .divergence import data_differs
 
 
 def take_of_best_remaining(
@@ -31,7 +31,7 @@ def take_of_best_remaining(
     """
     if any(status.is_linearizable for status in statuses):
         snapshot = take(best_member(statuses, near))
-        if do_differ(statuses):
+        if data_differs(statuses):
             snapshot["members_differ"] = True
         return snapshot
 

@@ -118,7 +118,7 @@ def test_an_automatic_restore_uses_nothing_that_failed_verification():
 
 def test_an_automatic_restore_inspects_what_it_has_assembled():
     found = restores(("daily.db", 5, OURS), assembled=Findings(problem="it is damaged"))
-    found.points.last = lambda base: Mock(base=base, chain=["a segment"])
+    found.points.latest = lambda base: Mock(base=base, chain=["a segment"])
     found.points.store = lambda _point: {"key": "assembled.db", "time": "now", "version": "assembled"}
     with pytest.raises(SnapshotError, match="it is damaged"):
         found.newest_of(LOST)

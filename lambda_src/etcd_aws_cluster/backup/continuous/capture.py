@@ -17,7 +17,7 @@ from ...core.errors import ClusterError, EtcdError
 from ...etcd.watch import watch
 from ...runtime.members import best_member, read_members
 from ...runtime.telemetry import logger
-from ..divergence import do_differ
+from ..divergence import data_differs
 from ..interval import interval_s, newest, price
 from .limits import MAX_BYTES, WriteCounters, Written, has_survived
 
@@ -64,7 +64,7 @@ def capture(
     """
     statuses = read_members(etcd, endpoints)
     member = best_member(statuses, same_zone)
-    if do_differ(statuses):  # etcd accepts no writes, and it may be unknown which member has the correct data
+    if data_differs(statuses):  # etcd accepts no writes, and it may be unknown which member has the correct data
         return False
 
     # A status can be stale. After this linearizable read, the member has applied every acknowledged write.

@@ -83,7 +83,7 @@ class RestorePoints:
 
         until = math.inf if is_named else selection.get("until", math.inf)
         try:
-            point = self.last(base, until)
+            point = self.latest(base, until)
             # An empty selection means the newest data.
             return point if selection else self._unless_empty(point)
         except AwsError as error:
@@ -102,10 +102,10 @@ class RestorePoints:
 
         for base in self._backups.own():
             if base.revision != _EMPTY_REVISION:
-                return self.last(base)._replace(skips_empty=True)
+                return self.latest(base)._replace(skips_empty=True)
         return newest
 
-    def last(self, base: SnapshotInfo, until: float = math.inf) -> RestorePoint:
+    def latest(self, base: SnapshotInfo, until: float = math.inf) -> RestorePoint:
         """Return the latest restore point that a snapshot and its changes reach, up to a time in epoch seconds."""
         segments = [segment for segment in self._segments(base) if segment.read_ms / 1000 <= until]
         chain = chain_of(base, segments)
@@ -115,7 +115,7 @@ class RestorePoints:
 
     def up_to(self, base: SnapshotInfo, revision: int, *, is_exact: bool = True) -> RestorePoint:
         """Return the restore point that consists of a snapshot and the changes needed to reach a revision."""
-        whole_chain = self.last(base).chain
+        whole_chain = self.latest(base).chain
         needs_changes = base.revision < revision
         chain = [segment for segment in whole_chain if needs_changes and segment.after < revision]
         return RestorePoint(base, chain, revision, is_exact=is_exact)
@@ -138,7 +138,7 @@ class RestorePoints:
                 continue
 
             first_revision = max(1, database.compacted)
-            last_revision = max(database.revision, end_of(base, self.last(base).chain))
+            last_revision = max(database.revision, end_of(base, self.latest(base).chain))
             if first_revision <= revision <= last_revision:
                 return point
             rejections.append(f"{name_of(base.snapshot)} has revisions {first_revision} to {last_revision}")
@@ -176,7 +176,7 @@ class RestorePoints:
         if not self._changes:
             return None
         for base in itertools.islice(self._backups.own(), _MAX_TEST_CANDIDATES):
-            point = self.last(base)
+            point = self.latest(base)
             if point.chain:
                 return point
         return None

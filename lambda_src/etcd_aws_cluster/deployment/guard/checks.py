@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from ...api.releases import is_older
+from ...api.releases import is_older_minor
 from ...aws.autoscaling import AutoScalingInstanceGroup
 from ...core.errors import AwsError, EtcdError, GroupGoneError
 from ...core.model import Group, Instance, InstanceId, Lifecycle
@@ -209,7 +209,11 @@ def _data_problems(group: Group, stored: Stored, proposed_version: str, deployed
     is_data_needed = record.restore or record.state is RecordState.EXISTING
     data_version = record.storage_version
     # A rollback passes: its etcd is not older than the data, unless the failed deployment replaced all members.
-    if is_data_needed and is_older(proposed_version, deployed_version) and is_older(proposed_version, data_version):
+    if (
+        is_data_needed
+        and is_older_minor(proposed_version, deployed_version)
+        and is_older_minor(proposed_version, data_version)
+    ):
         yield (
             f"The next cluster starts with data of etcd {data_version}, and {proposed_version} cannot read it. Start "
             f"the cluster with {data_version}, and then downgrade as in docs/versions.md#go-back-to-an-older-etcd."
