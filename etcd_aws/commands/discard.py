@@ -27,7 +27,7 @@ def discard(session: Session, options: Namespace) -> None:
         session.client("ssm"), Parameter.DISCARD.of(cluster), timed_request(until, "an operator resets the cluster")
     )
 
-    stop_first = "set the size of its group to 0. When its instances are gone, " if size else ""
+    stop_first = "set the group's size to 0, wait until its instances are gone, and " if size else ""
     say(
         f"The data of {cluster} may be discarded until {until:%Y-%m-%d %H:%M} UTC. Its snapshots are kept.\n"
         f"To start with an empty cluster, {stop_first}scale the group up again before that time."

@@ -53,7 +53,10 @@ def _find_controller(session: Session, cluster: str) -> str:
             variables = function.get("Environment", {}).get("Variables", {})
             if function.get("Handler") == Handler.CONTROLLER and _cluster_of(variables) == cluster:
                 return str(function["FunctionName"])
-    raise NotFoundError(f"there is no controller of {cluster} in {session.region_name}. Deploy the stack")
+    raise NotFoundError(
+        f"found no controller function for {cluster} in {session.region_name}. Check the name and the region, or "
+        "deploy the stack"
+    )
 
 
 def _cluster_of(variables: Mapping[str, str]) -> str:

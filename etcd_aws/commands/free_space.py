@@ -70,7 +70,7 @@ def _announce(repair: RepairClient, database: SpaceReport) -> None:
     members = database["members"]
     sizes = ", ".join(decimal(member["bytes"]) for member in members)
     full_notice = " etcd is full, and accepts no writes." if database["is_full"] else ""
-    say(f"The members' database files have {sizes}.{full_notice}")
+    say(f"The sizes of the members' database files are {sizes}.{full_notice}")
 
     say(
         f"{repair.announcement}:\n"
@@ -94,14 +94,14 @@ def _show_usage(usage: Usage) -> None:
     caveat = "" if usage["is_whole"] else " (there was not enough time to read all keys)"
     say(f"The largest key prefixes{caveat}:")
     for prefix in usage["prefixes"]:
-        say(f"{decimal(prefix['bytes']):>12}  {prefix['keys']:>9} keys  {prefix['prefix'] or 'without a folder'}")
+        say(f"{decimal(prefix['bytes']):>12}  {prefix['keys']:>9} keys  {prefix['prefix'] or '(no prefix)'}")
 
 
 @contextmanager
 def _paused(repair: RepairClient) -> Iterator[None]:
-    """Pause the controller. It also defragments, and defragmenting two members at once would make etcd unavailable.
+    """Keep the controller paused during a ``with`` block. A pause that an operator has set is left as it is.
 
-    Afterwards, end the pause only if this command or an interrupted run of it has set the pause.
+    The controller defragments members too, and defragmenting two members at once would make etcd unavailable.
     """
     ssm = repair.session.client("ssm")
     existing_pause = current_pause(ssm, repair.cluster)

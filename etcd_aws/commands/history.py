@@ -96,14 +96,14 @@ def _search_extent(options: Namespace, result: History) -> Iterator[str]:
         if not result["changes"]:
             yield f"Found no change to keys that begin with '{options.prefix}'."
         yield (
-            "This stack searches only since the cluster's last start or restore. "
-            "To search further back, deploy the current release."
+            "This stack's release can search only back to the cluster's last start or restore. To search "
+            "further back, deploy the current release."
         )
     elif result["changes"]:
         yield f"Searched back to {since}."
     else:
         up_to = f", up to {options.at}" if options.at else ""
-        yield f"Keys that begin with '{options.prefix}': found no change since {since}{up_to}."
+        yield f"Found no change to keys that begin with '{options.prefix}' since {since}{up_to}."
     yield from result.get("notes", ())
 
     if continue_at := result.get("continue_at"):
@@ -117,12 +117,15 @@ def _search_extent(options: Namespace, result: History) -> Iterator[str]:
 def _how_to_restore(options: Namespace, result: History) -> Iterator[str]:
     if result.get("is_discarded"):
         yield (
-            "These changes belong to discarded data, whose revision numbers were reused since. To restore keys, "
-            "pass a time before the change:"
+            "These changes were made before the cluster's data was discarded, so their revision numbers no "
+            "longer identify them. To restore keys, give a time before the change:"
         )
         yield _command_line("restore-keys", options, ["--prefix", "--at", "TIME"])
     else:
-        yield f"etcd's history begins with revision {result['oldest']}. To restore what was there before a change:"
+        yield (
+            f"etcd's history begins with revision {result['oldest']}. To restore the values from before a change, "
+            "give that change's revision:"
+        )
         yield _command_line("restore-keys", options, ["--prefix", "--before", "REVISION"])
 
 

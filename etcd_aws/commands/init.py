@@ -92,7 +92,8 @@ def init(session: Session, options: Namespace) -> None:
 def _agree_to_replace(path: Path, cluster: str, *, is_interactive: bool) -> None:
     """Have the user agree to replace this cluster's settings. Never offer to replace another cluster's settings."""
     names = _CLUSTER_NAME.findall(path.read_text(encoding="utf-8", errors="replace"))
-    if names != [cluster]:
+    has_only_this_cluster = names == [cluster]
+    if not has_only_this_cluster:
         if path.name == "cdk.json":
             remedy = f"Edit the file, or add {cluster} to it: etcd-aws explain deploy.md#more-than-one-cluster"
         else:
@@ -102,15 +103,15 @@ def _agree_to_replace(path: Path, cluster: str, *, is_interactive: bool) -> None
 
     danger = f"{path} already has settings for {cluster}. If that cluster is running, new settings can damage it"
     if not is_interactive:
-        raise CommandError(f"nothing was changed. {danger}. To replace them, add --force")
-    if not _ask_yes(f"{danger}. Replace them?"):
+        raise CommandError(f"nothing was changed. {danger}. To replace the settings, add --force")
+    if not _ask_yes(f"{danger}. Replace the settings?"):
         raise CommandError("nothing was changed")
 
 
 def _choose_settings(session: Session, options: Namespace, *, is_interactive: bool) -> dict[str, Any]:
     """Return the settings. In a terminal, prompt for each value that no option has set."""
     settings: dict[str, Any] = {"cluster_name": options.cluster.strip(), **NEW_CLUSTER}
-    _validate(settings)
+    _validate(settings)  # reject an invalid name before asking any question
 
     def add(
         option_value: str | None, question: str, as_settings: Callable[[str], Mapping[str, Any]], default: str = ""
@@ -142,7 +143,8 @@ def _choose_settings(session: Session, options: Namespace, *, is_interactive: bo
     own_role = _callers_role(session) if options.admin_role is None else None
     role_question = f"IAM role of the administrator [{own_role or 'none'}]"
     add(options.admin_role, role_question, for_administrator, default=own_role or "")
-    if "clients" in settings:  # there is an administrator, whose role is replaced with its ARN if possible
+    has_administrator = "clients" in settings
+    if has_administrator:  # replace the role's name with its ARN, which includes the role's path
         _validate(settings)
         role_arn = _role_arn(session, settings["backup_operator_role"])
         settings |= for_administrator(role_arn)
@@ -166,7 +168,8 @@ def _ask_until_valid(
 
 def _warnings(settings: Mapping[str, Any]) -> Iterator[str]:
     """Yield the consequences of what the settings leave out."""
-    if "clients" not in settings:
+    has_administrator = "clients" in settings
+    if not has_administrator:
         yield (
             "There is no administrator, so nobody can read or write keys, or export a backup. "
             "Run this command again with --force --admin-role ROLE, or declare a client (docs/users.md)."
@@ -178,9 +181,16 @@ def _warnings(settings: Mapping[str, Any]) -> Iterator[str]:
         )
     if "alarm_email" not in settings:
         yield "Nobody gets the alarms until you set alarm_email."
-    if "function_memory_mib" not in settings:
-        yield "If the deployment fails because of MemorySize, set function_memory_mib to 512, as new accounts require."
-    elif "instance_type" not in settings:  # a production cluster in a new account
+
+    # init sets the functions' memory only for a new account, and the instance type only for a test cluster in one.
+    is_new_account = "function_memory_mib" in settings
+    has_free_plan_instances = "instance_type" in settings
+    if not is_new_account:
+        yield (
+            "Some new AWS accounts limit Lambda's memory. If the deployment fails because of MemorySize, set "
+            "function_memory_mib to 512."
+        )
+    elif not has_free_plan_instances:
         yield (
             "If the account is on AWS's free plan, upgrade it to the paid plan before you deploy. "
             "The free plan cannot launch these instances (docs/limits.md#new-accounts)."
@@ -235,7 +245,7 @@ def _role_arn(session: Session, role: str) -> str:
         return role if is_in_another_account else arn
 
     say(f"Cannot look up the role {name}: {reason}")
-    say("The deployment fails if this role does not exist. If it has a path, give its ARN.")
+    say("The deployment fails if this role does not exist. If the role has an IAM path, give its ARN instead.")
     return role
 
 

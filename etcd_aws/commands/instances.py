@@ -35,7 +35,10 @@ def stop(session: Session, options: Namespace) -> None:
     if size:  # at size 0, a stop is already done or in progress, and the command only waits for it
         _refuse_unsafe_stop(cluster)
         if is_discarded:
-            say(f"This terminates the instances of {cluster.name} WITHOUT a final snapshot: its data was discarded.")
+            say(
+                f"This terminates the instances of {cluster.name} WITHOUT a final snapshot, because somebody has "
+                "run etcd-aws discard."
+            )
         else:
             say(
                 f"This stores a final snapshot of {cluster.name} and terminates its instances. "
@@ -58,11 +61,12 @@ def stop(session: Session, options: Namespace) -> None:
     outcome = f"{cluster.name} is stopped: {detail}" if detail else f"{cluster.name} is stopped"
     had_cluster = cluster.status["voters"] is not None  # cluster.status is from before the wait
     if had_cluster and not is_discarded and not _has_final_snapshot(status):
-        next_cluster = "" if detail else ", and the next cluster starts empty"
+        # If the next cluster has a snapshot to start from, the detail names it.
+        consequence = "" if detail else ", so it will be empty"
         raise CommandError(
-            f"{outcome}\nThe cluster will not start from a final snapshot{next_cluster}. Either a restore or a "
-            "discard was requested during the stop, or the cluster never had data. To see its snapshots: "
-            f"etcd-aws backup {cluster.name} --list"
+            f"{outcome}\nThe cluster will not start from a final snapshot{consequence}. Either somebody ran "
+            "etcd-aws restore or etcd-aws discard during the stop, or the cluster never had data. To see its "
+            f"snapshots: etcd-aws backup {cluster.name} --list"
         )
 
     say(outcome)
@@ -75,7 +79,7 @@ def stop(session: Session, options: Namespace) -> None:
 def _refuse_unsafe_stop(cluster: _Cluster) -> None:
     cluster.require_replaceable_instances()
 
-    # size_zero is the reason not to scale the group to 0, and is empty if there is none.
+    # size_zero is the reason not to scale the group to 0. It is empty if there is none, and old stacks omit it.
     reason = cluster.status.get("size_zero", "its stack is too old to report whether its data would be kept")
     if reason:
         raise CommandError(f"{cluster.name} was not stopped, because {reason}")
@@ -116,7 +120,8 @@ def _wait_until_stopped(cluster: _Cluster, how_to_start: str) -> Status:
 def _has_final_snapshot(status: Status) -> bool:
     if "final_snapshot" in status:
         return status["final_snapshot"] is not None
-    return f" {FINAL} " in status["plan"]["detail"]  # stacks up to 0.4.0
+    # Stacks up to 0.4.0 lack that key, but name the final snapshot's file in the plan's detail.
+    return f" {FINAL} " in status["plan"]["detail"]
 
 
 @command(
@@ -128,12 +133,15 @@ def _has_final_snapshot(status: Status) -> bool:
 def start(session: Session, options: Namespace) -> None:
     cluster = _Cluster(session, options.cluster)
     size = cluster.group["DesiredCapacity"]
-    if size and options.size not in {None, size}:
-        raise CommandError(f"{cluster.name} is already running with {size} members. To resize it, deploy etcd:size")
-    if size and cluster.status["plan"]["reason"] == "QUORUM_LOST":
+    was_stopped = size == 0
+    if not was_stopped and options.size not in {None, size}:
+        raise CommandError(
+            f"{cluster.name} is already running with {size} members. To resize it, change etcd:size and deploy"
+        )
+    if not was_stopped and cluster.status["plan"]["reason"] == "QUORUM_LOST":
         raise CommandError(f"{cluster.name} is not stopped, but it has no quorum. {status_hint(cluster.name)}")
 
-    if not size:
+    if was_stopped:
         cluster.refuse_pause()
         size = options.size or cluster.status.get("size")
         if not size:
@@ -144,7 +152,6 @@ def start(session: Session, options: Namespace) -> None:
     cluster.readiness.wait_for_instances(size)
     status = cluster.wait_until_ready(size)
 
-    was_stopped = not cluster.group["DesiredCapacity"]  # cluster.group is from before the resize
     if was_stopped or status.get("resumed_at"):  # resumed_at is set after a recent start or restore
         notice = restart_notice(status)
         if notice:
@@ -180,7 +187,8 @@ def _refuse_unsafe_refresh(cluster: _Cluster) -> None:
     status = cluster.status
     if is_restoring(status):
         raise CommandError(f"nothing was changed, because a restore is replacing the instances of {cluster.name}")
-    if not status["voters"] or status["healthy_voters"] != status["voters"] or "Corrupt" in status["alarms"]:
+    all_voters_are_healthy = bool(status["voters"]) and status["healthy_voters"] == status["voters"]
+    if not all_voters_are_healthy or "Corrupt" in status["alarms"]:
         raise CommandError(
             f"nothing was changed, because {cluster.name} is {health(status)}. {status_hint(cluster.name)}"
         )
@@ -222,7 +230,7 @@ class _Cluster:
             )
 
     def require_replaceable_instances(self) -> None:
-        """Raise an error if the controller or Auto Scaling could not terminate instances now."""
+        """Raise an error if the controller or Auto Scaling would be unable to terminate instances now."""
         self.refuse_pause()
         if "ControllerNotRunning" in self.status["alarms"]:
             raise CommandError(
@@ -231,7 +239,7 @@ class _Cluster:
 
         blockers = list(termination_blockers(self.group))
         if blockers:
-            problem = "nothing was changed, because instances could not be terminated:"
+            problem = "nothing was changed, because Auto Scaling would be unable to replace or terminate instances:"
             raise CommandError("\n".join([problem, *blockers]))
 
     def resize(self, size: int) -> None:

@@ -15,7 +15,7 @@ from ..subcommand import CLUSTER, command, option
     "pause",
     "stop the controller from changing members for some time, for example while you test a disk",
     CLUSTER,
-    option("--for", required=True, dest="lasts", metavar="TIME", help="such as 2h or 30m, at most 4h"),
+    option("--for", required=True, dest="lasts", metavar="TIME", help="duration, such as 30m; at most 4h"),
     option("--reason", required=True, help="why you pause; shown in the status"),
     examples=['orders --for 2h --reason "disk test"'],
 )

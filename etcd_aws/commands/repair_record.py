@@ -41,9 +41,9 @@ def repair_record(repair: RepairClient) -> None:
     say(f"The record cannot be used: {report['wrong']}")
     if not report["record"]:
         raise CommandError(
-            "there is no earlier record of an existing cluster.\n"
-            f"If etcd is running, delete the parameter {Parameter.RECORD.of(repair.cluster)}, "
-            "and the controller will find the cluster automatically"
+            "the record's history has no valid version that describes a formed cluster.\nIf etcd is running, "
+            f"delete the parameter {Parameter.RECORD.of(repair.cluster)}, and the controller will find the "
+            "cluster automatically"
         )
 
     group = describe_group(repair.session.client("autoscaling"), repair.cluster)
@@ -57,7 +57,7 @@ def repair_record(repair: RepairClient) -> None:
     if unrecorded_instances := sorted(lifecycle_states.keys() - recorded_instances):
         say(f"The controller will discover the group's other instances: {', '.join(unrecorded_instances)}")
 
-    # All members may have been replaced since. The record still identifies the cluster, and the controller updates it.
+    # An old version is usable even if all its members were replaced since, as long as it is from this same group.
     is_same_group = bool(lifecycle_states) and report["group"] == group["AutoScalingGroupARN"]
     shares_an_instance = bool(lifecycle_states.keys() & recorded_instances)
     if not is_same_group and not shares_an_instance:

@@ -47,7 +47,7 @@ def restore_keys(session: Session, options: Namespace) -> None:
 
     repair = RepairClient(session, options.cluster, ask=not options.yes, snapshot=not options.without_snapshot)
     keys: KeySelection = {"prefix": name_of_argument(options.key), "before": options.before or 0}
-    # Functions up to 0.3.0 reject these arguments, which is safe: they never mistake a single key for a prefix.
+    # Lambda functions up to release 0.3.0 reject these two arguments, so send them only if they are needed.
     if not options.prefix:
         keys["exact"] = True
     if options.only_deleted:
@@ -79,7 +79,7 @@ def bring_back(session: Session, options: Namespace) -> None:
 def _find_lost_keys(repair: RepairClient, keys: KeySelection, at: str | None) -> tuple[LostKeys, str]:
     """Find the earlier values in etcd's history, or else in the backups.
 
-    This adds their revision and their source to ``keys``, so that the later writes use the same values.
+    This modifies ``keys``: it adds where the values were found, so that the later writes use the same values.
 
     Returns:
         The keys that would be written, and a phrase for messages, such as "the values of revision 7".
@@ -100,8 +100,9 @@ def _find_lost_keys(repair: RepairClient, keys: KeySelection, at: str | None) ->
         description = f"the values of revision {selection['revision']}"
         keys["before"] = selection["revision"] + 1
 
-    # A backup's revision can be looked up in etcd's history only if it is known which cluster wrote the backup.
-    if point is None or point.cluster:
+    # Different clusters reuse revision numbers, so a backup's revision is of use only with the ID of its cluster.
+    can_use_history = point is None or bool(point.cluster)
+    if can_use_history:
         with suppress(CompactedError):
             return repair.steps.lost(**keys), description
 
@@ -109,32 +110,34 @@ def _find_lost_keys(repair: RepairClient, keys: KeySelection, at: str | None) ->
     origin = f", which is from {point.origin}" if point.origin else ""
     say(f"etcd's history does not reach back that far. Reading {point.snapshot.name}{origin}.")
     if point.suspects:
-        say(f"These failed verification, so check the values afterwards: {', '.join(point.suspects)}")
-    keys["snapshot"] = backups.assembled(point).as_payload()
+        say(f"These backups failed verification, so check the restored values: {', '.join(point.suspects)}")
+    snapshot = backups.assembled(point)  # includes the point's changes from continuous backup
+    keys["snapshot"] = snapshot.as_payload()
     return repair.steps.lost(**keys), description
 
 
 def _require_known_key(selection: KeySelection, lost: LostKeys, description: str) -> None:
     """Refuse a name that matches no key at the restore point and no current key. It is most likely a typo."""
-    # "existed" counts the matching keys at the restore point.
-    if lost.get("existed") or lost["writes"]["count"] or lost["leased"]["count"] or lost["created"]["count"]:
+    matched_at_restore_point = lost.get("existed") or lost["writes"]["count"] or lost["leased"]["count"]
+    if matched_at_restore_point or lost["created"]["count"]:
         return
 
     name = selection["prefix"]
     if "existed" not in lost:  # functions up to 0.4.0 do not distinguish an unknown key from an unchanged one
-        if len(readings(name)) > 1:  # the name may contain escapes
+        may_contain_escapes = len(readings(name)) > 1
+        if may_contain_escapes:
             raise CommandError(
-                f"nothing was changed: found nothing to restore for '{name}', and this stack is too old to read "
-                "escapes in a key. Deploy the current release"
+                f"nothing was changed: found nothing to restore for '{name}'. This stack's release is too old "
+                "to understand escape sequences in a key. Deploy the current release"
             )
-        say("This stack is too old to report whether such a key existed then, so check the spelling.")
+        say("This stack's release cannot tell an unchanged key from one that never existed, so check the spelling.")
         return
 
     problem = f"no key begins with '{name}'"
     remedy = "Check the spelling, or choose an earlier time"
     if selection.get("exact"):
         problem = f"there is no key '{name}'"
-        remedy += ". For all keys that begin with it, add --prefix"
+        remedy += ". To restore all keys that begin with this name, add --prefix"
     raise CommandError(f"nothing was changed: {problem}, neither now nor among {description}. {remedy}")
 
 
@@ -154,13 +157,16 @@ def _restore(
         say(f"These keys did not exist at that time, and are kept: {names(lost['created'])}")
 
     if not lost["writes"]["count"]:
-        hint = " For all keys that begin with it, add --prefix." if keys.get("exact") else ""
+        hint = " To restore all keys that begin with this name, add --prefix." if keys.get("exact") else ""
         say(f"No key needs to be restored to {description}. Nothing was changed.{hint}")
         return
 
     say(f"{repair.announcement} writes {description} to {names(lost['writes'])}")
     if lost["newer"]["count"]:
-        say(f"These keys were written since then, and will lose their current values: {names(lost['newer'])}")
+        say(
+            "These keys have changed since the restore point, and will lose their current values: "
+            f"{names(lost['newer'])}"
+        )
     if is_dry_run:
         say("This was a dry run. Nothing was changed.")
         return
@@ -175,7 +181,7 @@ class _Writer:
 
     Attributes:
         written: How many keys the finished calls have written.
-        last_key: The key after which the next call continues, in hex. Empty at the start and at the end.
+        continue_after: The key after which the next call continues, in hex. Empty at the start and at the end.
     """
 
     def __init__(self, repair: RepairClient, selection: KeySelection, lost: LostKeys) -> None:
@@ -184,35 +190,38 @@ class _Writer:
         self.lost = lost
         self.stop = Event()
         self.written = 0
-        self.last_key = ""
+        self.continue_after = ""  # a key in hex
 
     def run(self) -> None:
+        """Restore the keys in batches, and print the progress. Raise an error at the end if any key was too large."""
         caller = {}
-        if "source" in self.lost:  # only a function that sends this key accepts the argument "by"
+        function_accepts_caller = "source" in self.lost  # older functions omit "source", and reject the argument "by"
+        if function_accepts_caller:
             caller["by"] = self._repair.session.client("sts").get_caller_identity()["Arn"]
 
         too_large_count = 0
         while not self.stop.is_set():
             step = self._repair.steps.bring_back(
-                **self._selection, **caller, revision=self.lost["revision"], after=self.last_key
+                **self._selection, **caller, revision=self.lost["revision"], after=self.continue_after
             )
             self.written += step["written"]
-            self.last_key = step["next"]
+            self.continue_after = step["next"]
 
             if step["changed"]["count"]:
-                say(f"Left alone, because somebody has changed them meanwhile: {names(step['changed'])}")
+                say(f"Not restored, because somebody has changed them meanwhile: {names(step['changed'])}")
             too_large = step.get("too_large")
             if too_large and too_large["count"]:
                 say(f"Too large for etcd's request size limit: {names(too_large)}")
                 too_large_count += too_large["count"]
 
             say(f"{self.written} of {self.lost['writes']['count']} keys are back.")
-            if not self.last_key:
+            if not self.continue_after:  # that was the last batch
                 break
 
         if too_large_count and not self.stop.is_set():
             raise CommandError(
-                f"{too_large_count} of the keys were too large. Raise --max-request-bytes in etcd:etcd_flags"
+                f"{too_large_count} of the keys were too large to restore. Raise --max-request-bytes in "
+                "etcd:etcd_flags, deploy, and run this command again"
             )
 
 
@@ -239,7 +248,7 @@ def _write_until_interrupted(writer: _Writer) -> None:
 def _report_interruption(writer: _Writer, outcome: Future[None]) -> None:
     """After Ctrl-C, wait for the running call, and print how many keys were written. A second Ctrl-C ends the wait."""
     is_old_stack = "existed" not in writer.lost  # functions up to 0.4.0 do not send this key
-    duration = "up to 13 minutes with this stack's release" if is_old_stack else "a few seconds"
+    duration = "up to 13 minutes" if is_old_stack else "a few seconds"
     count = writer.lost["writes"]["count"]
 
     try:
@@ -247,11 +256,11 @@ def _report_interruption(writer: _Writer, outcome: Future[None]) -> None:
         outcome.result()
     except (KeyboardInterrupt, CommandError):
         say(
-            f"At least {writer.written} of {count} keys were written, and the function may write more for {duration}. "
-            "To see what is left, run the command again with --dry-run."
+            f"At least {writer.written} of {count} keys were written, and the Lambda function may write more for "
+            f"{duration}. To see what is left, run the command again with --dry-run."
         )
         return
 
-    up_to = f", in key order up to {show(bytes.fromhex(writer.last_key))}" if writer.last_key else ""
+    up_to = f", in key order up to {show(bytes.fromhex(writer.continue_after))}" if writer.continue_after else ""
     rest = " To restore the others, run the command again." if writer.written < count else ""
     say(f"Stopped. {writer.written} of {count} keys were written{up_to}.{rest}")

@@ -243,7 +243,7 @@ def _controller(status: Status) -> Iterator[Text]:
         return  # nothing would carry out the plan
 
     yield from _next_action(status["plan"])
-    # A reason has either a remedy of its own, or the name of the alarm that has the remedy.
+    # REASONS maps a reason either to a remedy, or to the name of an alarm. An alarm's remedy is printed with the alarm.
     advice = REASONS.get(status["plan"]["reason"], "")
     if advice and advice not in ALARMS:
         yield Text(f"  First: {advice.format(cluster=status['cluster'])}", style="bold")
@@ -252,8 +252,8 @@ def _controller(status: Status) -> Iterator[Text]:
 def _recent_restart(status: Status) -> Iterator[Text]:
     """Yield a notice of a recent automatic recovery, and of clients that a recent restore or start may affect."""
     if recovered_at := status.get("recovered_at"):
-        text = f"All instances were lost. The last backup was restored at {to_minute(recovered_at)}"
-        yield Text(f"{text}, and what was written after it is lost", style="yellow")
+        text = f"All instances were lost. At {to_minute(recovered_at)}, the last backup was restored"
+        yield Text(f"{text}. Writes after that backup are lost", style="yellow")
 
     if resumed_at := status.get("resumed_at"):
         notice = restart_notice(status)
@@ -278,7 +278,7 @@ def _last_backup(status: Status) -> Iterator[Text]:
         age = between(backup["time"], status["observed_at"])
         line = f"Last backup: {to_minute(backup['time'])}, {decimal(backup['bytes'] or 0)}, {age} ago"
         if unchanged_until := backup.get("unchanged_until"):
-            line += f". Nothing had changed until {to_minute(unchanged_until)}"
+            line += f". The data was still the same at {to_minute(unchanged_until)}"
         yield Text(line)
     else:
         yield Text("Last backup: none yet")
@@ -353,16 +353,16 @@ def _continuous_backup(status: Status) -> Iterator[Text]:
     if not changes:
         return
     if changes["error"]:
-        yield Text(f"Last changes stored: unknown. {changes['error']}", style="yellow")
+        yield Text(f"Continuous backup: unknown. {changes['error']}", style="yellow")
         return
 
     stored = to_minute(changes["stored_at"]) if changes["stored_at"] else "none yet"
     verified = to_minute(changes["proven_until"]) if changes["proven_until"] else "none yet"
-    yield Text(f"Last changes stored: {stored}. Last snapshot verified: {verified}")
+    yield Text(f"Continuous backup: last changes stored: {stored}. Last snapshot verified: {verified}")
 
     failed_verifications = changes["doubts"]
     for failure in failed_verifications[-3:]:
-        objects = list(failure["objects"])
+        objects = list(failure["objects"])  # the affected backups in S3
         if failure.get("persists"):
             objects.append("and all later snapshots")
         # Shorten a long list to its first two and its last two entries.
@@ -425,8 +425,9 @@ def _interventions(status: Status) -> Iterator[Text]:
     if group is None:
         return
 
-    # Some operators protect their instances permanently. That matters only when an instance has to be replaced.
-    protected = () if status["well"] else group["protected"]
+    # Some operators keep scale-in protection on permanently, so report it only if an instance may need replacing.
+    is_healthy = status["well"]
+    protected = () if is_healthy else group["protected"]
     # termination_blockers expects a group in the format of Auto Scaling's API.
     api_group = {
         "AutoScalingGroupName": status["cluster"],
@@ -466,7 +467,7 @@ def _warnings(status: Status) -> Iterator[Text]:
                 yield Text(f"{warning} (docs/users.md)", style="red")
 
     if _is_authentication_disabled(status) and "AuthenticationDisabled" not in status["alarms"]:
-        despite_user = ", although the controller has credentials for it" if status["users"] else ""
+        despite_user = ", although the controller has an etcd user" if status["users"] else ""
         text = f"Authentication is disabled{despite_user}. Every client can read and write everything (docs/users.md)"
         yield Text(text, style="yellow")
 
@@ -476,7 +477,8 @@ def _is_authentication_disabled(status: Status) -> bool:
     if is_enabled is not None:
         return not is_enabled
 
-    # Old stacks and etcd 3.4 do not report it. But it must be disabled if members serve a controller that has no user.
+    # Old stacks and etcd 3.4 do not report whether it is enabled. But with authentication, a controller without an etcd
+    # user would be rejected, and would see no healthy voter.
     controller_has_user = status["users"]
     return not controller_has_user and bool(status["healthy_voters"])
 

@@ -221,9 +221,9 @@ def test_an_interrupted_import_takes_over_hand_made_users(lab, tmp_path):
     assert lab.record()["generation"] == generation + 1
     assert lab.etcdctl.run("get", "marker", "--print-value-only").strip() == "imported"
     assert re.findall("Users: +(.*)", summary) == [
-        "taken over, which deletes their old passwords and permissions: bank, etcd-aws, shop",
-        "unmanaged, with their old passwords and permissions: ops",
-        "root has a password, which keeps working, and gets the role root that it lacks",
+        "recreated from the settings, losing their old passwords and permissions: bank, etcd-aws, shop",
+        "kept, with their old passwords and permissions: ops",
+        "root has a password, which keeps working. It lacks the role root, which the restore will grant",
     ]
     assert accepts_password(lab, "ops:old")
     assert accepts_password(lab, "root:old")

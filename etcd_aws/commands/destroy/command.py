@@ -44,7 +44,7 @@ _TRANSIENT = frozenset({"ValidationError", "ScalingActivityInProgress", "Resourc
     CLUSTER,
     YES,
     FORCE,
-    option("--stack", default="", help="the cluster's stack, if it also has other resources (all of them are deleted)"),
+    option("--stack", default="", help="your own stack that contains the cluster; all its resources are deleted"),
     aliases=["delete"],
 )
 def destroy(session: Session, options: Namespace) -> None:
@@ -72,7 +72,7 @@ class DestroyCommand:
     ) -> None:
         self._cluster = cluster
         self._stack_name = stack or stack_name(cluster)
-        self._is_shared = bool(stack)
+        self._has_other_resources = bool(stack)  # --stack names a stack of the operator's own
         self._consent = Consent(cluster, ask=ask, force=force)
         self._data = FinalData(session, cluster, self._consent, say)
         self._autoscaling = session.client("autoscaling")
@@ -117,8 +117,8 @@ class DestroyCommand:
             )
         self._refuse_importers(stack)
 
-        # A template that has the cluster also has the name of its status function.
-        if self._is_shared:
+        # The operator has named this stack. If it contains the cluster, its template names the status function.
+        if self._has_other_resources:
             template = str(self._cloudformation.get_template(StackName=self._stack_name)["TemplateBody"])
             if not re.search(rf"\b{re.escape(status_name(self._cluster))}(?![\w-])", template):
                 raise CommandError(f"the stack {self._stack_name} does not contain the cluster {self._cluster}")
@@ -146,7 +146,9 @@ class DestroyCommand:
 
     def _explain(self, stack: Mapping[str, Any], group: Mapping[str, Any]) -> None:
         """Print what will be deleted and what will be kept."""
-        scope = " with all its resources, even those that do not belong to the cluster" if self._is_shared else ""
+        scope = (
+            " with all its resources, even those that do not belong to the cluster" if self._has_other_resources else ""
+        )
         self._say(f"This deletes the stack {self._stack_name} ({stack['StackStatus']}){scope}.")
 
         if group:
@@ -163,7 +165,7 @@ class DestroyCommand:
             if "BackupsBucket" in resource["LogicalResourceId"] and resource["ResourceType"] == "AWS::S3::Bucket"
         }
         backups = f"the backups in {', '.join(buckets.values())}, and " if buckets else ""
-        self._say(f"These stay: {backups}the parameters below {parameter_prefix(self._cluster)}")
+        self._say(f"This command keeps {backups}the SSM parameters below {parameter_prefix(self._cluster)}")
 
     def _save_data(self, stack_id: str) -> None:
         """Save the data of the stack's own group, and say how to restore it.
@@ -191,7 +193,10 @@ class DestroyCommand:
             self._say(f"The data is in {snapshot}")
             self._say(self._data.restore_instructions(snapshot))
         else:
-            self._say("There is no final snapshot. Earlier backups stay (docs/migrate.md).")
+            self._say(
+                "There is no final snapshot. Earlier backups are kept. To restore one into a new cluster, see "
+                "docs/migrate.md."
+            )
 
     def _delete(self, stack_id: str) -> None:
         """Delete the stack and wait until it is gone.
@@ -212,7 +217,8 @@ class DestroyCommand:
             elif status == "DELETE_FAILED":
                 resources = self._resources(stack_id)
                 failed = [resource for resource in resources if resource["ResourceStatus"] == "DELETE_FAILED"]
-                if not _custom_resources(failed):  # the next attempt skips those, so their failure does not count
+                # The retry skips failed custom resources, so an attempt in which one has failed does not count.
+                if not _custom_resources(failed):
                     failures += 1
                 if failures > _MAX_RETRIES:
                     raise CommandError(
@@ -223,7 +229,8 @@ class DestroyCommand:
                 self._cloudformation.delete_stack(StackName=stack_id)
 
             step = "Waiting for an update of the stack to end" if is_busy and "UPDATE" in status else "Deleting"
-            progress = step + self._terminate_instances(stack_id)
+            instances_note = self._terminate_instances(stack_id)
+            progress = step + instances_note
             if progress != previous_progress:
                 self._say(progress)
                 previous_progress = progress
@@ -285,7 +292,8 @@ class DestroyCommand:
         hooks = self._autoscaling.describe_lifecycle_hooks(AutoScalingGroupName=name)["LifecycleHooks"]
 
         change: dict[str, Any] = {"MinSize": 0, "DesiredCapacity": 0}
-        # AWS accepts this policy only if a termination hook abandons by default. Otherwise it retains no instances.
+        # A group can retain instances whose termination hook is abandoned, so make it terminate them instead. AWS
+        # accepts this policy only if such a hook defaults to ABANDON, and without that hook it retains nothing.
         if any(hook["LifecycleTransition"] == _TERMINATING and hook["DefaultResult"] == "ABANDON" for hook in hooks):
             change["InstanceLifecyclePolicy"] = {"RetentionTriggers": {"TerminateHookAbandon": "terminate"}}
         self._autoscaling.update_auto_scaling_group(AutoScalingGroupName=name, **change)

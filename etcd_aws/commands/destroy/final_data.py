@@ -82,12 +82,16 @@ class FinalData:
         if is_same_group and record.has_cluster:
             return True
 
-        # Somebody may have replaced the record. So trust it only about the members of a cluster that has ended.
-        retired = record.instances if is_same_group and record.is_retired else frozenset()
-        return any(has_served(instance) and instance["InstanceId"] not in retired for instance in group["Instances"])
+        # The record shows no cluster in this group, but somebody may have overwritten it. So assume that every instance
+        # that has been in service has unsaved data, except the members of a cluster that the controller has ended.
+        ended = record.instances if is_same_group and record.is_retired else frozenset()
+        return any(has_served(instance) and instance["InstanceId"] not in ended for instance in group["Instances"])
 
     def save(self, group: Mapping[str, Any]) -> str | None:
         """Save the cluster's data, and return the name of the snapshot with that data, or None if there is none.
+
+        If possible, stop the cluster, so that the controller blocks (fences) writes and takes the final snapshot.
+        Otherwise take a snapshot while writes continue.
 
         Raises:
             CommandError: Data would be lost, and the operator did not agree. The cluster keeps running.
@@ -102,15 +106,16 @@ class FinalData:
             obstacle = "the Auto Scaling group is being deleted"
         if obstacle:
             self._say(f"Writes cannot be stopped before the final snapshot, because {obstacle}.")
-            if status and is_restoring(status) and obstacle == status.get("size_zero"):
-                # size_zero is the status's reason not to stop now. A restore ends within minutes, so waiting may help.
+            # size_zero is the reason, if any, why the group must not be scaled to 0.
+            is_blocked_by_restore = status and is_restoring(status) and obstacle == status.get("size_zero")
+            if is_blocked_by_restore:  # a restore ends within minutes, so waiting may help
                 self._consent.accept("lose the newest writes", "Wait until the restore has ended, or add --force")
             return self._take_unfenced(group).name
 
-        # After etcd-aws discard, the controller takes no final snapshot. Without a status, or with a stack up to 0.4.0,
-        # a discard cannot be ruled out, so take a snapshot before the stop.
+        # After etcd-aws discard, the controller takes no final snapshot. If in doubt, take one before the stop.
+        may_be_discarded = status is None or "discarded_until" not in status  # stacks up to 0.4.0 omit the key
         fallback_snapshot = None
-        if status is None or "discarded_until" not in status:
+        if may_be_discarded:
             fallback_snapshot, can_be_fenced = self._take_unfenced(group)
             if not can_be_fenced:
                 return fallback_snapshot
@@ -122,7 +127,7 @@ class FinalData:
 
         def state() -> str:
             if snapshot.startswith(REPLACED):
-                raise CommandError(f"S3 does not replicate {REPLACED}")
+                raise CommandError(f"S3 does not replicate snapshots named {REPLACED}")
             if self._backups.is_copied(snapshot):
                 return "complete"
             if time.monotonic() > deadline:
@@ -148,6 +153,7 @@ class FinalData:
         )
 
     def _status(self) -> Status | None:
+        """Return the status, or None if it cannot be read. The operator may lack the permission."""
         with suppress(CommandError, BotoCoreError):
             return self._read_status()
         return None
@@ -172,7 +178,10 @@ class FinalData:
             ) from error
 
     def _release_instances(self, group: Mapping[str, Any]) -> None:
-        """Terminate protected and standby instances, which scaling in would not send to the lifecycle hook."""
+        """Make sure that a group at size 0 terminates all its instances.
+
+        Resume its suspended processes, and terminate the instances that scaling in skips, such as those on standby.
+        """
         if group["SuspendedProcesses"]:
             self._autoscaling.resume_processes(AutoScalingGroupName=self._cluster)
         for instance in group["Instances"]:
@@ -183,7 +192,7 @@ class FinalData:
                 )
 
     def _wait_for_final_snapshot(self, group: Mapping[str, Any]) -> str | None:
-        """Wait for the stop, and return its snapshot's name. If the controller fails, take a snapshot from here."""
+        """Wait for the stop, and return its snapshot's name. If the controller fails, take a snapshot directly."""
         watch = StopWatch(self._record, self._group, self._status)
         try:
             self._progress.wait("The cluster", watch.describe, until=ENDED)
@@ -200,7 +209,10 @@ class FinalData:
         return self._snapshot_of_stopped_cluster(group)
 
     def _take_unfenced(self, group: Mapping[str, Any]) -> _Unfenced:
-        """Take a snapshot without blocking writes. If that fails, fall back to the newest backup.
+        """Take a snapshot without blocking (fencing) writes. If that fails, fall back to the newest backup.
+
+        Returns:
+            The snapshot's name, and whether the cluster is healthy enough for a snapshot with blocked writes.
 
         Raises:
             CommandError: Data would be lost, and the operator did not agree.
@@ -208,30 +220,32 @@ class FinalData:
         backup = None
         with suppress(CommandError):
             backup = self._backups.find({})  # the newest restore point
-        if backup and not backup.has_quorum:  # the live cluster has no quorum
+        if backup and not backup.has_quorum:  # has_quorum describes the live cluster, not the backup
             return _Unfenced(self._take_without_quorum(group, backup), can_be_fenced=False)
 
-        snapshot = self._unfenced.take(group, "manual")
-        if snapshot is None:
+        taken = self._unfenced.take(group, kind="manual")
+        if taken is None:  # it has failed, and the operator has accepted that
             return _Unfenced(backup.name if backup else None, can_be_fenced=False)
-        self._accept_gaps(group, snapshot)
-        return _Unfenced(snapshot.snapshot.name, can_be_fenced=snapshot.has_quorum and not snapshot.members_differ)
+        self._accept_missing_data(group, taken)
+        return _Unfenced(taken.snapshot.name, can_be_fenced=taken.has_quorum and not taken.members_differ)
 
     def _take_without_quorum(self, group: Mapping[str, Any], backup: RestorePoint) -> str:
         """Take a snapshot of a surviving member. Return its name, or the backup's if it fails or is older."""
-        if backup.needs_assembly:
+        has_changes_after_snapshot = backup.needs_assembly
+        if has_changes_after_snapshot:
             self._say(
-                f"The continuous backup has writes after {backup.name}, and a new stack cannot read them. "
-                f"To keep them, first run: etcd-aws backup {self._cluster} --out FILE --at now"
+                f"The continuous backup has writes that are newer than {backup.name}. A new stack will be "
+                f"unable to read them. To keep them, first run: etcd-aws backup {self._cluster} --out FILE "
+                "--at now"
             )
 
-        # A member that was cut off can be behind the backups. Then its snapshot must not become the default choice.
-        survivor = self._unfenced.take(group, "replaced")
+        # The member may have older data than the backups, so use the kind that a restore never selects by default.
+        survivor = self._unfenced.take(group, kind="replaced")
         if survivor is None:
             return backup.name
-        self._accept_gaps(group, survivor)
+        self._accept_missing_data(group, survivor)
         if survivor.is_behind(backup):
-            self._say("The newest backup has newer data than the members that could be read.")
+            self._say("The newest backup has newer data than the members that responded, so it is the one to restore.")
             return backup.name
 
         # The survivor is not behind, so take its snapshot again as the kind that a restore selects by default.
@@ -239,12 +253,12 @@ class FinalData:
             survivor = self._backups.take_final("manual")
         return survivor.snapshot.name
 
-    def _accept_gaps(self, group: Mapping[str, Any], snapshot: ReplacedData) -> None:
+    def _accept_missing_data(self, group: Mapping[str, Any], snapshot: ReplacedData) -> None:
         """Have the operator accept the loss of data that other members may have and the snapshot lacks."""
         self._unfenced.accept_unread_members(group, snapshot)
         if snapshot.members_differ:
             remedy = "Repair the cluster first (etcd-aws explain Corrupt), or add --force"
-            self._consent.accept("lose the data of the other members", remedy)
+            self._consent.accept("lose any data that only the other members have", remedy)
 
     def _snapshot_of_stopped_cluster(self, group: Mapping[str, Any]) -> str | None:
         """Return the name of the snapshot with the data of the group's stopped cluster, or None if there is none."""
@@ -255,7 +269,8 @@ class FinalData:
         if record is None or record.group_arn != group["AutoScalingGroupARN"] or record.has_cluster:
             return None
 
-        # During a restore, next_snapshot has the data that is being restored, and not the data that the cluster had.
+        # next_snapshot is what the next cluster starts from: normally the final snapshot. During a restore it is the
+        # data being restored, and the final snapshot is in restore.replaced.
         restore = record.restore_progress
         if restore and restore.is_running:
             return restore.replaced or None
@@ -267,7 +282,7 @@ class FinalData:
             for snapshot in self._backups.list():
                 if snapshot.version == version:
                     return snapshot.name
-        return f"{key}@{version}"
+        return f"{key}@{version}"  # the list with the snapshots' usual names is unavailable, or lacks this one
 
     def _resize(self, minimum: int, desired: int) -> None:
         self._autoscaling.update_auto_scaling_group(

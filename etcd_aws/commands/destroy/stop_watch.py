@@ -35,17 +35,19 @@ def obstacle_to_fence(status: Status) -> str | None:
     if "ControllerNotRunning" in status["alarms"]:
         return "the controller is not running"
     if status.get("discarded_until"):
-        return "the data was discarded"
+        return "somebody has run etcd-aws discard"
     if status["plan"]["reason"] == "QUORUM_LOST":
         return "the cluster has no quorum"
-    # size_zero is the reason not to scale the group to 0, and is empty if there is none.
+    # size_zero is the reason not to scale the group to 0. It is empty if there is none, and old stacks omit it.
     return status.get("size_zero", "the stack's release is too old to take a final snapshot") or None
 
 
 def _has_failed(status: Status) -> bool:
-    """Whether an attempt at the final snapshot has failed. A plan to retry has the failure's reason as its detail."""
+    """Whether an attempt at the final snapshot has failed."""
     plan = status["plan"]
-    is_retrying = (plan["reason"], plan["action"]) == ("SAVING_DATA", "PublishRecord") and bool(plan["detail"])
+    # The controller begins each attempt by publishing its record. Only a retry has a detail: the previous failure.
+    is_beginning_attempt = plan["reason"] == "SAVING_DATA" and plan["action"] == "PublishRecord"
+    is_retrying = is_beginning_attempt and bool(plan["detail"])
     return is_retrying or "DataNotSaved" in status["alarms"]
 
 
@@ -66,8 +68,8 @@ class StopWatch:
         self._read_group = read_group
         self._read_status = read_status
         self._began = time.monotonic()
-        self._active_at = self._began
-        self._attempts: set[int] = set()
+        self._last_seen_saving_at = self._began
+        self._snapshot_attempts: set[int] = set()
 
     def describe(self) -> str:
         """Return the controller's current step, or ``ENDED`` once the cluster has stopped.
@@ -83,7 +85,7 @@ class StopWatch:
         if self._read_group()["DesiredCapacity"]:
             raise CommandError("nothing was deleted, because somebody has started or restored the cluster meanwhile")
         if record is None:
-            raise CannotFenceError("there is no record of the cluster")
+            raise CannotFenceError("its record of the cluster is missing")
         if record.is_retired:  # the controller has ended the cluster
             return ENDED
 
@@ -100,12 +102,12 @@ class StopWatch:
         """Raise an error if the controller has had to retry the final snapshot, or takes too long."""
         now = time.monotonic()
         if record.saving:  # the number of the current attempt, or 0
-            self._active_at = now
-            self._attempts.add(record.saving)
+            self._last_seen_saving_at = now
+            self._snapshot_attempts.add(record.saving)
 
-        if len(self._attempts) > 1:
+        if len(self._snapshot_attempts) > 1:
             raise SnapshotFailedError("the controller's first attempt to take the final snapshot has failed")
-        if now - self._active_at > _MAX_IDLE_S:
+        if now - self._last_seen_saving_at > _MAX_IDLE_S:
             raise CannotFenceError(f"the controller has not begun to stop the cluster within {_MAX_IDLE_S} s")
         if now - self._began > _MAX_SAVING_S:
             raise CannotFenceError(f"the snapshot has not finished within {_MAX_SAVING_S // 60} minutes")

@@ -31,7 +31,7 @@ class Agreement(NamedTuple):
     Attributes:
         snapshot: The verified snapshot that has the restore point's data.
         max_revision: An upper bound for the snapshot's revision. None if it is unknown.
-        takes_over: The etcd users in the snapshot that declared clients will replace.
+        takes_over: The snapshot's etcd users that the controller will set up as the settings declare them.
         replaced: The name of the snapshot that this command has taken of the old cluster. Empty if there is none.
     """
 
@@ -48,7 +48,7 @@ class Negotiation:
 
     Attributes:
         typed: The restore point as the operator typed it.
-        can_take_over: Whether declared clients can take over the snapshot's users. False for a restore by resizing.
+        can_recreate_users: Whether the snapshot's users are recreated as declared. False for a restore by resizing.
     """
 
     def __init__(
@@ -59,10 +59,10 @@ class Negotiation:
         *,
         typed: str,
         restart_notice: str | None,
-        can_take_over: bool,
+        can_recreate_users: bool,
     ) -> None:
         self.typed = typed
-        self.can_take_over = can_take_over
+        self.can_recreate_users = can_recreate_users
         self._target = target
         self._consent = consent
         self._restart_notice = restart_notice
@@ -77,16 +77,17 @@ class Negotiation:
         Raises:
             CommandError: The operator did not agree, or the restore cannot work. Nothing was changed.
         """
-        self._target.refuse_kept_instances()
-        if point.has_quorum:  # the live cluster has a quorum, so its final snapshot is taken later
+        self._target.require_replaceable_instances()
+        live_cluster_has_quorum = point.has_quorum
+        if live_cluster_has_quorum:  # its final snapshot is taken later, just before it is stopped
             return self._agree_on(point)._replace(accepted_loss=self._accepted_loss())
 
         # A member that has survived may have newer data than the backups, so take its snapshot before asking.
         replaced = self._take_unfenced_snapshot()
-        agreement = self._agree_on(self._newest_of(point, replaced))
+        agreement = self._agree_on(self._choose_point(point, replaced))
         return agreement._replace(accepted_loss=self._accepted_loss(), replaced=_name_of(replaced))
 
-    def save_without_fence(self, agreement: Agreement) -> Agreement:
+    def take_final_snapshot(self, agreement: Agreement) -> Agreement:
         """Take the final snapshot of a running cluster without blocking its writes, for a restore by resizing.
 
         Return the agreement with that snapshot's name. If a surviving member's snapshot becomes the restore point,
@@ -95,11 +96,12 @@ class Negotiation:
         Raises:
             CommandError: The snapshot failed, and the operator did not agree to continue. Nothing was changed.
         """
-        if not agreement.point.has_quorum:
-            return agreement  # the live cluster had no quorum, so agree() has dealt with its snapshot
+        live_cluster_had_quorum = agreement.point.has_quorum
+        if not live_cluster_had_quorum:
+            return agreement  # without a quorum, agree() has already tried to take the snapshot
 
         replaced = self._take_unfenced_snapshot()
-        newest = self._newest_of(agreement.point, replaced)
+        newest = self._choose_point(agreement.point, replaced)
         if newest is not agreement.point:  # the quorum was lost while the operator was confirming
             agreement = self._agree_on(newest)
         return agreement._replace(replaced=_name_of(replaced))
@@ -109,8 +111,10 @@ class Negotiation:
         if self._consent.is_forced:
             return AcceptedLoss.UNSAVED_DATA
         accepted = self._final_snapshot.accepted_loss
-        if self.typed != LATEST and not accepted.includes(AcceptedLoss.UNREAD_MEMBERS):
-            return AcceptedLoss.UNREAD_MEMBERS  # the operator has chosen to lose the newest writes
+        wants_earlier_data = self.typed != LATEST
+        if wants_earlier_data and not accepted.includes(AcceptedLoss.UNREAD_MEMBERS):
+            # Choosing earlier data gives up the newest writes, including any that only unresponsive members have.
+            return AcceptedLoss.UNREAD_MEMBERS
         return accepted
 
     def _agree_on(self, point: RestorePoint) -> Agreement:
@@ -118,8 +122,8 @@ class Negotiation:
         with_changes = " with its changes" if point.needs_assembly else ""
         self._say(f"Verifying {point.name}{with_changes}.")
         snapshot, inspection = self._backups.verified(point, self._consent)
-        if "users" in inspection and not self.can_take_over:
-            inspection["users"] = _without_takeover(inspection["users"])
+        if "users" in inspection and not self.can_recreate_users:
+            inspection["users"] = _with_all_users_kept(inspection["users"])
 
         for line in _describe(self._target.name, point, snapshot, inspection):
             self._say(line)
@@ -127,16 +131,17 @@ class Negotiation:
             self._say(self._restart_notice)
         self._ask(point, inspection)
 
-        if point.staged_from:
+        is_import = bool(point.staged_from)
+        if is_import:
             snapshot = self._transfers.keep(snapshot)
             point = point._replace(snapshot=snapshot)
             self._say(f"Stored the import as {snapshot.name}")
-        return Agreement(point, snapshot, inspection.get("revision"), _users_to_take_over(inspection))
+        return Agreement(point, snapshot, inspection.get("revision"), _users_to_set_up(inspection))
 
     def _ask(self, point: RestorePoint, inspection: Inspection) -> None:
         """Have the operator confirm the restore, and accept each risk that the verification has found."""
-        # At a prompt, the operator has just read about a CORRUPT alarm. With --yes, that alarm needs --force too.
-        # A survivor is exempt: the runbook rebuilds a corrupt cluster from its one correct member, which has the alarm.
+        # A snapshot with etcd's CORRUPT alarm needs --force if there is no prompt at which to read the warning.
+        # A surviving member's snapshot is exempt, because even the correct member of a corrupt cluster has the alarm.
         if inspection.get("has_corrupt_alarm") and not point.is_survivor and not self._consent.asks:
             self._consent.accept("restore it", "Choose a snapshot from before the CORRUPT alarm, or add --force")
 
@@ -144,11 +149,11 @@ class Negotiation:
         self._consent.confirm(f"Type the cluster's name to replace its data{origin}: ")
 
         if point.suspects:
-            self._say(f"These failed verification: {', '.join(point.suspects)}")
-            self._consent.accept("restore them anyway", "Choose another time, or add --force")
+            self._say(f"These backups failed verification: {', '.join(point.suspects)}")
+            self._consent.accept("restore anyway", "Choose another time, or add --force")
         for risk in inspection.get("risks", ()):
-            self._say(f"The new cluster will not work yet: {risk}.")
-            self._consent.accept("restore now, and fix that afterwards", "Fix that first, or add --force")
+            self._say(f"After this restore, the cluster will have a problem: {risk}.")
+            self._consent.accept("restore despite this problem", "Fix this problem first, or add --force")
 
     def _take_unfenced_snapshot(self) -> ReplacedData | None:
         """Take a snapshot of the data that is to be replaced, without a fence: writes are not blocked meanwhile.
@@ -173,40 +178,45 @@ class Negotiation:
     def _accept_loss_of_unrecorded(self, record: RecordSummary | None, unrecorded: list[str]) -> None:
         """Have the operator agree to lose the data of instances that are in service although the record has no cluster.
 
+        That happens if somebody has deleted the record of a running cluster.
+
         Raises:
             CommandError: The operator did not agree, or the restore could not finish with these instances.
         """
-        # Without its record, a running cluster looks like one that has not formed.
         self._say(
-            "The controller's record shows no running cluster, but these instances are in service, and can "
-            f"have data that no snapshot has: {', '.join(unrecorded)}\nIf somebody has deleted the record, "
-            f"first run: etcd-aws repair-record {self._target.name}"
+            "The controller knows of no running cluster, but these instances are in service, and may have "
+            f"data that is in no snapshot: {', '.join(unrecorded)}\nIf somebody has deleted the controller's "
+            f"record, first run: etcd-aws repair-record {self._target.name}"
         )
         if record and record.is_forming and not record.instances.issuperset(unrecorded):
-            # The controller keeps members that its record does not list, so the restore would never finish.
+            # The controller is forming a cluster without some of these instances, and would never let those terminate.
             raise CommandError(
                 "nothing was changed, because the controller does not know these instances, and a restore would "
                 "wait forever for them to terminate"
             )
         self._consent.accept("lose that data", "If you do not need that data, add --force")
 
-    def _newest_of(self, point: RestorePoint, replaced: ReplacedData | None) -> RestorePoint:
+    def _choose_point(self, point: RestorePoint, replaced: ReplacedData | None) -> RestorePoint:
         """Return the restore point to use, and warn of members whose data could not be read.
 
-        That is ``point``, unless the quorum is lost and the operator wants the latest data. Then it is the surviving
-        member's snapshot, ``replaced``, unless that is known to be older.
+        If the quorum is lost and the operator wants the latest data, choose the newer of ``point`` and ``replaced``,
+        which is a surviving member's snapshot. In all other cases, keep ``point``.
 
         Raises:
             CommandError: An unresponsive member could have newer data, and the operator did not agree to lose it.
         """
         if replaced is None or replaced.has_quorum:
             return point
-        if self.typed != LATEST:
+        wants_earlier_data = self.typed != LATEST
+        if wants_earlier_data:
             self._final_snapshot.report_unsaved(self._target.group(), replaced.unresponsive)
             return point
 
         if replaced.is_behind(point):
-            self._say("There is no quorum. The backup is newer than the members that could be read, so it is restored.")
+            self._say(
+                "There is no quorum. The backup is restored, because it is newer than the data of the members "
+                "that responded."
+            )
             newest = point
         else:
             self._say("There is no quorum. A surviving member has the newest data, so its snapshot is restored.")
@@ -219,29 +229,33 @@ def _name_of(replaced: ReplacedData | None) -> str:
     return replaced.snapshot.name if replaced else ""
 
 
-def _without_takeover(users: SnapshotUsers) -> SnapshotUsers:
-    """Return the report for a restore in which declared clients replace no users, so that all stay as they are."""
+def _with_all_users_kept(users: SnapshotUsers) -> SnapshotUsers:
+    """Adjust the report of a snapshot's etcd users for a restore that changes none of them.
+
+    Normally, the controller recreates ("takes over") each user that has the name of a client in the settings.
+    """
     unmanaged = [*users["taken_over"], *users["unmanaged"]]
     return {**users, "taken_over": [], "unmanaged": unmanaged, "root_lacks_role": False}
 
 
-def _users_to_take_over(inspection: Inspection) -> tuple[str, ...]:
-    """Return the snapshot's users that the controller has to take over, which means to set them up as declared.
-
-    They include root if it may lack the role root.
-    """
+def _users_to_set_up(inspection: Inspection) -> tuple[str, ...]:
+    """Return the snapshot's etcd users that the controller has to set up as the settings declare them."""
     users = inspection.get("users")
     if users is None:
         return ()
-    if users["root_lacks_role"] or not users["is_read"]:
+    # etcd enables authentication only if the user root has the role root.
+    root_may_lack_role = users["root_lacks_role"] or not users["is_read"]
+    if root_may_lack_role:
         return (*users["taken_over"], ROOT)
     return tuple(users["taken_over"])
 
 
 def _describe(cluster: str, point: RestorePoint, snapshot: Snapshot, inspection: Inspection) -> Iterator[str]:
     """Yield the summary that the operator reads before confirming the restore."""
-    revision = f"revision {point.revision}, from backups of " if point.is_exact else ""
-    yield f"{cluster} will have the data of {revision}{show_time(point.time)}."
+    if point.is_exact:  # the operator has named a revision
+        yield f"{cluster} will have the data of revision {point.revision}, from backups of {show_time(point.time)}."
+    else:
+        yield f"{cluster} will have the data of {show_time(point.time)}."
 
     changes = f", with the changes up to revision {point.revision}" if point.needs_assembly else ""
     yield f"  Snapshot: {point.name}{changes}"
@@ -253,12 +267,14 @@ def _describe(cluster: str, point: RestorePoint, snapshot: Snapshot, inspection:
     if "users" in inspection:
         for line in _describe_users(inspection["users"]):
             yield f"  Users:    {line}"
-    for check in inspection.get("skipped", ["This stack verifies only the checksum."]):
+    old_stack_note = "All checks except the checksum, because this stack's release is too old."
+    for check in inspection.get("skipped", [old_stack_note]):
         yield f"  Skipped:  {check}"
     yield from point.notes
     yield from inspection.get("notes", ())
 
-    may_lack_earlier_writes = point.complete_until not in {"", point.time}  # empty means unknown
+    # The data has no write after point.time, and certainly has all writes up to complete_until (empty if unknown).
+    may_lack_earlier_writes = point.complete_until not in {"", point.time}
     if may_lack_earlier_writes and not point.is_exact:
         time_of_day = point.complete_until[11:19]
         yield f"All later writes will be lost. Writes after {time_of_day} UTC may be missing too."
@@ -268,30 +284,37 @@ def _describe(cluster: str, point: RestorePoint, snapshot: Snapshot, inspection:
 
 
 def _describe_origin(point: RestorePoint) -> str:
+    """Return where a snapshot came from: this cluster, another cluster, or an import."""
     if point.origin is None:
-        return "unknown to this stack"
-    return f"{point.origin}, NOT this cluster" if point.origin else "this cluster"
+        return "unknown, because this stack's release does not report it"
+    if point.origin:
+        return f"{point.origin}, NOT this cluster"
+    return "this cluster"
 
 
 def _describe_users(users: SnapshotUsers) -> Iterator[str]:
-    """Yield what happens to the snapshot's hand-made users. A user is taken over if a declared client has its name."""
-    taken_over = ", ".join(users["taken_over"])
-    if not users["is_read"]:  # the snapshot was too large to read
+    """Yield what the restore does to those etcd users in the snapshot that were created by hand.
+
+    The controller recreates a user that has the name of a client in the settings. It leaves the other users unchanged.
+    """
+    recreated = ", ".join(users["taken_over"])
+    if not users["is_read"]:
         yield (
-            "not read from the snapshot. Hand-made users keep their passwords and permissions, unless a declared "
-            "client takes them over"
+            "unknown, because the snapshot is too large to inspect. Users that were created by hand keep "
+            "their passwords and permissions, unless the settings declare a client of the same name"
         )
-        if taken_over:
-            yield f"taken over if they are hand-made: {taken_over}. root gets the role root if it lacks that role"
+        if recreated:
+            yield f"recreated from the settings, if they were created by hand: {recreated}"
+            yield "the user root will get the role root, if it lacks that role"
         return
 
-    if taken_over:
-        yield f"taken over, which deletes their old passwords and permissions: {taken_over}"
+    if recreated:
+        yield f"recreated from the settings, losing their old passwords and permissions: {recreated}"
     if unmanaged := users["unmanaged"]:
         more = " and more" if len(unmanaged) > _MAX_NAMED_USERS else ""
-        yield f"unmanaged, with their old passwords and permissions: {', '.join(unmanaged[:_MAX_NAMED_USERS])}{more}"
+        yield f"kept, with their old passwords and permissions: {', '.join(unmanaged[:_MAX_NAMED_USERS])}{more}"
 
-    role = ", and gets the role root that it lacks" if users["root_lacks_role"] else ""
+    role = ". It lacks the role root, which the restore will grant" if users["root_lacks_role"] else ""
     if users["root_has_password"]:
         yield f"root has a password, which keeps working{role}"
     elif users["root_has_password"] is not None:  # None means that there is no user root

@@ -25,7 +25,7 @@ _LATE_WRITE_S = 90
 """The controller can decide to begin just before a request expires, and write that into the record later."""
 _FORMED = "formed"
 _CONSENT_TO = {
-    AcceptedLoss.UNREAD_MEMBERS: "lose the data of the unread members",
+    AcceptedLoss.UNREAD_MEMBERS: "lose any writes that only the unresponsive members have",
     AcceptedLoss.UNSAVED_DATA: "restore without a verified final snapshot",
 }
 
@@ -98,7 +98,7 @@ class ControllerRestore:
         return self._follow(request)
 
     def _submit(self, request: RestoreRequest, record: RecordSummary | None) -> None:
-        """Store the request for the controller, unless it is paused or the cluster in ``record`` has been replaced."""
+        """Store the request. Raise an error if the controller is paused, or the cluster in ``record`` was replaced."""
         # The verification and the prompts may have taken a long time.
         self._target.refuse_pause()
         self._target.refuse_other_cluster(record)
@@ -136,8 +136,8 @@ class _Watch:
     """Watches one request until its cluster is ready.
 
     Attributes:
-        _replacing: The restore's progress when the old cluster was first seen to have ended. None until then.
-        _attempts: The generations that were seen forming. Each attempt to form a cluster is a new generation.
+        _progress_after_stop: The restore's progress when the old cluster was first seen to have ended, or None.
+        _forming_generations: The attempts to form the new cluster that were seen. Each is a new generation.
     """
 
     def __init__(self, target: Target, status: Status, request: RestoreRequest) -> None:
@@ -145,11 +145,11 @@ class _Watch:
         self._status = status
         self._request = request
         self._began = time.monotonic()
-        self._replacing: RestoreProgress | None = None
-        self._attempts: set[int] = set()
+        self._progress_after_stop: RestoreProgress | None = None
+        self._forming_generations: set[int] = set()
 
     def run(self) -> Status:
-        """Return the status of the restored cluster.
+        """Wait until the restore is done and its cluster is usable. Return that cluster's status.
 
         Raises:
             CommandError: The restore has not succeeded. The message says what has changed.
@@ -158,17 +158,20 @@ class _Watch:
             self._target.progress.wait("Restore", self._describe_step, until=_FORMED)
             return self._target.wait_until_usable(self._target.group()["DesiredCapacity"], self._require_own_restore)
         except CommandError as error:
-            if self._replacing is None:  # the old cluster was not seen to end, so no undo is offered
+            if self._progress_after_stop is None:  # as far as is known, the old cluster still exists
                 raise
-            undo = self._target.undo_instructions(self._replacing.replaced)
+            undo = self._target.undo_instructions(self._progress_after_stop.replaced)
             raise CommandError(f"the restore has not succeeded: {error}\n{undo}") from error
 
     def _describe_step(self) -> str:
-        """Return the restore's current step. Raise an error if the restore has failed."""
+        """Return the restore's current step, for one poll. Raise an error if the restore has failed.
+
+        This also starts a stopped cluster, and prints where the old data is once the old cluster has ended.
+        """
         record = self._target.record()
         progress = record.restore_progress if record else None
         if record is None or progress is None or progress.id != self._request.id:
-            return self._wait_to_begin(record)
+            return self._step_before_begin(record)
 
         if progress.phase is Phase.FAILED:
             raise self._failure(record, progress)
@@ -182,12 +185,15 @@ class _Watch:
         self._require_progress(record)
         return "forming the new cluster" if record.is_forming else "replacing the instances"
 
-    def _wait_to_begin(self, record: RecordSummary | None) -> str:
-        """Check that the controller can still begin the restore, and start the cluster if it is stopped."""
+    def _step_before_begin(self, record: RecordSummary | None) -> str:
+        """Handle a poll at which the record does not show this restore, and return the step to display.
+
+        Raise an error if the controller will not begin the restore any more. Otherwise start a stopped cluster.
+        """
         stored = _stored_request(self._target)
         if stored is None or stored.id != self._request.id:
             raise CommandError(f"another request has replaced this restore. {status_hint(self._target.name)}")
-        if self._replacing:  # the restore had begun
+        if self._progress_after_stop:  # an earlier poll has seen this restore in the record
             raise CommandError(
                 "the outcome of this restore is unknown, because the controller no longer reports on it. "
                 f"{status_hint(self._target.name)}"
@@ -204,7 +210,7 @@ class _Watch:
                 f"{MAX_WAIT_TO_BEGIN.seconds // 60} minutes. {status_hint(self._target.name)}"
             )
 
-        # The request comes first, so that a stopped cluster never starts with its old data.
+        # Scale up only now that the request is stored. Otherwise a stopped cluster would start with its old data.
         if not self._target.group()["DesiredCapacity"]:
             self._target.resize(self._target.size_to_start_with(self._status))
         return "waiting for the controller"
@@ -212,7 +218,8 @@ class _Watch:
     def _failure(self, record: RecordSummary, progress: RestoreProgress) -> CommandError:
         """Return the error for a failed restore. If the old cluster still exists, the restore has changed nothing."""
         reason = progress.detail or f"see etcd-aws logs {self._target.name}"
-        if not record.has_cluster or record.generation != self._request.replaces_generation:
+        old_cluster_exists = record.has_cluster and record.generation == self._request.replaces_generation
+        if not old_cluster_exists:
             return CommandError(f"the restore has failed: {reason}. {status_hint(self._target.name)}")
         if progress.needs:  # the loss that the operator would have to accept
             return _NeedsConsentError(reason, progress.needs)
@@ -220,9 +227,9 @@ class _Watch:
 
     def _report_final_snapshot(self, progress: RestoreProgress) -> None:
         """Remember that the old cluster has ended, and print where its data is. Later calls do nothing."""
-        if self._replacing:
+        if self._progress_after_stop:
             return
-        self._replacing = progress
+        self._progress_after_stop = progress
         if progress.replaced:
             self._target.say(f"The replaced data is in {progress.replaced}")
         if progress.detail:
@@ -237,9 +244,9 @@ class _Watch:
             )
 
         if record.is_forming:
-            self._attempts.add(record.generation)
+            self._forming_generations.add(record.generation)
         # The first attempt has failed if a second one has begun, or if it has ended without a cluster.
-        if len(self._attempts) > 1 or (self._attempts and record.is_retired):
+        if len(self._forming_generations) > 1 or (self._forming_generations and record.is_retired):
             raise CommandError("the new cluster did not form. The controller will keep trying with the same snapshot")
 
     def _require_own_restore(self, status: Status) -> None:

@@ -61,12 +61,12 @@ class ResizingRestore:
             return None
 
         record, unrecorded = self._target.record_and_unrecorded_instances()
-        # Once the request is carried out, the record has its time as restored_at.
-        if record and record.restored_at >= request.written_at:
-            # A later time comes from a stop, or from a request that another command has since overwritten.
-            if record.restored_at != request.written_at or record.group_arn != request.group_arn:
-                return None
-            return _as_previous(request, is_running=False)
+        # The controller copies a request's time to restored_at when it carries out that request.
+        if record and record.restored_at > request.written_at:
+            return None  # a later stop or restore has superseded the request
+        if record and record.restored_at == request.written_at:
+            is_same_group = record.group_arn == request.group_arn
+            return _as_previous(request, is_running=False) if is_same_group else None
 
         has_old_cluster = bool(record and record.has_cluster) or bool(unrecorded)
         if has_old_cluster and self._target.group()["DesiredCapacity"]:
@@ -77,8 +77,10 @@ class ResizingRestore:
         """Continue the previous restore until its cluster is ready, and return that cluster's status."""
         request = self._require_request()
         record = self._target.record()
-        old_cluster_has_ended = record is not None and (record.is_forming or record.restored_at == request.written_at)
-        return self._finish(request, record, old_cluster_has_ended=old_cluster_has_ended)
+        new_cluster_is_forming = record is not None and record.is_forming
+        # The controller copies a request's time to restored_at when it carries out that request.
+        is_carried_out = record is not None and record.restored_at == request.written_at
+        return self._finish(request, record, old_cluster_has_ended=new_cluster_is_forming or is_carried_out)
 
     def carry_out(self, negotiation: Negotiation, point: RestorePoint, record: RecordSummary | None) -> Status | None:
         """Have the operator agree, and replace the cluster. Return the restored cluster's status.
@@ -87,7 +89,7 @@ class ResizingRestore:
             record: The record of the cluster that the operator is asked about.
         """
         size = self._size_after_restore()
-        agreement = negotiation.save_without_fence(negotiation.agree(point))
+        agreement = negotiation.take_final_snapshot(negotiation.agree(point))
 
         # The verification, the prompts and the snapshot may have taken a long time.
         self._target.refuse_pause()
@@ -103,6 +105,7 @@ class ResizingRestore:
         return self._finish(self._require_request(), old_record, old_cluster_has_ended=False)
 
     def _write_request(self, agreement: Agreement, size: Size, typed: str, group_arn: str) -> None:
+        """Store the request, so that the group's next cluster starts from the agreed snapshot."""
         point = agreement.point
         document = {
             "key": agreement.snapshot.key,
@@ -127,13 +130,15 @@ class ResizingRestore:
             if not old_cluster_has_ended:
                 name = self._target.name
                 with on_interruption(
-                    f"{name} will have no instances. To finish the restore, run this command again within an hour."
+                    f"The restore is unfinished, and {name} will have no instances. To finish it, run this "
+                    "command again within an hour."
                 ):
                     self._wait_for_old_cluster(old_record)
             if not self._target.group()["DesiredCapacity"]:
                 self._target.resize(request.size)
 
-            # If the old cluster had already ended, old_record describes the new cluster.
+            # The wait has to ignore the old cluster's generation. If that cluster had ended before old_record was read,
+            # old_record already describes the new cluster, and there is nothing to ignore.
             record_to_ignore = None if old_cluster_has_ended else old_record
             with on_interruption(f"The restore continues without this command.\n{undo}"):
                 return self._wait_for_new_cluster(request, record_to_ignore)
@@ -152,10 +157,15 @@ class ResizingRestore:
 
         def state() -> str:
             record = self._target.record()
-            if old_record is None or record is None or record.generation != old_record.generation or record.is_retired:
+            if old_record is None or record is None:
+                return "stopped"  # without a record, there is no cluster to wait for
+            next_cluster_has_begun = record.generation != old_record.generation
+            if record.is_retired or next_cluster_has_begun:
                 return "stopped"
             if self._target.group()["DesiredCapacity"]:
-                raise CommandError("somebody has started the old cluster again. Run this command again")
+                raise CommandError(
+                    "somebody has scaled the group up before the old cluster had stopped. Run this command again"
+                )
             return "stopping"
 
         self._target.progress.wait("The old cluster", state, until="stopped")
@@ -166,7 +176,7 @@ class ResizingRestore:
         If the status cannot be read, wait only until the instances are in service, and return None.
 
         Args:
-            old_record: Its generation does not count as an attempt to form the new cluster.
+            old_record: The record from before the restore, whose generation is not an attempt to form the new cluster.
         """
         attempts: set[int] = set()  # each attempt to form a cluster is a new generation
 
@@ -176,10 +186,12 @@ class ResizingRestore:
                 self._require_own_restore(request)
                 return "formed"
 
-            if record and record.is_forming and (old_record is None or record.generation != old_record.generation):
+            old_generation = old_record.generation if old_record else None
+            if record and record.is_forming and record.generation != old_generation:
                 attempts.add(record.generation)
-            # The first attempt has failed if a second one has begun, or if it has ended without a cluster.
-            if len(attempts) > 1 or (attempts and record and record.is_retired):
+            second_attempt_has_begun = len(attempts) > 1
+            attempt_was_abandoned = attempts and record and record.is_retired
+            if second_attempt_has_begun or attempt_was_abandoned:
                 raise CommandError(
                     "the new cluster did not form. The controller will keep trying with the same snapshot"
                 )
@@ -222,7 +234,10 @@ class ResizingRestore:
     def _require_request(self) -> _Request:
         request = self._stored_request()
         if request is None:
-            raise CommandError(f"somebody has deleted or changed {Parameter.RESTORE.of(self._target.name)}")
+            raise CommandError(
+                "the restore request is missing or invalid: somebody has deleted or changed the parameter "
+                f"{Parameter.RESTORE.of(self._target.name)}"
+            )
         return request
 
     def _stored_request(self) -> _Request | None:
@@ -233,6 +248,7 @@ class ResizingRestore:
 
         try:
             document = json.loads(stored.text)
+            # A request without "source" is from an earlier release. Revision 0 means that no changes were added.
             version, revision = document.get("source", (document["version"], 0))
             return _Request(
                 source=(version, revision),

@@ -31,7 +31,8 @@ class PreviousRestore(NamedTuple):
 def is_same_restore(running: PreviousRestore, typed: str, find_point: Callable[[], RestorePoint]) -> bool:
     """Whether a command requests the restore that is running, and so should follow it instead of replacing it.
 
-    The same words count as the same restore, even though "5 minutes ago" means a later time by now.
+    It does if the operator has typed the same restore point, or another one that selects the same data. So repeating
+    "5 minutes ago" counts as the same restore, even though it means a later time by now.
     """
     return typed == running.typed or find_point().source == running.source
 

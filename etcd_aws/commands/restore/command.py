@@ -42,7 +42,7 @@ _MAX_TYPED_CHARS = 500
     ),
     YES,
     FORCE,
-    switch("--with-changes", "with KIND@TIME: add all later changes of the continuous backup"),
+    switch("--with-changes", "apply later changes from continuous backup to a named snapshot"),
     switch("--again", "with --yes: repeat a restore that is done"),
     examples=[
         "orders",
@@ -54,7 +54,7 @@ _MAX_TYPED_CHARS = 500
 )
 def restore(session: Session, options: Namespace) -> None:
     if options.when and options.at:
-        raise CommandError(f"got the times {' '.join(options.when)!r} and {options.at!r}, expected one")
+        raise CommandError(f"got two times, {' '.join(options.when)!r} and --at {options.at!r}. Give only one")
 
     when = options.at or " ".join(options.when) or LATEST
     restorer = RestoreCommand(session, options.cluster, ask=not options.yes, force=options.force, again=options.again)
@@ -83,7 +83,7 @@ class RestoreCommand:
         self._session = session
         self._target = Target(session, cluster, say)
         self._consent = Consent(cluster, ask=ask, force=force)
-        self._may_repeat = ask or again
+        self._may_repeat = ask or again  # a script repeats a completed restore only with --again
         self._say = say
 
     def run(self, when: str, *, with_changes: bool = False, source: str = "") -> None:
@@ -110,42 +110,51 @@ class RestoreCommand:
                 self._say(f"Continuing the restore of the data of {data_time}.")
                 self._report_success(procedure.attach(), began)
                 return
-            self._say(f"A restore of the data of {data_time} is running. This one would replace it.")
+            self._say(f"Another restore is running, with the data of {data_time}. Your restore would replace it.")
         elif previous and is_repetition(previous, typed, find_point()):
             requested_at = time.strftime("%H:%M", time.gmtime(previous.at))
             self._say(f"This restore is done already. It was requested at {requested_at} UTC.")
             if not self._may_repeat:
                 procedure.attach()  # waits until the restored cluster is ready
-                self._say("Nothing was changed. To repeat it, and lose what was written since, add --again")
+                self._say("Nothing was changed. To repeat the restore, and lose all writes since then, add --again")
                 return
 
-        # size_zero is the status's reason not to let all instances terminate.
+        # size_zero is the reason, if any, why the group must not be scaled to 0.
         if status and status.get("size_zero") == HOSTS_CANNOT_RESTORE:
             self._say(f"The restore would terminate all instances, and {HOSTS_CANNOT_RESTORE}.")
-            self._consent.accept("restore anyway", "Prepare the instances first, or add --force")
+            self._consent.accept("restore anyway", "First follow docs/attach.md#size-0, or add --force")
 
         notice = restart_notice(status) if status else None
-        can_take_over = isinstance(procedure, ControllerRestore)
         negotiation = Negotiation(
-            self._session, self._target, self._consent, typed=typed, restart_notice=notice, can_take_over=can_take_over
+            self._session,
+            self._target,
+            self._consent,
+            typed=typed,
+            restart_notice=notice,
+            can_recreate_users=isinstance(procedure, ControllerRestore),
         )
         self._report_success(procedure.carry_out(negotiation, find_point(), record), began)
 
     def _read_arguments(self, when: str, *, with_changes: bool, source: str) -> tuple[Selection, str]:
-        """Print how the time was read. Return the selection, and a string that identifies reruns of this command."""
+        """Parse the arguments that select the restore point, and print how the time was understood.
+
+        Returns:
+            The selection, which is empty for the latest data, and the arguments as typed, to recognize a rerun.
+        """
         selection = read_selection(when)
         for line in describe_selection(when, selection):
             self._say(line)
 
         typed = when if selection else LATEST
         if with_changes:
-            if "key" not in selection:
+            names_a_snapshot = "key" in selection
+            if not names_a_snapshot:
                 raise CommandError(f"--with-changes: got {when!r}, expected a snapshot as KIND@TIME")
             selection["with_changes"] = True
             typed += " --with-changes"
         if source:
             typed += f" from {source}"
-        return selection, typed[-_MAX_TYPED_CHARS:]  # it is stored in a parameter, whose size is limited
+        return selection, typed[-_MAX_TYPED_CHARS:]  # it is stored in Parameter Store, which limits the size
 
     def _status(self) -> Status | None:
         """Return the status, or None if it cannot be read and the operator agrees to restore by resizing the group."""
@@ -154,10 +163,10 @@ class RestoreCommand:
         except NotFoundError:
             raise
         except CommandError as error:
-            self._say(f"The status cannot be read, so it is unknown whether the controller can restore: {error}")
+            self._say(f"The status cannot be read, so it is unknown whether the controller supports restores: {error}")
             self._consent.accept(
-                "restore by resizing the group, without a write fence",
-                "Try again. To restore by resizing the group, without a write fence, add --force",
+                "restore by resizing the group, which loses any writes that follow the final snapshot",
+                "Try again. To restore by resizing the group, and lose writes after the final snapshot, add --force",
                 error,
             )
             return None
@@ -167,8 +176,8 @@ class RestoreCommand:
     ) -> tuple[ControllerRestore | ResizingRestore, RecordSummary | None]:
         """Return how to restore, and the record of the cluster that the operator is asked about."""
         record, unrecorded = self._target.record_and_unrecorded_instances()
-        # Only a stack whose controller carries out restores reports "restore". The controller also needs a record
-        # that accounts for the instances in service.
+        # The controller can restore if its release supports that, which the key "restore" in the status shows, and if
+        # its record accounts for all instances that are in service.
         if status and "restore" in status and record and not unrecorded:
             return ControllerRestore(self._target, self._consent, status), record
         return ResizingRestore(self._target, status), record

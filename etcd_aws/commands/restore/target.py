@@ -52,7 +52,8 @@ class Target:
 
     def record_and_unrecorded_instances(self) -> tuple[RecordSummary | None, list[str]]:
         """Return the record, and the instances that are in service although the record has no cluster."""
-        group = self.group()  # first, because an instance goes into service only after the record has its cluster
+        # Read the group first. Otherwise the instances of a cluster that forms between the reads would look unrecorded.
+        group = self.group()
         record = self.record()
         if record and record.has_cluster:
             return record, []
@@ -62,8 +63,8 @@ class Target:
         }
         restore = record.restore_progress if record else None
         if record and record.is_retired and restore and restore.phase is Phase.REPLACING:
-            # A restore has ended the old cluster. The controller is about to terminate its members' instances, and the
-            # strays, which are instances without a member.
+            # A restore has ended the old cluster, so the controller knows its instances and is about to terminate them.
+            # The strays are the old instances that had no member.
             serving -= {*record.instances, *restore.strays}
         return record, sorted(serving)
 
@@ -88,14 +89,13 @@ class Target:
         if pause := current_pause(self.ssm, self.name):
             raise CommandError(f"{self.name} is {pause}. To restore, first end the pause: etcd-aws resume {self.name}")
 
-    def refuse_kept_instances(self) -> None:
-        """Raise an error if Auto Scaling could not replace all instances."""
+    def require_replaceable_instances(self) -> None:
+        """Raise an error if Auto Scaling would be unable to replace all instances."""
         obstacles = "\n".join(termination_blockers(self.group()))
         if obstacles:
             raise CommandError(
                 f"nothing was changed, because Auto Scaling cannot replace these instances:\n{obstacles}\n"
-                "Before you terminate an instance, consider that it can have newer data than the snapshots "
-                "(docs/restore.md)"
+                "An instance may have newer data than the snapshots, so read docs/restore.md before you terminate it"
             )
 
     def refuse_other_cluster(self, agreed: RecordSummary | None) -> None:
@@ -111,7 +111,7 @@ class Target:
         """Wait until the restored cluster accepts writes and has its users and DNS records. Return its status.
 
         Raises:
-            CommandError: It does not. The message names what is missing.
+            CommandError: The cluster has not become usable. The message names what is missing.
         """
         readiness = Readiness(self.progress, self.group, self.read_status, check)
         status = readiness.wait_for_members(size)
@@ -128,7 +128,7 @@ class Target:
     def undo_instructions(self, replaced: str) -> str:
         """Return how to get back the data that a restore has replaced, given the name of its final snapshot."""
         if replaced:
-            return f"To go back to the data that it has replaced: etcd-aws restore {self.name} {replaced}"
+            return f"To go back to the data from before this restore: etcd-aws restore {self.name} {replaced}"
         return f"To restore another snapshot, choose one from: etcd-aws backup {self.name} --list"
 
 

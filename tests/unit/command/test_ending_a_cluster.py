@@ -78,7 +78,7 @@ def test_stop_is_refused_if_the_data_is_discarded_during_the_prompt(cluster, mon
 def test_stop_fails_if_its_final_snapshot_will_not_be_used(cluster, overtake):
     cluster.at_step(0, lambda: overtake(cluster.world))
     exit_code, output = cluster.run("stop etcd --yes")
-    assert (exit_code, "requested during the stop" in output) == (2, True)
+    assert (exit_code, "discard during the stop" in output) == (2, True)
 
 
 def test_stop_fails_if_somebody_cancels_it(cluster):

@@ -46,7 +46,7 @@ def stack(monkeypatch, capsys):
 @pytest.mark.parametrize("prefix", ["/app/", "", r"/it's a \xfd", "-dash"])
 def test_an_unfinished_search_prints_its_range_and_the_command_that_continues_it(stack, prefix):
     output = stack.run("history", "--lines", "5", "--profile", "admin", "--", "orders", prefix)
-    assert "no change since 2026-01-17 03:00:07 UTC" in output
+    assert f"no change to keys that begin with '{prefix}' since 2026-01-17 03:00:07 UTC" in output
 
     (command,) = (line for line in output.splitlines() if line.startswith("etcd-aws history"))
     assert "--profile admin" in command
@@ -64,7 +64,7 @@ def test_a_finished_search_reports_that_there_is_no_earlier_backup(stack):
 
 def test_without_a_time_the_search_is_described_by_its_revision(stack):
     stack.response["searched_since"] = None
-    assert "no change since revision 41" in stack.run("history", "orders", "/app/")
+    assert "no change to keys that begin with '/app/' since revision 41" in stack.run("history", "orders", "/app/")
 
 
 def test_discarded_data_is_not_restored_by_revision(stack):
@@ -81,5 +81,5 @@ def test_raw_bytes_are_sent_as_escapes(stack):
 
 def test_an_older_stack_is_searched_as_far_back_as_it_supports(stack):
     stack.response = OLD_RESPONSE
-    assert "only since the cluster's last start" in stack.run("history", "orders", "/app/")
+    assert "only back to the cluster's last start" in stack.run("history", "orders", "/app/")
     assert "too old for --at" in stack.run("history", "orders", "/app/", "--at", "1 hour ago", exit_code=2)

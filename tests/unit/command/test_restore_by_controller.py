@@ -240,7 +240,7 @@ def test_the_summary_names_the_users_that_will_be_taken_over(cluster):
     cluster.inspection = {"users": USERS | {"is_read": True}}
     output = cluster.run("restore etcd --yes")[1]
 
-    assert re.search(r"taken over.*: shop\n.*unmanaged.*: bob\n.*root has a password", output)
+    assert re.search(r"recreated from the settings.*: shop\n.*kept.*: bob\n.*root has a password", output)
     request = RestoreRequest.from_json(cluster.world.store.parameters["restore-request"], 0)
     assert request.takes_over == ("shop", "root")
 
@@ -248,7 +248,9 @@ def test_the_summary_names_the_users_that_will_be_taken_over(cluster):
 @pytest.mark.usefixtures("backup")
 def test_the_summary_of_an_unread_snapshot_names_each_user_that_may_be_taken_over(cluster):
     cluster.inspection = {"users": USERS | {"is_read": False, "root_lacks_role": False}}
-    assert "taken over if they are hand-made: shop. root gets" in cluster.run("restore etcd --yes")[1]
+    assert (
+        "if they were created by hand: shop\n  Users:    the user root will get" in cluster.run("restore etcd --yes")[1]
+    )
     assert RestoreRequest.from_json(cluster.world.store.parameters["restore-request"], 0).takes_over == ("shop", "root")
 
 
@@ -262,6 +264,6 @@ def test_a_restore_that_resizes_the_group_promises_no_takeover(cluster, monkeypa
     output = cluster.run("restore etcd")[1]
 
     assert re.findall("Users: +(.*)", output) == [
-        "unmanaged, with their old passwords and permissions: shop, bob",
+        "kept, with their old passwords and permissions: shop, bob",
         "root has a password, which keeps working",
     ]

@@ -206,7 +206,7 @@ def test_the_function_of_an_earlier_release_is_understood(stack, monkeypatch):
     monkeypatch.setattr(Function, "invoke", invoke)
     assert stack.refuses("this stack cannot restore a revision", "revision=9")
     assert stack.restore("2026-01-17 03:14 UTC") == "backup"
-    assert "  Skipped:  This stack verifies only the checksum." in stack.said
+    assert "  Skipped:  All checks except the checksum, because this stack's release is too old." in stack.said
 
 
 def test_if_changes_cannot_be_assembled_the_error_offers_the_snapshot_without_them(stack, monkeypatch):
@@ -332,5 +332,5 @@ def test_a_long_wait_prints_its_reason_and_fails_with_undo_instructions(stack):
 @pytest.mark.parametrize("after", [{"state": "retired", "generation": 2}, {"state": "restoring", "generation": 3}])
 def test_a_cluster_that_does_not_form_is_an_error_with_undo_instructions(stack, after):
     stack.new_cluster = iter([{"state": "restoring", "generation": 2}, after])
-    with pytest.raises(CommandError, match=r"(?s)did not form.*To go back to the data that it has replaced"):
+    with pytest.raises(CommandError, match=r"(?s)did not form.*To go back to the data from before this restore"):
         stack.restore()

@@ -190,7 +190,7 @@ def test_a_backup_of_another_origin_or_with_a_failed_verification_is_named(stack
     stack.extra["select"] = {"origin": "an upload", "doubts": ["one", "two"]}
     output = stack.run(*arguments)
     assert ", which is from an upload." in output
-    assert "These failed verification, so check the values afterwards: one, two\n" in output
+    assert "These backups failed verification, so check the restored values: one, two\n" in output
 
 
 def test_a_time_or_a_revision_is_required(stack):
@@ -227,7 +227,7 @@ def test_bring_back_takes_its_argument_as_a_prefix(stack):
     [
         ("lost", "leased", "only their owners can keep alive"),
         ("lost", "created", "did not exist at that time, and are kept"),
-        ("bring_back", "changed", "Left alone, because somebody has changed them meanwhile"),
+        ("bring_back", "changed", "Not restored, because somebody has changed them meanwhile"),
     ],
 )
 def test_skipped_keys_are_listed_with_the_reason(stack, step, field, message):
@@ -288,7 +288,9 @@ def test_a_key_that_exists_neither_now_nor_at_the_restore_point_is_an_error(stac
 
 def test_an_unchanged_key_is_not_an_error(stack):
     arguments = ["/app/2", "--only-deleted", "--before", "71", "--yes"]
-    assert "Nothing was changed. For all keys that begin with it, add --prefix.\n" in stack.run(*arguments)
+    assert "Nothing was changed. To restore all keys that begin with this name, add --prefix.\n" in stack.run(
+        *arguments
+    )
     assert "Nothing was changed.\n" in stack.run(*arguments, "--prefix")
 
 
@@ -296,7 +298,7 @@ def test_an_earlier_stack_restores_keys_and_does_not_claim_to_know_a_name_with_e
     stack.is_old_release = True
     assert "1 of 1 keys are back" in stack.run("/app/1", "--before", "71", "--yes")
     assert "check the spelling" in stack.run("/typo", "--before", "71", "--yes")
-    assert "too old to read escapes in a key" in stack.run("/jfs\udcfd", "--before", "71", "--yes", exit_code=2)
+    assert "too old to understand escape sequences" in stack.run("/jfs\udcfd", "--before", "71", "--yes", exit_code=2)
 
 
 # Ctrl-C
@@ -351,4 +353,4 @@ def test_a_call_that_fails_after_ctrl_c_reports_a_minimum_count(stack, press_ctr
 
     stack.during_write = interrupt_and_fail
     output = stack.run("/app/", "--prefix", "--before", "71", "--yes", exit_code=130)
-    assert "At least 0 of 3 keys were written, and the function may write more" in output
+    assert "At least 0 of 3 keys were written, and the Lambda function may write more" in output

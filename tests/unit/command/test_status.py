@@ -379,7 +379,7 @@ def test_the_versions_of_the_stack_and_of_the_command_are_shown(capsys):
 @pytest.mark.parametrize(
     ("enabled", "has_user", "version", "note"),
     [
-        (False, True, "3.7.4", "Authentication is disabled, although the controller has credentials for it"),
+        (False, True, "3.7.4", "Authentication is disabled, although the controller has an etcd user"),
         (True, False, "3.7.4", ""),
         (None, True, "3.7.4", ""),
         (True, True, "3.5.33", "etcd 3.5.33 lets users exceed their permissions"),

@@ -77,7 +77,7 @@ def test_a_clone_has_the_changes_after_its_snapshot(stack):
 def test_a_clone_keeps_the_warnings_of_its_source(stack):
     stack.selected["users"] = {"doubts": ["hourly.db of then"], "notes": ["Some changes are missing."]}
     assert stack.refuses("add --force", source="cluster:users")
-    assert {"These failed verification: hourly.db of then", "Some changes are missing."} <= set(stack.said)
+    assert {"These backups failed verification: hourly.db of then", "Some changes are missing."} <= set(stack.said)
 
 
 def test_an_earlier_import_of_another_version_is_not_reused(stack):
