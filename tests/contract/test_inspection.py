@@ -113,7 +113,7 @@ def test_a_members_corrupt_snapshot_is_not_stored(cluster, monkeypatch):
 def test_a_snapshot_that_only_etcd_refuses_is_refused(cluster):
     pages = b"".join(cluster.backups.chunks(cluster.snapshot()))[:-32].replace(b"3.7.0", b"?.?.?")
     found = inspector(cluster).stored(upload(cluster, pages + hashlib.sha256(pages).digest()))
-    assert found.problem.startswith(("etcdutl cannot restore it", "etcd does not start on it"))
+    assert found.problem.startswith(("etcdutl cannot restore the snapshot", "etcd does not start from the snapshot"))
 
 
 def test_etcd_has_to_find_as_many_keys_as_the_file_has(cluster, monkeypatch):

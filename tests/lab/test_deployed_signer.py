@@ -146,7 +146,7 @@ def test_attack_4_a_proof_that_was_changed_or_belongs_to_another_request(world: 
     good = proof(world.role("app"), CSR)
     asked = world.lab.control.calls()["sts:GetCallerIdentity"]
     for changed, reason in (
-        (f"{good}&Action=GetCallerIdentity", "not the query of a signed request"),
+        (f"{good}&Action=GetCallerIdentity", "not the query string of a presigned"),
         (good.replace("Version=2011-06-15", "Action=AssumeRole"), "unknown, missing or repeated field"),
         (good.replace("GetCallerIdentity", "AssumeRole"), "not a GetCallerIdentity request"),
     ):
@@ -156,7 +156,7 @@ def test_attack_4_a_proof_that_was_changed_or_belongs_to_another_request(world: 
     with pytest.raises(RefusedError, match="is the caller's clock wrong"):
         late.issue({"csr": CSR, "proof": good})
     assert world.lab.control.calls()["sts:GetCallerIdentity"] == asked
-    with pytest.raises(RefusedError, match="STS does not accept the proof: SignatureDoesNotMatch"):
+    with pytest.raises(RefusedError, match=r"STS rejected .* proof of identity: SignatureDoesNotMatch"):
         world.issue(world.admin, csr=csr(new_key()), proof=good)
 
 
@@ -207,7 +207,7 @@ def test_an_instance_gets_its_certificate_while_iam_is_unavailable(world: World)
 
 def test_the_preflight_check_reports_why_members_would_get_no_certificates(world: World) -> None:
     with opened_role(world):
-        assert "Remove them from its trust policy" in world.signer.run_preflight()[0]
+        assert "Remove those principals" in world.signer.run_preflight()[0]
     with failing_iam(world, "AccessDenied", 403):
         assert "GetRole for orders failed: AccessDenied" in world.signer.run_preflight()[0]
     assert world.signer.run_preflight() == []
@@ -297,9 +297,9 @@ def test_only_the_functions_get_a_certificate_for_root_and_only_for_15_minutes(w
     for role in ("controller", "backups"):
         assert issued_by(signer, world.role(role), root=True) == ("CN=root,O=orders", 15 * 60)
     for role in ("app", "ops"):
-        with pytest.raises(RefusedError, match="no certificate for root"):
+        with pytest.raises(RefusedError, match="certificate for the etcd user root"):
             issued_by(signer, world.role(role), root=True)
-    with pytest.raises(RefusedError, match="no certificate for root"):  # this stack manages no users
+    with pytest.raises(RefusedError, match="certificate for the etcd user root"):  # this stack manages no users
         issued_by(world.signer, world.role("patroni"), root=True)
 
 

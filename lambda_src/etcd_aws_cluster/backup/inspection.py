@@ -180,7 +180,7 @@ class Inspector:
             skipped.extend(findings.skipped)
 
         with work_folder() as folder, Path(folder, "snapshot.db").open("w+b") as file:
-            return self.backups.take_through(file, check, etcd, member, key), skipped
+            return self.backups.take_via_file(file, check, etcd, member, key), skipped
 
     def _why_only_checksum(self, size: int) -> str | None:
         """Return why a snapshot of this size cannot be fully inspected, or None if it can."""

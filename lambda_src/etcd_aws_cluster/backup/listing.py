@@ -20,14 +20,15 @@ _READ_TIMEOUT_S = 60
 
 
 def list_with_origins(backups: SnapshotBucket) -> Sequence[ListedSnapshot]:
-    """Return the snapshots, the newest first. Old hourly snapshots are thinned to one per hour and origin.
+    """Return the snapshots, the newest first. Of the old frequent snapshots, list one per hour and origin.
 
     A snapshot's origin describes where it comes from. It is empty for the cluster's own snapshots, and None if it was
     not read.
     """
     snapshots = backups.list()
 
-    # The hourly snapshots of one hour form a group. Any other snapshot is a group by itself.
+    # Each origin costs a request, so in each group they are read only up to the newest of this cluster's snapshots.
+    # The snapshots under the key HOURLY form one group per hour. Any other snapshot is a group by itself.
     groups: dict[tuple[str, str], list[Snapshot]] = defaultdict(list)
     for snapshot in snapshots:
         group_id = hour_of(snapshot) if snapshot["key"] == HOURLY else snapshot["version"]
@@ -48,9 +49,10 @@ def list_with_origins(backups: SnapshotBucket) -> Sequence[ListedSnapshot]:
 def _origins_up_to_own(
     backups: SnapshotBucket, deadline: float, snapshots: Sequence[Snapshot]
 ) -> list[tuple[tuple[str, str], str]]:
-    """Return (identity, origin) pairs, up to the first of the cluster's own snapshots.
+    """Read where each snapshot comes from, and return (identity, origin) pairs. An empty origin means this cluster.
 
-    Reading the origins of all snapshots would take thousands of requests.
+    Stop after the first of this cluster's own snapshots, or at the deadline. Each origin costs a request, and there can
+    be thousands of snapshots.
     """
     origins = []
     for snapshot in snapshots:
@@ -58,7 +60,7 @@ def _origins_up_to_own(
             break
         try:
             origin = backups.owner.origin_of(backups.info(snapshot))
-        except ClusterError:  # it has just expired, or the function may not read it
+        except ClusterError:  # the snapshot has just expired, or the function has no permission to read it
             continue
         origins.append((_identity(snapshot), origin))
         if not origin:  # the cluster's own snapshot

@@ -23,9 +23,9 @@ from .final import MembersDifferError, Take, stored_as, take_final
 from .inspection import UnusableSnapshotError
 from .unfenced import take_of_best_remaining
 
-_NO_QUORUM = "There was no quorum, so the final snapshot has the data of the newest member that could be read."
-_CORRUPT = "The members had different data. The final snapshot has the data of only one, which may be corrupt."
-_MAX_DOUBT_CHARS = 500
+_NO_QUORUM = "There was no quorum, so the final snapshot is from the responding member with the newest data."
+_CORRUPT = "The members had different data. The final snapshot is from only one member, and may be corrupt."
+_MAX_FAILURE_CHARS = 500
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -56,15 +56,19 @@ class ReplacedCluster:
             return self._attempt()
 
     def _attempt(self) -> FinalSnapshot:
-        """Stop writes and store a verified snapshot. If either is impossible, store an unverified one."""
+        """Stop writes and store a verified snapshot.
+
+        If writes cannot be stopped, or if the verification fails, store an unverified snapshot instead.
+        """
         statuses = self._read()
         if not _can_be_fenced(statuses):
             return self._take_unfenced(statuses)
 
+        attempt = self.record.saving
         try:
-            return take_final(self.record.saving, self.etcd, list(self.voters), self.take_verified)
+            return take_final(attempt, self.etcd, list(self.voters), self.take_verified)
         except (UnusableSnapshotError, MembersDifferError) as error:
-            return self._take_doubtful(self._read(), doubt=str(error))
+            return self._take_after_failed_verification(self._read(), failure=str(error))
 
     def _read(self) -> Sequence[MemberStatus]:
         return read_members(self.etcd, self.voters)
@@ -72,33 +76,32 @@ class ReplacedCluster:
     def _take_unfenced(self, statuses: Sequence[MemberStatus]) -> FinalSnapshot:
         """Store an unverified snapshot without stopping writes, because the cluster is corrupt or has no quorum."""
         divergence = find_divergence(self.etcd, statuses, self.record)
-        if divergence and divergence.correct:
-            statuses = divergence.correct
+        members_with_correct_data = divergence.correct if divergence else ()
+        sources = members_with_correct_data or statuses
 
-        snapshot = take_of_best_remaining(statuses, self.voters, self.take_unverified)
+        snapshot = take_of_best_remaining(sources, self.voters, self.take_unverified)
         had_quorum = snapshot.get("has_quorum", True)  # the key is only set without a quorum
-        # With a quorum, only corruption prevents a fence.
         warning = _CORRUPT if had_quorum else _NO_QUORUM
+        unresponsive_voters = tuple(snapshot.get("silent", ()))
+        attempt = self.record.saving
         return replace(
-            stored_as(self.record.saving, snapshot),
-            revision=max(status.revision or 0 for status in statuses),
+            stored_as(attempt, snapshot),
+            revision=max(status.revision or 0 for status in sources),
             is_fenced=False,
-            unread=tuple(snapshot.get("silent", ())),  # the unresponsive voters
-            skipped=warning,
+            unread=unresponsive_voters,
+            skipped=warning,  # this field tells the operator why the snapshot was not verified
         )
 
-    def _take_doubtful(self, statuses: Sequence[MemberStatus], doubt: str) -> FinalSnapshot:
-        """Store data that has failed verification. If the operator restores anyway, it is the only copy.
+    def _take_after_failed_verification(self, statuses: Sequence[MemberStatus], failure: str) -> FinalSnapshot:
+        """Store an unverified snapshot of a member whose writes are stopped, and report the failure with it.
 
-        Args:
-            doubt: Why the verification failed.
+        If the operator continues the restore, this snapshot is the only copy of the old cluster's latest data.
         """
-        fence = write_fence(self.record.saving)
+        attempt = self.record.saving
+        fence = write_fence(attempt)
         member = best_member([status for status in statuses if fence in (status.alarms or ())])
         snapshot = self.take_unverified(member)
-        return replace(
-            stored_as(self.record.saving, snapshot), revision=member.revision, doubt=doubt[:_MAX_DOUBT_CHARS]
-        )
+        return replace(stored_as(attempt, snapshot), revision=member.revision, doubt=failure[:_MAX_FAILURE_CHARS])
 
 
 def _can_be_fenced(statuses: Sequence[MemberStatus]) -> bool:

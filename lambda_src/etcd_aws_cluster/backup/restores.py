@@ -30,7 +30,7 @@ class Restores:
     inspector: Inspector
 
     def list(self) -> Sequence[Snapshot]:
-        """Return the snapshots, the newest first."""
+        """Return the snapshots, the newest first. Of the old frequent snapshots, only one per hour is listed."""
         return thinned(self.backups.list())
 
     def select(self, selection: Selection) -> RestorePointReport:
@@ -38,7 +38,7 @@ class Restores:
         return self.points.describe(self.points.select(selection))
 
     def find(self, search: Search) -> RestorePointReport:
-        """Return the restore point of a revision, or the last restore point that a snapshot's changes reach."""
+        """Return the restore point of a revision, or the latest one that a snapshot and its later changes reach."""
         if "revision" in search:
             return self.points.describe(self.points.of_revision(search["revision"]))
 
@@ -47,7 +47,7 @@ class Restores:
         return self.points.describe(self.points.latest(base, until))
 
     def assemble(self, search: Search) -> Snapshot:
-        """Store a restore point as one snapshot."""
+        """Apply the continuous backup's changes to a snapshot, up to a revision, and store the result as a snapshot."""
         base = self.backups.info(search["snapshot"])
         point = self.points.up_to(base, search["revision"], is_exact=not search.get("or_later"))
         return self.points.store(point)
@@ -60,11 +60,12 @@ class Restores:
             any_origin: Whether to accept a snapshot that was imported, or that another cluster has stored.
         """
         info = self.backups.info(snapshot)
-        origin = self.backups.owner.origin_of(info)
+        foreign_origin = self.backups.owner.origin_of(info)  # empty for this cluster's own snapshots
         names_its_origin = OWNER in info.metadata or IMPORTED_FROM in info.metadata
-        # Commands up to 0.3.0 choose the newest snapshot of any origin, and do not send any_origin.
-        if origin and names_its_origin and not any_origin:
-            return {"problem": f"it is from {origin}. To choose this cluster's own snapshots, update etcd-aws"}
+        # etcd-aws up to 0.3.0 never sends any_origin, and chooses the newest snapshot even if it is another cluster's.
+        if foreign_origin and names_its_origin and not any_origin:
+            remedy = "Update etcd-aws: newer releases choose only this cluster's own snapshots by default"
+            return {"problem": f"it is from {foreign_origin}. {remedy}"}
 
         findings = self.inspector.stored(info.snapshot)
         verdict = findings.verdict(is_running=is_running)
@@ -72,15 +73,20 @@ class Restores:
         if manages_users and not verdict["problem"]:
             try:
                 verdict["users"] = describe_users(findings.foreign_users, self.inspector.clients())
-            except AwsError as error:  # then the restore takes over no user, and reports any conflicts at its end
-                verdict["skipped"] = [*findings.skipped, f"Its users were not compared with the clients: {error}"]
+            except AwsError as error:
+                # The restore then leaves the snapshot's users as they are, and reports any conflicts at its end.
+                warning = f"The snapshot's etcd users were not compared with the declared clients: {error}"
+                verdict["skipped"] = [*findings.skipped, warning]
         return verdict
 
     def newest_of(self, record: ClusterRecord) -> tuple[Snapshot, int]:
         """Return a verified snapshot with a lost cluster's newest data, and the time of that data.
 
+        A corrupt snapshot is skipped. If the continuous backup has later changes, they are applied to the snapshot, and
+        the result is stored as a new snapshot.
+
         Raises:
-            SnapshotError: There is no such snapshot, or an operator has to decide.
+            SnapshotError: There is no usable snapshot, or the newest one has a problem that an operator has to judge.
         """
         cluster_id = f"{record.cluster_id or 0:x}"  # each generation has its own
         first_problem = None
@@ -92,11 +98,11 @@ class Restores:
             if findings.problem:
                 first_problem = first_problem or f"{name_of(base.snapshot)}: {findings.problem}"
                 continue
-            _require_restorable(base.snapshot, findings)
+            _require_restorable(base.snapshot, findings)  # raises if the functions would be unable to log in
 
             point = self.points.latest(base)
-            if suspects := self.points.suspects(point):
-                raise SnapshotError(f"{suspects[0]} failed verification")
+            if failed_objects := self.points.suspects(point):
+                raise SnapshotError(f"{failed_objects[0]} failed verification")
             if not point.chain:  # no stored changes continue this snapshot
                 return base.snapshot, point.at
 
@@ -114,7 +120,7 @@ class Restores:
         The second test is left out if the first had to skip a check, or if no recent snapshot has changes.
 
         Raises:
-            SnapshotError: One of the two cannot be restored.
+            SnapshotError: The data of either test cannot be restored.
             CannotRunError: etcd could not be started, for another reason than the snapshot's size.
         """
         newest = next(self.backups.own(), None)
@@ -131,14 +137,18 @@ class Restores:
 
         point = self.points.for_restore_test()
         if point:
-            findings_with_changes = self.inspector.written(partial(self.points.write, point))
+            write_snapshot_with_changes = partial(self.points.write, point)
+            findings_with_changes = self.inspector.written(write_snapshot_with_changes)
             _require_restorable(point.base.snapshot, findings_with_changes)
             result["keys_with_changes"] = findings_with_changes.keys
         return result
 
 
 def _require_restorable(snapshot: Snapshot, findings: Findings) -> None:
-    """Raise an error unless a cluster can form on the snapshot. A database above the quota is acceptable."""
+    """Raise an error unless a cluster can start from the snapshot, and the functions would be able to log in to it.
+
+    A database above the quota is acceptable.
+    """
     problem = findings.problem or findings.login
     if problem:
         raise SnapshotError(f"{name_of(snapshot)} cannot be restored: {problem}")

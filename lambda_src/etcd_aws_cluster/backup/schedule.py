@@ -49,12 +49,14 @@ BACKOFF = Backoff()
 def take_if_due(
     run: TakeSnapshotIfDue, backups: SnapshotBucket, cluster: Connections, policy: Policy
 ) -> TakenSnapshot | None:
-    """Take a snapshot if one is due. Return it, or the size of a previous snapshot that is still good enough.
+    """Take a snapshot if one is due.
 
-    The size is 0 if there is no cluster. The result is None if this run cannot confirm that the backup is up to date.
+    Quick runs start every minute, and take the snapshots that are cheap. After each quick run, they pause for a
+    multiple of its duration, to limit the load on etcd. The hourly run has more time, and takes the other snapshots.
 
-    Quick runs start every minute, and take the snapshots that are cheap. After a slow one, they leave the cluster alone
-    for a while. The hourly run has more time, and takes the other snapshots.
+    Returns:
+        The new snapshot, or only ``bytes``, the size of a previous snapshot that is still good enough (0 if there is no
+        cluster). None if this run cannot confirm that the backup is up to date.
     """
     if not run.is_quick:
         return _take_if_due(run, backups, cluster, policy)
@@ -74,10 +76,13 @@ def take_if_due(
 def _take_if_due(
     run: TakeSnapshotIfDue, backups: SnapshotBucket, cluster: Connections, policy: Policy
 ) -> TakenSnapshot | None:
-    """Read the members, and handle a missing or corrupt cluster. Any other is left to ``_take_if_changed``."""
+    """Take a snapshot if the data has changed. Of a corrupt cluster, take one in every hourly run instead.
+
+    ``take_if_due`` describes the result.
+    """
     record = existing_record(cluster.store)
     if record is None:
-        return {"bytes": 0}
+        return {"bytes": 0}  # there is no cluster to back up
 
     voters = voter_endpoints(record, policy)
     now = time.time()
@@ -113,6 +118,7 @@ def _take_if_changed(
 
     previous = newest(newest_by_kind)
     needs_copy = HOURLY in backups.copies and (previous is None or not has_copy(previous))
+    # Without a minimum interval, any change makes a snapshot due.
     if previous and not needs_copy and due_kind(metadata, newest_by_kind, now, min_interval_s=0) is None:
         logger.info("nothing has changed since the newest snapshot")
         if not run.is_quick:
@@ -126,12 +132,12 @@ def _take_if_changed(
     fits_quick_run = database_bytes <= _MAX_QUICK_BYTES
     every_s = interval_s(dollars) if fits_quick_run else HOUR_S
 
-    # A snapshot that is only due hourly is left to the hourly run, unless it is the first one after a restore.
-    is_urgent = fits_quick_run and is_of_earlier_cluster(previous, metadata)
-    if every_s != HOUR_S or is_urgent:
+    is_for_quick_runs = every_s != HOUR_S
+    is_first_after_restore = fits_quick_run and is_of_earlier_cluster(previous, metadata)
+    if is_for_quick_runs or is_first_after_restore:
         kind = due_kind(metadata, newest_by_kind, now, min_interval_s=every_s)
     elif run.is_quick:
-        kind = None
+        kind = None  # left to the hourly run
     else:
         kind = due_kind(metadata, newest_by_kind, now, min_interval_s=0)
 

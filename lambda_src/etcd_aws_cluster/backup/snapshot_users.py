@@ -16,18 +16,21 @@ _MAX_LISTED_USERS = 200
 
 
 def foreign_users(database: Database) -> Mapping[str, StoredUser]:
-    """Return root, and the users that no controller has created."""
+    """Return a snapshot's user root, and its users that were not created by this project's controller."""
     roles = database.roles()
     users = database.all_users()
-    # A controller marks each user that it creates with a role of the same name, after a prefix.
+    # For each user that the controller creates, it also creates the role OWNED + the user's name.
     return {name: user for name, user in users.items() if name == ROOT or OWNED + name not in roles}
 
 
 def describe_users(foreign: Mapping[str, StoredUser] | None, clients: Sequence[Client]) -> SnapshotUsers:
-    """Group root and the users that no controller has created by what a restore does with them.
+    """Report what a restore would do with root, and with a snapshot's users that the controller has not created.
+
+    Such a user is *taken over* if a declared client has its name: the controller then manages it as that client. The
+    other users stay unmanaged.
 
     Args:
-        foreign: The result of ``foreign_users``, or None if the snapshot was not read.
+        foreign: Those users, by name. None if the snapshot was not read, so that any declared user may be taken over.
     """
     declared: Collection[str] = managed_users(clients)
     if foreign is None:

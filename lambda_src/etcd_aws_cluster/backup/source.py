@@ -23,7 +23,8 @@ def existing_record(store: RecordStore) -> ClusterRecord | None:
     """Return the record of the cluster, or None if there is no cluster: it is stopped, or has not formed yet.
 
     Raises:
-        RecordError: It is unknown whether there is a cluster. No backup size is published then, so an alarm fires.
+        RecordError: The record is invalid, or shows a cluster that has been forming for too long. It is then unknown
+            whether there is data to back up, so the run fails, and the backup alarm eventually fires.
     """
     stored = store.read()
     if stored.error:
@@ -34,7 +35,7 @@ def existing_record(store: RecordStore) -> ClusterRecord | None:
         return record
     is_forming = record.state is not RecordState.RETIRED  # a retired cluster is stopped
     if is_forming and time.time() - record.created_at > _MAX_FORMATION_S:
-        # The controller also writes such a record if somebody has deleted a running cluster's record.
+        # If somebody deletes a running cluster's record, the controller may try to form a new cluster beside it.
         raise RecordError(
             "the record shows that the cluster has been forming for an hour. If the cluster is in fact running, run "
             "etcd-aws repair-record"
@@ -52,6 +53,9 @@ def same_zone(group: AutoScalingInstanceGroup, instances: Mapping[str, str | Non
         zone = get_lambda_metadata().availability_zone_id
         instances_in_zone = group.instances_in(zone) if zone else ()
     except (LambdaMetadataError, AwsError) as error:
-        logger.warning("it is unknown which members are in the function's zone", extra={"error": str(error)})
+        logger.warning(
+            "cannot find the members in this function's availability zone, so any member may be used",
+            extra={"error": str(error)},
+        )
         return frozenset()
     return frozenset(endpoint for endpoint, instance in instances.items() if instance in instances_in_zone)

@@ -45,7 +45,7 @@ def remove_leftovers() -> None:
     """Remove the folders of trial restores that timed out. Lambda keeps them, and the next trial needs the space."""
     for folder in Path(tempfile.gettempdir()).glob(f"{_FOLDER_PREFIX}*-*"):
         pid = folder.name.removeprefix(_FOLDER_PREFIX).partition("-")[0]
-        # This runs before this process's first trial, so a folder with its ID is from an earlier process.
+        # This process has not run a trial yet, so a folder with our own PID is from an earlier process with that PID.
         if pid == str(os.getpid()) or not Path("/proc", pid).exists():
             shutil.rmtree(folder, ignore_errors=True)
 
@@ -62,7 +62,7 @@ def install_etcd(s3: S3Client, sources: Sequence[str], sha256: str, folder: Path
     if installed := shutil.which("etcd"):
         return Path(installed).parent
 
-    failure = CannotRunError("the function has no archive of the cluster's etcd")
+    failure = CannotRunError("the backup function has no URL from which to download the cluster's etcd")
     for url in filter(None, sources):
         try:
             return _install_from(s3, url, sha256, folder)
@@ -117,7 +117,7 @@ def running_etcd(snapshot: Path, folder: Path, programs: Path) -> Iterator[str]:
         deadline = time.monotonic() + _TIMEOUT_S
         while not _is_serving(client_url):
             if process.poll() is not None:
-                raise _failure("etcd does not start on it", process.returncode, log)
+                raise _failure("etcd does not start from the snapshot", process.returncode, log)
             if time.monotonic() > deadline:
                 raise CannotRunError(f"etcd took more than {_TIMEOUT_S} s to start")
             time.sleep(0.05)
@@ -139,7 +139,7 @@ def _check_and_restore(snapshot: Path, folder: Path, programs: Path) -> None:
             except subprocess.TimeoutExpired as error:
                 raise CannotRunError(f"{tool.name} took more than {_TIMEOUT_S} s") from error
             if process.returncode:
-                raise _failure(f"{tool.name} cannot restore it", process.returncode, log)
+                raise _failure(f"{tool.name} cannot restore the snapshot", process.returncode, log)
 
 
 @contextmanager
@@ -161,7 +161,7 @@ def _failure(summary: str, exit_code: int, log: Path) -> ClusterError:
     """Return the error for a failed process. It blames the snapshot, unless the function ran out of resources."""
     output = log.read_text(errors="replace")
     if exit_code == -signal.SIGKILL or any(message in output for message in _RESOURCE_ERRORS):
-        return CannotRunError("the function has too little memory or disk space")
+        return CannotRunError("the backup function has too little memory or disk space")
 
     lines = output.strip().splitlines() or [f"exit code {exit_code}"]
     error_lines = (line for line in lines if line.startswith(("panic:", "Error:")))

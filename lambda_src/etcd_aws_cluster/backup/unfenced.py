@@ -23,8 +23,8 @@ def take_of_best_remaining(
         near: The client URLs in the function's own zone.
 
     Returns:
-        The snapshot. If the members' data differs, it has ``members_differ``. Without a quorum, it instead has
-        ``has_quorum``, ``cluster``, ``revision``, and ``silent``, which lists the unresponsive voters.
+        The snapshot. If the members' data differs, ``members_differ`` is set. Without a quorum, other keys are set:
+        ``has_quorum`` (False), the member's ``cluster`` ID and ``revision``, and ``silent`` (the unresponsive voters).
 
     Raises:
         NoQuorumError: No member can be read.

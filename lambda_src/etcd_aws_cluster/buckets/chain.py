@@ -32,7 +32,7 @@ class Segment(NamedTuple):
 
     @property
     def is_start(self) -> bool:
-        """Whether this is an empty segment that starts a new chain, because earlier changes could not be stored."""
+        """Whether this segment has no changes. Such a segment marks where the continuous backup has started afresh."""
         return self.after == self.until
 
     @property
@@ -44,7 +44,7 @@ class Segment(NamedTuple):
 
     @classmethod
     def of(cls, key: str) -> Segment | None:
-        """Parse an S3 key. Return None if the object is not a segment."""
+        """Return the segment (a file of backed-up changes) that an S3 key names, or None for any other key."""
         match = _KEY.fullmatch(key)
         if match is None:
             return None
@@ -53,10 +53,10 @@ class Segment(NamedTuple):
 
 
 def chain_of(base: SnapshotInfo, segments: Iterable[Segment]) -> list[Segment]:
-    """Return the segments that continue a snapshot without a gap, the oldest first. They may overlap.
+    """Return a snapshot's *chain*: the segments (files of changes) that continue it without a gap, the oldest first.
 
-    These segments are the snapshot's *chain*. A chain never crosses a start segment (see ``Segment.is_start``): if the
-    cluster was rolled back by hand, the same revision numbers stand for different changes from there on.
+    The segments may overlap. A chain never crosses a segment that marks a fresh start of the continuous backup: the
+    cluster may have been rolled back by hand, and then the same revision numbers stand for different changes.
     """
     chain: list[Segment] = []
     segments_of_cluster = [segment for segment in segments if segment.cluster == base.cluster]
@@ -65,11 +65,11 @@ def chain_of(base: SnapshotInfo, segments: Iterable[Segment]) -> list[Segment]:
             break
         if segment.is_start:  # the segments so far belong to an earlier chain
             chain.clear()
-        elif segment.after <= end_of(base, chain) < segment.until:
+        elif segment.after <= end_of(base, chain) < segment.until:  # it leaves no gap, and adds revisions
             chain.append(segment)
     return chain
 
 
 def end_of(base: SnapshotInfo, chain: Sequence[Segment]) -> int:
-    """Return the last revision of a snapshot and its chain, the segments that continue it."""
+    """Return the revision that is reached by applying a chain of backed-up changes to the snapshot ``base``."""
     return chain[-1].until if chain else base.revision

@@ -46,8 +46,10 @@ VERIFICATION = "proof"
 
 
 def persists(failure: Mapping[str, Any]) -> bool:
-    """Whether a failed verification found differing keys, and the newest verified snapshot still has them."""
-    return "entries" in failure and "until" not in failure
+    """Whether a failed verification found inconsistent keys, and no later snapshot has been found free of them."""
+    found_inconsistent_keys = "entries" in failure
+    has_ended = "until" in failure  # the time of the first snapshot without those keys
+    return found_inconsistent_keys and not has_ended
 
 
 class ChangeBucket:
@@ -58,9 +60,9 @@ class ChangeBucket:
         self._bucket = bucket
 
     def segments(self, cluster: str, since: float) -> Sequence[Segment]:
-        """Return the segments that can continue a snapshot stored at ``since``, the newest first.
+        """Return the segments (files of changes) that may continue a snapshot stored at ``since``, the newest first.
 
-        The cluster's newest segment is always included, however old it is.
+        The list ends with the first segment that is too old, so it always includes the cluster's newest segment.
         """
         segments: list[Segment] = []
         pages = self._s3.get_paginator("list_objects_v2").paginate(
@@ -73,20 +75,20 @@ class ChangeBucket:
                 if segment is None:
                     continue
                 segments.append(segment)
-                # A snapshot's data is from when it began, which can be this long before it was stored.
+                # A snapshot has the data from when it began, which can be up to its timeout before it was stored.
                 if segment.read_ms / 1000 < since - _SNAPSHOT_TIMEOUT_S:
                     break
         return segments
 
     def all_segments(self) -> Sequence[Segment]:
-        """Return the segments of all cluster IDs, the newest first."""
+        """Return all segments (files of changes) in the bucket, whatever their cluster ID, the newest first."""
         pages = self._s3.get_paginator("list_objects_v2").paginate(Bucket=self._bucket, Prefix=FOLDER)
         with aws_call("ListObjectsV2", self._bucket):
             segments = [Segment.of(entry["Key"]) for page in pages for entry in page.get("Contents", ())]
         return sorted(filter(None, segments), key=lambda segment: segment.read_ms, reverse=True)
 
     def add(self, segment: Segment, content: Iterable[Mapping[str, Any]]) -> None:
-        """Store a segment. Nothing is stored if iterating over ``content`` raises an error."""
+        """Store a file of changes as gzipped JSON lines. Nothing is stored if iterating over ``content`` raises."""
         with tempfile.TemporaryFile() as file:
             with gzip.open(file, "wt", compresslevel=1) as compressed:
                 compressed.writelines(json.dumps(line, separators=(",", ":")) + "\n" for line in content)
@@ -95,7 +97,10 @@ class ChangeBucket:
                 self._s3.put_object(Bucket=self._bucket, Key=segment.key, Body=file)
 
     def events(self, chain: Iterable[Segment], ttls: dict[int, int]) -> Iterator[Event]:
-        """Yield each event of successive segments once, even if they overlap. Add their leases' TTLs to ``ttls``."""
+        """Yield the watch events in successive files of changes. An event that is in two files is yielded only once.
+
+        The TTLs of the leases in those files are added to ``ttls``, by lease ID.
+        """
         yielded_until = 0
         for segment in chain:
             try:
@@ -109,9 +114,10 @@ class ChangeBucket:
             yielded_until = segment.until
 
     def search(self, segment: Segment, prefixes: Iterable[bytes]) -> Iterator[Event]:
-        """Yield the events of a segment whose keys may begin with one of the prefixes. The caller checks the keys.
+        """Yield the events in a file of changes whose keys may begin with one of the prefixes.
 
-        Parsing a line takes ten times as long as searching it, so only lines with such a key are parsed.
+        The keys are compared in base64, which can match too many, so the caller has to check them. Parsing a line takes
+        ten times as long as searching it, so only lines with a match are parsed.
         """
         encoded_prefixes = tuple(encoded for prefix in prefixes for encoded in _base64_prefixes(prefix))
         alternatives = "|".join(map(re.escape, encoded_prefixes))
@@ -136,7 +142,7 @@ class ChangeBucket:
                 yield from lines(iter(partial(decompressed.read, _CHUNK_BYTES), b""))
 
     def read_state(self, name: str) -> dict[str, Any]:
-        """Return the state with this name, or an empty dictionary if none is stored."""
+        """Return the state that an earlier run has stored under this name, or an empty dictionary if there is none."""
         key = f"notes/{name}.json"
         with aws_call("GetObject", key), expect("NoSuchKey"):
             response = self._s3.get_object(Bucket=self._bucket, Key=key)
@@ -144,7 +150,7 @@ class ChangeBucket:
         return {}
 
     def write_state(self, name: str, state: Mapping[str, Any]) -> None:
-        """Replace the state with this name."""
+        """Store state for later runs under this name, overwriting what was stored before."""
         key = f"notes/{name}.json"
         with aws_call("PutObject", key):
             self._s3.put_object(Bucket=self._bucket, Key=key, Body=json.dumps(state).encode())

@@ -28,7 +28,10 @@ class SnapshotInfo(NamedTuple):
 
     @property
     def cluster(self) -> str:
-        """The cluster's ID in hex. It is empty if the revision is unknown: no changes can continue such a snapshot."""
+        """The cluster's ID in hex, by which the snapshot is matched with the changes in the continuous backup.
+
+        It is empty if the snapshot's revision is unknown, because then no changes can be applied to the snapshot.
+        """
         return self.metadata.get("cluster-id", "") if self.revision else ""
 
     @property
@@ -49,13 +52,13 @@ class SnapshotInfo(NamedTuple):
 
     @property
     def complete_until(self) -> int:
-        """The snapshot has every write acknowledged before this time, in epoch seconds; ``taken_at`` if unknown."""
+        """The time up to which the snapshot has every acknowledged write, in epoch seconds; ``taken_at`` if unknown."""
         seconds = self.metadata.get(COMPLETE, "")
         return min(int(seconds), self.taken_at) if seconds.isdecimal() else self.taken_at
 
     @property
     def name(self) -> str:
-        """The snapshot's name in the verification's state."""
+        """The name by which the continuous backup's verification refers to this snapshot in its stored results."""
         return f"{self.snapshot['key']} of {self.snapshot['time']}"
 
 
@@ -73,7 +76,7 @@ class Owner(NamedTuple):
     record: Callable[[], ClusterRecord | None] = lambda: None
 
     def origin_of(self, info: SnapshotInfo) -> str:
-        """Describe where a foreign snapshot comes from. The origin of this cluster's own snapshots is empty."""
+        """Describe where a snapshot comes from, such as "an upload". Return "" for this cluster's own snapshots."""
         if source := info.metadata.get(IMPORTED_FROM):
             return f"an import of {source!a}"
         if owner := info.metadata.get(OWNER):
@@ -85,8 +88,9 @@ class Owner(NamedTuple):
         if record and record.restore and record.restore.version == info.snapshot["version"]:
             return ""  # the snapshot that this cluster is to be restored from counts as its own
         if not cluster_id:
-            return "an upload"
-        if self.has_own_bucket or (record and cluster_id == f"{record.cluster_id or 0:x}"):
+            return "an upload"  # the backup function always stores the ID, so somebody else has put the file there
+        is_of_current_cluster = record is not None and cluster_id == f"{record.cluster_id or 0:x}"
+        if self.has_own_bucket or is_of_current_cluster:
             return ""
         return f"an unknown cluster with the ID {cluster_id!a}"
 
@@ -100,7 +104,8 @@ def owner_name(function_arn: str, cluster_name: str) -> str:
 def auth_revision_of(metadata: Mapping[str, str]) -> str:
     """Return the revision of etcd's users and roles; empty if etcd did not report it."""
     revision = metadata.get("users-revision", "")
-    return "" if revision.startswith("log") else revision  # the substitute that ``metadata_of`` stores
+    is_raft_index = revision.startswith("log")  # stored instead of the revision if etcd did not report one
+    return "" if is_raft_index else revision
 
 
 def metadata_of(etcd: EtcdClient, member: MemberStatus) -> Mapping[str, str]:
@@ -108,10 +113,11 @@ def metadata_of(etcd: EtcdClient, member: MemberStatus) -> Mapping[str, str]:
 
     With a quorum, the metadata includes the revisions of keys and users. If two such snapshots have the same metadata,
     no key, user or role has changed between them. Leases without keys are ignored, because their owners need new ones
-    after any restore. The only entries that every release reads are ``cluster-id`` and ``etcd-version``.
+    after any restore.
     """
+    # Every release of this project reads these two entries.
     metadata = {"cluster-id": f"{member.cluster_id or 0:x}", "etcd-version": member.version}
-    if not member.is_linearizable:  # the next request needs a quorum
+    if not member.is_linearizable:  # reading the users' revision needs a quorum
         return metadata
 
     try:

@@ -62,9 +62,9 @@ class SnapshotBucket:
         self.name = bucket
         self.owner = owner
         self.deadline = deadline
-        self.copies: Collection[str] = ()
+        self.copies: Collection[str] = ()  # the S3 keys whose snapshots are tagged for replication
         self._on_backup = on_backup
-        self._began = int(time.time())  # before the invocation has read a member's status
+        self._began = int(time.time())  # a snapshot of a healthy member will have all writes up to this time
 
     # Writing
 
@@ -83,7 +83,7 @@ class SnapshotBucket:
             stream = cast("IO[bytes]", SnapshotFile(self._until_deadline(chunks)))
             return self._add(stream, member, key, metadata)
 
-    def take_through(
+    def take_via_file(
         self, file: IO[bytes], check: Callable[[], None], etcd: EtcdClient, member: MemberStatus, key: str
     ) -> TakenSnapshot:
         """Write a member's snapshot to a file and call ``check``. Store the snapshot unless ``check`` raises."""
@@ -102,7 +102,7 @@ class SnapshotBucket:
         have lost its connection meanwhile.
         """
         made_of = f"{source.snapshot['version']}:{revision}"
-        # Earlier releases read etcd-version.
+        # Earlier releases of this project read etcd-version, so it is kept.
         metadata = {"etcd-version": source.metadata.get("etcd-version", ""), "made-of": made_of}
 
         previous = self._newest_where(ASSEMBLED, self._is_own)
@@ -116,14 +116,17 @@ class SnapshotBucket:
             return self._upload(file, ASSEMBLED, metadata)
 
     def _add(self, file: IO[bytes], member: MemberStatus, key: str, metadata: Mapping[str, str]) -> TakenSnapshot:
-        """Upload a member's snapshot, and report it to ``on_backup``. An empty key stands for daily or hourly."""
+        """Upload a member's snapshot. If the key is empty, store it as the daily snapshot if due, or else as hourly.
+
+        ``on_backup`` is called too, unless the key is REPLACED, which holds replaced or corrupt data.
+        """
         if not key:
             newest_daily = self.newest().get(DAILY)
             key = DAILY if is_daily_due(newest_daily, time.time()) else HOURLY
 
         full_metadata = dict(metadata)
         if member.is_linearizable:  # otherwise the member may lack acknowledged writes
-            full_metadata[COMPLETE] = f"{self._began}"
+            full_metadata[COMPLETE] = f"{self._began}"  # the snapshot has all writes up to this time
         full_metadata[MEMBER] = f"{member.member_id or 0:x}"
 
         snapshot = self._upload(file, key, full_metadata)
@@ -175,7 +178,7 @@ class SnapshotBucket:
             yield from response["Body"].iter_chunks(_MIB)
 
     def list(self) -> Sequence[Snapshot]:
-        """Return the snapshots of any origin, the newest first."""
+        """Return the bucket's snapshots, including those of other clusters, the newest first."""
         return list_snapshots(self.s3, self.name)
 
     def own(self) -> Iterator[SnapshotInfo]:
@@ -223,9 +226,9 @@ class SnapshotBucket:
 
 
 def list_snapshots(s3: S3Client, bucket: str) -> Sequence[Snapshot]:
-    """Return the snapshots of any origin, the newest first. This needs no permission to read them.
+    """Return a bucket's snapshots, of all clusters, the newest first. This needs no permission to read them.
 
-    The snapshots that were assembled for a restore are left out.
+    Temporary snapshots that were made for a single restore are left out.
     """
     with aws_call("ListObjectVersions", bucket):
         pages = s3.get_paginator("list_object_versions").paginate(Bucket=bucket)
@@ -244,7 +247,10 @@ def list_snapshots(s3: S3Client, bucket: str) -> Sequence[Snapshot]:
 
 
 def thinned(snapshots: Sequence[Snapshot]) -> Sequence[Snapshot]:
-    """Shorten a list so that it fits into a Lambda response: of the old frequent snapshots, keep each hour's last."""
+    """Shorten a list of snapshots so that it fits into a Lambda response.
+
+    Despite its name, the key HOURLY can get a snapshot every minute. Of its old snapshots, keep only each hour's last.
+    """
     cutoff = as_time(time.time() - ALL_LISTED_S)
     # The list has the newest first. In reverse, each hour's later snapshots overwrite its earlier ones.
     last_version_by_hour = {
@@ -252,7 +258,8 @@ def thinned(snapshots: Sequence[Snapshot]) -> Sequence[Snapshot]:
     }
 
     def is_kept(snapshot: Snapshot) -> bool:
-        if snapshot["key"] != HOURLY or snapshot["time"] > cutoff:
+        is_recent = snapshot["time"] > cutoff
+        if snapshot["key"] != HOURLY or is_recent:
             return True
         return last_version_by_hour[hour_of(snapshot)] == snapshot["version"]
 

@@ -173,7 +173,7 @@ class CaSecret:
         self._cache: dict[int, CaGeneration] = {}
 
     def generation(self, number: int) -> CaGeneration:
-        """Return a generation, and create it if it has never existed.
+        """Return a generation of the CA, and create it if it has never existed.
 
         Raises:
             CertificateError: The generation is lost, invalid, or not visible yet.
@@ -184,35 +184,36 @@ class CaSecret:
         return self._cache[number]
 
     def note_if_it_exists(self, number: int) -> None:
-        """If the secret has a generation, note that in Parameter Store, so that it is never created again.
+        """If the secret has this CA generation, record that in Parameter Store, so that it is never created again.
 
-        Errors are ignored, because the next instance launch retries.
+        Errors are ignored, because this is called again whenever an instance launches.
         """
         with suppress(AwsError, CertificateError):
             if self._read(number):
                 self._note(number)
 
     def _note(self, number: int) -> None:
-        """Record in Parameter Store that a generation exists. Errors are ignored."""
+        """Record in Parameter Store that a CA generation exists. After an error, the next launch tries again."""
         name = self._note_name(number)
         with suppress(AwsError), aws_call("PutParameter", name), expect("ParameterAlreadyExists"):
             self._ssm().put_parameter(Name=name, Value=self._secret, Type="String", Tier="Standard")
 
     def _note_name(self, number: int) -> str:
-        # A secret's ARN ends with six random characters. They keep an earlier stack's notes from counting.
+        """Return the name of the parameter that records that this CA generation exists."""
+        # A secret's ARN ends with six random characters, so an earlier stack of the same name had other parameters.
         return f"{ca_notes_prefix(self._cluster)}/{self._secret[-6:]}-{number}"
 
     def _has_existed(self, number: int) -> bool:
-        """Whether Parameter Store has the note that a signer has created or accepted this generation."""
+        """Whether a signer has recorded in Parameter Store that this CA generation exists."""
         name = self._note_name(number)
         with aws_call("GetParameters", name):
             return bool(self._ssm().get_parameters(Names=[name])["Parameters"])
 
     def _read(self, number: int) -> str | None:
-        """Return a generation as JSON, or None if the secret has no such version.
+        """Return a CA generation as JSON, or None if the secret has no version for it.
 
         Raises:
-            CertificateError: Neither its label nor a note in Parameter Store shows that a signer created the version.
+            CertificateError: Neither a staging label nor Parameter Store shows that the signer created the version.
         """
         version = None
         ignore_missing = expect("ResourceNotFoundException")
@@ -221,17 +222,20 @@ class CaSecret:
         if version is None:
             return None
 
-        # CloudFormation needs UpdateSecret, with which it could create a version with this ID. The label proves that
-        # the signer created the version, because only the signer can set one.
+        # CloudFormation has the permission UpdateSecret, with which it could plant a version with this ID. But only the
+        # signer can set a staging label, so the label proves that the signer created the version.
         if _label(number) not in version.get("VersionStages", ()) and not self._has_existed(number):
             raise CertificateError(
                 f"generation {number} of the CA in {self._secret} was not created by the signer, so it is not used. "
-                "Choose another number in etcd:ca_trusted, and look for UpdateSecret in CloudTrail"
+                "Choose another generation in etcd:ca_trusted, and check in CloudTrail who called UpdateSecret"
             )
         return version["SecretString"]
 
     def _create(self, number: int) -> str:
-        """Create a generation unless it has existed before, and return the stored version as JSON."""
+        """Create a CA generation, and return the stored version as JSON.
+
+        A generation that has been lost is never created again, because no running member would trust the new one.
+        """
         if self._has_existed(number):
             if text := self._read(number):  # another signer has just created it
                 return text
@@ -252,7 +256,7 @@ class CaSecret:
 
         text = self._read(number)  # another signer's version, if that signer was faster
         if text is None:
-            raise CertificateError(f"generation {number} of the CA was created and is not visible yet")
+            raise CertificateError(f"generation {number} of the CA is not visible yet in Secrets Manager. Try again")
         self._note(number)
         return text
 
@@ -280,7 +284,7 @@ def requested_key(text: str) -> PublicKey:
         is_signed = request.is_signature_valid
         key = request.public_key()
     except Exception as error:  # the library raises many types of errors for invalid input
-        raise CertificateError(f"the CSR cannot be read, expected PEM: {type(error).__name__}") from error
+        raise CertificateError(f"the CSR is not valid PEM or is malformed ({type(error).__name__})") from error
     if not is_signed:
         raise CertificateError("the CSR is not signed by its own key")
 

@@ -33,7 +33,9 @@ def renew_secret(
     endpoint: str,
     now: float,
 ) -> None:
-    """Add the endpoint, the CAs, a certificate and its key to the secret with a client's password, or renew them.
+    """Update the endpoint, the CAs, the certificate and its key in a client's secret. Its password stays as it is.
+
+    A new certificate is issued only if the stored one is missing, unsuitable or due for renewal.
 
     Args:
         generations: The CAs to trust. The first one signs.

@@ -94,5 +94,8 @@ class MemberRole:
 
 
 def _is_refusal(error: BaseException | None) -> bool:
-    """Whether IAM is available but refused the call. That includes throttling, which an attacker can cause."""
+    """Whether IAM is available but refused the call.
+
+    Throttling counts as a refusal. Otherwise an attacker could cause it to make the signer use an outdated policy.
+    """
     return isinstance(error, ClientError) and error.response["ResponseMetadata"]["HTTPStatusCode"] < _SERVER_ERROR

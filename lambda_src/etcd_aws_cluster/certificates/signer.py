@@ -114,8 +114,9 @@ class SignerSettings(NamedTuple):
         Only the cluster's functions do, and only if the stack manages users. In that case they already have an
         administrator's password, so the certificate gives them no further rights.
         """
-        is_function = self.client_roles.get(role) == ""
-        return bool(self.root_role) and is_function
+        is_function = self.client_roles.get(role) == ""  # a function's role is listed without an etcd user
+        stack_manages_users = bool(self.root_role)
+        return stack_manages_users and is_function
 
 
 class Caller(NamedTuple):
@@ -126,29 +127,40 @@ class Caller(NamedTuple):
 
 
 def checked_query(proof: str, now: datetime) -> str:
-    """Validate a proof, and return the query to send to STS. The query is rebuilt from the validated fields.
+    """Validate a caller's proof of identity, and return the query string to send to STS.
+
+    The proof is the query string of a presigned GetCallerIdentity request. The result is rebuilt from its fields.
 
     Raises:
         RefusedError: The proof is not a recent GetCallerIdentity request whose signature covers a CSR.
     """
     if len(proof) > _MAX_PROOF_CHARS or not proof.isascii():
-        raise RefusedError(f"the proof has {len(proof)} characters, expected at most {_MAX_PROOF_CHARS} of ASCII")
+        raise RefusedError(
+            f"the caller's proof of identity is too long or not ASCII: it has {len(proof)} characters, and may have at "
+            f"most {_MAX_PROOF_CHARS}"
+        )
 
     try:
         pairs = parse_qsl(proof, keep_blank_values=True, strict_parsing=True, max_num_fields=len(_FIELDS))
         fields = dict(pairs)
-        if _FIELDS - fields.keys() == {"X-Amz-Security-Token"}:  # an IAM user's access key
+        if _FIELDS - fields.keys() == {"X-Amz-Security-Token"}:  # only an IAM user's key has no session token
             raise RefusedError("the credentials do not belong to a role. Use a role that is in etcd:clients")
         if len(pairs) != len(_FIELDS) or fields.keys() != _FIELDS:
-            raise RefusedError("the proof has an unknown, missing or repeated field")
+            raise RefusedError("the caller's presigned STS request has an unknown, missing or repeated field")
         signed_at = datetime.strptime(fields["X-Amz-Date"], "%Y%m%dT%H%M%SZ").replace(tzinfo=UTC)
     except ValueError as error:
-        raise RefusedError("the proof is not the query of a signed request") from error
+        raise RefusedError(
+            "the caller's proof of identity is not the query string of a presigned STS request"
+        ) from error
 
     if fields["Action"] != "GetCallerIdentity" or fields["X-Amz-SignedHeaders"] != f"host;{DIGEST_HEADER}":
-        raise RefusedError(f"the proof is not a GetCallerIdentity request with the signed header {DIGEST_HEADER}")
+        raise RefusedError(
+            f"the caller's proof of identity is not a GetCallerIdentity request with the signed header {DIGEST_HEADER}"
+        )
     if abs(now - signed_at) > _MAX_SKEW:  # STS accepts 15 minutes, whatever X-Amz-Expires says
-        raise RefusedError(f"the proof was signed at {signed_at}, but the time is {now}: is the caller's clock wrong?")
+        raise RefusedError(
+            f"the request was signed at {signed_at}, but the time is {now}: is the caller's clock wrong?"
+        )
     return urlencode(fields, quote_via=quote, safe="")
 
 
@@ -193,11 +205,14 @@ class Signer:
         )
 
     def warm_up(self) -> None:
-        """Create the AWS clients for a member's request while its instance boots, and note which CAs exist."""
+        """Create the AWS clients that a member's request will need, while its instance is still booting.
+
+        Also record in Parameter Store which CA generations exist, because releases up to 0.3.0 did not.
+        """
         self._autoscaling()
         self._ec2()
         self._member_role()
-        for number in self._settings.ca_generations:  # releases up to 0.3.0 wrote no notes
+        for number in self._settings.ca_generations:
             self._ca.note_if_it_exists(number)
 
     def run_preflight(self) -> Sequence[str]:
@@ -209,11 +224,13 @@ class Signer:
             with aws_call("DescribeInstances", "the region"):
                 self._ec2().describe_instances(MaxResults=5)
         except (RefusedError, AwsError) as error:
-            return [f"The signer would issue no certificates to members: {error}"]
+            return [f"The signer would be unable to issue certificates to members: {error}"]
         return []
 
     def issue(self, request: Mapping[str, Any]) -> dict[str, str]:
-        """Return the caller's certificate and the CAs to trust.
+        """Identify the caller through STS, and return a certificate for its CSR's key, with the CAs to trust.
+
+        The request's ``proof`` is a presigned GetCallerIdentity request, which only the caller can have signed.
 
         Raises:
             RefusedError: The caller may not have a certificate.
@@ -223,7 +240,7 @@ class Signer:
         csr = fields.get("csr")
         proof = fields.get("proof")
         if not isinstance(csr, str) or not isinstance(proof, str):
-            raise RefusedError("the request is not an object with the strings csr and proof")
+            raise RefusedError("the request is not a JSON object with the string fields 'csr' and 'proof'")
         try:
             public_key = requested_key(csr)
         except CertificateError as error:
@@ -257,7 +274,7 @@ class Signer:
 
         if wants_root:
             if not self._settings.may_be_root(caller.role):
-                raise RefusedError(f"the role {caller.role} gets no certificate for root")
+                raise RefusedError(f"the role {caller.role} may not have a certificate for the etcd user root")
             return Subject(ROOT), _ROOT_VALIDITY
 
         client = self._client(caller.role)
@@ -280,7 +297,8 @@ class Signer:
         return problems
 
     def _identity(self, query: str, csr: str) -> dict[str, str]:
-        """Send the proof to STS, and return the fields of the response, which identify the caller."""
+        """Send the caller's presigned GetCallerIdentity request to STS, and return the fields of the response."""
+        # The caller has signed this header, so STS rejects the request if it was made for another CSR.
         headers = {DIGEST_HEADER: hashlib.sha256(csr.encode()).hexdigest()}
         try:
             response = self._http.request("GET", f"{self._sts_url}/?{query}", headers=headers, redirect=False)
@@ -291,7 +309,7 @@ class Signer:
         # A tag has the form {namespace}name.
         fields = {element.tag.rpartition("}")[2]: element.text or "" for element in document.iter()}
         if response.status in _CLIENT_ERRORS:
-            raise RefusedError(f"STS does not accept the proof: {fields.get('Code')}")
+            raise RefusedError(f"STS rejected the caller's proof of identity: {fields.get('Code')}")
         if response.status != _OK:
             raise AwsError(f"GetCallerIdentity failed: {response.status} {fields.get('Code')}")
         return fields
@@ -301,7 +319,10 @@ class Signer:
         cluster = self._settings.cluster
         role = self._settings.member_role
         if not INSTANCE_ID.fullmatch(instance_id):
-            raise RefusedError(f"{instance_id!r} is not an instance, and the role {role} is for the cluster's members")
+            raise RefusedError(
+                f"the role {role} is only for the cluster's instances, but the caller's session name {instance_id!r} "
+                "is not an instance ID"
+            )
         self._check_member_role()
 
         with aws_call("DescribeAutoScalingInstances", instance_id):
@@ -322,7 +343,7 @@ class Signer:
         if not self._member_role().is_only_for_ec2():
             raise RefusedError(
                 f"the role {self._settings.member_role} can be assumed by principals other than EC2, which could then "
-                "impersonate members. Remove them from its trust policy"
+                "impersonate members. Remove those principals from the role's trust policy"
             )
 
     def _client(self, role: str) -> Client:
@@ -355,7 +376,10 @@ def _signer() -> Signer:
 
 @logger.inject_lambda_context
 def handle(event: dict[str, Any], _context: LambdaContext) -> object:
-    """Handle one request. If this raises an exception, the caller retries."""
+    """Issue a certificate, unless the event asks for a warm-up, a preflight check or the renewal of clients' secrets.
+
+    A refusal is returned and not raised, because the caller retries after an exception.
+    """
     if event == {"warm_up": True}:
         _signer().warm_up()
         return None
@@ -364,7 +388,7 @@ def handle(event: dict[str, Any], _context: LambdaContext) -> object:
     if event == RENEW_SECRETS_REQUEST:
         if problems := _signer().renew_secrets():
             raise CertificateError("; ".join(problems))
-        return []
+        return []  # no problems
 
     try:
         return _signer().issue(event)

@@ -33,13 +33,16 @@ class EventFilter:
         self._instances = {*in_group, *view.group.elsewhere}
 
     def admits(self, batch: object) -> bool:
-        """Whether a batch of SQS messages should start a run. A message that is not recognized always does."""
+        """Whether a batch of SQS messages should start a run. If so, remember the time of that run.
+
+        A message that is not an EC2 state change always starts a run.
+        """
         changed_instances = _instances_in(batch)
         now = self._clock.now()
 
-        is_about_others = bool(changed_instances) and changed_instances.isdisjoint(self._instances)
-        has_run_recently = now - self._last_run_at < _REMEMBER_S
-        if is_about_others and has_run_recently:
+        is_about_other_groups = bool(changed_instances) and changed_instances.isdisjoint(self._instances)
+        has_run_recently = now - self._last_run_at < _REMEMBER_S  # otherwise our list of instances may be outdated
+        if is_about_other_groups and has_run_recently:
             return False
 
         self._last_run_at = now
@@ -47,7 +50,7 @@ class EventFilter:
 
 
 def _instances_in(batch: Any) -> set[str]:  # noqa: ANN401 - JSON
-    """Return the instances whose state has changed. Empty if the batch has any other kind of message.
+    """Return the instance IDs in an SQS batch of EC2 state changes; empty if it has any other kind of message.
 
     https://docs.aws.amazon.com/AWSEC2/latest/UserGuide/monitoring-instance-state-changes.html
     """

@@ -42,6 +42,7 @@ class ActionExecutor:
             RecordError: An earlier record in Parameter Store is invalid.
         """
         match action:
+            # claim and conclude return the record that was stored, which is another controller's if that was faster.
             case actions.FormCluster(record) | actions.AdoptCluster(record):
                 self._remember(self.store.claim(record))
             case actions.ConcludeFormation(record):
@@ -58,7 +59,7 @@ class ActionExecutor:
                 self.observer.memory.unhealthy.add(instance_id)
             case actions.TerminateInstance(instance_id):
                 self.group.terminate(instance_id)
-                self.observer.memory.abandoned.add(instance_id)
+                self.observer.memory.abandoned.add(instance_id)  # as after an abandoned launch, it is terminating now
             case actions.RequestLastSnapshot(attempt):
                 self._request_final_snapshot(attempt)
             case _:
@@ -66,8 +67,8 @@ class ActionExecutor:
         return None
 
     def _request_final_snapshot(self, attempt: int) -> None:
-        """Request the final snapshot. If the request fails, store the error as the backup function would have done."""
-        self.observer.memory.asked_for = attempt
+        """Request the final snapshot from the backup function. If that fails, store the error as the result."""
+        self.observer.memory.asked_for = attempt  # so that this run does not request the same attempt again
         try:
             self.backups.request_final()
         except AwsError as error:
@@ -91,7 +92,7 @@ class ActionExecutor:
             if memory.failures[key] < MAX_ATTEMPTS:
                 memory.failed.add(key)  # retried after AWS has been read again
             else:
-                memory.completed.add(key)  # left to the next run
+                memory.completed.add(key)  # this run treats it as completed, and so leaves it to the next run
             return
 
         memory.completed.add(key)
@@ -103,7 +104,8 @@ class ActionExecutor:
         memory = self.observer.memory
         endpoint = _endpoint_for_change(view, action, memory.refusals)
         if isinstance(action, actions.Defragment):
-            # Noted before the call, so that a defragmentation that fails or times out counts as an attempt too.
+            # A full member is defragmented only once per compaction, so remember its number of compactions. Do that
+            # before the call, so that a defragmentation that fails or times out counts too.
             member_status = next(status for status in view.statuses if status.endpoint == endpoint)
             memory.defragmented[action.member_id] = member_status.compactions
 
@@ -145,9 +147,9 @@ class ActionExecutor:
 def _endpoint_for_change(view: View, action: _EtcdAction, refusals: Mapping[str, int]) -> str:
     """Return the client URL of the member that should receive a change.
 
-    A member rejects a change if it is poorly connected itself, even if the others are well connected. So choose the
-    healthy voter that has rejected the fewest changes. Among equals, prefer the leader for a promotion, and otherwise
-    the oldest voter, because a new voter rejects changes for its first 5 s (decision 0021).
+    A member rejects a change if its own connections to its peers are poor. So choose the healthy voter that has
+    rejected the fewest changes. In a tie, prefer the leader for a promotion. Otherwise prefer the oldest voter, because
+    a new voter rejects changes for its first 5 s (docs/contributing/decisions/0021).
     https://github.com/etcd-io/etcd/blob/v3.5.1/server/etcdserver/server.go (mayRemoveMember)
     """
     record = view.stored.record

@@ -30,7 +30,7 @@ def handle(event: object, context: LambdaContext) -> object:
     """
     if event == PREFLIGHT_REQUEST:
         return run_preflight(FunctionSettings.from_environment(), boto3.session.Session())
-    if wiring.controller().events.admits(event):
+    if wiring.controller().events.admits(event):  # a batch about other groups' instances may be skipped
         _run(event, context)
     return None
 
@@ -55,7 +55,7 @@ def reconcile(controller: Controller, time_left: Callable[[], float]) -> None:
         logger.info("run", extra=report._asdict())
         telemetry.count(Metric.RUNS_COMPLETED)
     except GroupGoneError as error:
-        telemetry.warning("there is no group to manage", error, Metric.RECONCILE_ERRORS)
+        telemetry.warning("the Auto Scaling group does not exist", error, Metric.RECONCILE_ERRORS)
         telemetry.count(Metric.RUNS_COMPLETED)
     except (AwsError, RecordError) as error:
         telemetry.warning("run failed", error, Metric.RECONCILE_ERRORS)

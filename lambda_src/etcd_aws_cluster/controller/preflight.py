@@ -36,7 +36,7 @@ def _calls(settings: FunctionSettings, session: boto3.session.Session) -> Iterat
 
     def read_group() -> None:
         with suppress(GroupGoneError):  # the check runs before the group is created
-            cluster.group.read(())
+            cluster.group.read(also=())
 
     def complete_hook() -> None:
         """Complete the hook of an instance that does not exist. A ValidationError shows that the call is allowed."""
@@ -54,7 +54,7 @@ def _calls(settings: FunctionSettings, session: boto3.session.Session) -> Iterat
                     raise ClusterError(
                         f"{WARNING}A trial call of CompleteLifecycleAction returned "
                         f"{error.response['Error']['Code']} before the group existed. If instances stay in "
-                        "Pending:Wait, allow this call in your organization's policies"
+                        "Pending:Wait, allow this action in your organization's service control policies"
                     ) from error
 
     def read_instances() -> None:
@@ -67,8 +67,8 @@ def _calls(settings: FunctionSettings, session: boto3.session.Session) -> Iterat
 
     yield from (read_group, complete_hook, read_instances, cluster.store.read, cluster.store.run_preflight)
     if cluster.tls:
-        yield cluster.tls
-    yield from cluster.users
+        yield cluster.tls  # calling it fetches the controller's certificate
+    yield from cluster.users  # each of these reads an etcd login from its secret
     if settings.domain:
         yield partial(read_zone, settings.domain.zone_id)
 

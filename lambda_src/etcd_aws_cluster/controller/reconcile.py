@@ -101,8 +101,9 @@ class Reconciler:
                 policy=self.policy,
                 aws_max_age=self.poll_intervals.aws,
                 executor=pool,
-                may_recount=True,
+                may_recount=True,  # it may make a member with a full database recount its free pages
             )
+            # These two dictionaries outlive the run, so they are shared and not copied.
             observer.memory.defragmented = self.defragmented
             observer.memory.same_data = self.same_data
 
@@ -173,7 +174,10 @@ class Reconciler:
             self.clock.sleep(pause.total_seconds())
 
     def _continue_setup(self, view: View, time_left: Callable[[], float]) -> timedelta | None:
-        """Continue to set up a new cluster. Return the pause before the next step, or None if the run can end."""
+        """Run the background tasks if a new cluster's users or DNS records are not set up yet.
+
+        Return the pause before the next step, or None if the run can end.
+        """
         is_out_of_time = time_left() <= self.poll_intervals.shutdown_margin.total_seconds()
         if is_out_of_time or not self.is_setup_unfinished(view):
             return None
@@ -245,7 +249,7 @@ def _carry_out(view: View, decision: Decision, executor: ActionExecutor, log: _D
         return decision
 
     check(view, decision.action)
-    outcome = executor.execute(view, decision.action) or decision
+    outcome = executor.execute(view, decision.action) or decision  # execute returns None on success
     log.add(view, outcome)
     return outcome
 
@@ -258,10 +262,10 @@ class _DecisionLog:
         self._logged: list[Decision] = []  # the current plan, followed by its outcomes
 
     def plan(self, view: View, decision: Decision) -> None:
-        """Log the planner's decision, unless it is the same as the previous one."""
+        """Log the planner's decision, unless the planner made the same decision in the previous step."""
         if self._logged and self._logged[0] == decision:
             return
-        self._logged = []
+        self._logged = []  # holds the current plan, followed by its outcomes
         self.add(view, decision)
 
     def add(self, view: View, decision: Decision) -> None:

@@ -83,7 +83,7 @@ def build(settings: FunctionSettings, session: boto3.session.Session) -> Control
         image_age = ImageAge(telemetry, lambda instances: oldest_image(ec2(), ssm(), instances, settings.newest_image))
         tasks.append(BackgroundTask("image age", image_age.run))
 
-    # Either value is a function. Without TLS, calling CertificateEnds() reports that no expiry is known.
+    # A function that returns when the certificates expire. Without TLS, it is a constructor that returns no times.
     certificates = cluster.tls.ends if cluster.tls else CertificateEnds
     reconciler = Reconciler(
         members=cluster.etcd,

@@ -18,8 +18,8 @@ from .view import FormedCluster, Membership
 def repair_corruption(cluster: FormedCluster) -> Decision | None:
     """Replace the voters with corrupt data, and disarm the alarm once all voters have the same data.
 
-    If it is unknown which data is correct, an operator decides by terminating an instance, and earlier rules remove
-    its member. No member joins until then, because it might copy the corrupt data (INV-10).
+    If it is unknown which data is correct, an operator decides by terminating an instance, whose member another rule
+    then removes. No member joins until then, because it might copy the corrupt data (INV-10).
     """
     alarms = [alarm for alarm in cluster.membership.alarms() if is_corruption(alarm)]
     if not alarms:
@@ -33,7 +33,7 @@ def repair_corruption(cluster: FormedCluster) -> Decision | None:
     # All voters have the same data. An alarm of an unknown kind also counts as corruption, but is never disarmed.
     if len(groups) == 1 and not unhashed and first_alarm.kind == "CORRUPT":
         disarm = Act(action=actions.DisarmAlarm(first_alarm), reason=Reason.DATA_SAME, detail=comparison)
-        return give_up_learner(cluster) or disarm
+        return give_up_learner(cluster) or disarm  # a learner is removed first: it may have copied corrupt data
 
     corrupt_ids = wrong_data(cluster.record, cluster.membership.answering.values())
     if corrupt_ids:
@@ -87,7 +87,10 @@ def _are_comparable(left: DataHash, right: DataHash) -> bool:
 
 
 def _has_own_data(record: ClusterRecord, status: MemberStatus) -> bool:
-    """Whether the member has neither restarted nor received a database copy since all members' data last matched."""
+    """Whether the member has neither restarted nor received a database copy since all members' data last matched.
+
+    Either event changes the member's ``lineage``. The record's ``same_data`` has the lineages from the last match.
+    """
     if not status.member_id or not status.lineage:
         return False
     return status.lineage == record.same_data.get(status.member_id)
@@ -137,14 +140,16 @@ def _save_all_data(cluster: FormedCluster) -> Decision | None:
     view = cluster.view
     record = cluster.record
     snapshot = final_snapshot_result(view, record)
-    if snapshot.key == REPLACED:  # the backup function reports this key if the members' data differs
+    has_stored_both = snapshot.key == REPLACED  # the S3 key of the corrupt data, reported once both are stored
+    if has_stored_both:
         return None
 
     error = final_snapshot_error(view, record, snapshot)
-    if snapshot.key:  # it was taken for another reason, such as scaling to zero
+    if snapshot.key:  # an ordinary final snapshot was stored, for example for scaling to zero
         error = "the latest snapshot holds the data of only one member"
 
-    next_step = request_final_snapshot(view, cluster.current, record.saving, error, Reason.DATA_WRONG)
+    attempt = record.saving
+    next_step = request_final_snapshot(view, cluster.current, attempt, error, Reason.DATA_WRONG)
     if next_step:
         return next_step
     if error:
@@ -152,7 +157,7 @@ def _save_all_data(cluster: FormedCluster) -> Decision | None:
             reason=Reason.DATA_DIFFERS,
             detail=f"the corrupt members are kept, because no snapshot of their data could be taken: {error}",
         )
-    return Wait(reason=Reason.DATA_WRONG, detail="waiting for a snapshot of each version of the data")
+    return Wait(reason=Reason.DATA_WRONG, detail="waiting for snapshots of the corrupt and the correct data")
 
 
 def _replace_voter(cluster: FormedCluster, member: Member, instance: Instance) -> Decision | None:

@@ -52,13 +52,13 @@ def defragment(cluster: FormedCluster) -> Decision | None:
     if not due_voters:
         return None
 
-    # If a defragmentation did not shrink one member's file, repeating it will not help, on that member or any other.
+    # A voter that is due although it was defragmented has not shrunk. Repeating that will not help on any member.
     is_cluster_full = any(map(is_full, statuses.values()))
     if not is_cluster_full and any(voter.member_id in defragmented for voter in due_voters):
         return None
 
-    # A defragmentation waits for a running snapshot, and blocks the member's writes in the meantime. Health alone does
-    # not rule out a running defragmentation either, because an idle etcd 3.6 still responds during one.
+    # Wait while a member is occupied with a snapshot or a defragmentation. During a snapshot, a defragmentation would
+    # block the member's writes until the snapshot ends. And an idle etcd 3.6 looks healthy even while it defragments.
     occupied = [str(voter) for voter, status in statuses.items() if status.is_occupied]
     if occupied:
         return Wait(reason=Reason.MEMBER_OCCUPIED, detail=", ".join(occupied))
@@ -137,8 +137,8 @@ def _compaction_may_have_made_room(status: MemberStatus) -> bool:
     if status.used_bytes is None or not status.database_bytes:
         return True  # without the sizes, only a defragmentation can show whether there is room
 
-    # Half-empty pages count as used, so the file can shrink by more than its free pages.
     free_percent = 100 * (status.database_bytes - status.used_bytes) / status.database_bytes
+    # Half-empty pages count as used. So after a full compaction, the file may shrink even if few pages are free.
     is_fully_compacted = status.compact_revision >= (status.revision or 0)
     return _leaves_room(status.used_bytes, status) or free_percent >= _MIN_FREED_PERCENT or is_fully_compacted
 

@@ -29,6 +29,7 @@ def memory_needed(status: MemberStatus) -> int | None:
     # Each key has at least one entry, and so does each revision since the last compaction.
     revisions = (status.revision or 0) - status.compact_revision
     min_entries = max(status.keys, revisions, 1)
+    # The entries of one batch may be _SKEW times the mean size, but no batch is larger than the database.
     batch_bytes = min(status.used_bytes, _SKEW * _BATCH_ENTRIES * status.used_bytes // min_entries)
     return _BATCH_COPIES * batch_bytes
 
@@ -41,7 +42,7 @@ def memory_shortage(status: MemberStatus) -> str | None:
         return None
 
     system_bytes = min(_SYSTEM_BYTES, host_bytes // 4)
-    # An idle member holds little more than its live objects. The garbage of a defragmentation doubles them again.
+    # An idle member may use less memory than Go's heap goal, but a defragmentation makes the heap grow to that goal.
     etcd_bytes = int(max(status.memory_bytes, status.heap_goal_bytes))
     free = max(0, host_bytes - system_bytes - etcd_bytes)
     if needed <= max(free, _NEGLIGIBLE_BYTES):

@@ -41,7 +41,7 @@ _RESTORE_TIMEOUT = timedelta(minutes=30)
 
 
 def rewrite_stale_record(view: View, _policy: Policy) -> Decision | None:
-    """Write the record again if a stale write has overwritten it. The agents cannot read it until then."""
+    """Write the record again if a delayed, outdated write has overwritten it. Until then, the agents cannot use it."""
     record = view.stored.record
     if record is None or not view.stored.has_stale_write:
         return None
@@ -90,17 +90,17 @@ def refuse_unusable_record(view: View, _policy: Policy) -> Decision | None:
 
 
 def retire_record_of_deleted_group(view: View, _policy: Policy) -> Decision | None:
-    """Retire a record that a deleted group with the same name left behind, once its instances are terminated."""
+    """Mark the record of a deleted group with the same name as shut down, once its instances are terminated."""
     record = view.stored.record
     if record is None or record.state is RecordState.RETIRED or record.group_arn == view.group.arn:
         return None
     if _survivors(view, record):
         return None
-    return Act(action=retire(record, None), reason=Reason.PREDECESSOR_DELETED, detail=record.group_arn)
+    return Act(action=retire(record, restore=None), reason=Reason.PREDECESSOR_DELETED, detail=record.group_arn)
 
 
 def finish_last_generation(view: View, _policy: Policy) -> Decision | None:
-    """Release the previous generation's instances and wait until they are terminated, before a new cluster (INV-1)."""
+    """Let the instances of a cluster that was shut down terminate, and wait for that before a new one forms (INV-1)."""
     record = view.stored.record
     if record is None or record.state is not RecordState.RETIRED:
         return None
@@ -108,8 +108,8 @@ def finish_last_generation(view: View, _policy: Policy) -> Decision | None:
     if not survivors:
         return None
 
-    for name in survivors:
-        instance = view.group.find(InstanceId(name))
+    for survivor in survivors:
+        instance = view.group.find(InstanceId(survivor))  # None if the member's instance is unknown or has left
         if instance and view.is_waiting(instance, Transition.LAUNCHING):
             return complete(instance, Transition.LAUNCHING, Result.ABANDON, Reason.GENERATION_OVER)
         if instance and view.is_waiting(instance, Transition.TERMINATING):
@@ -120,7 +120,7 @@ def finish_last_generation(view: View, _policy: Policy) -> Decision | None:
 def adopt_running_cluster(view: View, _policy: Policy) -> Decision | None:
     """Start managing a running cluster that has no record, if it is the only one and has a quorum. Otherwise refuse.
 
-    Return None if no etcd responds, or if the record already describes a cluster.
+    Return None if no etcd responds, or if the record describes a cluster that is forming or running.
     """
     record = view.stored.record
     # A launching or terminating instance may run an unrelated etcd, so it counts only if no other instance responds.
@@ -130,7 +130,8 @@ def adopt_running_cluster(view: View, _policy: Policy) -> Decision | None:
 
     sightings = sorted({_cluster_at_endpoint(status) for status in statuses})
     cluster_ids = {status.cluster_id for status in statuses}
-    if record or len(cluster_ids) > 1:  # after a retired record, no cluster should be running
+    was_shut_down = record is not None  # only a RETIRED record gets here, and then no cluster should be running
+    if was_shut_down or len(cluster_ids) > 1:
         return Refuse(reason=Reason.FOREIGN_CLUSTER, detail=", ".join(sightings))
 
     cluster_id = statuses[0].cluster_id
@@ -175,7 +176,7 @@ def form_cluster(view: View, policy: Policy) -> Decision | None:
         return Wait(reason=Reason.GATHERING, detail=detail)
 
     request = unfulfilled_request(view)
-    if request and not requested_restore(view):  # the request is invalid or has expired
+    if request and not requested_restore(view):  # a restore was requested, but the request is invalid or has expired
         return Refuse(reason=Reason.RESTORE_UNUSABLE, detail=str(request))
     return Act(action=actions.FormCluster(initial_record(view, policy, chosen)), reason=reason, detail=detail)
 
@@ -209,7 +210,7 @@ def check_formation(view: View, policy: Policy) -> Decision | None:
 
 
 def _give_up(view: View, record: ClusterRecord, survivor_count: int) -> Decision:
-    """Retire a cluster that did not form, unless an instance outside that cluster may hold data.
+    """Shut down a cluster that did not form, unless an instance outside that cluster may hold data.
 
     Such an instance may belong to an unresponsive cluster whose record was deleted.
     """
@@ -223,7 +224,7 @@ def _give_up(view: View, record: ClusterRecord, survivor_count: int) -> Decision
         return Refuse(reason=Reason.UNRESPONSIVE_IN_SERVICE, detail=", ".join(outsiders_with_data))
 
     return Act(
-        action=retire(record, record.restore),
+        action=retire(record, record.restore),  # the next attempt starts from the same snapshot, if there is one
         reason=Reason.FORMATION_FAILED,
         detail=f"{survivor_count} of {len(record.members)} instances are alive",
     )
@@ -292,7 +293,7 @@ def conclude_if_formed(view: View, record: ClusterRecord) -> Decision | None:
 
 
 def _formed_membership(view: View, record: ClusterRecord) -> Membership | None:
-    """Return the membership of the cluster that a majority of the initial members has formed."""
+    """Return the new cluster's membership once it has a leader and a healthy majority; until then, None."""
     quorum = majority(len(record.members))
     for status in view.answering():
         if status.cluster_id is None:
@@ -304,7 +305,7 @@ def _formed_membership(view: View, record: ClusterRecord) -> Membership | None:
 
 
 def _survivors(view: View, record: ClusterRecord) -> tuple[str, ...]:
-    """Return the recorded members that may still be running: each one's instance ID, or else a description."""
+    """Return the instance IDs of the recorded members that may still run. An unknown instance is named by its URL."""
     survivors: list[str] = []
     for member in record.members:
         if member.instance is None:

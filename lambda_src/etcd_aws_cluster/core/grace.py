@@ -18,14 +18,17 @@ _SHORT_PAUSE_S = 5
 
 
 def is_grace_over(view: View, policy: Policy, record: ClusterRecord, instance: Instance) -> bool:
-    """Whether the instance's grace period has expired, and this run has watched long enough to rule out a stall."""
+    """Whether the instance's grace period has expired.
+
+    The run must also be some seconds old, so that a member that stalls briefly at the start of each run is kept.
+    """
     since = record.unresponsive_since.get(instance.instance_id, view.observed_at)
     has_expired = view.seconds_since(since) >= _grace_s(view, policy, instance)
     return has_expired and view.run_age_s >= _SHORT_PAUSE_S
 
 
 def _grace_s(view: View, policy: Policy, instance: Instance) -> float:
-    """Return the length of the instance's grace period in seconds."""
+    """Return the instance's grace period in seconds: longer if its database is busy, shorter if its host has failed."""
     configured_s = policy.unresponsive_grace.total_seconds()
     statuses = [status for status in view.statuses if urlsplit(status.endpoint).hostname == instance.private_ip]
     if any(status.is_busy for status in statuses):

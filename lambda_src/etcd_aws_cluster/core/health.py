@@ -58,11 +58,11 @@ def measure(
     record = view.stored.record
     statuses = tuple(status for status in view.answering() if record and status.cluster_id == record.cluster_id)
     membership = recorded_membership(view)
-    is_recovering = record is not None and record.is_recovering
+    is_being_restored_after_loss = record is not None and record.is_recovering
 
     values: dict[Metric, float] = {
         Metric.DESIRED_MEMBERS: view.group.desired,
-        Metric.QUORUM_LOST: decision.reason in _QUORUM_LOST_REASONS or is_recovering,
+        Metric.QUORUM_LOST: decision.reason in _QUORUM_LOST_REASONS or is_being_restored_after_loss,
         Metric.CHANGES_REFUSED: isinstance(decision, Refuse),
     }
     if decision.reason is Reason.DATA_NOT_SAVED:
@@ -102,8 +102,8 @@ def longest_wait(view: View) -> float:
 def _mismatch_metric(view: View, membership: Membership | None) -> dict[Metric, float]:
     """Return how far the cluster is from having exactly the desired number of voters, all of them in service.
 
-    If a member was not removed in time, AWS retains its instance. Such an instance counts too. Without a confirmed
-    member list, the mismatch is known only if there is no cluster.
+    An instance that AWS has retained, because its member was not removed in time, adds one to the mismatch. Without a
+    confirmed member list, the mismatch is known only if there is no cluster.
     """
     group = view.group
     if membership is None:
@@ -216,15 +216,18 @@ def _alarm_metrics(statuses: Iterable[MemberStatus]) -> dict[Metric, float]:
     }
 
 
-def _certificate_metrics(view: View, controller: CertificateEnds) -> dict[Metric, float]:
-    """Return the seconds until the first certificate and the first CA expire. After the expiry they are negative."""
+def _certificate_metrics(view: View, controller_expiries: CertificateEnds) -> dict[Metric, float]:
+    """Return the seconds until the earliest expiry of a certificate, and of a CA. They are negative afterwards.
+
+    The certificates are the members' and the controller's own. The CAs are those that the controller trusts.
+    """
     expiries = [status.certificate_ends_at for status in view.statuses if status.certificate_ends_at is not None]
-    if controller.client is not None:
-        expiries.append(controller.client)
+    if controller_expiries.client is not None:
+        expiries.append(controller_expiries.client)
 
     values = {}
     if expiries:
         values[Metric.CERTIFICATE_TIME_TO_EXPIRY] = min(expiries) - view.observed_at
-    if controller.cas is not None:
-        values[Metric.CA_TIME_TO_EXPIRY] = controller.cas - view.observed_at
+    if controller_expiries.cas is not None:
+        values[Metric.CA_TIME_TO_EXPIRY] = controller_expiries.cas - view.observed_at
     return values

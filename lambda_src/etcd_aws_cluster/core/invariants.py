@@ -69,7 +69,7 @@ def _require(condition: bool, invariant: int, violation: str) -> None:  # noqa: 
 
 
 def _require_quorum(view: View) -> Membership:
-    """Return the recorded cluster's membership, which a quorum has to confirm (INV-2)."""
+    """Return the membership of the cluster in the record, and raise unless a quorum confirms it (INV-2)."""
     record = view.stored.record
     membership = None
     if record is not None and record.state is RecordState.EXISTING and record.cluster_id:
@@ -103,7 +103,7 @@ def _check_forming(view: View, record: ClusterRecord) -> None:
     if previous is None:
         _require(record.generation == 1, 1, "the first generation must be 1")
     else:
-        _require(previous.state is RecordState.RETIRED, 1, "the previous generation has not been retired")
+        _require(previous.state is RecordState.RETIRED, 1, "the previous generation has not been shut down")
         _require(record.generation == previous.generation + 1, 1, "a generation would be skipped or repeated")
         are_all_terminated = all(
             member.instance is not None and view.group.ec2_state(member.instance).has_ended
@@ -119,15 +119,15 @@ def _check_forming(view: View, record: ClusterRecord) -> None:
 
 
 def _check_resuming(view: View, alarm: EtcdAlarm) -> None:
-    """Check that a write fence is disarmed only after the record has announced it.
+    """Check that a write fence is disarmed only after the decision to resume writes is stored in the record.
 
-    The write fence is the alarm that blocks writes for a final snapshot. The record's ``resuming`` names the snapshot
-    attempt whose fence may be disarmed.
+    The write fence is the alarm that blocks writes for a final snapshot. The record's ``resuming`` is the number of the
+    snapshot attempt whose fence may be disarmed, or 0.
     """
     if not is_write_fence(alarm):
         return
     resuming = view.stored.record.resuming if view.stored.record else 0
-    _require(alarm == write_fence(resuming), 9, "writes would resume before that decision is stored in the record")
+    _require(alarm == write_fence(resuming), 9, "writes would resume before the record permits it")
 
 
 def _check_same_data(view: View, membership: Membership, replaced: MemberId | None = None) -> None:
@@ -146,11 +146,13 @@ def _check_initial_data(view: View, record: ClusterRecord) -> None:
 
     If the previous data was discarded or belongs to another group, the new generation must start empty instead.
     """
-    if record.restore is not None and record.restore == view.stored.restore:
-        return  # an operator has requested this snapshot
+    is_requested_by_operator = record.restore is not None and record.restore == view.stored.restore
+    if is_requested_by_operator:
+        return
 
     previous = view.stored.record
     if previous is not None and previous.group_arn == view.group.arn and not discards_data(view):
+        # The previous generation's last record names the snapshot with its data, if it had any.
         _require(record.restore == previous.restore, 9, "the new cluster would not have the previous cluster's data")
     else:
         _require(record.restore is None, 9, "the new cluster should start empty, but would restore a snapshot")
@@ -159,19 +161,19 @@ def _check_initial_data(view: View, record: ClusterRecord) -> None:
 def _check_overwriting(view: View, action: actions.ConcludeFormation | actions.PublishRecord) -> None:
     """Check a write that replaces the stored record.
 
-    A forming generation's record may only be replaced by its outcome, and ``ConcludeFormation`` may replace no other
-    record.
+    While a cluster is forming, only ``ConcludeFormation`` may write the record, to say whether the cluster has formed.
+    At any other time, ``ConcludeFormation`` is not allowed.
     """
     previous = view.stored.record
     record = action.record
     if view.stored.has_stale_write and isinstance(action, actions.PublishRecord) and record == previous:
-        return  # this only undoes the stale write
+        return  # a delayed write has overwritten the record, and this action only puts the right record back
 
     forming_generation = previous.generation if previous and previous.state is RecordState.NEW else None
     if isinstance(action, actions.ConcludeFormation):
-        _require(record.generation == forming_generation, 1, "this generation is not forming")
+        _require(record.generation == forming_generation, 1, "the generation to conclude is not being formed")
     else:
-        _require(forming_generation is None, 1, "the outcome of the formation would not be recorded")
+        _require(forming_generation is None, 1, "the record of a cluster that is still forming would be overwritten")
 
     _check_beginning(view, record)
     if not _changes_only_restore_progress(previous, record):
@@ -193,19 +195,25 @@ def _check_beginning(view: View, record: ClusterRecord) -> None:
 
 
 def _changes_only_restore_progress(previous: ClusterRecord | None, record: ClusterRecord) -> bool:
-    """Whether only a restore's progress or its snapshot attempt (``saving``) changes. Such a write needs no quorum."""
+    """Whether the new record differs from the previous one only in a running restore's state, which needs no quorum.
+
+    That state is ``restore_progress``, and ``saving``, the number of the current attempt to take a final snapshot.
+    """
     if previous is None or previous.state is not RecordState.EXISTING or record.restore_progress is None:
         return False
 
-    # With unchanged progress, only a restore that is taking its final snapshot may start another attempt.
-    is_saving = record.restore_progress.phase is Phase.SAVING
-    if not is_saving and record.restore_progress == previous.restore_progress:
-        return False
+    is_taking_final_snapshot = record.restore_progress.phase is Phase.SAVING
+    if not is_taking_final_snapshot and record.restore_progress == previous.restore_progress:
+        return False  # even if ``saving`` changes, that snapshot is not for the restore
     return replace(record, restore_progress=previous.restore_progress, saving=previous.saving) == previous
 
 
 def _check_record(view: View, record: ClusterRecord) -> None:
-    """Check that the record lists exactly etcd's members, unless it retires the cluster or notes terminations."""
+    """Check that the new record lists exactly etcd's members.
+
+    Two kinds of record have their own checks instead: one that shuts the cluster down for good (RETIRED), and one that
+    adds terminated instances while there is no quorum.
+    """
     if record.state is RecordState.RETIRED:
         _check_retiring(view, record)
         return
@@ -214,6 +222,7 @@ def _check_record(view: View, record: ClusterRecord) -> None:
     previous = view.stored.record
     membership = read_membership(view, record.cluster_id) if record.cluster_id else None
     if membership is None and previous:
+        # If etcd has no learners, adding a voter can suspend the quorum until that voter has started.
         membership = read_unstarted_voter(view, previous)
         if membership is None and record.terminated_since and record.members == previous.members:
             _check_noted_terminations(view, previous, record)
@@ -223,7 +232,7 @@ def _check_record(view: View, record: ClusterRecord) -> None:
 
     recorded_ids = {member.member_id for member in record.members}
     listed_ids = {member.member_id for member in membership.members}
-    _require(recorded_ids == listed_ids, 7, "the record would differ from the member list")
+    _require(recorded_ids == listed_ids, 7, "the members in the record would differ from etcd's member list")
 
 
 def _check_noted_terminations(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
@@ -234,29 +243,30 @@ def _check_noted_terminations(view: View, previous: ClusterRecord, record: Clust
 
 
 def _check_retiring(view: View, record: ClusterRecord) -> None:
-    """Check that a running cluster is retired only if its instances are leaving and no needed data is lost."""
+    """Check a record that shuts a cluster down for good: its instances must be leaving, and no needed data is lost."""
     previous = view.stored.record
     if previous is None or record.members != previous.members:
-        raise InvariantViolationError("INV-7: retiring the record would change its members")
+        raise InvariantViolationError("INV-7: the record that shuts the cluster down would change its members")
     if previous.state is not RecordState.EXISTING or view.group.is_deleting:
         return  # the record has no formed cluster, or the group is being deleted with all data
     if record.restore_progress and record.restore_progress.phase is Phase.REPLACING:
         _check_replacing(view, previous, record)
-        return
+        return  # the restore terminates the instances itself, so they need not be leaving yet
 
     for member in previous.members:
         is_departing = member.instance in previous.terminated_since or _is_leaving_or_terminated(view, member.instance)
-        _require(is_departing, 1, f"the cluster would be retired, but its instance {member.instance} is not leaving")
+        _require(is_departing, 1, f"the cluster would be shut down, but {member.instance} is not leaving")
 
     is_requested_restore = record.restore is not None and record.restore == view.stored.restore
     is_other_group = previous.group_arn != view.group.arn
     if is_requested_restore or is_other_group or discards_data(view):
         return  # the next cluster does not need this cluster's data
-    # Only the automatic restore of a lost cluster changes recovered_at.
-    if record.recovered_at == previous.recovered_at:
-        _check_saved(view, previous, record)
+
+    is_automatic_restore = record.recovered_at != previous.recovered_at
+    if is_automatic_restore:
+        _check_automatic_restore(view, previous, record)
     else:
-        _check_recovery(view, previous, record)
+        _check_final_snapshot(view, previous, record)
 
 
 def _is_leaving_or_terminated(view: View, instance_id: InstanceId | None) -> bool:
@@ -267,7 +277,7 @@ def _is_leaving_or_terminated(view: View, instance_id: InstanceId | None) -> boo
 
 
 def _check_replacing(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
-    """Check that a restore uses the requested snapshot, and retires the cluster only after its final snapshot.
+    """Check that a restore uses the requested snapshot, and shuts the old cluster down only after its final snapshot.
 
     No final snapshot is needed if no instance can have data, or if the operator has accepted the loss.
     """
@@ -278,7 +288,7 @@ def _check_replacing(view: View, previous: ClusterRecord, record: ClusterRecord)
 
     restore = record.restore
     is_requested = restore is not None and restore.key == request.key and restore.version == request.version
-    _require(is_requested, 12, "the next cluster would not have the requested snapshot")
+    _require(is_requested, 12, "the new cluster would not start from the requested snapshot")
 
     may_have_data = view.answering() or any(
         can_have_data(instance) and not instance.ec2_state.is_ending for instance in view.group.instances
@@ -287,7 +297,8 @@ def _check_replacing(view: View, previous: ClusterRecord, record: ClusterRecord)
         return
 
     snapshot = view.stored.final_snapshot
-    if snapshot is None or not snapshot.key or snapshot.attempt != previous.saving:
+    current_attempt = previous.saving
+    if snapshot is None or not snapshot.key or snapshot.attempt != current_attempt:
         raise InvariantViolationError("INV-12: the cluster has no final snapshot")
 
     membership = read_membership(view, previous.cluster_id) if previous.cluster_id is not None else None
@@ -297,8 +308,12 @@ def _check_replacing(view: View, previous: ClusterRecord, record: ClusterRecord)
         _require(is_unchanged, 12, "etcd may have accepted writes after its final snapshot")
 
 
-def _check_recovery(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
-    """Check an automatic restore: no instance can have newer data than the snapshot that the retired record names."""
+def _check_automatic_restore(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
+    """Check the automatic restore of a cluster that has lost all its instances.
+
+    No instance may still have data, the previous automatic restore must be at least a day old, and the record must name
+    the snapshot that the backup function has selected for this restore.
+    """
     has_other_instances = any(
         instance.instance_id not in previous.terminated_since and can_have_data(instance)
         for instance in view.group.instances
@@ -310,6 +325,7 @@ def _check_recovery(view: View, previous: ClusterRecord, record: ClusterRecord) 
     is_allowed_again = interval_s >= MIN_RECOVERY_INTERVAL.total_seconds()
     _require(is_allowed_again, 11, "the previous automatic restore was less than a day ago")
 
+    # An attempt is identified by its start time, which is also stored as saving, requested_at and recovered_at.
     restore = record.restore
     snapshot = view.stored.final_snapshot
     is_reported_snapshot = (
@@ -321,8 +337,8 @@ def _check_recovery(view: View, previous: ClusterRecord, record: ClusterRecord) 
     _require(is_reported_snapshot and is_current_attempt, 11, "the record would not name the newest snapshot")
 
 
-def _check_saved(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
-    """Check that the retired record names the cluster's final snapshot, and that nothing was written after it.
+def _check_final_snapshot(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
+    """Check that the next cluster would start from this cluster's final snapshot, and that no write came after it.
 
     A cluster that was never written to, and so is still at revision 1, needs no snapshot.
     """
@@ -334,8 +350,9 @@ def _check_saved(view: View, previous: ClusterRecord, record: ClusterRecord) -> 
         return
 
     snapshot = view.stored.final_snapshot
-    expected = (previous.saving, restore.key, restore.version)
-    if snapshot is None or not previous.saving or (snapshot.attempt, snapshot.key, snapshot.version) != expected:
+    current_attempt = previous.saving  # 0 if no final snapshot was requested
+    expected = (current_attempt, restore.key, restore.version)
+    if snapshot is None or not current_attempt or (snapshot.attempt, snapshot.key, snapshot.version) != expected:
         raise InvariantViolationError("INV-9: the record would not name the cluster's final snapshot")
     _require(_is_unchanged_since(membership, snapshot), 9, "etcd may have accepted writes after its final snapshot")
 
@@ -372,9 +389,9 @@ def _allows_another_voter(membership: Membership) -> bool:
 
 def _check_addition(membership: Membership, change: actions.AddMember) -> None:
     """Check that one member joins at a time, in the right role, and without risk to the quorum."""
-    unfinished = [member for member in membership.members if member.is_learner or not member.is_started]
-    # A healthy voter has finished joining, even if it has not published its name yet.
-    _require(all(member.member_id in membership.healthy for member in unfinished), 3, "another member is joining")
+    maybe_joining = [member for member in membership.members if member.is_learner or not member.is_started]
+    # etcd lists a member as unstarted until it has published its name. A healthy voter has joined even before that.
+    _require(all(member.member_id in membership.healthy for member in maybe_joining), 3, "another member is joining")
     _require(membership.of(change.instance_id) is None, 3, "the instance already has a member")
 
     has_right_role = change.as_learner == membership.supports_learners
@@ -396,9 +413,9 @@ def _check_removal(view: View, membership: Membership, change: actions.RemoveMem
     if member is None:
         raise InvariantViolationError("INV-4: the member to remove is not in the member list")
 
-    # Removing a member that is gone, or a learner once the voters agree, cannot lose the correct data.
-    owner = membership.owners[member.member_id]
-    is_terminated = owner is not None and view.group.ec2_state(owner).is_ending
+    # Removing a member that is gone, or a learner if all voters have the same data, cannot lose the correct data.
+    instance_id = membership.owners[member.member_id]
+    is_terminated = instance_id is not None and view.group.ec2_state(instance_id).is_ending
     is_gone = is_terminated and member.member_id not in membership.answering
     is_expendable_learner = member.is_learner and have_same_data(membership)
     if not is_gone and not is_expendable_learner:
@@ -413,11 +430,11 @@ def _check_removal(view: View, membership: Membership, change: actions.RemoveMem
     if member.is_learner or not (member.is_started or is_healthy):
         return  # a member that is still joining may be removed even if its instance stays
 
-    instance = view.group.find(owner)
+    instance = view.group.find(instance_id)
     is_leaving = instance is not None and view.is_leaving(instance)
     is_serving = is_healthy and not _has_corruption_alarm(membership)
-    # instance.is_healthy is Auto Scaling's flag, not etcd's health. If it is false, the instance is replaced.
-    is_being_replaced = instance is not None and not instance.is_healthy and not is_serving
+    is_unhealthy_in_auto_scaling = instance is not None and not instance.is_healthy
+    is_being_replaced = is_unhealthy_in_auto_scaling and not is_serving
     _require(is_leaving or is_gone or is_being_replaced, 4, "the voter's instance is neither leaving nor gone")
 
 
@@ -444,8 +461,9 @@ def _check_termination(view: View, action: actions.CompleteLifecycleAction) -> N
     is_recorded = any(member.instance == action.instance_id for member in record.members)
     instance = view.group.find(action.instance_id)
     if record.state is RecordState.NEW:
-        _require(not is_recorded, 5, "the instance is an initial member")
+        _require(not is_recorded, 5, "the instance is a member of a cluster that is still forming")
     elif instance is not None and instance.lifecycle in POOL:
+        # The instance is in the warm pool, so only the record is checked, and no quorum is needed.
         _require(not is_recorded, 5, "the instance's member is still in the record")
     else:
         member = _require_quorum(view).of(action.instance_id)

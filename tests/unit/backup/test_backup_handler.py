@@ -456,7 +456,7 @@ def test_the_restore_test_needs_etcd_if_the_function_has_enough_memory(backup):
     assert "need more memory" in backup.invoke({"drill": True})["skipped"][0]
 
     backup.context.memory_limit_in_mb = "512"
-    with pytest.raises(CannotRunError, match="no archive of the cluster's etcd"):
+    with pytest.raises(CannotRunError, match="no URL from which to download the cluster's etcd"):
         backup.invoke({"drill": True})
 
 

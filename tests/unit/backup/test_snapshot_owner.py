@@ -206,4 +206,4 @@ def test_a_check_compares_the_snapshots_users_with_the_declared_clients():
 
     parts.inspector.clients = Mock(side_effect=AwsError("Throttling"))
     assert "users" not in check()
-    assert check()["skipped"] == ["Its users were not compared with the clients: Throttling"]
+    assert check()["skipped"] == ["The snapshot's etcd users were not compared with the declared clients: Throttling"]

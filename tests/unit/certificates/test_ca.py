@@ -155,8 +155,8 @@ def of_ed25519() -> str:
 @pytest.mark.parametrize(
     ("text", "problem"),
     [
-        ("", "cannot be read, expected PEM"),
-        (of_version(1), "cannot be read, expected PEM: InvalidVersion"),
+        ("", "not valid PEM"),
+        (of_version(1), "is malformed .InvalidVersion"),
         ("-----BEGIN CERTIFICATE REQUEST-----\nAAAA\n-----END CERTIFICATE REQUEST-----\n", "cannot be read"),
         (pem(CA.certificate), "cannot be read"),
         ("x" * 16385, "16385 characters, expected at most 16384"),

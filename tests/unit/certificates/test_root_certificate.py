@@ -53,7 +53,7 @@ def test_each_function_of_a_stack_that_manages_users_gets_a_root_certificate(req
     ids=["a client", "no managed users", "settings of 0.3.0"],
 )
 def test_no_other_caller_gets_a_root_certificate(request_root, role, settings):
-    with pytest.raises(RefusedError, match="no certificate for root"):
+    with pytest.raises(RefusedError, match="may not have a certificate for the etcd user root"):
         request_root(role, settings)
 
 

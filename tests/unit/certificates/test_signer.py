@@ -46,16 +46,16 @@ def test_clocks_may_differ_by_five_minutes(skew: timedelta) -> None:
     ("proof", "reason"),
     [
         ("", "missing"),
-        ("hello", "not the query of a signed request"),
-        (query() + "&Action=GetCallerIdentity", "not the query of a signed request"),  # one more field
+        ("hello", "not the query string of a presigned"),
+        (query() + "&Action=GetCallerIdentity", "not the query string of a presigned"),  # one more field
         (query({name: value for name, value in FIELDS.items() if name != "Version"}) + "&Action=x", "repeated field"),
         (query({name: value for name, value in FIELDS.items() if name != "Version"}), "missing"),
         (query().replace("Action=", "action="), "unknown"),
         (query({name: value for name, value in FIELDS.items() if "Token" not in name}), "do not belong to a role"),
         (query(Action="AssumeRole"), "not a GetCallerIdentity request"),
         (query(X_Amz_SignedHeaders="host"), "not a GetCallerIdentity request with the signed header"),
-        (query(X_Amz_Date="now"), "not the query of a signed request"),
-        (query(X_Amz_Date="²0261217T090000Z"), "not the query of a signed request"),
+        (query(X_Amz_Date="now"), "not the query string of a presigned"),
+        (query(X_Amz_Date="²0261217T090000Z"), "not the query string of a presigned"),
     ],
 )
 def test_any_other_request_is_refused(proof: str, reason: str) -> None:

@@ -58,9 +58,9 @@ def test_a_nested_event_starts_a_run():
 
 @pytest.mark.parametrize("proof", ["a" * 20_000, "\ud800"], ids=["long", "surrogate"])
 def test_the_signer_refuses_an_oversized_proof_and_a_list(proof):
-    with pytest.raises(RefusedError, match="at most 16384 of ASCII"):
+    with pytest.raises(RefusedError, match=r"too long or not ASCII.* at most 16384"):
         checked_query(proof, datetime(2026, 12, 17, tzinfo=UTC))
-    with pytest.raises(RefusedError, match="not an object"):
+    with pytest.raises(RefusedError, match="not a JSON object"):
         Signer.issue(Mock(), [proof])
 
 

@@ -113,7 +113,7 @@ def test_a_deleted_group_is_logged_and_counted(function: Function) -> None:
     function.runs()
 
     assert function.published() == {"RunsCompleted": 1, "ReconcileErrors": 1}
-    (line,) = function.lines("there is no group to manage")
+    (line,) = function.lines("the Auto Scaling group does not exist")
     assert line["level"] == "WARNING"
 
 

@@ -45,7 +45,7 @@ class DnsSync:
         self._schemes = schemes
         self._port = port
         self._clock = clock
-        self._may_begin = may_begin
+        self._may_create_records = may_begin
         self._written: tuple[ResourceRecordSetTypeDef, ...] | None = None  # None after a failed call
         self._next_sync_at = float("-inf")
         self._error: ClusterError | None = None
@@ -70,11 +70,12 @@ class DnsSync:
         if not has_changed and now < self._next_sync_at:
             return
 
-        # This state remains if the call fails.
+        # Assume failure, so that an exception below leads to a retry after a pause.
         self._written = None
         self._next_sync_at = now + _RETRY_S
         try:
-            is_written = write_records(self._route53, self._domain, records, only_update=not self._may_begin(view))
+            only_update = not self._may_create_records(view)
+            is_written = write_records(self._route53, self._domain, records, only_update=only_update)
         except ClusterError as error:
             self._error = error
             raise
@@ -84,4 +85,4 @@ class DnsSync:
             self._written = records
             self._next_sync_at = now + _READ_AGAIN_S
         else:
-            self._next_sync_at = now  # the cluster may not get its records yet, so check again without delay
+            self._next_sync_at = now  # creating the first records is not allowed yet, so try again without delay

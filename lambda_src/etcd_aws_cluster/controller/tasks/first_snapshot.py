@@ -27,13 +27,13 @@ class FirstSnapshot:
     _previous: ClusterRecord | None = None
 
     def run(self, view: View) -> None:
-        """Request the snapshot if a cluster has formed since the previous call."""
+        """Request a snapshot if a new cluster has replaced an earlier one since the previous call."""
         record = view.stored.record
         if record is None:
             return
         is_due = self._previous is not None and _has_replaced(self._previous, record)
         if is_due and not self.may_begin(view):
-            return  # the previous record is kept, so the snapshot is still due in the next call
+            return  # etcd's users are not set up yet. _previous is kept, so the snapshot is still due in the next call
 
         self._previous = record
         if is_due:

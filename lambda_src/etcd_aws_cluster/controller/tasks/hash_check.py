@@ -20,17 +20,17 @@ class HashCheck:
     """
 
     def __init__(self, etcd: EtcdApi) -> None:
-        self.same_data: dict[MemberId, str] = {}
+        self.same_data: dict[MemberId, str] = {}  # the result of compare(), which the planner copies into the record
         self._etcd = etcd
         # Both are keyed by endpoint.
         self._first_of_lineage: dict[str, MemberMetrics] = {}
         self._latest: Mapping[str, MemberMetrics] = {}
 
     def compare(self, view: View, metrics: Mapping[str, MemberMetrics]) -> None:
-        """Compare the voters' checksums, unless their current lineages are already known to have the same data.
+        """Compare the voters' checksums. If they match, put each voter's lineage into ``same_data``, for the record.
 
-        A lineage is an ID that changes when a member restarts or receives a copy of the leader's database. If the
-        checksums match, the lineages are stored in ``same_data``.
+        A lineage is an ID that changes when a member restarts or receives a copy of the leader's database. After a
+        match, the checksums are compared again only when a lineage has changed.
         """
         previous = self._latest
         self._latest = metrics
@@ -45,7 +45,8 @@ class HashCheck:
             return  # the result is waiting to be recorded
 
         self.same_data.clear()
-        if voters and lineages.keys() == voters and self._checksums_match(metrics, previous):
+        has_all_voters = bool(voters) and lineages.keys() == voters
+        if has_all_voters and self._checksums_match(metrics, previous):
             self.same_data.update(lineages)
 
     def _track_lineages(self, metrics: Mapping[str, MemberMetrics]) -> None:
@@ -72,9 +73,10 @@ class HashCheck:
         return len(checksums) == 1
 
     def _has_checksum(self, endpoint: str, current: MemberMetrics, previous: MemberMetrics | None) -> bool:
-        """Whether the member has finished a compaction since its first reading, and begun none since the previous one.
+        """Whether the member has a checksum of its latest compaction, which etcd computes while it compacts.
 
-        The first reading is the earliest one since the member last restarted or received a database copy.
+        The member must have finished a compaction since it last restarted or received a database copy, and must not
+        have begun another since the previous reading of its metrics.
         """
         first = self._first_of_lineage[endpoint]
         has_compacted = current.compact_revision > first.compact_revision and current.compactions > first.compactions
@@ -83,7 +85,7 @@ class HashCheck:
 
 
 def _lineages_and_voters(view: View, metrics: Mapping[str, MemberMetrics]) -> tuple[dict[MemberId, str], set[MemberId]]:
-    """Return the lineage of each member that remembers checksums, and all voters that those members know of.
+    """Return each member's lineage, and the voters that the members list. Skip etcd releases that keep no checksums.
 
     A lineage is an ID that changes when a member restarts or receives a copy of the leader's database.
     """

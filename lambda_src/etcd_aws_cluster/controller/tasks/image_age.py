@@ -35,10 +35,10 @@ class ImageAge:
 
         if view.observed_at - self._read_at >= _READ_AGAIN_S:
             self._read_at = view.observed_at
-            self._image = None
+            self._image = None  # so that no outdated age is published if the read fails
             try:
                 self._image = self._read(instance_ids)
-            except AwsError as error:  # not counted as an error, because a reminder must not make a cluster unhealthy
+            except AwsError as error:  # only logged: the age is a reminder to patch, and must not affect the health
                 logger.warning("the image's age is unknown", extra={"error": str(error)})
 
         if not self._image or not self._image["created_at"]:

@@ -24,9 +24,10 @@ class MetricsReader:
         self._run_began_at = 0.0
 
     def run(self, view: View) -> None:
-        """Read the metrics, unless they have already been read in this run."""
+        """Read the healthy voters' metrics and pass them to each consumer, at most once per run of the controller."""
         run_began_at = view.observed_at - view.run_age_s
-        if run_began_at - self._run_began_at < _CLOCK_TOLERANCE_S:
+        is_same_run = run_began_at - self._run_began_at < _CLOCK_TOLERANCE_S
+        if is_same_run:
             return
         self._run_began_at = run_began_at
 

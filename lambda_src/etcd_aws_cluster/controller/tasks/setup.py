@@ -56,7 +56,10 @@ class SetupReporter:
         self._read_due = -math.inf
 
     def run(self, view: View) -> None:
-        """Store the report if it has changed. From time to time, also repair a stored report that was overwritten."""
+        """Store the report of what remains to be set up, if it has changed.
+
+        From time to time, also read the stored report, and repair it if it was overwritten.
+        """
         generation = _generation_to_set_up(view)
         if generation is None:
             return
@@ -73,7 +76,7 @@ class SetupReporter:
         self._read_due = view.observed_at + _READ_AGAIN_S
 
     def is_unfinished(self, view: View) -> bool:
-        """Whether the run should continue, so that the clients of a new cluster need not wait for the next run."""
+        """Whether a new cluster is still being set up. The run then continues, so that clients can connect sooner."""
         record = view.stored.record
         generation = _generation_to_set_up(view)
         if record is None or generation is None:
@@ -82,7 +85,7 @@ class SetupReporter:
             return False
 
         if self._written is None:
-            return True
+            return True  # no report on the setup has been written yet
         reported_generation, report = self._written
         if reported_generation != generation:
             return True
@@ -100,7 +103,10 @@ def _build_report(missing: Sequence[Missing]) -> SetupReport:
 
 
 def _generation_to_set_up(view: View) -> int | None:
-    """Return the cluster's generation, or None while the tasks cannot work and their findings would be outdated."""
+    """Return the cluster's generation, or None while its users and DNS records cannot be set up.
+
+    That is the case without a cluster or a quorum, during a final snapshot (``record.saving``), and during a pause.
+    """
     record = view.stored.record
     if record is None or record.state is not RecordState.EXISTING or record.saving or view.is_paused:
         return None

@@ -78,7 +78,9 @@ class UserSync:
         return Missing(pending=pending, problems=self._problems)
 
     def run(self, view: View) -> None:
-        """Sync the users through a healthy voter. If etcd rejects the functions' own user, recover that user as root.
+        """Make etcd's users match the declared clients, through a healthy voter.
+
+        If etcd rejects the Lambda functions' own user, log in as root and repair that user.
 
         Raises:
             UserError: Some users could not be set up. All the others have been.
@@ -92,13 +94,14 @@ class UserSync:
         voters = _voter_statuses(view, record)
         healthy_voter = next((voter for voter in voters if voter.is_linearizable), None)
         may_change = not (view.is_paused or record.saving)  # saving is set while a final snapshot is being taken
-        takes_over = _users_to_take_over(view)
+        takes_over = _users_to_take_over(view)  # restored users that declared clients of the same name may replace
 
         if healthy_voter:
             try:
                 self._sync(healthy_voter, record.generation, takes_over, may_change=may_change)
             except EtcdError as error:
-                if not (self.as_root and _is_locked_out(error.message)):
+                can_repair_as_root = self.as_root is not None and _is_locked_out(error.message)
+                if not can_repair_as_root:
                     raise
             else:
                 return
@@ -125,8 +128,8 @@ class UserSync:
         state = (member.cluster_id, users_revision)
 
         if may_change and (state != self._compared_state or self.clock.monotonic() >= self._next_comparison_at):
-            self._next_comparison_at = self.clock.monotonic() + _RETRY_S
-            # This is the state before the changes. So any change triggers one more comparison, which also catches
+            self._next_comparison_at = self.clock.monotonic() + _RETRY_S  # postponed below if everything succeeds
+            # Remember the state from before our own changes. They then trigger one more comparison, which also catches
             # what somebody else has changed in the meantime.
             self._compared_state = state
             self._is_applied = self._apply(UserApi(self.etcd, member.endpoint), takes_over)
@@ -136,7 +139,7 @@ class UserSync:
             elif not (self._problems or self._failures):
                 self._next_comparison_at = self.clock.monotonic() + _COMPARE_AGAIN_S
 
-        is_auth_enabled = users_revision > 0  # the revision is negated while authentication is disabled
+        is_auth_enabled = users_revision > 0  # our client negates the revision while authentication is disabled
         self._generation_with_auth = generation if is_auth_enabled else None
         if self.auth:
             self.telemetry.gauge(Metric.AUTHENTICATION_DISABLED, not is_auth_enabled)
@@ -161,6 +164,7 @@ class UserSync:
                 failures[call.user] = _describe_failure(call, error)
 
         # These calls set a password. Each is needed only if etcd rejects the password that is in the user's secret.
+        # They are all skipped if the functions' own user could not be set up.
         for call in plan.if_refused:
             if self.clock.monotonic() > deadline:
                 return False
@@ -173,7 +177,7 @@ class UserSync:
 
         self._problems = plan.problems
         self._failures = list(failures.values())
-        self._checked_passwords = set()
+        self._checked_passwords = set()  # this pass is complete, so the next one checks all passwords again
         return True
 
     def _update_password(self, api: UserApi, call: Call) -> None:
@@ -190,13 +194,19 @@ class UserSync:
     def _recover(
         self, endpoint: str, generation: int, takes_over: Collection[str], as_root: Callable[[], ssl.SSLContext]
     ) -> None:
-        """Log in as root with a certificate, and set up the functions' user again. Attempts are ``_RETRY_S`` apart."""
+        """Log in as root with a certificate, and repair the etcd user of the cluster's Lambda functions.
+
+        Do nothing if the previous attempt was less than ``_RETRY_S`` ago.
+
+        Args:
+            takes_over: The existing users that the operator has allowed to be replaced.
+        """
         last_attempt_at = self._recovered_at.get(generation, -math.inf)
         if self.clock.monotonic() < last_attempt_at + _RETRY_S:
             return
         self._recovered_at = {generation: self.clock.monotonic()}
 
-        logger.warning("etcd refuses the functions' user, so a certificate for root is used", extra={"at": endpoint})
+        logger.warning("etcd rejects the Lambda functions' etcd user, so root repairs it", extra={"at": endpoint})
         api = RootApi(endpoint, as_root())
         plan = plan_recovery(api.read(), takes_over)
         if plan.problems:
@@ -233,7 +243,11 @@ def _describe_failure(call: Call, error: ClusterError) -> str:
 
 
 def _users_to_take_over(view: View) -> Collection[str]:
-    """Return the users that declared clients may replace, as the operator agreed when restoring this cluster."""
+    """Return the users from a restored snapshot that declared clients of the same name may replace.
+
+    The operator agreed to that in the restore request. The consent holds only for the cluster that this restore has
+    formed, and only for a limited time.
+    """
     record = view.stored.record
     request = view.stored.restore_request
     if record is None or record.restore_progress is None or request is None:
