@@ -326,7 +326,14 @@ def test_nothing_is_stored_while_nothing_changes_and_verification_waits_for_the_
 @pytest.mark.parametrize(
     ("old", "new", "reason"),
     [
-        (b64encode(b"right"), b64encode(b"wrong"), "keys that differ: 1, the last of them written in revision 2"),
+        (
+            b64encode(b"right"),
+            b64encode(b"wrong"),
+            (
+                "keys that differ: 1, comparing the snapshot with the previous snapshot plus the stored changes. "
+                "The newest of these keys was written in revision 2"
+            ),
+        ),
         (b'"mod_revision":"2"', b'"mod_revision":"1"', "from revision 1 to 3"),
         (b"}]}", b"", "is damaged"),
     ],

@@ -118,7 +118,10 @@ def test_a_snapshot_that_only_etcd_refuses_is_refused(cluster):
 
 def test_etcd_has_to_find_as_many_keys_as_the_file_has(cluster, monkeypatch):
     monkeypatch.setattr(Database, "read_all", lambda _self: Size(entries=101, keys=101))
-    assert "etcd finds 100 keys in it, and its file has 101" in inspector(cluster).stored(cluster.snapshot()).problem
+    assert (
+        "etcd finds 100 keys in it after a trial restore, but the snapshot file contains 101"
+        in inspector(cluster).stored(cluster.snapshot()).problem
+    )
 
 
 def test_the_version_is_read_from_the_file_and_not_from_its_metadata(cluster):
@@ -199,7 +202,7 @@ def test_a_function_with_less_memory_allows_itself_more_time(cluster, monkeypatc
     monkeypatch.setattr("etcd_aws_cluster.backup.inspection._BYTES_A_SECOND", snapshot["bytes"] / 10**6)
     cluster.backups.deadline = time.monotonic() + 1.5 * 10**6
     assert not inspector(cluster, memory_bytes=1024**3).stored(snapshot).skipped
-    assert "no time" in inspector(cluster, memory_bytes=512 * 1024**2).stored(snapshot).skipped[0]
+    assert "time out" in inspector(cluster, memory_bytes=512 * 1024**2).stored(snapshot).skipped[0]
 
 
 def test_two_clusters_can_share_a_bucket(cluster, monkeypatch):

@@ -275,7 +275,7 @@ ALARMS: Mapping[str, Alarm] = {
     "DeadLetters": Alarm(
         # SQS publishes nothing for a queue that was empty for hours.
         Condition(None, missing="NOT_BREACHING"),
-        "Data is safe, but the controller failed several times to process a message. Its next run did the work.",
+        "Data is safe, but the controller repeatedly failed to process an event. Its next run did the work.",
         "Read the errors in the controller's log: `etcd-aws logs {cluster}`.",
         "the dead-letter queue is empty",
     ),
@@ -297,7 +297,7 @@ ALARMS: Mapping[str, Alarm] = {
     ),
     "BackupUnproven": Alarm(
         Condition(Metric.BACKUP_KEYS, "SampleCount", below=True, period_min=24 * 60, periods=2, missing="BREACHING"),
-        "Data is safe, but no snapshot has passed the restore test for two days.",
+        "Data is safe, but backups may be unusable: no restore test has passed for two days.",
         "Take a new snapshot: `etcd-aws backup {cluster}`.",
         "a snapshot has passed the daily restore test",
         needs=Feature.RESTORE_TEST,
@@ -342,9 +342,9 @@ DASHBOARD_ONLY = frozenset(Metric) - {alarm.condition.metric for alarm in ALARMS
 
 REASONS: Mapping[str, str] = {
     "QUORUM_LOST": "QuorumLost",
-    "QUORUM_AT_RISK": "Start the unreachable voter. If its instance is in service, it is replaced automatically.",
+    "QUORUM_AT_RISK": "Start the unreachable voter. If its instance is in service, the controller replaces it.",
     "CHANGE_FAILED": "Start etcd on the voter that is down, or terminate its instance.",
-    "LAST_VOTER": "Let a new instance launch, so that the last voter has a replacement.",
+    "LAST_VOTER": "Let Auto Scaling launch an instance to replace the last voter.",
     "RECORD_FULL": "Reduce the cluster's size.",
     "DATA_DIFFERS": "Corrupt",
     "DATA_NOT_SAVED": "DataNotSaved",

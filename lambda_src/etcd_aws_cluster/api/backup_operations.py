@@ -80,7 +80,8 @@ class InspectSnapshot:
     any_origin: bool = False
 
     def event(self) -> Event:
-        # No _or_list here: all releases support "check", and releases up to 0.2.0 would act on "list" instead.
+        # Unlike other events, this has no "list" key as a fallback for older functions. All releases support "check",
+        # and those up to 0.2.0 would act on "list" instead.
         return {"check": self.snapshot, "any_origin": self.any_origin}
 
 
@@ -168,7 +169,7 @@ class TakeSnapshotIfDue:
     has_nat: bool = False
 
     def event(self) -> Event:
-        if self.is_quick:
+        if self.is_quick:  # after a rollback, an older function must not take a snapshot every minute
             return _or_list(every_min=1, has_nat=self.has_nat)
         return {"every_min": 60, "has_nat": self.has_nat}
 

@@ -38,7 +38,7 @@ class Meta(NamedTuple):
 
     @property
     def database_bytes(self) -> int:
-        """The size of a snapshot without its checksum. A member's file has unused space after that."""
+        """The size of the database's pages. In a file, a checksum or unused space may follow them."""
         return self.pages * self.page_bytes
 
     def as_page(self, number: int) -> bytes:

@@ -56,7 +56,10 @@ class Client(NamedTuple):
 
 
 def clients_path(cluster_name: str) -> str:
-    """Return the path of the clients' parameters. It is outside the cluster's path, where operators may write."""
+    """Return the path of the clients' SSM parameters.
+
+    Operators may write below the cluster's own path, so these parameters are kept outside it.
+    """
     return f"/etcd-aws-clients/{cluster_name}"
 
 

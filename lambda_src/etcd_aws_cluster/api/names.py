@@ -29,7 +29,7 @@ def parameter_prefix(cluster_name: str) -> str:
 
 
 def ca_notes_prefix(cluster_name: str) -> str:
-    """Path of the parameters that record which generations of the CA have existed."""
+    """Path of the SSM parameters that record each CA that the cluster has had."""
     return f"{parameter_prefix(cluster_name)}/ca"
 
 
@@ -41,7 +41,7 @@ def member_log_group(cluster_name: str) -> str:
 def signer_name(cluster_name: str) -> str:
     """Name of the function that issues certificates.
 
-    The name is fixed, because resources that the function depends on must refer to it.
+    CloudFormation cannot generate the name: resources that the function depends on must refer to it.
     """
     return _function_name("signer", cluster_name)
 

@@ -105,7 +105,7 @@ def can_lose_deletions(version: str) -> bool:
 
 
 def can_recount_free_pages(version: str) -> bool:
-    """Whether an empty commit makes a member recount its free pages. Before 3.5, etcd skips empty commits."""
+    """Whether an empty commit makes etcd recount the free pages of its database. Before 3.5, it skips such commits."""
     minor = minor_of(version)
     return minor is not None and minor >= (3, 5)
 
@@ -134,7 +134,7 @@ def permissions_warning(version: str) -> str | None:
     if patch >= LIMITS_READS_SINCE.get(minor, 0):
         return None
     fixed_in = _format_release(minor, LIMITS_READS_SINCE[minor])
-    return f"etcd {version} lets a malicious user read keys outside its prefixes. That is fixed in {fixed_in}"
+    return f"etcd {version} lets a malicious user read keys outside its permitted prefixes. That is fixed in {fixed_in}"
 
 
 def remembers_checksums(version: str) -> bool:

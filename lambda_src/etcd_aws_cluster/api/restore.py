@@ -40,7 +40,7 @@ class AcceptedLoss(StrEnum):
 
     def includes(self, other: AcceptedLoss) -> bool:
         """Whether accepting this loss implies accepting the other loss."""
-        order = list(AcceptedLoss)
+        order = list(AcceptedLoss)  # defined from the smallest loss to the largest
         return order.index(self) >= order.index(other)
 
 
@@ -175,7 +175,7 @@ class RestoreProgress:
 
     @classmethod
     def from_record(cls, record: Mapping[str, Any]) -> Self | None:
-        """Read the progress from the record's JSON document. Return None if it has none.
+        """Read a restore's progress from the record's JSON document. Return None if the record has no restore.
 
         Raises:
             KeyError, TypeError, ValueError: A field is missing or invalid.

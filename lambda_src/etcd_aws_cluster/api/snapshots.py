@@ -75,7 +75,7 @@ def one_per_hour(snapshots: Sequence[ListedSnapshot]) -> list[ListedSnapshot]:
     for snapshot in snapshots:
         if snapshot["key"] == HOURLY:
             hour = hour_of(snapshot)
-            # Within an hour, origins are read only until one of the cluster's own snapshots is found.
+            # After the hour's newest own snapshot, the origins were not read, so drop the rest of that hour.
             has_own_snapshot = (hour, "") in seen
             if (hour, snapshot["origin"]) in seen or has_own_snapshot:
                 continue
@@ -89,9 +89,10 @@ def choose(
 ) -> tuple[Snapshot, bool]:
     """Return the selected snapshot, and whether the operator has named exactly this one.
 
-    Without an exact match, this is the cluster's newest snapshot up to the selected time. A snapshot of replaced data
-    is chosen only by its exact time or by its name. A snapshot of another origin, which was not taken of this cluster,
-    is chosen only by its name.
+    Without an exact match, this is the cluster's newest snapshot up to the selected time, with two exceptions:
+
+    - A snapshot of data that a restore or a repair has replaced is chosen only by its exact time or its name.
+    - A snapshot that was not taken of this cluster is chosen only by its name.
 
     Args:
         snapshots: Sorted newest first.
@@ -119,21 +120,24 @@ def choose(
     if "until" in selection:
         message += " from before that time"
     if candidates:
-        message += f". To restore a snapshot of another origin, name it, such as {name_of(candidates[0])}"
+        message += (
+            ". To restore a snapshot that was imported or taken of another cluster, pass its name, such as "
+            f"{name_of(candidates[0])}"
+        )
     raise NoSuchSnapshotError(message)
 
 
 def _is_exact_match(snapshot: Snapshot, selection: Selection, is_own: Callable[[Snapshot], bool]) -> bool:
-    """Whether the selection has this snapshot's version or exact time.
+    """Whether the operator's selection names this snapshot, by its S3 version or by its exact time.
 
-    A snapshot that was not taken of this cluster matches only if the selection has its key too.
+    A snapshot that was not taken of this cluster matches only if the selection also names its S3 key.
     """
     key = selection.get("key")
     if key is not None and key != snapshot["key"]:
         return False
 
-    until = selection.get("until", math.inf)
-    if snapshot["version"] != selection.get("version") and seconds_of(snapshot) != until:
+    selected_time = selection.get("until")
+    if snapshot["version"] != selection.get("version") and seconds_of(snapshot) != selected_time:
         return False
     return bool(key) or is_own(snapshot)
 

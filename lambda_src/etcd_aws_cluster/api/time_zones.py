@@ -49,14 +49,15 @@ class TimeZone(NamedTuple):
 def read_time_zone(text: str) -> TimeZone | None:
     """Read a name such as Europe/Berlin, an abbreviation such as CET, or an offset. Return None for anything else."""
     unaliased = _ALIASES.get(text.upper(), text)
-    name = _iana_names().get(unaliased.lower())
+    iana_name = _iana_names().get(unaliased.lower())
 
     if text.upper() in _ABBREVIATIONS:
         region, hours = _ABBREVIATIONS[text.upper()]
-        # If IANA has a zone with this name, schedules use it. IANA's EST and MST have no daylight saving time.
-        return TimeZone(name or region, ZoneInfo(region), timedelta(hours=hours))
-    if name:
-        return TimeZone(name, ZoneInfo(name))
+        # Some abbreviations are IANA names too, and schedules keep such a name. The clock is always the region's,
+        # because IANA's EST and MST have no daylight saving time.
+        return TimeZone(name=iana_name or region, clock=ZoneInfo(region), stated_offset=timedelta(hours=hours))
+    if iana_name:
+        return TimeZone(name=iana_name, clock=ZoneInfo(iana_name))
     return _read_offset(text)
 
 
@@ -79,8 +80,8 @@ def _read_offset(text: str) -> TimeZone | None:
         name = f"Etc/GMT+{hours}"
 
     if minutes or name.lower() not in _iana_names():
-        return TimeZone(None, clock)
-    return TimeZone(name, clock)
+        return TimeZone(name=None, clock=clock)
+    return TimeZone(name=name, clock=clock)
 
 
 @functools.cache

@@ -9,8 +9,8 @@ _MANUAL = "docs/clients.md#clients-with-a-password"
 
 
 def password_clients(clients: Iterable[Client]) -> list[str]:
-    """Return the names of the clients that may log in with a password. A client without a user is named by its role."""
-    # A client without a user must log in with a password, because its certificate does not identify it.
+    """Return the etcd user of each client that may log in with a password, or its IAM role if it declares no user."""
+    # A client that declares no user has a certificate without a name, so only a password can identify it to etcd.
     return sorted({client.user or client.role for client in clients if client.has_password or not client.user})
 
 
@@ -23,7 +23,7 @@ def restart_notice(status: Status) -> str | None:
         return None
 
     clients = status.get("password_clients")
-    if clients is None:
+    if clients is None:  # the status does not name them
         return (
             "Clients that log in with a password may need a restart, because etcd can leave requests with an old "
             f"token unanswered ({_MANUAL})."
@@ -37,8 +37,8 @@ def restart_notice(status: Status) -> str | None:
 
 
 def _may_have_issued_tokens(status: Status) -> bool:
-    """Whether authentication is enabled or configured. If both are unknown, whether the cluster has users."""
+    """Whether etcd may have issued login tokens, because authentication is enabled in etcd or in the settings."""
     authentication = status.get("authentication", {"enabled": None, "setting": None})
     if authentication["enabled"] is None and authentication["setting"] is None:
-        return status["users"]
+        return status["users"]  # whether the cluster has users, which is the only remaining hint
     return bool(authentication["enabled"] or authentication["setting"])

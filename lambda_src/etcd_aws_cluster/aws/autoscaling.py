@@ -48,8 +48,8 @@ class AutoScalingInstanceGroup:
         self._ec2 = ec2
         self._name = name
         self._hook_names = hook_names
-        self._is_zone_disrupted = False
-        self._memory_bytes: dict[str, int] = {}
+        self._is_zone_disrupted = False  # whether EC2 failed for some zone in the last read
+        self._memory_bytes: dict[str, int] = {}  # a cache, by instance type
 
     def read(self, also: Collection[InstanceId]) -> Group:
         """Return the group, and EC2's state of the instances in ``also`` that the group does not list.
@@ -63,7 +63,8 @@ class AutoScalingInstanceGroup:
         group = self._describe_group()
         listed = {entry["InstanceId"]: entry for entry in self._all_instances(group)}
 
-        # The zone of an unlisted instance is unknown, so treat each such instance as a zone of its own.
+        # If necessary, EC2 is called once for each zone. The zone of an instance outside the group is unknown, so its
+        # ID stands in for the zone, which gives the instance a call of its own.
         zones: dict[str, str] = {instance_id: instance_id for instance_id in also}
         for instance_id, entry in listed.items():
             zones[instance_id] = entry["AvailabilityZone"]
@@ -90,7 +91,9 @@ class AutoScalingInstanceGroup:
         """
         listed = self._describe_group()["Instances"]
         if listed and not any("AvailabilityZoneId" in entry for entry in listed):
-            raise AwsError("DescribeAutoScalingGroups returned no zone IDs. They need botocore 1.42.90 or newer")
+            raise AwsError(
+                "DescribeAutoScalingGroups returned no zone IDs, which only botocore 1.42.90 and newer can read"
+            )
         return {InstanceId(entry["InstanceId"]) for entry in listed if entry.get("AvailabilityZoneId") == zone_id}
 
     def passes_status_checks(self, instance_id: InstanceId) -> bool:
@@ -141,9 +144,10 @@ class AutoScalingInstanceGroup:
         return _template(self._describe_group())
 
     def is_older_template(self, template: str, other: str) -> bool:
-        """Whether ``template`` was created no later than ``other``. True if EC2 does not report both times.
+        """Whether the launch template ``template`` was created no later than ``other``.
 
-        Both have the form ``ID:version``. Only the templates are compared, not their versions.
+        The arguments have the form ``ID:version``, and the versions are ignored. Callers use this to detect a rollback,
+        which must never be blocked, so the result is True if a creation time cannot be read.
         """
         template_id = template.partition(":")[0]
         other_id = other.partition(":")[0]
@@ -160,7 +164,7 @@ class AutoScalingInstanceGroup:
         return created_at[template_id] <= created_at[other_id]
 
     def interventions(self) -> GroupReport:
-        """Report manual changes to the group, its last launch error, and its instance refresh."""
+        """Report the group's suspended processes, protected instances, deletion, last launch error and refresh."""
         group = self._describe_group()
         refresh = self._active_refresh()
         launch_error = self._last_launch_error()
@@ -174,7 +178,7 @@ class AutoScalingInstanceGroup:
         }
 
     def lifecycle_actions(self) -> list[LifecycleAction]:
-        """Return every lifecycle action that may be waiting. This calls only Auto Scaling."""
+        """Return each instance that may be waiting in a lifecycle hook, with its transition. EC2 is not called."""
         return [
             (InstanceId(entry["InstanceId"]), transition)
             for entry in self._all_instances(self._describe_group())
@@ -232,9 +236,10 @@ class AutoScalingInstanceGroup:
             raise AwsError(f"{self._name}: the lifecycle hook {names} is missing, or its default result is not ABANDON")
 
     def _cancel_failing_refresh(self, failed_instance: InstanceId) -> None:
-        """Cancel an instance refresh if no instance with its launch template has become a member.
+        """After an instance has failed to join, cancel the instance refresh unless its launch template works.
 
-        AWS would keep retrying for an hour. After the cancellation, CloudFormation rolls back (decision 0016).
+        A template counts as working if an instance in service has it. Without the cancellation, AWS would keep retrying
+        for an hour. With it, CloudFormation rolls back (decision 0016).
         """
         instances = self._describe_group().get("Instances", [])
         working_templates = {_template(entry) for entry in instances if entry["LifecycleState"] == "InService"}
@@ -409,6 +414,7 @@ def _template(resource: Mapping[str, object]) -> str:
 
 
 def _ec2_state(instance_id: str, described: _Described) -> Ec2State:
+    """Return an instance's state from EC2's descriptions, in which None means that EC2 does not know the instance."""
     if instance_id not in described:
         return Ec2State.UNKNOWN  # the call for its zone failed
 

@@ -30,7 +30,10 @@ class BackupFunction:
         self._start(TakeFinalSnapshot())
 
     def request_if_due(self) -> None:
-        """Start an extra hourly run, which takes a snapshot of any size if the cluster has none yet."""
+        """Request a snapshot if one is due, as it is in a cluster that has none yet.
+
+        This requests the hourly kind of run, because the kind that starts every minute skips large databases.
+        """
         self._start(TakeSnapshotIfDue(is_quick=False))
 
     def _start(self, operation: Operation) -> None:

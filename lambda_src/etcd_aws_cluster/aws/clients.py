@@ -22,8 +22,8 @@ def read_clients(ssm: SSMClient, cluster_name: str, ids: str) -> Sequence[Client
     """Return all declared clients.
 
     Args:
-        ids: The last parts of the parameters' names, separated by commas. A changed client gets a new ID, and the IDs
-            are in the function's environment. So a deployment or a rollback switches all clients at once.
+        ids: The clients' IDs from the function's environment, separated by commas. Each names an SSM parameter. A
+            changed client gets a new ID, so a deployment or a rollback switches all clients at once.
 
     Raises:
         AwsError: A client cannot be read. A partial list would make the controller delete the missing client's user.
@@ -40,5 +40,8 @@ def read_clients(ssm: SSMClient, cluster_name: str, ids: str) -> Sequence[Client
 
     missing = [name for name in names if name not in values]
     if missing:
-        raise AwsError(f"the parameter {missing[0]} is missing. See docs/change-a-setting.md#undo-manual-changes")
+        raise AwsError(
+            f"the parameter {missing[0]}, which defines a client, is missing. See "
+            "docs/change-a-setting.md#undo-manual-changes"
+        )
     return [from_known(Client, json.loads(values[name])) for name in names]

@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 def oldest_image(ec2: EC2Client, ssm: SSMClient, instances: Sequence[str], parameter: str) -> ImageReport | None:
     """Report the oldest image that the instances run, and any newer published image. None if there are no instances.
 
+    A deregistered image counts as the oldest.
+
     Args:
         parameter: The SSM parameter with the ID of the publisher's newest image. Empty if there is no such parameter.
     """
@@ -32,7 +34,7 @@ def oldest_image(ec2: EC2Client, ssm: SSMClient, instances: Sequence[str], param
         images = ec2.describe_images(ImageIds=sorted(image_ids))["Images"]
     created_at = {image["ImageId"]: datetime.fromisoformat(image["CreationDate"]) for image in images}
 
-    # EC2 omits deregistered images, so their age is unknown. It is not an error while instances still run them.
+    # EC2 does not describe deregistered images, so their age is unknown.
     deregistered = running - created_at.keys()
     if deregistered:
         newer = "" if newest in running else newest

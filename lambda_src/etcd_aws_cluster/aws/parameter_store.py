@@ -38,10 +38,14 @@ class SsmRecordStore:
         self._ssm = ssm
         self._prefix = prefix
         self._record_name = self._name(Parameter.RECORD)
-        self._deleted_batch = 0
+        self._deleted_batch = 0  # the last batch of old generations that ``delete_old_generations`` has handled
 
     def read(self) -> Stored:
-        """Return the newest valid record, the plain member list, the final snapshot, and the operators' requests."""
+        """Return the newest valid record, the plain member list, the final snapshot, and the operators' requests.
+
+        ``restore`` is a restore request in the format of releases up to 0.4.0, and ``restore_request`` is one in the
+        current format. ``discard`` is an operator's temporary permission to lose the cluster's data.
+        """
         newest_record, initial_cluster, restore, pause, final_snapshot, discard, restore_request = self._read(
             Parameter.RECORD,
             Parameter.INITIAL_CLUSTER,
@@ -77,10 +81,10 @@ class SsmRecordStore:
         return replace(stored, record=record, has_stale_write=has_stale_write, discard_until=discard_until)
 
     def claim(self, record: ClusterRecord) -> ClusterRecord:
-        """Begin a generation with this record, and store it. Only the first claim of a generation counts (INV-1).
+        """Begin a generation with this record, unless another run has begun it first (INV-1).
 
-        A claim is a copy of the record in a parameter that can be created only once. The first claim is then written to
-        the record's own parameter. The call is safe to repeat after a failure, and continues where it stopped.
+        The runs compete to create one parameter, the generation's *claim*, which holds a copy of the winner's record.
+        That copy then becomes the stored record. The call is safe to repeat after a failure.
 
         Returns:
             The record that is now stored: this record, an earlier claim's record, or a later generation's record.
@@ -88,13 +92,14 @@ class SsmRecordStore:
         Raises:
             RecordError: The earlier claim or the stored record is invalid, or this generation ended long ago.
         """
-        # Old claims are deleted in batches of ten generations, except in batch 0. Once the next batch has its marker
-        # (the outcome of its first generation), this generation's claim may be gone, and could be made again.
+        # Old claims are deleted in batches of ten generations, except for batch 0. Without its claim, an old generation
+        # could begin a second time, so refuse it once a later batch exists.
         batch = _batch_of(record.generation)
-        if batch != 0 and self._get(self._marker(batch + 1)):
+        may_be_deleted = batch != 0 and self._get(self._first_outcome_of(batch + 1))
+        if may_be_deleted:
             raise RecordError(
-                f"the record asks for generation {record.generation} of the cluster, which ended long ago. If "
-                "this error repeats, run etcd-aws repair-record"
+                f"the controller's record is out of date: it would begin generation {record.generation} of "
+                "the cluster, which ended long ago. If this error repeats, run etcd-aws repair-record"
             )
 
         first_claim = self._create_once(f"{self._prefix}/generations/{record.generation}", record)
@@ -109,10 +114,10 @@ class SsmRecordStore:
         return self._write_over(stored, claimed.as_successor_of(stored))
 
     def conclude(self, record: ClusterRecord) -> ClusterRecord:
-        """Record the outcome of a generation's formation, and store it. Only the first outcome counts (INV-1).
+        """Store ``record`` as the outcome of an attempt to form a cluster. Only the first outcome counts (INV-1).
 
-        The outcome replaces only a record of the same generation that is still NEW. The call is safe to repeat after a
-        failure, and continues where it stopped.
+        The outcome goes into a parameter that can be created only once. It then replaces the stored record, if that
+        record is of the same generation and still NEW. The call is safe to repeat after a failure.
 
         Returns:
             The record that is now stored: this record, an earlier outcome's record, or a later record.
@@ -128,11 +133,10 @@ class SsmRecordStore:
         return self._write_over(stored, outcome)
 
     def delete_old_generations(self, record: ClusterRecord | None) -> None:
-        """Delete the parameters of the batch of generations that is two batches before the current one (decision 0009).
+        """Delete the parameters of old generations, in batches of ten generations (decision 0009).
 
-        A batch is ten generations. Each generation has two parameters: its claim, with which it began, and the outcome
-        of its formation. Batch 0 is never deleted. In later batches, the first generation's outcome stays, as a marker
-        that the batch has existed.
+        Each generation has two parameters: the record with which it began (its claim), and the outcome of its attempt
+        to form. These are kept: batch 0, the two newest batches, and the first outcome of every batch.
         """
         if record is None or record.state is not RecordState.EXISTING:
             return
@@ -140,9 +144,9 @@ class SsmRecordStore:
         if batch <= self._deleted_batch:
             return  # no batch after batch 0 is old enough, or this process has already handled the batch
 
-        # The markers stand in for the deleted parameters, so delete nothing unless both exist.
-        markers = self._marker(batch), self._marker(batch + 1)
-        if len(self._get(*markers)) == len(markers):
+        # Afterwards, only these two parameters show that the batch has existed and has ended. So both must exist.
+        first_outcomes = self._first_outcome_of(batch), self._first_outcome_of(batch + 1)
+        if len(self._get(*first_outcomes)) == len(first_outcomes):
             first_generation = batch * _BATCH + 1
             generations = range(first_generation, first_generation + _BATCH)
             claims = [f"{self._prefix}/generations/{generation}" for generation in generations]
@@ -156,13 +160,14 @@ class SsmRecordStore:
         """Write the record, and return it with its new version.
 
         Raises:
-            AwsError: The call failed, or this was a stale write.
+            AwsError: The call failed, or another writer has changed the record since it was read.
             RecordError: The record is too long.
         """
         version = self._overwrite(Parameter.RECORD, record.to_json())
         if _is_stale(record, version):
             raise AwsError(
-                f"PutParameter for {self._record_name} came too late: the record had changed since it was read"
+                f"PutParameter for {self._record_name} came too late and has no effect: another writer had "
+                "changed the record since it was read"
             )
         return replace(record, previous_version=version)
 
@@ -193,7 +198,7 @@ class SsmRecordStore:
         return document["since"], document["until"]
 
     def write_last_backup(self, snapshot: Snapshot) -> None:
-        """Store which snapshot is the newest, for the functions that may not read snapshots or their metadata."""
+        """Store which snapshot is the newest, for the Lambda functions that have no permission to read snapshots."""
         self._overwrite(Parameter.LAST_BACKUP, json.dumps(snapshot))
 
     def last_backup(self) -> Snapshot | None:
@@ -261,7 +266,7 @@ class SsmRecordStore:
         return stored
 
     def _write_over(self, stored: ClusterRecord, record: ClusterRecord) -> ClusterRecord:
-        """Write ``record`` as the direct successor of ``stored``."""
+        """Replace ``stored`` with ``record``. This fails if the parameter has changed since ``stored`` was read."""
         return self.write(replace(record, previous_version=stored.previous_version))
 
     def _newest_valid(self, newest: ParameterTypeDef) -> tuple[ClusterRecord, bool]:
@@ -275,8 +280,8 @@ class SsmRecordStore:
         while _is_stale(record, parameter["Version"]):
             if parameter["Version"] == 1:
                 raise RecordError(
-                    f"parameter {self._record_name}: the record claims to follow version "
-                    f"{record.previous_version}, but it is the parameter's first version"
+                    f"parameter {self._record_name} is invalid: its record claims to follow version "
+                    f"{record.previous_version}, but the parameter has no earlier version"
                 )
             parameter = self._get_required(f"{self._record_name}:{parameter['Version'] - 1}")
             record = _parse(parameter)
@@ -292,10 +297,10 @@ class SsmRecordStore:
             return True
         return False
 
-    def _marker(self, batch: int) -> str:
-        """Return the name of the parameter that shows that a batch of ten generations has existed.
+    def _first_outcome_of(self, batch: int) -> str:
+        """Return the name of the parameter with the outcome of the first generation in a batch of ten.
 
-        It is the outcome of the batch's first generation, which is never deleted.
+        This parameter is never deleted, so it shows that the batch has existed.
         """
         return f"{self._prefix}/generations/{batch * _BATCH + 1}/outcome"
 
@@ -327,22 +332,22 @@ class SsmRecordStore:
 
 
 def _batch_of(generation: int) -> int:
-    """Return a generation's batch. Generations 1 to 10 are in batch 0."""
+    """Return the number of a generation's batch, the group in which it is deleted. Generations 1 to 10 are batch 0."""
     return (generation - 1) // _BATCH
 
 
 def _is_stale(record: ClusterRecord, version: int) -> bool:
-    """Whether another write came between the version that the record's writer had read and the record's version.
+    """Whether the record, which is stored as ``version``, has overwritten a version that its writer had not read.
 
-    A record that was written by hand has no ``previous_version``, and is never stale.
+    ``previous_version`` is the version that the writer had read. A record written by hand has none, and is never stale.
     """
     return record.previous_version not in {None, version - 1}
 
 
 def _restore(parameter: ParameterTypeDef | None) -> Restore | None:
-    """Parse the restore request of a command up to 0.4.0.
+    """Parse a restore request in the format that ``etcd-aws`` wrote up to release 0.4.0.
 
-    An invalid request gets an empty key. If it were treated as no request, an empty cluster would form.
+    An invalid request is returned with an empty key, not as None. With None, an empty cluster would form.
     """
     if parameter is None:
         return None

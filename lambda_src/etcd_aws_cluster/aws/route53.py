@@ -94,7 +94,7 @@ def write_records(
     """Replace the cluster's DNS records with ``records`` in one atomic change. Other records in the zone stay.
 
     Args:
-        only_update: Change nothing, unless the zone already has a record for one of these instances.
+        only_update: Change nothing, unless the zone already has the record of at least one instance in ``records``.
 
     Returns:
         True if the zone now has the records; False if ``only_update`` prevented the change.
@@ -107,6 +107,7 @@ def write_records(
     desired = {_key(record): record for record in records}
 
     if only_update:
+        # The name of an instance's record begins with the instance's ID.
         common_labels = (name.partition(".")[0] for name, _ in existing.keys() & desired.keys())
         if not any(INSTANCE_ID.fullmatch(label) for label in common_labels):
             return False
@@ -134,12 +135,12 @@ def _check_owner(domain: Domain, existing: Mapping[_RecordKey, ResourceRecordSet
     txt_record = existing.get(_key(own_record))
     values = txt_record["ResourceRecords"] if txt_record else ()
 
-    # Convert the pre-release's format to the current one before comparing.
+    # Before the first release, the TXT record had an ARN. Convert that to account/region/cluster before comparing.
     owners = [{"Value": _OLD_OWNER.sub(r'"etcd-aws-cluster \2/\1/\3"', value["Value"])} for value in values]
     if owners != own_record["ResourceRecords"]:
         raise NameTakenError(
-            f"{domain.name} has records of another owner, so they were not changed: its TXT record is {owners}, "
-            f"expected {own_record['ResourceRecords']}"
+            f"the DNS records of {domain.name} belong to another owner, so they were not changed: the TXT "
+            f"record that names the owner is {owners}, expected {own_record['ResourceRecords']}"
         )
 
 

@@ -55,19 +55,21 @@ class BeforeChange:
     def _problem(self, event: Mapping[str, Any]) -> str | None:
         """Take the snapshot, and test an upgrade on it. Return why the deployment must fail, or None."""
         properties = event["ResourceProperties"]
-        if event["RequestType"] not in properties["On"]:  # the types of request that need a snapshot
+        request_types_with_snapshot = properties["On"]
+        if event["RequestType"] not in request_types_with_snapshot:
             return None
 
         # An attached group, which the stack did not create, installs its own etcd.
         is_upgrade = not self.settings.group_is_attached and _raises_etcd_version(event)
         try:
-            if is_upgrade:
+            if is_upgrade:  # a higher version can also be the rollback of a downgrade
                 is_upgrade = _all_run_older_etcd(self.versions(), properties["etcd_version"])
             snapshot = self.take()
         except Exception:
+            # Only upgrades and patches fail without a snapshot, so that a deletion or a rollback is never blocked.
             if is_upgrade or self._is_patch(properties, event.get("OldResourceProperties", {})):
                 raise
-            logger.exception("no snapshot before the change")
+            logger.exception("no snapshot could be taken, and the change to the stack continues without one")
             return None
 
         if not is_upgrade:
@@ -75,14 +77,18 @@ class BeforeChange:
         return self._test_new_etcd(properties["etcd_version"], cast("Snapshot", snapshot))
 
     def _is_patch(self, new: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
-        """Whether a cluster with a maintenance window gets a new image. A rollback returns to an older template."""
+        """Whether the update gives a new machine image to a cluster with a maintenance window, and is no rollback."""
         has_window = "template" in new and "template" in old  # the stack sets this property only with a window
         if not has_window or new["image"] == old["image"]:
             return False
-        return not self.is_older_template(new["template"], old["template"])
+        is_rollback = self.is_older_template(new["template"], old["template"])
+        return not is_rollback
 
     def _test_new_etcd(self, version: str, snapshot: Snapshot) -> str | None:
-        """Start the new etcd on a snapshot. Return why it failed, or None if it passed or the test was skipped."""
+        """Start the new etcd on a snapshot. Return why it failed, or None if it passed or the test was skipped.
+
+        Unless it failed, the result is stored in ``upgrade_test``, which becomes an output of the stack.
+        """
         try:
             findings = self.inspect(snapshot)
         except (ClusterError, OSError) as error:  # not the new etcd's fault
@@ -112,7 +118,7 @@ def _raises_etcd_version(event: Mapping[str, Any]) -> bool:
 def _all_run_older_etcd(running_versions: Sequence[str], new_version: str) -> bool:
     """Whether at least one member responds, and all that respond run an etcd older than the new version.
 
-    This tells an upgrade from the rollback of a failed downgrade, in which some members still run the newer etcd. If no
-    member responds, it is a rollback too, because the guard would already have refused an upgrade.
+    If so, the deployment is an upgrade. In the rollback of a failed downgrade, some members still run the newer etcd.
+    If no member responds, it is a rollback too, because the stack's earlier checks would have refused an upgrade.
     """
     return bool(running_versions) and all(is_newer(new_version, version) for version in running_versions)

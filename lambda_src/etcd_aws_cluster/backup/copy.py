@@ -28,13 +28,13 @@ def has_copy(info: SnapshotInfo) -> bool:
 
 
 def measure_lag(snapshots: Iterable[SnapshotInfo], now: float) -> CopyLag:
-    """Return how far the copy lags behind these snapshots, which are ordered newest first."""
+    """Return how far S3's replication lags behind these snapshots, which are ordered newest first."""
     behind_s = seconds_behind(snapshots, now)
     return CopyLag(behind_s=behind_s, missing_since=round(now - behind_s))
 
 
 def seconds_behind(snapshots: Iterable[SnapshotInfo], now: float) -> float:
-    """Return the age of the oldest snapshot that is newer than the copy; 0 if the copy has the newest.
+    """Return the age of the oldest snapshot after the last replicated one, or 0 if the newest one is replicated.
 
     Args:
         snapshots: Newest first. Each costs a request, so reading stops once the lag is enough to fire the alarm.

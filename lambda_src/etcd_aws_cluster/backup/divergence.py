@@ -36,18 +36,18 @@ def data_differs(statuses: Sequence[MemberStatus]) -> bool:
 
 
 def find_divergence(etcd: EtcdApi, statuses: Sequence[MemberStatus], record: ClusterRecord) -> Divergence | None:
-    """Return which members have the correct data, or None unless etcd reports corruption."""
+    """Split the members by whether their data is correct. Return None if etcd reports no corruption."""
     if not data_differs(statuses):
         return None
 
     statuses = [with_hash(etcd, status) for status in statuses]
-    right_hash = right_data(record, statuses)
-    wrong_member_ids = wrong_data(record, statuses)
-    if right_hash is None:
+    correct_hash = right_data(record, statuses)
+    incorrect_member_ids = wrong_data(record, statuses)
+    if correct_hash is None:
         return Divergence(correct=(), suspect=statuses)
     return Divergence(
-        correct=[status for status in statuses if status.data_hash == right_hash],
-        suspect=[status for status in statuses if status.member_id in wrong_member_ids],
+        correct=[status for status in statuses if status.data_hash == correct_hash],
+        suspect=[status for status in statuses if status.member_id in incorrect_member_ids],
     )
 
 
@@ -56,8 +56,8 @@ def choose_source(
 ) -> tuple[Sequence[MemberStatus], str]:
     """Return the members that an ordinary snapshot may be taken from, and the S3 key to store it under.
 
-    If it is unknown which members have the correct data, the snapshot gets the key ``REPLACED``, which a restore never
-    chooses by default. That way, the newest regular snapshots are still good ones.
+    If the members' data differs and it is unknown whose is correct, the key becomes ``REPLACED``. A restore never
+    chooses such a snapshot by default, so it cannot pick up corrupt data by accident.
     """
     divergence = find_divergence(etcd, statuses, record)
     if divergence is None:
@@ -68,20 +68,23 @@ def choose_source(
 
 
 def take_diverged(
-    attempt: int, divergence: Divergence, take_wrong: Callable[[MemberStatus], TakenSnapshot], take_right: Take
+    attempt: int, divergence: Divergence, take_incorrect: Callable[[MemberStatus], TakenSnapshot], take_correct: Take
 ) -> FinalSnapshot:
     """Store a snapshot of each variant of the incorrect data, and a verified snapshot of the correct data.
 
-    The result names a snapshot of the incorrect data, and the checks that were skipped for the correct data.
+    The result names a snapshot of the incorrect data, because that is the data that the controller will destroy. It
+    also lists the checks that were skipped for the correct data.
     """
     if not divergence.correct:  # no member will be replaced, so nothing needs to be stored
-        raise SnapshotError("the members have different data, and it is unknown which of them are right (Corrupt)")
+        raise SnapshotError(
+            "the members have different data, and it is unknown whose data is correct (see the alarm Corrupt)"
+        )
 
     # The incorrect data comes first: on a faulty disk it may fail in every attempt, and each attempt would otherwise
     # store the correct data again.
     member_by_hash = {status.data_hash: status for status in divergence.suspect}
-    wrong_snapshots = [take_wrong(status) for status in member_by_hash.values()]
-    reported = wrong_snapshots[-1]
+    incorrect_snapshots = [take_incorrect(status) for status in member_by_hash.values()]
+    reported = incorrect_snapshots[-1]
 
-    _, _, skipped = take_from_any_member(divergence.correct, take_right)
+    _, _, skipped = take_from_any_member(divergence.correct, take_correct)
     return FinalSnapshot(attempt=attempt, key=reported["key"], version=reported["version"], skipped=" ".join(skipped))

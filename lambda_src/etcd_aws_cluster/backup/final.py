@@ -31,14 +31,16 @@ class MembersDifferError(SnapshotError):
 
 
 def report_final(store: RecordStore, find: Callable[[ClusterRecord], FinalSnapshot]) -> None:
-    """If the record requests a final snapshot, get one from ``find`` and report the result to the controller."""
+    """If the controller has requested a final snapshot, get one from ``find`` and store the result for the controller.
+
+    The controller requests a final snapshot by putting the attempt's number into the record's field ``saving``.
+    """
     stored = store.read()
     record = stored.record
     if record is None or record.state is not RecordState.EXISTING or not record.saving:
         logger.info("no final snapshot is needed")
         return
 
-    # The controller requests a final snapshot by putting the attempt's number into ``saving``.
     attempt = record.saving
     previous_result = stored.final_snapshot
     if previous_result and previous_result.attempt == attempt and previous_result.key:
@@ -57,7 +59,7 @@ def report_final(store: RecordStore, find: Callable[[ClusterRecord], FinalSnapsh
 def take_final(attempt: int, etcd: EtcdApi, endpoints: Sequence[str], take: Take) -> FinalSnapshot:
     """Stop all writes, and store a verified snapshot of a member that has the data of a majority.
 
-    Writes are stopped by a *fence*: an etcd alarm that is unique to this attempt. Earlier attempts' fences are removed.
+    Writes are stopped by a write fence: an etcd alarm that is unique to this attempt. Earlier fences are removed.
 
     Args:
         endpoints: The client URLs of all voters.
@@ -83,9 +85,9 @@ def take_final(attempt: int, etcd: EtcdApi, endpoints: Sequence[str], take: Take
     for earlier_fence in sorted(earlier_fences, key=str):
         etcd.disarm_alarm(member.endpoint, earlier_fence)
 
-    sources, skipped_comparison = _with_data_of_majority(etcd, fenced, len(endpoints))
+    sources, comparison_warnings = _with_data_of_majority(etcd, fenced, len(endpoints))
     source, snapshot, skipped_checks = take_from_any_member(sources, take)
-    skipped = " ".join([*skipped_comparison, *skipped_checks])
+    skipped = " ".join([*comparison_warnings, *skipped_checks])
     return replace(stored_as(attempt, snapshot), revision=source.revision, skipped=skipped)
 
 
@@ -98,10 +100,10 @@ def stored_as(attempt: int, snapshot: TakenSnapshot) -> FinalSnapshot:
 def take_from_any_member(
     sources: Sequence[MemberStatus], take: Take
 ) -> tuple[MemberStatus, TakenSnapshot, Sequence[str]]:
-    """Try the members in turn until one's snapshot passes the inspection.
+    """Take a snapshot of each member in turn, until a snapshot passes the inspection.
 
     Returns:
-        That member, its stored snapshot, and the checks that were skipped.
+        The member that it came from, the stored snapshot, and the checks that were skipped.
     """
     member = best_member(sources)
     try:
@@ -124,6 +126,7 @@ def _with_data_of_majority(
     """
 
     def read_checksum(status: MemberStatus) -> DataHash | None:
+        """Return the checksum of a member's data, or None if its etcd is too old for that or the call fails."""
         with suppress(EtcdError):
             if remembers_checksums(status.version):
                 return etcd.hash_data(status.endpoint)

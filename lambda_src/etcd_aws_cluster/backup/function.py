@@ -65,6 +65,7 @@ def handle(event: object, context: LambdaContext) -> object:
     if isinstance(operation, operations.TakeSnapshotIfDue) and operation.is_quick:
         time_limit_s = QUICK_S
     restores, changes = _build(settings, s3, cluster, context, deadline=time.monotonic() + time_limit_s)
+    # The bucket tags these kinds of snapshots for replication.
     restores.backups.copies = copied_kinds(operation) if settings.backup_copy else ()
 
     with cluster.etcd:
@@ -109,7 +110,7 @@ def _carry_out(  # noqa: C901, PLR0912 - one case for each operation
             response = _take(backups, cluster, settings, key="")  # daily if that is due, otherwise hourly
         case operations.TakeSnapshotIfDue():
             taken = take_if_due(operation, backups, cluster, settings.policy)
-            # Without a result, no size is published. An alarm fires if that lasts too long.
+            # None means that the backup may be out of date. If no size is published for too long, an alarm fires.
             response = taken and _publish_size(taken)
         case operations.StoreChanges(has_nat):
             if changes:  # after continuous backup is disabled, its schedule runs until the deployment ends
@@ -130,8 +131,11 @@ def _carry_out(  # noqa: C901, PLR0912 - one case for each operation
 
 @functools.cache
 def _connect() -> tuple[FunctionSettings, S3Client, Connections]:
-    """Build the adapters once, because Lambda keeps the process. A new certificate for each run would cost a second."""
-    remove_leftovers()
+    """Read the settings, and create the clients for S3 and the cluster.
+
+    The result is cached across invocations, because getting a new client certificate for etcd takes a second.
+    """
+    remove_leftovers()  # the temporary folders of trial restores that timed out
     settings = FunctionSettings.from_environment()
     session = boto3.session.Session()
     return settings, session.client("s3"), connect(settings, session, Telemetry(settings.cluster_name))
@@ -140,13 +144,14 @@ def _connect() -> tuple[FunctionSettings, S3Client, Connections]:
 def _build(
     settings: FunctionSettings, s3: S3Client, cluster: Connections, context: LambdaContext, *, deadline: float
 ) -> tuple[Restores, ChangeBucket | None]:
-    """Build the objects that must not outlive one invocation."""
+    """Build the objects that access the backups. They hold a deadline and a cached record, so are never reused."""
 
     def note_backup(snapshot: Snapshot) -> None:
+        """Store which snapshot is the newest, so that ``etcd-aws status`` can show it."""
         try:
             cluster.store.write_last_backup(snapshot)
         except AwsError as error:  # the snapshot is stored all the same
-            logger.warning("the status will not show this snapshot", extra={"error": str(error)})
+            logger.warning("the snapshot is stored, but etcd-aws status will not show it", extra={"error": str(error)})
 
     def read_declared_clients() -> Sequence[Client]:
         return read_clients(boto3.client("ssm", config=CLIENT_CONFIG), settings.cluster_name, settings.clients)
@@ -205,8 +210,8 @@ def _answer_cloudformation(
 def _store_changes(
     backups: SnapshotBucket, changes: ChangeBucket, cluster: Connections, settings: FunctionSettings, *, has_nat: bool
 ) -> Mapping[str, Any]:
-    """Store the changes, and publish whether all data can be restored. If there is no cluster, nothing is missing."""
-    result: dict[str, Any] = {"stored": 1}
+    """Run the continuous backup once. Publish 1 if all data can be restored from the backup, and 0 if not."""
+    result: dict[str, Any] = {"stored": 1}  # if there is no cluster, no data is missing
     try:
         if record := existing_record(cluster.store):
             endpoints = voter_endpoints(record, settings.policy)
@@ -231,7 +236,7 @@ def _take(
     """Take a snapshot, and publish its size. If there is no cluster, publish the size 0.
 
     Args:
-        key: See ``SnapshotBucket.take``.
+        key: The S3 key. If it is empty, the snapshot is stored as daily if that is due, and otherwise as hourly.
         without_quorum: If the quorum is lost, use the surviving member with the newest data. The response then also has
             the keys ``has_quorum``, ``cluster``, ``revision``, and ``silent``, which lists the unresponsive voters.
     """
@@ -249,6 +254,7 @@ def _take(
 
 
 def _publish_size(taken: TakenSnapshot) -> TakenSnapshot:
+    """Log a snapshot, publish its size as a metric, and return the snapshot."""
     logger.info("snapshot", extra=taken)
     publish(Metric.BACKUP_SIZE, taken["bytes"])
     return taken
@@ -261,7 +267,8 @@ def _find_final(
 
     If a cluster is lost, so that no instance is left, find its newest data in the backups instead.
     """
-    if record.restore_progress and record.restore_progress.phase is Phase.SAVING:  # a restore waits for the snapshot
+    is_for_restore = record.restore_progress and record.restore_progress.phase is Phase.SAVING
+    if is_for_restore:
         return ReplacedCluster(
             record=record,
             etcd=cluster.etcd,
@@ -272,7 +279,7 @@ def _find_final(
 
     if record.is_lost:
         newest, taken_at = restores.newest_of(record)
-        # A snapshot is as good as a later one while the data has not changed.
+        # If the data did not change for a while after the snapshot, report the end of that time as the snapshot's time.
         unchanged_since, unchanged_until = cluster.store.unchanged()
         if unchanged_since <= taken_at <= unchanged_until:
             taken_at = int(unchanged_until)
@@ -282,10 +289,10 @@ def _find_final(
     endpoints = list(voter_endpoints(record, settings.policy))
     divergence = find_divergence(etcd, read_members(etcd, endpoints), record)
     if divergence:
-        take_wrong = partial(restores.backups.take, etcd, key=REPLACED)
-        # As a manual snapshot, the correct data is kept for as long as the incorrect data.
-        take_right = partial(restores.inspector.take, etcd, key=MANUAL)
-        return take_diverged(record.saving, divergence, take_wrong, take_right)
+        take_incorrect = partial(restores.backups.take, etcd, key=REPLACED)
+        # The key MANUAL makes S3 keep the correct data for as long as the incorrect data.
+        take_correct = partial(restores.inspector.take, etcd, key=MANUAL)
+        return take_diverged(record.saving, divergence, take_incorrect, take_correct)
 
     return take_final(record.saving, etcd, endpoints, partial(restores.inspector.take, etcd, key=FINAL))
 

@@ -47,15 +47,19 @@ _BYTES_A_SECOND = 5 * 10**6
 """A low estimate of the inspection's speed with 1 GiB of memory or more. With 512 MiB, Lambda is half as fast."""
 _ETCD_TIMEOUT = timedelta(minutes=1)
 _LOGIN_REMEDY = (
-    "Set etcd:auth, or choose a user in the snapshot who has the role root and put it into etcd:etcd_user_secret_arn "
-    "(docs/restore.md#restore-a-snapshot-that-has-other-users)"
+    "Set etcd:auth, or choose a user in the snapshot who has the role root and set etcd:etcd_user_secret_arn "
+    "to a secret with that user's credentials (docs/restore.md#restore-a-snapshot-that-has-other-users)"
 )
 _HAND_MADE_FUNCTIONS_USER = (
-    f"it has authentication enabled and a hand-made user {FUNCTIONS_USER}, so the functions could not log in. Delete "
-    "that user in the old cluster and take another snapshot, or choose a user in the snapshot who has the role root "
-    "and put it into etcd:etcd_user_secret_arn (docs/restore.md#restore-a-snapshot-that-has-other-users)"
+    f"it has authentication enabled and a hand-made user {FUNCTIONS_USER}, a name that the Lambda functions "
+    "need for their own user. They would be unable to log in. Delete that user in the old cluster and take "
+    "another snapshot. Or choose a user in the snapshot who has the role root, and set "
+    "etcd:etcd_user_secret_arn to a secret with that user's credentials "
+    "(docs/restore.md#restore-a-snapshot-that-has-other-users)"
 )
-_LONG_REVISIONS = "Revisions will have 16 digits, which Lua clients cannot use (docs/clients.md#revisions)."
+_LONG_REVISIONS = (
+    "The restored cluster's revisions will have 16 digits, which Lua clients cannot handle (docs/clients.md#revisions)."
+)
 
 
 class UnusableSnapshotError(SnapshotError):
@@ -72,7 +76,7 @@ class Findings:
 
     Attributes:
         problem: Why no cluster can start on the snapshot.
-        login: Why the functions could not log in to the restored cluster.
+        login: Why the functions would be unable to log in to the restored cluster.
         quota: Why the restored cluster would accept no writes.
         revision: An upper bound for the snapshot's revision.
         corrupt_members: The member IDs in the snapshot's CORRUPT alarms. They do not fail the inspection, because such
@@ -93,9 +97,9 @@ class Findings:
     trial_error: CannotRunError | None = None
 
     def verdict(self, *, is_running: bool) -> Inspection:
-        """Return the result for the command.
+        """Return the findings as ``etcd-aws restore`` receives them. A ``problem`` in the result blocks the restore.
 
-        A login or quota risk, which a setting can fix, blocks the restore only if it would replace a running cluster.
+        A login or quota risk, which a setting can fix, is a problem only if a running cluster would be replaced.
         """
         risks = [risk for risk in (self.login, self.quota) if risk]
         problem = self.problem
@@ -103,7 +107,8 @@ class Findings:
             problem = ". ".join(risks)
 
         notes = list(self.notes)
-        # If the snapshot's revision is unknown or high, the restored cluster starts at the time in microseconds.
+        # If the snapshot's revision is unknown or high, the restored cluster uses the current time in microseconds as
+        # its first revision.
         if not self.revision or self.revision >= SHORT_BELOW:
             notes.append(_LONG_REVISIONS)
         if self.corrupt_members:
@@ -139,7 +144,7 @@ class Inspector:
         """Inspect a snapshot in the bucket. If disk space or time is short, verify only its checksum."""
         size = snapshot["bytes"]
         quota = self.settings.etcd_quota_bytes
-        if size > quota + _GROWTH_BYTES:  # the hosts' disks are sized for the quota
+        if size > quota + _GROWTH_BYTES:  # it might not fit on the hosts' disks, which are sized for the quota
             return Findings(problem=_over_quota(size, quota))
 
         reason = self._why_only_checksum(size)
@@ -150,7 +155,7 @@ class Inspector:
         if not has_checksum(self.backups.chunks(snapshot)):
             findings.problem = "its checksum is wrong: it is damaged"
         min_revision = self.backups.info(snapshot).revision
-        if min_revision:
+        if min_revision:  # the metadata has a lower bound, but the findings need an upper bound
             findings.revision = min_revision + WRITTEN_MEANWHILE
         return findings
 
@@ -171,34 +176,36 @@ class Inspector:
         if reason := self._why_only_checksum(member.database_bytes or 0):
             return self.backups.take(etcd, member, key), [f"Only its checksum was verified, because {reason}."]
 
-        skipped: list[str] = []
+        skipped_checks: list[str] = []
 
         def check() -> None:
-            findings = self._inspect(file, is_own_version=True)
+            """Raise if the downloaded snapshot fails the inspection. Otherwise note which checks were skipped."""
+            findings = self._inspect(file, is_from_running_member=True)
             if findings.problem:
                 raise UnusableSnapshotError(f"the snapshot of {member.endpoint} cannot be restored: {findings.problem}")
-            skipped.extend(findings.skipped)
+            skipped_checks.extend(findings.skipped)
 
         with work_folder() as folder, Path(folder, "snapshot.db").open("w+b") as file:
-            return self.backups.take_via_file(file, check, etcd, member, key), skipped
+            return self.backups.take_via_file(file, check, etcd, member, key), skipped_checks
 
     def _why_only_checksum(self, size: int) -> str | None:
         """Return why a snapshot of this size cannot be fully inspected, or None if it can."""
         if size + _GROWTH_BYTES > shutil.disk_usage(tempfile.gettempdir()).free:
-            return "it does not fit on the function's disk"
+            return "it does not fit on the backup function's disk"
 
         estimated_s = size / _BYTES_A_SECOND
-        if self.memory_bytes < 1024 * _MIB:
+        if self.memory_bytes < 1024 * _MIB:  # Lambda gives less CPU to a function with less memory
             estimated_s *= 2
         if time.monotonic() + estimated_s > self.backups.deadline:
-            return "the function has no time to read it"
+            return "the backup function would time out before it had inspected all of it"
         return None
 
-    def _inspect(self, file: IO[bytes], *, is_own_version: bool = False) -> Findings:
+    def _inspect(self, file: IO[bytes], *, is_from_running_member: bool = False) -> Findings:
         """Read every page of a snapshot file, check its users, and start etcd on it.
 
         Args:
-            is_own_version: Whether the snapshot comes from a running member, whose etcd version therefore can read it.
+            is_from_running_member: If true, a snapshot that is too new for the stack's etcd version does not fail. etcd
+                is then not started on it.
         """
         findings = Findings()
         path = Path(file.name)
@@ -219,8 +226,8 @@ class Inspector:
             needs_newer_etcd = is_older_minor(self._restoring_version(), database.storage_version)
             if not needs_newer_etcd:
                 self._trial_restore(path, database, counts, users, findings)
-            elif is_own_version:  # a deployment is changing the version
-                raise CannotRunError("the stack has an older etcd than the members")  # noqa: TRY301 - reported as a skip
+            elif is_from_running_member:  # a deployment is changing the version
+                raise CannotRunError("the stack's etcd version is older than the version that wrote the snapshot")  # noqa: TRY301 - reported as a skip
             else:
                 findings.problem = (
                     f"it needs etcd {database.storage_version}, and the cluster has {self._restoring_version()}"
@@ -228,10 +235,10 @@ class Inspector:
         except SnapshotError as error:
             findings.problem = str(error)
         except CannotRunError as error:
-            skipped = "etcd was not started on it"
+            skipped_check = "etcd was not started on it"
             if users and not self._can_recover_login(database):
-                skipped += ", and the password was not tried"
-            findings.skipped.append(f"{skipped}, because {error}.")
+                skipped_check += ", and the Lambda functions' login was not tested"
+            findings.skipped.append(f"{skipped_check}, because {error}.")
             if not isinstance(error, _TooLargeError):
                 findings.trial_error = error
 
@@ -239,9 +246,9 @@ class Inspector:
         return findings
 
     def _restoring_version(self) -> str:
-        """Return the etcd version that would restore a snapshot. For an attached group, only the record has it.
+        """Return the etcd version that would restore a snapshot, or an empty string if it is unknown.
 
-        An attached group is one that the stack did not create. It installs its own etcd.
+        A group that the stack did not create installs its own etcd. Its version is in the record, not in the settings.
         """
         record = self.backups.owner.record()
         if self.settings.etcd_version:
@@ -249,12 +256,17 @@ class Inspector:
         return record.storage_version if record else ""
 
     def _check_users(self, database: Database, findings: Findings) -> list[User]:
-        """Return the functions' users that have the role root in a snapshot, and add any login risk to the findings."""
+        """Return the etcd users that the Lambda functions log in as, if they have the role root in the snapshot.
+
+        Add to ``findings`` if a restore would disable authentication, or would lock the functions out.
+        """
         is_root_by_name = database.users()
         if is_root_by_name is None:  # authentication is disabled in the snapshot
+            # With ``etcd:auth``, the controller would enable it again.
             if self.users and not self.settings.auth:
                 findings.notes.append(
-                    "Authentication is disabled in the snapshot, so every client could read and write everything."
+                    "Authentication is disabled in the snapshot, so after the restore every client would be "
+                    "able to read and write everything."
                 )
             return []
 
@@ -268,21 +280,24 @@ class Inspector:
             if own_users:
                 cause = f"it has no user {own_users[0].name} with the role root"
             else:
-                cause = "it has authentication enabled, but the controller has no user"
-            findings.login = self._login_problem(f"{cause}, so the functions could not log in")
+                cause = "it has authentication enabled, but the controller has no user configured"
+            findings.login = self._login_problem(
+                f"{cause}, so the Lambda functions would be unable to log in to the restored cluster"
+            )
         return root_users
 
     def _login_problem(self, cause: str) -> str:
-        """Return the message for a login that the controller cannot recover: the cause and the remedy."""
-        if self.settings.can_recover_login:  # then only a hand-made user can be in the way
+        """Return why the functions would be unable to log in to the restored cluster, and the remedy."""
+        # With these settings, the controller recreates its etcd user, unless somebody else's user has the same name.
+        if self.settings.can_recover_login:
             return _HAND_MADE_FUNCTIONS_USER
         return f"{cause}. {_LOGIN_REMEDY}"
 
     def _can_recover_login(self, database: Database) -> bool:
-        """Whether the controller would set up its user in the restored cluster, whatever the passwords are.
+        """Whether the controller would recreate its own etcd user after a restore, whatever the snapshot's passwords.
 
-        It does not if the snapshot has authentication enabled and a hand-made user of that name: one that no controller
-        has created.
+        That is impossible if the snapshot has authentication enabled, and somebody has created a user with the same
+        name by hand.
         """
         has_hand_made_user = database.users() is not None and FUNCTIONS_USER in foreign_users(database)
         return self.settings.can_recover_login and not has_hand_made_user
@@ -290,16 +305,22 @@ class Inspector:
     def _trial_restore(
         self, path: Path, database: Database, counts: Size, users: Sequence[User], findings: Findings
     ) -> None:
-        """Start etcd on the snapshot, log in, and compare etcd's key count with the count from the file."""
+        """Start etcd on the snapshot, log in, and compare etcd's key count with the count from the file.
+
+        The key count, or a rejected login, is stored in ``findings``.
+        """
         folder = path.parent
         if counts.entries * _ENTRY_BYTES + _OVERHEAD_BYTES > self.memory_bytes:
-            raise _TooLargeError(f"its {counts.entries} entries need more memory (etcd:function_memory_mib)")
+            raise _TooLargeError(
+                f"its {counts.entries} entries need more memory than the backup function has (raise "
+                "etcd:function_memory_mib)"
+            )
         if path.stat().st_size + _OVERHEAD_BYTES > shutil.disk_usage(folder).free:
-            raise _TooLargeError("a second copy does not fit on the function's disk")
+            raise _TooLargeError("the backup function's disk has no room for both the snapshot and the restored data")
 
         sources = (self.settings.etcd_copy, self.settings.etcd_url)
         programs = install_etcd(self.backups.s3, sources, self.settings.etcd_sha256, folder)
-        # Login takes readers, and the users have already been read: each reader returns a copy of one.
+        # Login expects a function for each user that loads the credentials. These functions just return a copy.
         login = Login(*(partial(replace, user) for user in users))
         client = EtcdClient(connect_timeout=_ETCD_TIMEOUT, read_timeout=_ETCD_TIMEOUT, login=login)
 
@@ -316,13 +337,16 @@ class Inspector:
                     raise CannotRunError(f"it did not respond: {error}") from error
                 if not self._can_recover_login(database):
                     findings.login = self._login_problem(
-                        "the functions' user has a different password in the snapshot than in the controller's secret"
+                        "the Lambda functions' etcd user has a different password in the snapshot than in "
+                        "the controller's secret"
                     )
                 return
             key_count = int(response.get("count", 0))
 
         if counts.keys is not None and counts.keys != key_count:
-            raise SnapshotError(f"etcd finds {key_count} keys in it, and its file has {counts.keys}")
+            raise SnapshotError(
+                f"etcd finds {key_count} keys in it after a trial restore, but the snapshot file contains {counts.keys}"
+            )
         findings.keys = key_count
 
 
@@ -337,8 +361,11 @@ def _corruption_warning(members: Sequence[int]) -> str:
 
 
 def _over_quota(size: int, quota: int) -> str:
-    limit = f"etcd accepts no writes above its quota of {quota // _MIB} MiB"
-    return f"it has {size // _MIB} MiB, and {limit}. Raise etcd:quota_mib, and deploy"
+    """Return the message for a snapshot that is larger than etcd's quota."""
+    return (
+        f"its size of {size // _MIB} MiB exceeds the quota of {quota // _MIB} MiB, so etcd would accept no writes. "
+        "Raise etcd:quota_mib, and deploy"
+    )
 
 
 def has_checksum(chunks: Iterable[bytes]) -> bool:

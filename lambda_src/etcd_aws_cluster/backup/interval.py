@@ -12,14 +12,14 @@ from ..buckets.snapshots import HOUR_S, is_daily_due
 _JITTER_S = 30  # how late a run of the one-minute schedule can start
 
 # Dollars per GB (10^9 bytes) in us-east-1. docs/contributing/benchmarks.md explains them.
-_STORAGE = 0.023 * 3 / 30.4  # a version is kept for two days, and until midnight
-_OTHER_ZONE = 0.02 * 4 / 3  # 0.01 in each direction, and etcd's gateway sends base64
-_NAT_GATEWAY = 0.045 + 0.02  # including the transfer to the gateway's zone
-_FUNCTION = 0.0000166667 * 60  # a minute with 1 GB of memory
+_STORAGE_PER_GB = 0.023 * 3 / 30.4  # a version is kept for two days, and until midnight
+_OTHER_ZONE_PER_GB = 0.02 * 4 / 3  # 0.01 in each direction, and etcd's gateway sends base64
+_NAT_GATEWAY_PER_GB = 0.045 + 0.02  # including the transfer to the gateway's zone
+_LAMBDA_PER_GB = 0.0000166667 * 60  # a minute with 1 GB of memory
 # Dollars for each snapshot
-_REQUEST = 0.000005
+_PER_REQUEST = 0.000005
 _PART_BYTES = 16 * 1024**2
-_START = 0.0000166667  # one second of the function's time
+_PER_INVOCATION = 0.0000166667  # one second of the function's time
 
 MONTH_MIN = 730 * 60
 _MAX_MONTHLY_COST = 4.0
@@ -27,24 +27,27 @@ _MAX_MONTHLY_COST = 4.0
 
 
 def price(size: int, *, is_same_zone: bool, has_nat: bool) -> float:
-    """Return what a snapshot costs in dollars.
+    """Return what a snapshot of ``size`` bytes costs in dollars.
 
     Args:
         is_same_zone: Whether the member is in the function's own zone.
         has_nat: Whether traffic to S3 may pass through a NAT gateway.
     """
-    price_per_gb = _STORAGE + _FUNCTION
+    price_per_gb = _STORAGE_PER_GB + _LAMBDA_PER_GB
     if not is_same_zone:
-        price_per_gb += _OTHER_ZONE
+        price_per_gb += _OTHER_ZONE_PER_GB
     if has_nat:
-        price_per_gb += _NAT_GATEWAY
+        price_per_gb += _NAT_GATEWAY_PER_GB
 
-    request_count = 3 + size // _PART_BYTES
-    return _START + request_count * _REQUEST + size / 10**9 * price_per_gb
+    request_count = 3 + size // _PART_BYTES  # to begin the upload, to complete it, and for each part
+    return _PER_INVOCATION + request_count * _PER_REQUEST + size / 10**9 * price_per_gb
 
 
 def interval_s(dollars: float) -> int:
-    """Return the seconds between snapshots at this price: whole minutes, and at most an hour."""
+    """Return the seconds between snapshots that keep the monthly cost within its limit, if each costs ``dollars``.
+
+    The result is a whole number of minutes, and at most an hour.
+    """
     minutes = math.ceil(dollars * MONTH_MIN / _MAX_MONTHLY_COST)
     return min(HOUR_S, 60 * minutes)
 
@@ -65,7 +68,8 @@ def due_kind(
     """Return the kind of snapshot that is due, or None.
 
     Args:
-        metadata: The cluster's current metadata. If a snapshot has the same, no key, user or role has changed since.
+        metadata: The cluster's current metadata. If it equals a snapshot's ``content``, no key, user or role has
+            changed since that snapshot.
         now: Epoch seconds.
         min_interval_s: The minimum time between a snapshot and the next hourly one.
     """

@@ -563,7 +563,7 @@ def test_a_risk_stops_only_the_restore_of_a_cluster_with_a_quorum(backup, state)
 
     inspection = backup.invoke({"check": locked})
 
-    assert "the functions could not log in" in inspection["risks"][0]
+    assert "the Lambda functions would be unable to log in" in inspection["risks"][0]
     assert bool(inspection["problem"]) is has_quorum
     assert backup.invoke({"list": True, "select": {}})["has_quorum"] is has_quorum
 

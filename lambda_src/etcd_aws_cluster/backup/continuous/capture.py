@@ -56,7 +56,7 @@ def capture(
 ) -> bool:
     """Store the changes since the last run as a *segment* (one S3 object), and take a full snapshot if one is needed.
 
-    Return whether the existing snapshot and the segments were enough to restore all data.
+    Return True if the backup is complete: all data can be restored without a new snapshot.
 
     Args:
         same_zone: The endpoints in the function's own zone.
@@ -77,13 +77,15 @@ def capture(
     base = newest(backups.newest())
     since = base.taken_at if base else time.time()
     segments = list(changes.segments(metadata["cluster-id"], since))  # the newest first
-    if segments and segments[0].read_ms >= read_ms:  # EventBridge can start two runs, and the later one was faster
+    if segments and segments[0].read_ms >= read_ms:  # a concurrent run has already stored these changes
         return True
 
-    if not segments or segments[0].until != revision:
-        start = Segment(metadata["cluster-id"], read_ms, after=revision, until=revision)
+    is_revision_stored = bool(segments) and segments[0].until == revision
+    if not is_revision_stored:
+        empty_segment = Segment(metadata["cluster-id"], read_ms, after=revision, until=revision)
         counters = WriteCounters(etcd, statuses, changes)
-        segment = _store_segment(etcd, member, changes, start, segments, written=counters.since_last_segment())
+        written = counters.since_last_segment()
+        segment = _store_segment(etcd, member, changes, empty_segment, segments, written=written)
         segments.insert(0, segment)
         counters.store()
 
@@ -98,18 +100,20 @@ def capture(
 
 
 def why_snapshot(base: SnapshotInfo | None, segments: Sequence[Segment], auth_revision: str) -> str | None:
-    """Return why a full snapshot is needed, or None if the newest snapshot and the segments have all data.
+    """Return why a full snapshot is needed, or None if the newest snapshot and the stored changes have all data.
 
     Args:
-        segments: Newest first.
+        base: The newest snapshot.
+        segments: The stored changes, one segment for each run of the continuous backup, the newest first.
         auth_revision: The current revision of users and roles; empty if it is unknown.
     """
     if base is None or base.cluster != segments[0].cluster:
         return "this cluster has no snapshot yet"
 
-    # A chain is a series of segments without a gap. One that starts after the snapshot cannot continue it.
-    has_newer_chain = any(segment.is_start and segment.read_ms // 1000 > base.taken_at for segment in segments)
-    if has_newer_chain or end_of(base, chain_of(base, segments)) < segments[0].until:
+    # A run that cannot store its changes stores a start segment instead.
+    has_later_start = any(segment.is_start and segment.read_ms // 1000 > base.taken_at for segment in segments)
+    restorable_revision = end_of(base, chain_of(base, segments))
+    if has_later_start or restorable_revision < segments[0].until:
         return "the changes since the last snapshot have a gap"
 
     if auth_revision and auth_revision != auth_revision_of(base.metadata):
@@ -121,18 +125,21 @@ def _store_segment(
     etcd: EtcdClient,
     member: MemberStatus,
     changes: ChangeBucket,
-    start: Segment,
+    empty_segment: Segment,
     earlier_segments: Sequence[Segment],
     *,
     written: Written,
 ) -> Segment:
-    """Store the changes since the newest earlier segment, up to the revision of ``start``. Return the new segment.
+    """Store the changes since the previous run as a *segment* (one S3 object), and return that segment.
 
-    If there is no earlier segment, or the changes cannot be read, store ``start``: an empty segment that begins a new
-    chain (a series of segments without a gap).
+    Args:
+        empty_segment: A segment at the current revision, without changes. It is stored instead if there is no earlier
+            segment or the changes cannot be read, so that the next run can continue from this revision.
+        earlier_segments: Newest first.
+        written: An estimate of the size of the changes.
     """
     if earlier_segments:
-        segment = start._replace(after=earlier_segments[0].until)
+        segment = empty_segment._replace(after=earlier_segments[0].until)
         lines = _read_lines(etcd, member, segment, in_fragments=written.needs_fragments)
         try:
             changes.add(segment, _within_limits(etcd, member.endpoint, written.max_bytes, lines))
@@ -142,22 +149,25 @@ def _store_segment(
             logger.info("piece", extra={"key": segment.key})
             return segment
 
-    changes.add(start, ())
-    return start
+    changes.add(empty_segment, ())
+    return empty_segment
 
 
 def _read_lines(
     etcd: EtcdClient, member: MemberStatus, segment: Segment, *, in_fragments: bool
 ) -> Iterator[Mapping[str, Any]]:
-    """Yield the lines of a segment: first its events, and then the TTLs of the leases in those events."""
+    """Read the changes in a segment's range of revisions from etcd, and yield them as the JSON lines to store.
+
+    The events come first, and then the TTLs of the leases in those events.
+    """
     if not 0 < segment.until - segment.after <= MAX_REVISIONS:
         raise GapError(
-            f"the revision went from {segment.after} to {segment.until}, but one run can read only 1 to "
-            f"{MAX_REVISIONS} new revisions"
+            f"the revision went from {segment.after} to {segment.until} since the last backup of changes, but "
+            f"it must increase, and by at most {MAX_REVISIONS}"
         )
 
-    # In some releases, a compaction at the watch's first revision can hide a deletion. If the watch starts one revision
-    # earlier, such a compaction cancels it instead.
+    # In some releases, a compaction at the watch's first revision can hide a deletion. Starting one revision earlier
+    # makes the watch fail instead.
     start_revision = segment.after if can_lose_deletions(member.version) else segment.after + 1
     request = {**_ALL_KEYS, "start_revision": str(start_revision), "fragment": in_fragments}
 
@@ -201,15 +211,18 @@ def _check_watch_response(response: Mapping[str, Any], endpoint: str, cluster_id
 def _within_limits(
     etcd: EtcdClient, endpoint: str, max_written_bytes: float, lines: Iterator[Mapping[str, Any]]
 ) -> Iterator[Mapping[str, Any]]:
-    """Yield the lines, unless reading them would overload the member.
+    """Pass on ``lines``, which reads the changes from a member, unless the changes are too large or too slow to read.
 
     Raises:
-        GapError: The changes are too expensive to read. No later run requests them again.
+        GapError: The changes are skipped for good, which leaves a gap in the backup.
     """
     if max_written_bytes > MAX_BYTES:
-        raise GapError(f"up to {max_written_bytes:.0f} bytes were written, and a run can only read {MAX_BYTES}")
+        raise GapError(
+            f"up to {max_written_bytes:.0f} bytes were written to etcd since the last backup of changes, which "
+            f"exceeds the limit of {MAX_BYTES}"
+        )
 
-    lineage = etcd.read_metrics(endpoint).lineage  # changes if the member restarts
+    lineage = etcd.read_metrics(endpoint).lineage  # an ID that changes if the member restarts
     began = time.monotonic()
     try:
         for line in lines:
@@ -217,7 +230,8 @@ def _within_limits(
                 raise GapError(f"reading the changes took more than {READ_TIMEOUT_S:g} s")
             yield line
     except EtcdError as error:
-        # etcd can need a minute to send a revision with very many keys. Without a gap, every later run would retry it.
+        # If the read was slow or the member has crashed, the changes may be the cause: etcd can need a minute to send
+        # a revision with very many keys. Skip them, or every later run would overload the member again.
         if time.monotonic() - began > QUICK_FAILURE_S or not has_survived(etcd, endpoint, lineage):
             raise GapError(str(error)) from error
         raise
@@ -228,8 +242,10 @@ def _take_snapshot(
 ) -> None:
     """Take an extra snapshot, unless an earlier run is still taking one or the cost limit is reached.
 
-    Each snapshot moves ``paid_until`` forward by ``every_s``, and none is taken while that time is in the future.
-    ``busy_until`` is the time by which a running snapshot should have finished.
+    The cost limit allows one snapshot per ``every_s`` seconds on average. The runs share two times in S3:
+
+    - ``paid_until``: when the cost limit allows the next snapshot.
+    - ``busy_until``: when the running snapshot should have finished.
     """
     state = changes.read_state("snapshots")
     now = time.time()
@@ -239,6 +255,7 @@ def _take_snapshot(
         )
         return
 
+    # Unused allowance accumulates for up to ``_SAVINGS_S``.
     paid_until = max(state.get("paid_until", 0), now - _SAVINGS_S) + every_s
     busy_until = now + (member.database_bytes or 0) / _MIN_BYTES_PER_SECOND
     changes.write_state("snapshots", {"paid_until": paid_until, "busy_until": busy_until})
@@ -250,4 +267,4 @@ def _take_snapshot(
         raise
 
     logger.info("snapshot", extra=snapshot)
-    changes.write_state("snapshots", {"paid_until": paid_until})
+    changes.write_state("snapshots", {"paid_until": paid_until})  # clears busy_until

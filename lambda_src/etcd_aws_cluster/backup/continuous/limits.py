@@ -33,12 +33,12 @@ class Written(NamedTuple):
 
     @property
     def needs_fragments(self) -> bool:
-        """Whether the member should send the changes in fragments.
+        """Whether to ask etcd to split its watch responses into fragments: only for a lot of data in large writes.
 
-        Without fragments, the member holds a second copy of what it sends. With fragments, it measures the whole
-        fragment again for each event that it adds (``sendFragments``), which takes minutes for 100,000 small events.
-        etcd counts the deletion of a prefix as one write, so the mean size can hide such events.
+        Fragments save the member from holding a second copy of what it sends. But they are slow for many small events:
+        100,000 take minutes, because etcd's ``sendFragments`` measures the fragment again for each event that it adds.
         """
+        # The mean size alone is no guide, because deleting a prefix counts as one write but can cause many events.
         if self.max_bytes <= _SMALL_TOTAL_BYTES:
             return False
         return self.mean_bytes is None or self.mean_bytes >= _LARGE_WRITE_BYTES
@@ -52,6 +52,7 @@ class WriteCounters:
     """
 
     def __init__(self, etcd: EtcdClient, statuses: Sequence[MemberStatus], changes: ChangeBucket) -> None:
+        """Read from each healthy member how many bytes and writes it has processed since its start."""
         self._changes = changes
         healthy = [status for status in statuses if status.is_linearizable]
         self._database_bytes = max(status.used_bytes or status.database_bytes or 0 for status in healthy)
@@ -60,13 +61,13 @@ class WriteCounters:
         for member in healthy:
             with suppress(EtcdError):
                 metrics = etcd.read_metrics(member.endpoint)
-                # The lineage changes with a restart, so counts from before and after one are never compared.
+                # A restart resets the counters. It also changes the lineage, so the new process gets a new key.
                 process = f"{member.member_id or 0:x}-{metrics.lineage}"
                 self._bytes[process] = metrics.written_bytes
                 self._writes[process] = metrics.writes
 
     def since_last_segment(self) -> Written:
-        """Estimate what was written since the last call of ``store``."""
+        """Estimate how much was written to etcd since ``store`` last saved the counters."""
         state = self._changes.read_state(_STATE)
         written_bytes = _increase(self._bytes, state)
         if written_bytes is None:  # no counter can be compared, so assume that the whole database was written
@@ -77,8 +78,8 @@ class WriteCounters:
         return Written(max_bytes=min(self._database_bytes, written_bytes), mean_bytes=mean_bytes)
 
     def store(self) -> None:
-        """Store the counts, after a segment has been stored."""
-        if self._bytes:
+        """Save the counters in S3 for the next run to compare with. Call this after the changes have been stored."""
+        if self._bytes:  # if no member has reported its counters, keep the earlier ones
             self._changes.write_state(_STATE, {**self._bytes, "writes": self._writes})
 
 

@@ -47,15 +47,15 @@ class RestorePoint(NamedTuple):
     @property
     def at(self) -> int:
         """The restore point contains no write after this time, in epoch seconds."""
-        chain_end = math.ceil(self.chain[-1].read_ms / 1000) if self.chain else 0
-        return max(self.base.taken_at, chain_end)
+        last_changes_read_at = math.ceil(self.chain[-1].read_ms / 1000) if self.chain else 0
+        return max(self.base.taken_at, last_changes_read_at)
 
     @property
     def complete_until(self) -> int:
         """The restore point contains every write acknowledged before this time, in epoch seconds."""
-        # A segment has the time at which etcd's response arrived, so the revision was read a little earlier.
-        chain_end = self.chain[-1].read_ms // 1000 - 1 if self.chain else 0
-        return max(self.base.complete_until, chain_end)
+        # ``read_ms`` is when etcd's response arrived. etcd read its revision a little earlier, so subtract a second.
+        changes_complete_until = self.chain[-1].read_ms // 1000 - 1 if self.chain else 0
+        return max(self.base.complete_until, changes_complete_until)
 
 
 class RestorePoints:
@@ -74,25 +74,27 @@ class RestorePoints:
             return self.of_revision(selection["revision"])
 
         def is_own(snapshot: Snapshot) -> bool:
+            """Whether the snapshot was taken of this cluster. Only foreign snapshots have an origin."""
             return not self._backups.owner.origin_of(self._backups.info(snapshot))
 
         snapshot, is_named = choose(self._backups.list(), selection, is_own)
         base = self._backups.info(snapshot)
         if is_named and not selection.get("with_changes"):
-            return RestorePoint(base, (), base.revision)
+            return RestorePoint(base, chain=(), revision=base.revision)
 
         until = math.inf if is_named else selection.get("until", math.inf)
         try:
             point = self.latest(base, until)
-            # An empty selection means the newest data.
-            return point if selection else self._unless_empty(point)
+            if selection:
+                return point
+            return self._skip_empty_cluster(point)  # the operator has selected nothing, and wants the newest data
         except AwsError as error:
             raise AwsError(
                 f"{error}. To restore the snapshot without later changes, name it: {name_of(snapshot)}"
             ) from error
 
-    def _unless_empty(self, newest: RestorePoint) -> RestorePoint:
-        """Return the newest restore point, or the newest one with data if the cluster has never had a key.
+    def _skip_empty_cluster(self, newest: RestorePoint) -> RestorePoint:
+        """Return ``newest``. But if no key was ever written to its cluster, prefer an older restore point with data.
 
         A new cluster that reuses a destroyed cluster's bucket stores an empty snapshot before anybody can restore.
         That cannot happen in a bucket that the cluster's own stack has created.
@@ -108,17 +110,18 @@ class RestorePoints:
     def latest(self, base: SnapshotInfo, until: float = math.inf) -> RestorePoint:
         """Return the latest restore point that a snapshot and its changes reach, up to a time in epoch seconds."""
         segments = [segment for segment in self._segments(base) if segment.read_ms / 1000 <= until]
-        chain = chain_of(base, segments)
+        chain = chain_of(base, segments)  # the stored changes that continue the snapshot without a gap
         end_revision = end_of(base, chain)
-        has_gap = bool(segments) and segments[0].until > end_revision  # the chain ends before the newest segment
+        has_gap = bool(segments) and segments[0].until > end_revision  # segments[0] is the newest
         return RestorePoint(base, chain, end_revision, has_gap=has_gap)
 
     def up_to(self, base: SnapshotInfo, revision: int, *, is_exact: bool = True) -> RestorePoint:
         """Return the restore point that consists of a snapshot and the changes needed to reach a revision."""
-        whole_chain = self.latest(base).chain
-        needs_changes = base.revision < revision
-        chain = [segment for segment in whole_chain if needs_changes and segment.after < revision]
-        return RestorePoint(base, chain, revision, is_exact=is_exact)
+        all_changes = self.latest(base).chain
+        needed_changes = []
+        if base.revision < revision:
+            needed_changes = [segment for segment in all_changes if segment.after < revision]
+        return RestorePoint(base, needed_changes, revision, is_exact=is_exact)
 
     def of_revision(self, revision: int) -> RestorePoint:
         """Return the restore point of a revision, which is in a snapshot's history or in the changes after it.
@@ -150,29 +153,31 @@ class RestorePoints:
         )
 
     def _candidates_for(self, revision: int) -> Iterator[SnapshotInfo]:
-        """Yield the snapshots that may have a revision, the most promising first.
+        """Yield the snapshots from which a revision may be restorable, the most promising first.
 
-        These are the last two snapshots up to the revision, the first one after it, and one of the data that a
-        restore or a repair has replaced.
+        1. The two newest snapshots at or before the revision, because the stored changes may lead to it.
+        2. The first snapshot after the revision, because its history may still contain it.
+        3. The oldest snapshot of replaced data (such as the data before a restore) that reaches the revision.
         """
-        newest_first = (info for info in self._backups.own() if info.revision)
+        newest_first = (info for info in self._backups.own() if info.revision)  # 0 means unknown
         first_after = None
         for info in newest_first:
             if info.revision <= revision:
                 yield info
-                yield from itertools.islice(newest_first, 1)
+                yield from itertools.islice(newest_first, 1)  # the next older snapshot, if there is one
                 break
             first_after = info
         if first_after is not None:
             yield first_after
 
         replaced = (self._backups.info(snapshot) for snapshot in self._backups.list() if snapshot["key"] == REPLACED)
+        # Only the snapshots of other clusters have an origin.
         suitable = [info for info in replaced if info.revision >= revision and not self._backups.owner.origin_of(info)]
         if suitable:
             yield suitable[-1]  # the oldest
 
     def for_restore_test(self) -> RestorePoint | None:
-        """Return the newest restore point that includes changes, or None if no recent snapshot has any."""
+        """Return the newest restore point that adds stored changes to a recent snapshot, or None if there is none."""
         if not self._changes:
             return None
         for base in itertools.islice(self._backups.own(), _MAX_TEST_CANDIDATES):
@@ -182,7 +187,7 @@ class RestorePoints:
         return None
 
     def suspects(self, point: RestorePoint) -> Sequence[str]:
-        """Return the names of a restore point's snapshot and segments that failed verification."""
+        """Return the names of those S3 objects of a restore point that failed verification."""
         return suspects_among(self._changes, point.base, point.chain) if self._changes else ()
 
     def describe(self, point: RestorePoint) -> RestorePointReport:
@@ -206,7 +211,7 @@ class RestorePoints:
         }
 
     def write(self, point: RestorePoint, file: IO[bytes]) -> None:
-        """Write the snapshot of a restore point into an empty file."""
+        """Apply a restore point's changes to its snapshot, and write the result into an empty file as a snapshot."""
         ttls: dict[int, int] = {}  # the TTL of each lease, filled while the events are read
 
         def events() -> Iterable[Event]:
@@ -214,16 +219,18 @@ class RestorePoints:
 
         with self._backups.open(point.base.snapshot) as base:
             database = Database(base)
+            # The snapshot may have later revisions than its metadata says. Keep them, unless the point is exact.
             revision = point.revision if point.is_exact else max(point.revision, database.revision)
             database.write(file, events, ttls, revision)
 
     def store(self, point: RestorePoint) -> Snapshot:
-        """Store the snapshot of a restore point where hosts can restore it, and return it."""
-        revision = f"{point.revision}" if point.is_exact else f"{point.revision}+"  # + means "or later"
-        return self._backups.assembled(point.base, revision, partial(self.write, point))
+        """Assemble a restore point into one snapshot, store it in S3 for the hosts to restore, and return it."""
+        # The bucket uses this label to recognize a snapshot that it has already assembled. + means "or later".
+        revision_label = f"{point.revision}" if point.is_exact else f"{point.revision}+"
+        return self._backups.assembled(point.base, revision_label, partial(self.write, point))
 
     def _segments(self, base: SnapshotInfo) -> Sequence[Segment]:
-        """Return the segments that may continue a snapshot, the newest first."""
+        """Return the segments (the S3 objects with changes) that may continue a snapshot, the newest first."""
         if not self._changes or not base.cluster:
             return ()
         return self._changes.segments(base.cluster, base.taken_at)
@@ -233,13 +240,25 @@ class RestorePoints:
         record = self._backups.owner.record()
         base = point.base
         if base.snapshot["key"] == REPLACED:
-            yield "This snapshot has data that a restore or a repair has replaced."
+            yield (
+                "This snapshot holds either data that an earlier restore replaced, or the data of a possibly "
+                "corrupt member."
+            )
         elif record and base.taken_at < record.restored_at and base.cluster != f"{record.cluster_id or 0:x}":
-            yield f"This is from before the cluster was last stopped or restored, at {as_time(record.restored_at)}."
+            # A restore, or a start after a stop, gives the cluster a new ID.
+            yield (
+                "This restore point is from before the cluster was last stopped or restored, at "
+                f"{as_time(record.restored_at)}."
+            )
 
         if point.skips_empty:
-            yield "Newer snapshots were skipped, because they come from a new cluster that never had a key."
+            yield (
+                "Newer snapshots were skipped, because they come from a new cluster to which no key was ever written."
+            )
         if point.has_gap:
-            yield "Later changes cannot be restored, because the continuous backup has a gap before them."
-        if point.chain or point.is_exact:
+            yield (
+                "Changes after this restore point cannot be restored, because the continuous backup has a gap there."
+            )
+        may_differ_from_snapshot = point.chain or point.is_exact
+        if may_differ_from_snapshot:
             yield "Users and roles are restored as they were when the snapshot was taken."

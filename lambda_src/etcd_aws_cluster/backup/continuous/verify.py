@@ -57,16 +57,22 @@ class _LoadedSnapshot(NamedTuple):
 
 
 def verify(backups: SnapshotBucket, changes: ChangeBucket) -> Mapping[str, int]:
-    """Verify the new snapshots. Return how many passed, and how many failures are recent or persist.
+    """Verify that each new snapshot equals the previous snapshot plus the changes that were stored between them.
 
-    A failure *persists* while newer snapshots still have the keys that differed. The state in the bucket has the
-    versions of the snapshots that were handled (``done``), the failures (``doubts``), and the time of the newest
-    snapshot that passed (``proven_until``).
+    The runs share a state in S3:
+
+    - ``done``: the versions of the snapshots that were handled.
+    - ``doubts``: the failures. A failure *persists* while newer snapshots still have the differences that it found.
+    - ``proven_until``: the time of the newest snapshot that passed.
+
+    Returns:
+        How many snapshots passed (``proven``), and how many failures are recent or persist (``doubts``).
     """
     state = changes.read_state(VERIFICATION)
     now = time.time()
     done_versions = state.get("done", [])[-_MAX_DONE:]
     failures = [failure for failure in state.get("doubts", ()) if failure["found_at"] > as_time(now - _SUSPECT_S)]
+    # The loop modifies both lists in place, which updates the state.
     state["done"] = done_versions
     state["doubts"] = failures
 
@@ -77,7 +83,7 @@ def verify(backups: SnapshotBucket, changes: ChangeBucket) -> Mapping[str, int]:
         try:
             is_equal = verifier.compare(old, new)
             _close_resolved_failures(failures, new, verifier)
-        except NotYetError:
+        except NotYetError:  # the changes up to this snapshot are not stored yet
             continue
         except VerificationError as error:
             failures.append(_report_failure(error, new, now))
@@ -95,27 +101,30 @@ def verify(backups: SnapshotBucket, changes: ChangeBucket) -> Mapping[str, int]:
 
 
 def _close_resolved_failures(failures: Sequence[dict[str, Any]], new: SnapshotInfo, verifier: _Verifier) -> None:
-    """Set ``until`` on each earlier failure whose difference is gone from the new snapshot."""
+    """Mark each earlier failure as ended (``until``) if the new snapshot has none of the differences that it found."""
     for failure in filter(persists, failures):
-        if failure["since"] < new.snapshot["time"] and not verifier.has_any(new, failure["entries"]):
+        is_earlier = failure["since"] < new.snapshot["time"]
+        if is_earlier and not verifier.has_any_difference(new, failure["entries"]):
             failure["until"] = new.snapshot["time"]
 
 
 def _report_failure(error: VerificationError, new: SnapshotInfo, now: float) -> dict[str, Any]:
-    """Log a failure, and return it in the form in which the state stores it."""
+    """Log a failed verification, and return it as a JSON document for later runs."""
     failure: dict[str, Any] = {"found_at": as_time(now), "reason": str(error), "objects": error.objects}
     logger.error("verification failed", extra=failure)
-    if error.entries:
+    if error.entries:  # a sample of the keys that differ, which later runs look for in newer snapshots
         return {**failure, "entries": error.entries, "since": new.snapshot["time"]}
     return failure
 
 
 def suspects_among(changes: ChangeBucket, base: SnapshotInfo, chain: Sequence[Segment]) -> Sequence[str]:
-    """Return the names of the snapshot and the segments that failed verification.
+    """Return the names of those S3 objects of a restore point that failed verification.
 
-    A snapshot also counts as failed if it still has a difference that was found in an earlier snapshot.
+    Args:
+        base: The snapshot. It also counts as failed if it still has a difference that was found in an earlier snapshot.
+        chain: The objects with the changes after the snapshot.
     """
-    failures = changes.read_state(VERIFICATION).get("doubts", ())
+    failures = changes.read_state(VERIFICATION).get("doubts", ())  # the stored name of the failed verifications
     failed_names = {name for failure in failures for name in failure["objects"]}
     if any(_affects(failure, base.snapshot["time"]) for failure in failures):
         failed_names.add(base.name)
@@ -125,14 +134,20 @@ def suspects_among(changes: ChangeBucket, base: SnapshotInfo, chain: Sequence[Se
 
 
 def _affects(failure: Mapping[str, Any], snapshot_time: str) -> bool:
-    """Whether a failure's difference existed at the time of a snapshot."""
+    """Whether a snapshot from this time has the differing keys that a failed verification found.
+
+    A failure has ``since`` only if it found such keys, and gets ``until`` when a later snapshot no longer has them.
+    """
     if "since" not in failure or snapshot_time < failure["since"]:
         return False
     return persists(failure) or snapshot_time < failure["until"]
 
 
 def _unverified_snapshots(backups: SnapshotBucket, done_versions: Sequence[str], now: float) -> Sequence[SnapshotInfo]:
-    """Return the recent snapshots that are not verified yet, and the snapshot before them, the newest first."""
+    """Return the recent snapshots that are not verified yet, the newest first.
+
+    The list ends with one more snapshot, which the oldest of them is compared with.
+    """
     snapshots = []
     for info in backups.own():
         snapshots.append(info)
@@ -142,7 +157,7 @@ def _unverified_snapshots(backups: SnapshotBucket, done_versions: Sequence[str],
 
 
 def _hashed(key: bytes) -> str:
-    """Hash a key for the state. The status function can read the state, and must not learn the names of keys."""
+    """Hash an etcd key. The status function can read verification results, and must not learn the names of keys."""
     return hashlib.sha256(key).hexdigest()[:16]
 
 
@@ -156,21 +171,24 @@ class _Verifier:
         self._cached: _LoadedSnapshot | None = None
 
     def compare(self, old: SnapshotInfo, new: SnapshotInfo) -> bool:
-        """Return True if ``new`` equals ``old`` plus the changes, and False if the two cannot be compared.
+        """Verify that the snapshot ``new`` equals ``old`` plus the changes that were stored between them.
+
+        Returns:
+            True if it does. False if it cannot be verified, as with different clusters or a known gap in the changes.
 
         Raises:
-            VerificationError: The snapshots and the changes are inconsistent.
-            NotYetError: A later run can compare them.
+            VerificationError: It does not, or a snapshot or some changes are corrupt or missing.
+            NotYetError: The changes are not all stored yet.
         """
         if not old.cluster or old.cluster != new.cluster:
             return False
-        # The metadata has a lower bound for the revision. Checking with that first may save two downloads.
+        # ``new.revision`` is only a lower bound, but finding a gap before it saves downloading both snapshots.
         if self._segments_between(old, new.revision) is None:
             return False
 
         before = self._read(old)
         after = self._read(new)
-        self._cached = after
+        self._cached = after  # it is the old snapshot of the next comparison
         chain = self._segments_between(old, after.revision)
         if chain is None or after.revision < before.revision:  # simultaneous snapshots can be listed in any order
             return False
@@ -187,13 +205,20 @@ class _Verifier:
         differences = expected.items() ^ after.state.items()
         keys = {key for key, _ in differences}
         last_revision = max(revision_of(fingerprint) for _, fingerprint in differences)
-        reason = f"keys that differ: {len(keys)}, the last of them written in revision {last_revision}"
+        reason = (
+            f"keys that differ: {len(keys)}, comparing the snapshot with the previous snapshot plus the stored "
+            f"changes. The newest of these keys was written in revision {last_revision}"
+        )
         sample = {_hashed(key): after.state.get(key, b"").hex() for key in sorted(keys)[:_MAX_ENTRIES]}
         raise VerificationError(reason, old.name, *segment_keys, new.name, entries=sample)
 
-    def has_any(self, info: SnapshotInfo, entries: Mapping[str, str]) -> bool:
-        """Whether a snapshot still has any difference from a failure's sample (see ``VerificationError.entries``)."""
-        self._cached = self._read(info)
+    def has_any_difference(self, info: SnapshotInfo, entries: Mapping[str, str]) -> bool:
+        """Whether any key that failed an earlier verification is still unchanged in this snapshot.
+
+        Args:
+            entries: The fingerprint that each such key had then, by the key's hash. Empty for a key that was missing.
+        """
+        self._cached = self._read(info)  # keep it for the next comparison
         current_entries = {}
         for key, fingerprint in self._cached.state.items():
             key_hash = _hashed(key)
@@ -202,19 +227,19 @@ class _Verifier:
         return any(current_entries.get(key_hash, "") == entry for key_hash, entry in entries.items())
 
     def _segments_between(self, old: SnapshotInfo, revision: int) -> Sequence[Segment] | None:
-        """Return the segments from a snapshot up to a revision, or None if a new chain starts between them.
+        """Return the segments (the S3 objects with changes) that lead from a snapshot to a revision.
 
-        A chain is a series of segments without a gap. A new one starts when changes could not be stored.
+        Return None if there is a known gap: the backup was unable to store some changes, and started again after them.
 
         Raises:
             NotYetError: The segments that reach the revision are not stored yet.
-            VerificationError: A segment is missing.
+            VerificationError: A segment is missing, and no known gap explains it.
         """
         if old.cluster not in self._segments:
             self._segments[old.cluster] = self._changes.segments(old.cluster, old.taken_at)
         segments = self._segments[old.cluster]
 
-        chain = chain_of(old, segments)
+        chain = chain_of(old, segments)  # the segments that continue the snapshot without a gap
         chain_end = end_of(old, chain)
         if chain_end >= revision:
             return [segment for segment in chain if segment.after < revision]
@@ -223,13 +248,14 @@ class _Verifier:
         next_segment = min(later_segments, default=None)  # the oldest
         if next_segment is None:
             raise NotYetError
-        # A segment that would fit, but that ``chain_of`` has left out, belongs to another chain.
-        if next_segment.is_start or next_segment.after <= chain_end:
+        # ``chain_of`` omits a segment with fitting revisions only if a known gap separates it from the snapshot.
+        is_beyond_known_gap = next_segment.is_start or next_segment.after <= chain_end
+        if is_beyond_known_gap:
             return None
         raise VerificationError(f"the changes from revision {chain_end + 1} to {next_segment.after} are missing")
 
     def _read(self, base: SnapshotInfo) -> _LoadedSnapshot:
-        """Return a snapshot's keys. This empties the cache, because the caller may modify them."""
+        """Load a snapshot's keys from the cache or from S3. The cache is emptied, as the caller may modify the keys."""
         cached = self._cached
         self._cached = None
         if cached and cached.base == base:
