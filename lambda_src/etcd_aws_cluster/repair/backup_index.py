@@ -1,6 +1,7 @@
 """Finds which backups have which revisions, in all generations of a cluster. It reads metadata, but no data.
 
 Each start and each restore forms a cluster with a new ID, whose revisions are above the previous cluster's revisions.
+A *segment* is one file of the continuous backup, with the changes of a range of revisions.
 """
 
 from __future__ import annotations
@@ -43,67 +44,78 @@ class BackupIndex:
 
     Attributes:
         problem: Why some backups are missing from the index.
-        without_revision: An example of a snapshot that was left out because its revision is unknown.
+        snapshot_without_revision: An example of a snapshot that was left out because its revision is unknown.
     """
 
     def __init__(self, snapshots: SnapshotBucket | None, changes: ChangeBucket | None) -> None:
         self._snapshot_bucket = snapshots
         self._change_bucket = changes
-        self._infos: dict[int, SnapshotInfo | None] = {}
+        self._infos: dict[int, SnapshotInfo | None] = {}  # cached metadata, by index in ``_snapshots``
         self.problem: str | None = None
-        self.without_revision: Snapshot | None = None
+        self.snapshot_without_revision: Snapshot | None = None
 
-    def select(self, selection: Selection, present: Position) -> Position:
+    def start_of_search(self, selection: Selection, present: Position) -> Position:
         """Return where a backward search must start to find all changes up to a time, a revision or a snapshot."""
         if "revision" in selection:
-            return self.of_revision(selection["revision"], present)
+            return self.position_of_revision(selection["revision"], present)
 
-        time = selection.get("until", math.inf)
-        if "version" in selection:
+        time = selection.get("until", math.inf)  # epoch seconds
+        if "version" in selection:  # the S3 version ID of a snapshot
             time = self._time_of_version(selection["version"])
 
+        # Only the backups link a time to a revision. Take the first backup at or after the time, or else the present.
         _, next_snapshot = self._bisect(lambda info: info.taken_at >= time)
         later_positions = [_end_of(segment) for segment in self._segments if segment.read_ms / 1000 >= time]
         if next_snapshot:
             later_positions.append(_position_of(next_snapshot))
         return min(later_positions, key=lambda position: position.time, default=present)
 
-    def of_revision(self, revision: int, present: Position) -> Position:
-        """Return the position of a revision, in the generation of the cluster that it belongs to."""
-        # Step back from a restored cluster to its predecessor, for as long as the predecessor reached the revision.
+    def position_of_revision(self, revision: int, present: Position) -> Position:
+        """Return the position of a revision: in the running cluster, or in an earlier cluster that wrote it.
+
+        A restored cluster numbers its revisions above those of the cluster before it. So this steps back from cluster
+        to cluster, for as long as the earlier cluster's backups reach the revision.
+        """
         cluster_end = present
-        while cluster_end.revision >= _MIN_RESTORED_REVISION:
+        while cluster_end.revision >= _MIN_RESTORED_REVISION:  # a cluster with lower revisions started empty
             cluster_start = cluster_end._replace(revision=0)
-            previous_end = self.before(cluster_start)
+            previous_end = self.last_backup_before(cluster_start)
             if previous_end is None or not revision <= previous_end.revision < cluster_end.revision:
                 break
             cluster_end = previous_end
         return Position(cluster_end.cluster, min(revision, cluster_end.revision), cluster_end.time)
 
-    def chain(self, position: Position) -> Sequence[Segment]:
-        """Return the segments that lead back from a position without a gap, the newest first."""
-        chain = []
+    def segments_back_from(self, position: Position) -> Sequence[Segment]:
+        """Return the continuous backup's segments that lead back from a position without a gap, the newest first.
+
+        A segment has the changes after its revision ``after``, up to its revision ``until``.
+        """
+        segments = []
         revision = position.revision
         for segment in self._segments:
             if segment.cluster == position.cluster and segment.after < revision <= segment.until:
-                chain.append(segment)
+                segments.append(segment)
                 revision = segment.after
-        return chain
+        return segments
 
-    def stored_until(self, position: Position) -> int:
-        """Return the last revision of the cluster's newest segment that ends before a position; 0 if there is none."""
+    def continuous_backup_end_before(self, position: Position) -> int:
+        """Return the highest revision before a position at which a segment of the continuous backup ends, or 0."""
+        # A start segment holds no changes: it only marks where the continuous backup begins again.
         end_revisions = [
             segment.until for segment in self._segments if segment.cluster == position.cluster and not segment.is_start
         ]
         return max((revision for revision in end_revisions if revision < position.revision), default=0)
 
     def snapshot_after(self, position: Position) -> Snapshot | None:
-        """Return the cluster's first snapshot at or after a position. Its history reaches back the furthest."""
+        """Return the first snapshot at or after a position, or None if the position's cluster has no such snapshot.
+
+        A snapshot includes etcd's history since the last compaction, so later snapshots reach no further back.
+        """
         _, info = self._snapshots_around(position)
         return info.snapshot if info and info.cluster == position.cluster else None
 
-    def before(self, position: Position) -> Position | None:
-        """Return the end of the last backup before a position. It may be a backup of an earlier cluster."""
+    def last_backup_before(self, position: Position) -> Position | None:
+        """Return where the last snapshot or continuous backup before a position ends, maybe in an earlier cluster."""
         candidates = []
         previous_snapshot, _ = self._snapshots_around(position)
         if previous_snapshot:
@@ -113,14 +125,16 @@ class BackupIndex:
             candidates.append(segment_end)
 
         # Revisions can only be compared within one cluster.
-        if len({candidate.cluster for candidate in candidates}) == 1:
+        is_one_cluster = len({candidate.cluster for candidate in candidates}) == 1
+        if is_one_cluster:
             return max(candidates, key=lambda candidate: candidate.revision)
         return max(candidates, key=lambda candidate: candidate.time, default=None)
 
     def time_before(self, position: Position) -> float | None:
-        """Return the last known time at which a position's revision had not been written yet."""
+        """Return a lower bound for the time at which a position's revision was written, from the backups before it."""
         segment_end = self._segment_end_before(position)
-        if segment_end and self.chain(position):  # a segment has this revision, so no snapshot needs to be read
+        # If the continuous backup has this revision, its time is precise enough, and no snapshot needs to be read.
+        if segment_end and self.segments_back_from(position):
             return segment_end.time
 
         times: list[float] = []
@@ -132,10 +146,13 @@ class BackupIndex:
         return max(times, default=None)
 
     def time_after(self, position: Position) -> float | None:
-        """Return the first known time at which a revision had been written."""
+        """Return an upper bound for the time at which a position's revision was written, from the backups after it."""
         segments = [segment for segment in self._segments if segment.cluster == position.cluster]
+        # At the time ``read_ms``, the continuous backup found etcd at the revision ``until`` or later.
         times = [segment.read_ms / 1000 for segment in segments if segment.until >= position.revision]
-        if not self.chain(position):  # no segment has this revision
+
+        is_in_continuous_backup = bool(self.segments_back_from(position))
+        if not is_in_continuous_backup:
             _, next_snapshot = self._snapshots_around(position)
             if next_snapshot:
                 times.append(next_snapshot.taken_at)
@@ -143,7 +160,7 @@ class BackupIndex:
 
     @cached_property
     def _segments(self) -> Sequence[Segment]:
-        """All segments, the newest first."""
+        """The continuous backup's segments, the newest first. If they cannot be listed, ``problem`` says why."""
         try:
             return self._change_bucket.all_segments() if self._change_bucket else ()
         except AwsError as error:
@@ -152,7 +169,7 @@ class BackupIndex:
 
     @cached_property
     def _snapshots(self) -> Sequence[Snapshot]:
-        """The snapshots of any origin, the oldest first."""
+        """All snapshots in the bucket, the oldest first. If they cannot be listed, ``problem`` says why."""
         try:
             return self._snapshot_bucket.list()[::-1] if self._snapshot_bucket else ()
         except AwsError as error:
@@ -160,7 +177,7 @@ class BackupIndex:
             return ()
 
     def _segment_end_before(self, position: Position) -> Position | None:
-        """Return the end of the newest segment that ends before a position."""
+        """Return the end of the continuous backup's newest segment that ends before a position."""
         for segment in self._segments:
             end = _end_of(segment)
             if not _is_at_or_after(end, position):
@@ -189,7 +206,7 @@ class BackupIndex:
         while low < high:
             middle = (low + high) // 2
             index, info = self._first_usable(middle, high)
-            if info is None:
+            if info is None:  # the upper half has no usable snapshot
                 high = middle
             elif is_later(info):
                 later = info
@@ -208,25 +225,26 @@ class BackupIndex:
         return end, None
 
     def _usable_info(self, index: int) -> SnapshotInfo | None:
-        """Return a snapshot's metadata, or None if the snapshot is foreign, unreadable or has no known revision.
+        """Return and cache a snapshot's metadata, or None if the search cannot use the snapshot.
 
-        The result is cached. The last two cases are also noted in ``problem`` and ``without_revision``.
+        An unreadable snapshot is noted in ``problem``, and one without a revision in ``snapshot_without_revision``.
         """
         bucket = self._snapshot_bucket
         if bucket and index not in self._infos:
-            self._infos[index] = None
+            self._infos[index] = None  # until the snapshot turns out to be usable
             try:
                 info = bucket.info(self._snapshots[index])
             except AwsError as error:
                 self.problem = f"A snapshot cannot be read: {error}"
                 return None
 
-            if bucket.owner.origin_of(info):
+            is_from_elsewhere = bool(bucket.owner.origin_of(info))  # an import, an upload or another cluster's snapshot
+            if is_from_elsewhere:
                 return None
-            if info.cluster:
+            if info.cluster:  # a revision only has a meaning together with the cluster's ID
                 self._infos[index] = info
             else:
-                self.without_revision = info.snapshot
+                self.snapshot_without_revision = info.snapshot
         return self._infos[index]
 
 
@@ -242,4 +260,5 @@ def _is_at_or_after(position: Position, other: Position) -> bool:
     if position.cluster == other.cluster:
         return position.revision >= other.revision
     # Different clusters are ordered by time, in whole seconds because S3 reports a snapshot's time like that.
+    # Within the same second, the higher revision is the later one.
     return (int(position.time), position.revision) > (int(other.time), other.revision)

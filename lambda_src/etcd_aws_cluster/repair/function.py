@@ -95,8 +95,14 @@ def handle(event: Mapping[str, Any], context: LambdaContext) -> Mapping[str, Any
         return record.look(session.client("ssm", config=CLIENT_CONFIG), settings.parameter_prefix)
 
     cluster = connect(settings, session, Telemetry(settings.cluster_name))
-    if step.startswith("_") or step not in vars(EtcdRepairSteps):
-        return {"problem": f"this stack has no repair step {step!r}. Deploy the release of your etcd-aws command"}
+    is_known_step = not step.startswith("_") and step in vars(EtcdRepairSteps)
+    if not is_known_step:
+        return {
+            "problem": (
+                f"the stack's release does not support the repair step {step!r}. Deploy the stack with the same "
+                "release as your etcd-aws command"
+            )
+        }
     with cluster.etcd:
         try:
             repair: EtcdRepairSteps = Repair(
@@ -121,8 +127,8 @@ def _problem(error: ClusterError) -> Mapping[str, Any]:
     if isinstance(error, EtcdError) and error.message == COMPACTED:
         return {
             "problem": (
-                "etcd's history no longer has the data from before that revision. Only a backup has it, and "
-                "etcd-aws restore-keys can read backups"
+                "etcd's history no longer has the data from before the requested revision. Only a backup has "
+                "it. Run etcd-aws restore-keys, which will read that backup"
             ),
             "is_compacted": True,
         }
@@ -134,8 +140,10 @@ def _problem(error: ClusterError) -> Mapping[str, Any]:
 def _buckets(
     session: boto3.session.Session, cluster: Connections, settings: FunctionSettings, context: LambdaContext
 ) -> tuple[SnapshotBucket | None, ChangeBucket | None]:
+    """Return the buckets of the snapshots and of the continuous backup. Each is None if the cluster has none."""
     s3 = session.client("s3")
     name = owner_name(context.invoked_function_arn, settings.cluster_name)
+    # The owner tells this cluster's snapshots from others in the same bucket.
     owner = Owner(name, settings.has_own_bucket, cache(lambda: cluster.store.read().record))
     backups = SnapshotBucket(s3, settings.backup_bucket, owner) if settings.backup_bucket else None
     changes = ChangeBucket(s3, settings.changes_bucket) if settings.changes_bucket else None
@@ -144,7 +152,7 @@ def _buckets(
 
 def _host_memory(cluster: Connections, endpoint: str) -> int | None:
     try:
-        group = cluster.group.read(())
+        group = cluster.group.read(())  # only the group's instances, and no others
     except AwsError as error:
         logger.warning("the host's memory is unknown", extra={"error": str(error)})
         return None
@@ -161,8 +169,9 @@ def _endpoints(cluster: Connections, settings: FunctionSettings) -> Sequence[str
         raise RefusedError(f"{name} is stopped. Start it first: etcd-aws start {name}")
     if stored.record is None or stored.record.state is not RecordState.EXISTING:
         raise RefusedError(
-            f"the record shows no running cluster. If {name} is starting, wait until etcd-aws status {name} reports "
-            f"that it is healthy. If somebody has deleted the record: etcd-aws repair-record {name}"
+            f"{name} is not running, according to the controller's record. If it is starting, wait until "
+            f"etcd-aws status {name} reports that it is healthy. If somebody has deleted the record, run "
+            f"etcd-aws repair-record {name}"
         )
     return list(voter_endpoints(stored.record, settings.policy))
 
@@ -196,13 +205,13 @@ class Repair:
         self._quota_bytes = quota_bytes
 
     def look(self) -> SpaceReport:
-        """Return the current revision and the database sizes. Refuse if ``free_space`` would refuse."""
+        """Return the current revision and the database sizes, or refuse if no member may be defragmented now."""
         statuses = self._healthy_statuses()
         return {
             "revision": Keys(self._etcd, statuses[0].endpoint).revision(),
             "members": [{"endpoint": status.endpoint, "bytes": status.database_bytes or 0} for status in statuses],
             "is_full": any(alarm.kind == "NOSPACE" for alarm in alarms_of(statuses)),
-            "checks_memory": True,
+            "checks_memory": True,  # tells the command that this release's ``free_space`` accepts ``force``
         }
 
     def free_space(self, revision: int, done: Sequence[str], *, force: bool = False) -> SpaceStep:
@@ -223,13 +232,14 @@ class Repair:
                 if not force:
                     self._check_memory(member)
 
-                if successor:
+                if successor:  # the member is the leader, and hands over its leadership first
                     with suppress(EtcdError):  # if this fails, etcd elects a new leader while this one is busy
                         self._etcd.move_leadership(member.endpoint, successor)
                 keys.defragment()
-                after = self._etcd.read(member.endpoint).database_bytes or 0
+                bytes_before = member.database_bytes or 0
+                bytes_after = self._etcd.read(member.endpoint).database_bytes or 0
                 return {
-                    "defragmented": {"endpoint": member.endpoint, "before": member.database_bytes or 0, "after": after},
+                    "defragmented": {"endpoint": member.endpoint, "before": bytes_before, "after": bytes_after},
                     "done": [*done, f"{member.member_id or 0:x}"],
                 }
             case DisarmStep(alarms):
@@ -274,20 +284,21 @@ class Repair:
 
         statuses = read_members(self._etcd, self._endpoints)
         member = best_member(statuses)
-        if any(alarm.kind == "CORRUPT" for alarm in alarms_of(statuses)):  # etcd would respond, maybe with wrong data
+        # With a CORRUPT alarm, the member may still respond, but with wrong data.
+        if any(alarm.kind == "CORRUPT" for alarm in alarms_of(statuses)):
             raise RefusedError(_BLOCKED_BY_ALARM[_CORRUPT])
 
         search = HistorySearch(prefix, self._keys_of(member), f"{member.cluster_id or 0:x}", self._buckets)
         return search.run(most, at)
 
     def lost(self, **selection: Unpack[KeySelection]) -> LostKeys:
-        """Return the keys that ``bring_back`` would write, and the revision at which they were compared."""
+        """Preview a restore of keys: return the keys that it would write, and the revision that was compared."""
         return self._key_restore(selection).find()
 
     def bring_back(
         self, *, revision: int, after: str = "", by: str = "", **selection: Unpack[KeySelection]
     ) -> RestoredKeys:
-        """Restore the keys that ``lost`` has found. A call stops after a few seconds, and the next call continues.
+        """Restore the keys that the step ``lost`` found. A call stops after a few seconds, and the next continues.
 
         Args:
             revision: The revision that ``lost`` returned. Keys that were written since then are left alone.
@@ -306,11 +317,13 @@ class Repair:
         if "snapshot" in selection:
             if backups is None:
                 raise RefusedError("the cluster has no backups")
-        elif selection["before"] <= 1:  # to etcd, revision 0 means the current revision
-            raise RefusedError(f"there is nothing before revision {selection['before']}")
+        elif selection["before"] <= 1:  # the restore would read revision 0, which to etcd means the current revision
+            raise RefusedError(f"there is nothing before revision {selection['before']}: etcd begins at revision 1")
         elif selection.get("cluster") not in {None, f"{member.cluster_id or 0:x}"}:
             # This is reported like a compacted revision, because in both cases only a backup has the data.
-            raise EtcdError("that revision belongs to an earlier cluster", COMPACTED)
+            raise EtcdError(
+                "the requested revision belongs to an earlier cluster, from before a restore or a start", COMPACTED
+            )
         return KeyRestore(self._keys_of(member), backups, selection, self._plan_cache)
 
     def _percent_full(self, status: MemberStatus) -> float:
@@ -321,19 +334,19 @@ class Repair:
         return Keys(self._etcd, member.endpoint, member.used_bytes or member.database_bytes or 0)
 
     def _check_memory(self, member: MemberStatus) -> None:
-        """Refuse a defragmentation that may exhaust the host's memory. This needs the size after the compaction."""
+        """Refuse a defragmentation that may exhaust the host's memory. Call this after the compaction has finished."""
         host_bytes = self._host_memory(member.endpoint)
-        if host_bytes is None:
+        if host_bytes is None:  # without the host's memory size, there is nothing to check against
             return
 
         member = with_recounted_size(self._etcd, member)
         member = with_metrics(member, self._etcd.read_metrics(member.endpoint))
         if shortage := memory_shortage(replace(member, host_memory_bytes=host_bytes)):
             raise RefusedError(
-                f"the history is compacted, but {member.endpoint} was not defragmented, because the "
-                f"defragmentation {shortage}. Deploy an etcd:instance_type with more memory, or delete "
-                "unneeded keys, and run this again. To defragment anyway, at the risk that the member runs "
-                "out of memory and restarts, add --force"
+                f"etcd's history is now compacted, but {member.endpoint} was not defragmented: that "
+                f"{shortage}. Deploy an etcd:instance_type with more memory, or delete unneeded keys, and run "
+                "the command again. To defragment anyway, add --force. The member may then run out of memory "
+                "and restart"
             )
 
     def _wait_until_idle(self) -> None:

@@ -50,10 +50,10 @@ class Run:
 
 
 class Value(NamedTuple):
-    """A key's value at some revision. ``modified`` is 0 if the key did not exist, and ``lease`` is 0 if it had none."""
+    """A key's value at some revision. ``mod_revision`` is 0 if the key did not exist, and ``lease`` 0 without one."""
 
     value: bytes = b""
-    modified: int = 0
+    mod_revision: int = 0
     lease: int = 0
 
 
@@ -61,8 +61,8 @@ class Change(NamedTuple):
     """A key that has been deleted or written since an earlier revision."""
 
     key: bytes
-    then: Value
-    now: Value
+    earlier: Value
+    current: Value
 
     @property
     def has_lease(self) -> bool:
@@ -70,17 +70,18 @@ class Change(NamedTuple):
 
         Restored without the lease, the key would never expire. If it is a lock, nobody could acquire it again.
         """
-        return bool(self.then.lease or self.now.lease)
+        return bool(self.earlier.lease or self.current.lease)
 
     @property
-    def is_lost(self) -> bool:
+    def needs_restore(self) -> bool:
         """Whether the earlier value should be restored."""
         return self.differs and not self.has_lease
 
     @property
     def differs(self) -> bool:
         """Whether the key was deleted, or has a different value now."""
-        return not self.now.modified or self.now.value != self.then.value
+        is_deleted = not self.current.mod_revision
+        return is_deleted or self.current.value != self.earlier.value
 
 
 def runs(events: Iterable[Event]) -> list[Run]:
@@ -89,11 +90,10 @@ def runs(events: Iterable[Event]) -> list[Run]:
     previous_kinds: set[Kind] = set()
     for revision, changes in _by_revision(events):
         kinds = set(changes.values())
-        # The first revision never continues a run, because ``kinds`` is never empty.
-        continues_run = kinds == previous_kinds and all_runs[-1].keys.keys().isdisjoint(changes.keys())
-        if continues_run:
-            all_runs[-1].last = revision
-            all_runs[-1].keys |= changes
+        run = all_runs[-1] if all_runs else None
+        if run and kinds == previous_kinds and not any(key in run.keys for key in changes):
+            run.last = revision
+            run.keys |= changes
         else:
             all_runs.append(Run(revision, revision, changes))
         previous_kinds = kinds
@@ -115,9 +115,9 @@ def _by_revision(events: Iterable[Event]) -> Iterator[tuple[int, dict[bytes, Kin
         yield revision, changes
 
 
-def changed(then: Listing, now: Listing) -> list[bytes]:
-    """Return the keys of an earlier revision that have been deleted or written since."""
-    return sorted(key for key, modified in then.items() if now.get(key) != modified)
+def changed_keys(earlier: Listing, current: Listing) -> list[bytes]:
+    """Return the keys in the earlier listing that have since been deleted or overwritten."""
+    return sorted(key for key, mod_revision in earlier.items() if current.get(key) != mod_revision)
 
 
 def batches(changes: Iterable[Change]) -> Iterator[list[Change]]:
@@ -126,7 +126,7 @@ def batches(changes: Iterable[Change]) -> Iterator[list[Change]]:
     batch_bytes = 0
     for change in changes:
         # The key is sent twice: in the condition, and in the write.
-        change_bytes = 2 * len(change.key) + len(change.then.value) + _WRITE_OVERHEAD_BYTES
+        change_bytes = 2 * len(change.key) + len(change.earlier.value) + _WRITE_OVERHEAD_BYTES
         if batch and (len(batch) == _MAX_WRITES or batch_bytes + change_bytes > _MAX_BYTES):
             yield batch
             batch = []
@@ -138,31 +138,31 @@ def batches(changes: Iterable[Change]) -> Iterator[list[Change]]:
 
 
 def events_between(before: Listing, after: Listing, revision: int) -> list[Event]:
-    """Derive the events of one revision from the listings before and after it."""
+    """Derive the events of one revision by comparing the keys, and their last writes, before and after it."""
     events = []
-    for key, modified in after.items():
+    for key, mod_revision in after.items():
         if key not in before:
             events.append(Event(revision, key, Kind.CREATED))
-        elif before[key] != modified:
+        elif before[key] != mod_revision:
             events.append(Event(revision, key, Kind.OVERWRITTEN))
 
     deletions = [Event(revision, key, Kind.DELETED) for key in before if key not in after]
     return events + deletions
 
 
-def events_across_gap(before: Listing, after: Listing, first: int) -> list[Event]:
-    """Derive the events in a gap of the history from the listings before and after the gap.
+def events_across_gap(before: Listing, after: Listing, gap_start: int) -> list[Event]:
+    """Derive the events in a gap of the history by comparing the keys before and after the gap.
 
-    A deletion leaves no trace of its revision, so it is assigned to ``first``, the gap's first revision. So is a key
-    that a restore has reverted to an older revision.
+    Each event gets the revision at which its key was last written. Two kinds of event get the gap's first revision,
+    ``gap_start``, instead: a deletion, whose revision is unknown, and a key that a restore reverted to an older value.
     """
     events = []
-    for event in events_between(before, after, first):
-        revision = max(first, after.get(event.key, first))
-        events.append(event._replace(revision=revision))
+    for event in events_between(before, after, gap_start):
+        last_write = after.get(event.key, gap_start)
+        events.append(event._replace(revision=max(gap_start, last_write)))
     return sorted(events)
 
 
-def names(keys: Sequence[bytes]) -> KeyNames:
+def count_and_names(keys: Sequence[bytes]) -> KeyNames:
     """Return the number of keys, and the names of the first few."""
     return {"count": len(keys), "names": [show(key) for key in sorted(keys)[:_MAX_NAMES]]}

@@ -69,12 +69,13 @@ class Keys:
 
     def revision(self) -> int:
         """Return the current revision."""
-        response = self._call("/kv/range", _key(PROBE))
+        response = self._call("/kv/range", _key(PROBE))  # any read will do: its header has the revision
         return int(response["header"]["revision"])
 
-    def oldest(self) -> int:
+    def oldest_revision(self) -> int:
         """Return the first revision that can still be read."""
         try:
+            # Reading any key at revision 1 succeeds only if etcd has never compacted.
             self._call("/kv/range", {**_key(PROBE), "revision": "1"})
         except EtcdError as error:
             if error.message != COMPACTED:
@@ -86,7 +87,7 @@ class Keys:
         for response in self._watch({**_key(PROBE), "start_revision": "1"}):
             if "compact_revision" in response:
                 return int(response["compact_revision"])
-        raise EtcdError(f"{self._endpoint} did not report the revision at which its history begins")
+        raise EtcdError(f"etcd at {self._endpoint} did not report the oldest revision that it still has")
 
     def list(self, pattern: KeyPattern, revision: int) -> Listing:
         """Return the keys that match a pattern at a revision.
@@ -102,7 +103,7 @@ class Keys:
                 raise EtcdError(f"more than {MAX_KEYS} keys match. Choose a longer prefix")
 
         if pattern.digest:  # the pattern is a shortened name, and the range may have other keys that begin like it
-            return {key: modified for key, modified in listing.items() if pattern.matches(key)}
+            return {key: mod_revision for key, mod_revision in listing.items() if pattern.matches(key)}
         return listing
 
     def sizes(self, revision: int) -> Iterator[tuple[bytes, int]]:
@@ -113,7 +114,10 @@ class Keys:
                 yield key, len(key) + _value_bytes(kv)
 
     def accepts_writes(self) -> bool:
-        """Whether etcd accepts writes. The probe's condition is never true, but etcd checks the quota first."""
+        """Whether etcd has the space to accept writes.
+
+        This sends a conditional write whose condition is never true. Nothing is written, but etcd checks its quota.
+        """
         never_true = {**_key(PROBE), "target": "VERSION", "result": "LESS", "version": "0"}
         try:
             self._call("/kv/txn", {"compare": [never_true], "success": [{"request_put": _key(PROBE)}]})
@@ -124,10 +128,10 @@ class Keys:
         return True
 
     def events(self, patterns: Sequence[KeyPattern], start: int, end: int) -> Watched:
-        """Return the events after the revision ``start``, up to ``end``. That later revision must already exist.
+        """Return the matching events after the revision ``start`` up to ``end``, and the size of all events read.
 
-        The member sends all events without fragments, so the caller must limit their size. The watch covers all
-        keys, which shows when it has reached ``end``. Only the events that match a pattern are returned.
+        ``end`` must already exist. The watch covers all keys, because only an event at ``end`` shows that the watch
+        has got there. The member sends many revisions in one message, so the caller must keep the range small.
         """
         matching: list[Event] = []
         total_count = 0
@@ -226,7 +230,8 @@ class Keys:
                 max_value_bytes = max(len(kv.get("value", "")) for kv in page)
                 limit = _next_page_size(limit, max_value_bytes, _MAX_PAGE_KEYS)
             elif is_first_page:
-                # The sizes of the values are unknown, so assume that this range fills the whole database.
+                # etcd may load a page's values even if only keys are requested, and their sizes are unknown. Assume
+                # the worst case, in which the ``count`` keys of this range fill the whole database.
                 fitting_keys = int(response["count"]) * _LISTING_PAGE_BYTES // max(1, self.database_bytes)
                 limit = max(limit, min(_MAX_PAGE_KEYS, fitting_keys))
             is_first_page = False
@@ -244,7 +249,9 @@ def _events_until(responses: Generator[Mapping[str, Any]], end: int) -> Iterator
     with closing(responses):
         for response in responses:
             if compacted := response.get("compact_revision"):
-                raise EtcdError(f"etcd has compacted its history before revision {compacted}", COMPACTED)
+                raise EtcdError(
+                    f"etcd has compacted its history, so the changes before revision {compacted} are gone", COMPACTED
+                )
             if response.get("canceled"):
                 raise EtcdError(f"etcd has canceled the watch: {response}")
 
@@ -254,7 +261,7 @@ def _events_until(responses: Generator[Mapping[str, Any]], end: int) -> Iterator
                     return
                 yield event
 
-            # Each revision has an event, and only a fragment ends in the middle of a revision.
+            # Every revision has an event, so the watch reaches ``end``. A fragment may have only some of its events.
             if revision == end and not response.get("fragment"):
                 return
 
@@ -273,13 +280,18 @@ def event_of(event: Mapping[str, Any]) -> Event:
 
 def _conditional_write(change: Change) -> Mapping[str, object]:
     """Return a nested transaction that restores a key's earlier value, unless the key has changed again."""
-    is_unchanged = {**_key(change.key), "target": "MOD", "mod_revision": str(change.now.modified)}
-    put = {**_key(change.key), "value": _base64(change.then.value)}
+    is_unchanged = {**_key(change.key), "target": "MOD", "mod_revision": str(change.current.mod_revision)}
+    put = {**_key(change.key), "value": _base64(change.earlier.value)}
     return {"request_txn": {"compare": [is_unchanged], "success": [{"request_put": put}]}}
 
 
 def _next_page_size(previous_size: int, max_value_bytes: int, max_size: int) -> int:
-    """Return how many values to request next: up to twice as many, if values as large as the last page's would fit."""
+    """Return how many values to request next: twice as many as before, unless that exceeds a limit.
+
+    Args:
+        max_value_bytes: The size of the largest value on the previous page. The next values may all be that large.
+        max_size: The most values that one request may read.
+    """
     fitting_values = _PAGE_BYTES // (max_value_bytes + 1)
     return max(1, min(max_size, 2 * previous_size, fitting_values))
 

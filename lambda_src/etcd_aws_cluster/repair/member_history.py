@@ -31,58 +31,62 @@ class MemberHistory:
     """The changes of the keys that match any of the patterns.
 
     Attributes:
-        oldest: The first revision that the member can still read.
-        newest: The last revision before the search began.
+        oldest_revision: The first revision that the member can still read.
+        newest_revision: The last revision before the search began.
     """
 
     def __init__(self, keys: Keys, patterns: Sequence[KeyPattern]) -> None:
         self._keys = keys
         self._patterns = patterns
-        self.newest = keys.revision()
-        self.oldest = keys.oldest()
+        self.newest_revision = keys.revision()
+        self.oldest_revision = keys.oldest_revision()
 
-    def watched(self, floor: int, end: int) -> Iterator[Step]:
-        """Yield the events from ``end`` back towards ``floor``, for as long as watching does not overload the member.
+    def events_from_watch(self, stop_revision: int, end: int) -> Iterator[Step]:
+        """Yield lists of events from ``end`` back towards ``stop_revision``, each with the revision before its events.
 
-        etcd does not report the size of its revisions. So each watch covers a slightly larger window of the newest
-        revisions than the previous one, until the next would probably be too large. Every window extends to
-        ``newest``, because etcd loads all later revisions anyway.
+        A watch makes the member load all revisions from its start to the newest, and their size is unknown in advance.
+        So each watch covers a slightly larger window of the newest revisions than the previous one. This stops early
+        if the next watch would probably overload the member.
         """
-        is_small = self._keys.database_bytes < _SMALL_DATABASE_BYTES
-        max_window = WATCHED_REVISIONS_OF_SMALL_DATABASE if is_small else WATCHED_REVISIONS
-        lowest = max(floor, self.newest - max_window)
+        is_small_database = self._keys.database_bytes < _SMALL_DATABASE_BYTES
+        max_window = WATCHED_REVISIONS_OF_SMALL_DATABASE if is_small_database else WATCHED_REVISIONS
+        lowest = max(stop_revision, self.newest_revision - max_window)
 
-        window = _FIRST_WINDOW
+        window = _FIRST_WINDOW  # a number of revisions
         while end > lowest:
-            start = max(lowest, self.newest - window)
-            watched = self._keys.events(self._patterns, start, self.newest)
+            start = max(lowest, self.newest_revision - window)
+            watched = self._keys.events(self._patterns, start, self.newest_revision)
             if start < end:  # otherwise the window does not reach back to ``end`` yet, and only measures the sizes
                 yield [event for event in watched.events if event.revision <= end], start
                 end = start
 
-            if is_small and max(watched.mean_bytes, self._keys.mean_write_bytes) < _SMALL_WRITE_BYTES:
+            # With a small database and small writes, even the largest window is safe.
+            if is_small_database and max(watched.mean_bytes, self._keys.mean_write_bytes) < _SMALL_WRITE_BYTES:
                 window = max_window
                 continue
+
             next_window = window + min(window, _MAX_WINDOW_GROWTH)
             expected_bytes = watched.total_bytes * next_window / window
             if expected_bytes > MAX_WATCHED_BYTES:
                 return
             window = next_window
 
-    def listed(self, floor: int, end: int) -> Iterator[Step]:
-        """Yield the events from ``end`` back to ``floor``, one revision at a time, by comparing listings.
+    def events_from_listings(self, stop_revision: int, end: int) -> Iterator[Step]:
+        """Yield one revision's events at a time, from ``end`` back to ``stop_revision``, with the revision before them.
 
-        A listing has the keys that exist at a revision, each with the revision of its last write. It does not show
-        deletions, so a binary search finds those.
+        The events come from comparing listings. A listing has the keys that exist at a revision, each with the revision
+        of its last write. It does not show when a key was deleted, so a binary search finds that revision.
         """
         after = self.list(end)
-        while end > floor:
+        while end > stop_revision:
+            # Step back to just before the last write, but by at most ``_STRIDE`` revisions.
             last_write = max(after.values(), default=0)
-            low = max(floor, end - _STRIDE, last_write - 1)
+            low = max(stop_revision, end - _STRIDE, last_write - 1)
             high = end
             before = self.list(low)
 
-            # Narrow the range down to the last revision that changed the listing. Usually that is the last write.
+            # Bisect until ``high`` is the last revision that changed the listing. That is usually the last write, so
+            # the revision just after ``low`` is tried first.
             middle = low + 1
             while before != after and high > low + 1:
                 listing = self.list(middle)
@@ -98,14 +102,14 @@ class MemberHistory:
             end = low
 
     def list(self, revision: int) -> Listing:
-        """Return the keys at a revision."""
+        """Return the matching keys that exist at a revision, each with the revision of its last write."""
         keys: dict[bytes, int] = {}
         for pattern in self._patterns:
             keys |= self._keys.list(pattern, revision)
         return keys
 
-    def notice_compaction(self) -> bool:
-        """Update ``oldest``, and return whether it has changed."""
-        previous = self.oldest
-        self.oldest = self._keys.oldest()
-        return self.oldest != previous
+    def refresh_oldest_revision(self) -> bool:
+        """Read ``oldest_revision`` from etcd again, and return whether a compaction has changed it."""
+        previous = self.oldest_revision
+        self.oldest_revision = self._keys.oldest_revision()
+        return self.oldest_revision != previous

@@ -46,10 +46,16 @@ def newest_good(outcomes: Iterable[Text], history: Iterable[Text]) -> ClusterRec
 
         if record.state is not RecordState.EXISTING or record.cluster_id is None:
             continue
-        if text.version and record.previous_version not in {None, text.version - 1}:
-            continue  # its writer had not seen the version before it
+
+        # ``previous_version`` is the version that the writer had read. If that is not the version just before this
+        # one, the writer worked from outdated data.
+        is_stale_write = text.version and record.previous_version not in {None, text.version - 1}
+        if is_stale_write:
+            continue
+
         if newest is None or record.generation >= newest.generation:
-            newest = replace(record, previous_version=None)  # as if somebody had written it by hand
+            # The repair stores this record as a new version, where its old ``previous_version`` would look stale.
+            newest = replace(record, previous_version=None)
     return newest
 
 
@@ -58,7 +64,7 @@ def record_problem(history: Sequence[Text], good: ClusterRecord | None) -> str |
 
     Args:
         history: The versions of the record. The last one is the current record.
-        good: The result of ``newest_good``.
+        good: The newest valid record of a formed cluster, to compare with; None if there is none.
     """
     if not history:
         return "there is no record"
@@ -69,21 +75,24 @@ def record_problem(history: Sequence[Text], good: ClusterRecord | None) -> str |
 
     if good and record.generation < good.generation:
         return (
-            f"the record is outdated: it describes generation {record.generation}, but the cluster is generation "
-            f"{good.generation}"
+            f"the record is outdated: it describes an earlier cluster (generation {record.generation}), which "
+            f"generation {good.generation} has replaced"
         )
     if record.state is RecordState.EXISTING and record.cluster_id is None:
-        return "the record has no cluster ID"
+        return "the record is invalid: it describes a running cluster, but lacks etcd's cluster ID"
     if good and record.state is RecordState.NEW and record.generation == good.generation:
         # The controller writes such a record after somebody has deleted the real one. It lacks later members.
-        return "the record is outdated: it shows the cluster as still forming, with its first members"
+        return "the record is outdated: it says that the cluster is still forming, but the cluster has already formed"
     return None
 
 
 def look(ssm: SSMClient, prefix: str) -> RecordReport:
-    """Report what is wrong with the record, and the record that should replace it. Both are empty if it is valid.
+    """Report what is wrong with the stored record, and which earlier record should replace it.
 
-    ``group`` is the ARN of the Auto Scaling group in the replacement. It is empty if a later generation has begun.
+    Returns:
+        ``wrong`` is the problem, and is empty if the record is valid. The other fields describe the replacement, and
+        are empty if none is needed or none was found. ``group`` lets the command accept a replacement whose instances
+        are all gone, so it is also empty if a later generation has begun.
     """
     history = _history(ssm, f"{prefix}/{Parameter.RECORD}")
     outcomes = [Text(None, value) for value in _outcomes(ssm, prefix)]
@@ -102,16 +111,17 @@ def look(ssm: SSMClient, prefix: str) -> RecordReport:
 
 
 def _has_begun(ssm: SSMClient, prefix: str, generation: int) -> bool:
-    """Whether a controller has begun to form this generation. It creates this parameter first."""
+    """Whether a controller has begun to form this generation. Its first step is to create the parameter read here."""
     name = f"{prefix}/generations/{generation}"
     with aws_call("GetParameters", name):
         return bool(ssm.get_parameters(Names=[name])["Parameters"])
 
 
 def _outcomes(ssm: SSMClient, prefix: str) -> Iterator[str]:
-    """Yield each generation's outcome, which is its record when its attempt to form ended. The oldest comes first.
+    """Yield each generation's outcome, the oldest first: a copy of the record from when its formation ended.
 
-    The search stops at ten generations without an outcome. The controller deletes old outcomes, but keeps every tenth.
+    This reads ten generations at a time, and stops when none of the ten has an outcome. That does not stop too early:
+    when the controller deletes old outcomes, it keeps every tenth.
     """
     for first_generation in itertools.count(1, _MAX_NAMES):
         generations = range(first_generation, first_generation + _MAX_NAMES)
@@ -125,6 +135,7 @@ def _outcomes(ssm: SSMClient, prefix: str) -> Iterator[str]:
 
 
 def _history(ssm: SSMClient, name: str) -> Sequence[Text]:
+    """Return all versions of a parameter, the oldest first. The list is empty if the parameter does not exist."""
     with aws_call("GetParameterHistory", name), expect("ParameterNotFound"):
         pages = ssm.get_paginator("get_parameter_history").paginate(Name=name)
         return [Text(entry["Version"], entry["Value"]) for page in pages for entry in page["Parameters"]]

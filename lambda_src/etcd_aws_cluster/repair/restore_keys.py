@@ -15,7 +15,7 @@ from ..api.key_names import KeyPattern, readings
 from ..api.payloads import KeySelection, LostKeys, RestoredKeys
 from ..core.errors import EtcdError
 from ..snapshot.mvcc import Database
-from .history import Change, Listing, Value, batches, changed, names
+from .history import Change, Listing, Value, batches, changed_keys, count_and_names
 from .keys import MAX_KEYS, Keys
 
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ class _ValueLocation(NamedTuple):
 
     start: int
     size: int
-    modified: int
+    mod_revision: int
     lease: int
 
 
@@ -38,6 +38,7 @@ class _SnapshotKeys:
     """The matching keys of a snapshot. Their values are kept in a file, because they may not fit into memory."""
 
     def __init__(self, database: Database, patterns: Sequence[KeyPattern]) -> None:
+        """Replay the snapshot's history, and keep the last value of each matching key in a temporary file."""
         self._file = tempfile.TemporaryFile()  # noqa: SIM115 - it outlives the call
         weakref.finalize(self, self._file.close)
         self._locations: dict[bytes, _ValueLocation] = {}
@@ -46,7 +47,7 @@ class _SnapshotKeys:
             return any(pattern.matches(key) for pattern in patterns)
 
         for key, value, revision, lease in database.versions(is_wanted):
-            if value is None:
+            if value is None:  # a deletion
                 self._locations.pop(key, None)
             else:
                 start = self._file.tell()
@@ -57,11 +58,11 @@ class _SnapshotKeys:
         self._file.flush()
 
     def list(self, pattern: KeyPattern) -> Listing:
-        return {key: location.modified for key, location in self._locations.items() if pattern.matches(key)}
+        return {key: location.mod_revision for key, location in self._locations.items() if pattern.matches(key)}
 
     def value(self, key: bytes) -> Value:
-        start, size, modified, lease = self._locations[key]
-        return Value(os.pread(self._file.fileno(), size, start), modified, lease)
+        start, size, mod_revision, lease = self._locations[key]
+        return Value(os.pread(self._file.fileno(), size, start), mod_revision, lease)
 
 
 class _Plan(NamedTuple):
@@ -71,7 +72,7 @@ class _Plan(NamedTuple):
         candidates: The keys whose values may have changed, sorted.
         created: The keys that did not exist at the earlier point.
         existed: How many keys existed at the earlier point.
-        saved: The earlier values from a snapshot; None if they are read from etcd's history.
+        snapshot_keys: The earlier values from a snapshot; None if they are read from etcd's history.
     """
 
     selection: KeySelection
@@ -79,7 +80,7 @@ class _Plan(NamedTuple):
     candidates: Sequence[bytes]
     created: Sequence[bytes]
     existed: int
-    saved: _SnapshotKeys | None
+    snapshot_keys: _SnapshotKeys | None
 
 
 @dataclass
@@ -99,16 +100,16 @@ class KeyRestore:
         self._cache = cache
 
     def find(self) -> LostKeys:
-        """Return what ``write`` would do now."""
+        """Report which keys a restore would write now, and which it would leave alone. Nothing is written."""
         plan = self._make_plan(self._keys.revision())
         writes: list[bytes] = []
-        newer: list[bytes] = []  # the writes that would overwrite a current value
+        overwrites: list[bytes] = []  # the writes that would replace a current value
         leased: list[bytes] = []  # the keys that differ, but are not restored because of a lease
         for change in self._changes(plan, after=b""):
-            if change.is_lost:
+            if change.needs_restore:
                 writes.append(change.key)
-                if change.now.modified:  # the key exists
-                    newer.append(change.key)
+                if change.current.mod_revision:  # the key exists
+                    overwrites.append(change.key)
             elif change.has_lease and change.differs:
                 leased.append(change.key)
 
@@ -116,10 +117,10 @@ class KeyRestore:
             source="backup" if "snapshot" in self._selection else "history",
             existed=plan.existed,
             revision=plan.revision,
-            writes=names(writes),
-            newer=names(newer),
-            leased=names(leased),
-            created=names(plan.created),
+            writes=count_and_names(writes),
+            newer=count_and_names(overwrites),
+            leased=count_and_names(leased),
+            created=count_and_names(plan.created),
         )
 
     def write(self, revision: int, after: bytes, deadline: float) -> RestoredKeys:
@@ -132,10 +133,11 @@ class KeyRestore:
         deadline = min(deadline, time.monotonic() + WRITE_S)
         last_key = b""  # set only if the time runs out
 
-        def lost_changes() -> Iterator[Change]:
+        def changes_to_undo() -> Iterator[Change]:
+            """Yield the changes whose earlier value must be restored. If time runs out, set ``last_key`` and stop."""
             nonlocal last_key
             for change in self._changes(plan, after):
-                if change.is_lost:
+                if change.needs_restore:
                     yield change
                 elif time.monotonic() > deadline:  # comparing many unchanged keys takes time too
                     last_key = change.key
@@ -144,7 +146,7 @@ class KeyRestore:
         written = 0
         conflicts: list[bytes] = []
         too_large: list[bytes] = []
-        for batch in batches(lost_changes()):
+        for batch in batches(changes_to_undo()):
             batch_conflicts, batch_too_large = self._keys.write_back(batch)
             conflicts += batch_conflicts
             too_large += batch_too_large
@@ -153,9 +155,15 @@ class KeyRestore:
                 last_key = batch[-1].key
                 break
 
-        if not last_key:
+        is_complete = not last_key
+        if is_complete:
             self._cache.plan = None
-        return {"written": written, "changed": names(conflicts), "too_large": names(too_large), "next": last_key.hex()}
+        return {
+            "written": written,
+            "changed": count_and_names(conflicts),
+            "too_large": count_and_names(too_large),
+            "next": last_key.hex(),
+        }
 
     def _cached_plan(self, revision: int) -> _Plan | None:
         plan = self._cache.plan
@@ -164,37 +172,43 @@ class KeyRestore:
         return None
 
     def _make_plan(self, revision: int) -> _Plan:
-        """Find the keys that may differ between the earlier point and a revision, and cache the result."""
+        """Find the keys whose value at ``revision`` may differ from the value to restore, and cache the result.
+
+        The values to restore come from the selected snapshot, or else from just before the selected revision.
+        """
         selection = self._selection
         patterns = readings(selection["prefix"], is_exact=selection.get("exact", False))
         self._cache.plan = None  # frees its memory and its file
 
-        saved = None
+        snapshot_keys = None
         if "snapshot" in selection and self._backups:
             with self._backups.open(selection["snapshot"]) as file:
-                saved = _SnapshotKeys(Database(file), patterns)
+                snapshot_keys = _SnapshotKeys(Database(file), patterns)
 
-        # The first pattern is the name as it was typed. Its escapes are only interpreted if no key matches that.
+        # Use the first pattern that matches any key: the prefix as it was typed, or else with its escapes decoded.
         for pattern in patterns:
-            earlier = saved.list(pattern) if saved else self._keys.list(pattern, selection["before"] - 1)
+            if snapshot_keys:
+                earlier = snapshot_keys.list(pattern)
+            else:
+                earlier = self._keys.list(pattern, selection["before"] - 1)
             present = self._keys.list(pattern, revision)
             if earlier or present:
                 break
 
-        # A snapshot may come from another cluster, so equal revisions do not prove equal values.
-        candidates = sorted(earlier) if saved else changed(earlier, present)
+        # A snapshot may come from another cluster, where the same revision has other values. So compare all its keys.
+        candidates = sorted(earlier) if snapshot_keys else changed_keys(earlier, present)
         if selection.get("only_deleted"):
             candidates = [key for key in candidates if key not in present]
         created = [key for key in present if key not in earlier]
-        self._cache.plan = _Plan(selection, revision, candidates, created, len(earlier), saved)
+        self._cache.plan = _Plan(selection, revision, candidates, created, len(earlier), snapshot_keys)
         return self._cache.plan
 
     def _changes(self, plan: _Plan, after: bytes) -> Iterator[Change]:
-        """Yield the earlier and the current value of each candidate after a key."""
+        """Return each of the plan's keys that sorts after the key ``after``, with its earlier and its current value."""
         keys = plan.candidates[bisect_right(plan.candidates, after) :]
         earlier_values: Iterator[Value]
-        if plan.saved:
-            earlier_values = map(plan.saved.value, keys)
+        if plan.snapshot_keys:
+            earlier_values = map(plan.snapshot_keys.value, keys)
         else:
             earlier_values = self._keys.values(keys, plan.selection["before"] - 1)
         current_values = self._keys.values(keys, plan.revision)

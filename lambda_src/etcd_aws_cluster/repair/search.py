@@ -40,21 +40,29 @@ class HistorySearch:
         self, prefix: str, keys: Keys, cluster: str, buckets: tuple[SnapshotBucket | None, ChangeBucket | None]
     ) -> None:
         self._began = time.monotonic()
-        patterns = readings(prefix)
+        patterns = readings(prefix)  # the prefix as typed, and with its escape sequences decoded
         self._member = MemberHistory(keys, patterns)
-        self._present = Position(cluster, self._member.newest, time.time())
+        self._present = Position(cluster, self._member.newest_revision, time.time())
         self._index = BackupIndex(*buckets)
         self._timeline = Timeline(patterns, self._member, self._present, self._index, buckets)
-        self._cluster_ends: dict[str, Position] = {}
+        self._cluster_ends: dict[str, Position] = {}  # the newest searched position of each cluster, by cluster ID
 
     def run(self, max_rows: int, selection: Selection | None) -> History:
-        """Return up to ``max_rows`` rows, the newest first. There may be fewer if the search runs out of time."""
+        """Return up to ``max_rows`` rows of changes, the newest first, and where a further search can continue.
+
+        There may be fewer rows if the search runs out of time.
+
+        Args:
+            selection: The time, revision or snapshot to search back from; None for the present.
+        """
         start = self._present
         is_discarded = False
         if selection:
-            start = self._index.select(selection, self._present)
-            # If the revision now belongs to another cluster, the data was discarded and a new cluster started empty.
-            is_discarded = self._index.of_revision(start.revision, self._present).cluster != start.cluster
+            start = self._index.start_of_search(selection, self._present)
+            # A cluster that starts empty reuses the revision numbers. So if the start's number now belongs to another
+            # cluster, the search begins in data that was discarded.
+            same_revision_now = self._index.position_of_revision(start.revision, self._present)
+            is_discarded = same_revision_now.cluster != start.cluster
 
         all_runs, has_more = self._collect(start, max_rows)
         shown = all_runs[-max_rows:]
@@ -64,7 +72,7 @@ class HistorySearch:
             end = self._position_of(shown[0].first - 1)
             has_more = True
         elif has_more:
-            notes.append(f"The search ended at revision {end.revision}.")
+            notes.append(f"The search ended at revision {end.revision}, because it reached its time or size limit.")
 
         rows = [self._row(run) for run in reversed(shown)]
         end_time = self._index.time_after(end)
@@ -73,19 +81,20 @@ class HistorySearch:
         if has_more or self._index.problem:
             # The revisions of discarded data were reused, so only a time identifies them.
             continue_at = as_time(end_time) if is_discarded and end_time else f"revision={end.revision}"
-        elif discarded := self._timeline.discarded:
+        elif discarded := self._timeline.end_of_discarded_data:
             notes.append("The cluster was reset and started empty. Its earlier data is in older backups.")
             continue_at = as_time(discarded.time)
 
-        skipped = self._index.without_revision
-        if skipped and not has_more:
-            notes.append(f"Snapshots whose revision is unknown were not searched, such as {name_of(skipped)}.")
+        skipped_snapshot = self._index.snapshot_without_revision
+        if skipped_snapshot and not has_more:
+            example = name_of(skipped_snapshot)
+            notes.append(f"Snapshots whose revision is unknown were not searched, such as {example}.")
         if self._index.problem:
             notes.append(self._index.problem)
 
         return {
             "changes": rows,
-            "oldest": self._member.oldest,
+            "oldest": self._member.oldest_revision,
             "notes": notes,
             "searched_after": end.revision,
             "searched_since": _time_or_none(end_time, later_by=1),
@@ -101,18 +110,19 @@ class HistorySearch:
         timeline = self._timeline
         events: deque[Event] = deque()
         self._cluster_ends[start.cluster] = start
-        recount_at = 1
-        with closing(timeline.back_from(start)) as steps:
-            for step in steps:
+        recount_at = 1  # the number of events at which the rows are counted next
+        with closing(timeline.back_from(start)) as batches:
+            for batch in batches:
                 self._cluster_ends.setdefault(timeline.position.cluster, timeline.position)
-                # Releases up to 0.4.0 wrote the probe key for each search.
-                events.extendleft(event for event in reversed(step) if event.key != PROBE)
+                # PROBE is this project's own key, which releases up to 0.4.0 wrote for each search. Hide it.
+                events.extendleft(event for event in reversed(batch) if event.key != PROBE)
 
                 has_enough = False
-                if len(events) >= recount_at:  # counting the rows after each step would take quadratic time
+                if len(events) >= recount_at:  # counting the rows after each batch would take quadratic time
                     has_enough = len(runs(events)) > max_rows
                     recount_at = math.floor(len(events) * 1.2) + 1
 
+                # Listing keys keeps a member busy, so it has a shorter time limit.
                 time_limit_s = LISTING_S if timeline.is_listing else SEARCH_S
                 is_late = time.monotonic() - self._began > time_limit_s
                 # A search that stopped where it began could never be continued past that point.
@@ -122,12 +132,13 @@ class HistorySearch:
         return runs(events), False
 
     def _position_of(self, revision: int) -> Position:
-        """Return a revision's position in the oldest searched cluster that has reached that revision."""
-        # The search goes backwards, so the oldest cluster was added last.
+        """Return a revision's position in the cluster that wrote it, since a search can span several restores."""
+        # That is the oldest cluster that reached the revision. The search goes backwards, so it was added last.
         ends = [end for end in self._cluster_ends.values() if end.revision >= revision]
         return ends[-1]._replace(revision=revision)
 
     def _row(self, run: Run) -> HistoryRow:
+        """Summarize a run of changes: its first and last revision, its keys, and bounds for when it happened."""
         since = self._index.time_before(self._position_of(run.first))
         until = self._index.time_after(self._position_of(run.last))
         return {

@@ -13,15 +13,15 @@ from .keys import MAX_KEYS
 
 
 class SnapshotHistory(NamedTuple):
-    """The events of some keys after the revision ``first`` and up to ``last``, with a listing at each end.
+    """The events of some keys after ``first_revision`` and up to ``last_revision``, with a listing at each end.
 
     Attributes:
-        first_keys: The keys at ``first``; None if the snapshot has earlier events, which were left out.
-        last_keys: The keys at ``last``.
+        first_keys: The keys at ``first_revision``; None if the snapshot has earlier events, which were left out.
+        last_keys: The keys at ``last_revision``.
     """
 
-    first: int
-    last: int
+    first_revision: int
+    last_revision: int
     events: Sequence[Event]
     first_keys: Listing | None
     last_keys: Listing
@@ -30,9 +30,10 @@ class SnapshotHistory(NamedTuple):
 def read_history(
     database: Database, is_wanted: Callable[[bytes], bool], *, until: int, max_events: int
 ) -> SnapshotHistory:
-    """Return the newest ``max_events`` events up to a revision. A single revision with more events is returned whole.
+    """Return a snapshot's newest events up to the revision ``until``, and the keys before and after those events.
 
-    If the snapshot's history begins after ``until``, the result has no events, and lists the keys at that beginning.
+    At most ``max_events`` events are returned, unless a single revision has more. If the snapshot's history begins
+    after ``until``, the result has no events, and lists the keys at that beginning.
     """
     # Entries up to this revision only show which keys existed then. The later entries are the events.
     compacted = max(1, database.compacted)
@@ -40,16 +41,17 @@ def read_history(
 
     first_revision = compacted
     events: deque[Event] = deque()
-    keys: dict[bytes, int] = {}
+    keys: dict[bytes, int] = {}  # the keys that exist so far, each with the revision of its last write
     first_keys: Listing | None = None
     for key, value, revision, _ in database.versions(is_wanted):
         if revision > last_revision:
             break
         if revision > compacted:
-            if first_keys is None:
+            if first_keys is None:  # this is the first event
                 first_keys = dict(keys)
             kind = _kind(is_deleted=value is None, existed=key in keys)
             events.append(Event(revision, key, kind))
+            # Drop the oldest events above the limit, but none of the current revision.
             while len(events) > max_events and events[0].revision < revision:
                 first_revision = events.popleft().revision
 
@@ -60,7 +62,8 @@ def read_history(
         if len(keys) > MAX_KEYS:
             raise EtcdError(f"more than {MAX_KEYS} keys match. Choose a longer prefix")
 
-    if first_revision > compacted:  # events were dropped, so that revision may be incomplete
+    were_events_dropped = first_revision > compacted
+    if were_events_dropped:  # only some events of ``first_revision`` may be left, so drop those too
         later_events = [event for event in events if event.revision > first_revision]
         return SnapshotHistory(first_revision, last_revision, later_events, first_keys=None, last_keys=keys)
 

@@ -42,6 +42,7 @@ def defragmentation_problem(statuses: Sequence[MemberStatus]) -> str | None:
 
 def _problems(statuses: Sequence[MemberStatus]) -> Iterator[str]:
     """Yield the reasons against a defragmentation."""
+    # A status has a member list only if a quorum has confirmed it.
     members = next((status.members for status in statuses if status.members), None)
     if members is None:
         errors = "; ".join(status.error for status in statuses if status.error)
@@ -51,9 +52,9 @@ def _problems(statuses: Sequence[MemberStatus]) -> Iterator[str]:
     healthy = {status.member_id for status in statuses if status.is_linearizable}
     for member in members:
         if member.is_learner:
-            yield f"a new member is still copying the database. Try again when it has become a voter: {member}"
+            yield f"the new member {member} is still copying the database. Try again when it has become a voter"
         elif member.member_id not in healthy:
-            yield f"all members must be healthy during a defragmentation, and this one does not respond: {member}"
+            yield f"all members must be healthy during a defragmentation, but {member} does not respond"
     alarms = alarms_of(statuses)
     if any(map(is_corruption, alarms)):
         yield "etcd reports that the members have different data. For the remedy: etcd-aws explain Corrupt"

@@ -42,7 +42,8 @@ class Timeline:
         position: How far back the search has got. All later changes have been yielded.
         notes: Warnings about changes that may be missing.
         is_listing: Whether the last changes came from listings, which keep a member busy.
-        discarded: Where the backups of an earlier cluster end, if the search has reached a cluster that started empty.
+        end_of_discarded_data: Where the previous cluster's backups end, if the search has reached a cluster that
+            started empty.
     """
 
     def __init__(
@@ -57,45 +58,50 @@ class Timeline:
         self._member = member
         self._present = present
         self._index = index
-        self._snapshots, self._changes = buckets
-        self._last_read: tuple[Snapshot, SnapshotHistory] | None = None
-        self._gaps = 0
+        self._snapshot_bucket, self._change_bucket = buckets
+        self._cached_snapshot: tuple[Snapshot, SnapshotHistory] | None = None
+        self._gap_count = 0
         self.position = present
         self.notes: list[str] = []
         self.is_listing = False
-        self.discarded: Position | None = None
+        self.end_of_discarded_data: Position | None = None
 
     def back_from(self, start: Position) -> Generator[Sequence[Event]]:
-        """Yield lists of events, going back in time until there is no earlier backup, or the cluster started empty."""
+        """Yield lists of events, going back in time until there is no earlier backup, or the cluster started empty.
+
+        Each pass of the loop reads the first source that has the revisions just before ``self.position``: the
+        continuous backup, a running member, or a snapshot. Every helper that yields events moves that position back.
+        """
         self.position = start
         while True:
-            chain = self._index.chain(self.position)  # the segments that lead back from here without a gap
-            if chain:
-                yield from self._from_segments(chain)
+            backup_segments = self._index.segments_back_from(self.position)
+            if backup_segments:
+                yield from self._from_continuous_backup(backup_segments)
                 continue
 
-            if self.position.cluster == self._present.cluster and self.position.revision > self._member.oldest:
+            is_running_cluster = self.position.cluster == self._present.cluster
+            if is_running_cluster and self.position.revision > self._member.oldest_revision:
                 yield from self._from_member()
                 continue
 
             history = self._snapshot_at_position()
-            if history and history.first < self.position.revision:
+            if history and history.first_revision < self.position.revision:
                 # Stop where the continuous backup resumes, because that is the preferred source.
-                floor = max(history.first, self._index.stored_until(self.position))
-                yield self._move_to(floor, history.events)
+                stop_revision = max(history.first_revision, self._index.continuous_backup_end_before(self.position))
+                yield self._move_to(stop_revision, history.events)
                 continue
 
             # No source has the revisions just before the position.
-            earlier = self._index.before(self.position)
+            earlier = self._index.last_backup_before(self.position)
             if earlier is None:
                 return
             if earlier.revision >= self.position.revision:  # this cluster started empty, and reused those revisions
-                self.discarded = earlier
+                self.end_of_discarded_data = earlier
                 return
             yield self._cross_gap(earlier, self._keys_after_gap(history))
 
     def _move_to(self, revision: int, events: Sequence[Event]) -> Sequence[Event]:
-        """Move the position back, and return the events that it has passed."""
+        """Move ``self.position`` back to a revision, and return the events between the new and the old position."""
         passed = [event for event in events if revision < event.revision <= self.position.revision]
         self.position = self.position._replace(revision=revision)
         return passed
@@ -105,139 +111,156 @@ class Timeline:
 
     # The continuous backup
 
-    def _from_segments(self, chain: Sequence[Segment]) -> Iterator[Sequence[Event]]:
-        """Yield the events of each segment in order, while the next few segments are being downloaded."""
+    def _from_continuous_backup(self, segments: Sequence[Segment]) -> Iterator[Sequence[Event]]:
+        """Yield the events of each segment, and move the position back past it. The next few download meanwhile."""
         with ThreadPoolExecutor(_PARALLEL_SEGMENTS) as pool:
             # This generator is lazy: taking an item from it starts that download.
-            submissions = (pool.submit(self._read_segment, segment) for segment in chain)
+            submissions = (pool.submit(self._read_segment, segment) for segment in segments)
             downloads = deque(itertools.islice(submissions, _PARALLEL_SEGMENTS - 1))
-            for segment in chain:
-                downloads.extend(itertools.islice(submissions, 1))
+            for segment in segments:
+                downloads.extend(itertools.islice(submissions, 1))  # starts one more download, if any is left
                 try:
                     events = downloads.popleft().result()
                 except ClusterError as error:
-                    self._note_gap(f"Some changes cannot be read: {error}")
+                    self._note_gap(f"Some changes cannot be read from the continuous backup: {error}")
                     events = []
                 yield self._move_to(segment.after, events)
 
     def _read_segment(self, segment: Segment) -> Sequence[Event]:
+        """Download one segment of the continuous backup, and return its events for the matching keys."""
         prefixes = [pattern.start for pattern in self._patterns]
-        raw_events = self._changes.search(segment, prefixes) if self._changes else ()
+        raw_events = self._change_bucket.search(segment, prefixes) if self._change_bucket else ()
         return [event for event in map(event_of, raw_events) if self._matches(event.key)]
 
     # A member
 
     def _from_member(self) -> Iterator[Sequence[Event]]:
-        """Yield the events in the member's history: the newest from a watch, and older ones from listings."""
+        """Yield the events in the member's history, and move the position back past them.
+
+        The newest events come from a watch. Older events are found by listing the keys at several revisions.
+        """
         # Stop where the continuous backup resumes, because that is the preferred source.
-        floor = max(self._member.oldest, self._index.stored_until(self.position))
+        stop_revision = max(self._member.oldest_revision, self._index.continuous_backup_end_before(self.position))
         try:
-            for events, revision in self._member.watched(floor, self.position.revision):
+            for events, revision in self._member.events_from_watch(stop_revision, self.position.revision):
                 yield self._move_to(revision, events)
 
             end = self.position.revision
-            if end > floor:
+            if end > stop_revision:  # the watch stopped early, so as not to overload the member
                 self.notes.append(
-                    f"In the revisions {floor + 1} to {end}, a key that existed only for a short time may be missing."
+                    f"The results for revisions {stop_revision + 1} to {end} may omit keys that existed only for a "
+                    "short time."
                 )
-                self.is_listing = True
-                for events, revision in self._member.listed(floor, end):
+                self.is_listing = True  # shortens the search's time limit
+                for events, revision in self._member.events_from_listings(stop_revision, end):
                     yield self._move_to(revision, events)
         except EtcdError as error:
             # If etcd has compacted its history meanwhile, the search continues with the next source.
-            if error.message != COMPACTED or not self._member.notice_compaction():
+            if error.message != COMPACTED or not self._member.refresh_oldest_revision():
                 raise
         self.is_listing = False
 
     # Snapshots
 
     def _snapshot_at_position(self) -> SnapshotHistory | None:
-        """Return the history of the snapshot that reaches furthest back from the position."""
+        """Return the history in the first snapshot at or after the position, from the cache if possible."""
         revision = self.position.revision
         if revision <= 1:  # a new cluster begins with revision 1, so there is no earlier change
             return None
 
-        cached_snapshot, cached_history = self._last_read or (None, None)
-        if cached_history and cached_history.first < revision <= cached_history.last:
+        cached_snapshot, cached_history = self._cached_snapshot or (None, None)
+        if cached_history and cached_history.first_revision < revision <= cached_history.last_revision:
             return cached_history
 
         snapshot = self._index.snapshot_after(self.position)
-        # With ``first_keys``, no early events were left out, so reading the snapshot again would reach no further back.
-        if snapshot == cached_snapshot and cached_history and cached_history.first_keys is not None:
+        # ``first_keys`` is None if early events were left out. Only then would a second read reach further back.
+        is_cache_complete = cached_history is not None and cached_history.first_keys is not None
+        if snapshot == cached_snapshot and is_cache_complete:
             return cached_history
         return self._read_snapshot(snapshot) if snapshot else None
 
     def _read_snapshot(self, snapshot: Snapshot) -> SnapshotHistory | None:
         """Read and cache a snapshot's history up to the position. If it is unreadable, add a note and return None."""
-        if self._snapshots is None:
+        if self._snapshot_bucket is None:
             return None
 
-        self._last_read = None  # frees its memory
+        self._cached_snapshot = None  # frees its memory
         try:
-            with self._snapshots.open(snapshot) as file:
+            with self._snapshot_bucket.open(snapshot) as file:
                 history = read_history(
                     Database(file), self._matches, until=self.position.revision, max_events=MAX_EVENTS
                 )
         except ClusterError as error:
             self._note_gap(f"The snapshot {name_of(snapshot)} cannot be read: {error}")
             return None
-        self._last_read = snapshot, history
+        self._cached_snapshot = snapshot, history
         return history
 
     # Revisions that are in no history
 
     def _keys_after_gap(self, history: SnapshotHistory | None) -> Listing | None:
-        """Return the keys at the later end of a gap, or None if they are unknown.
+        """Return the keys that existed just after a gap in the history, or None if they are unknown.
 
-        The position is usually at that end, but a search can also start inside a gap.
+        They are the oldest keys that a snapshot's ``history`` or the running member knows. The position is usually at
+        the gap's end, but a search can also start inside a gap.
         """
         revision = self.position.revision
-        # If a segment follows the gap, only a listing at exactly this revision shows the keys at the gap's end.
-        is_segment_next = bool(self._index.chain(self.position._replace(revision=revision + 1)))
-        if history and (history.first == revision or not is_segment_next):
+        # If the continuous backup has the next revision, the gap ends exactly here, and keys from any other revision
+        # would be wrong. Otherwise the gap extends to where the snapshot's or the member's history begins.
+        next_position = self.position._replace(revision=revision + 1)
+        must_match_revision = bool(self._index.segments_back_from(next_position))
+        if history and (history.first_revision == revision or not must_match_revision):
             return history.first_keys
 
         is_running_cluster = self.position.cluster == self._present.cluster
-        if is_running_cluster and (self._member.oldest == revision or not is_segment_next):
+        if is_running_cluster and (self._member.oldest_revision == revision or not must_match_revision):
             try:
-                return self._member.list(self._member.oldest)
+                return self._member.list(self._member.oldest_revision)
             except EtcdError as error:
                 if error.message != COMPACTED:
                     raise
         return None
 
     def _cross_gap(self, earlier: Position, later_keys: Listing | None) -> Sequence[Event]:
-        """Move the position across a gap to an earlier backup, and add a note about what may be missing.
+        """Move the position across a gap in the history to an earlier backup, and note what may be missing.
 
-        Return how the keys differ, if they are known on both sides of the gap.
+        Args:
+            later_keys: The keys just after the gap; None if they are unknown.
+
+        Returns:
+            An event for each key that differs across the gap, if the keys are known on both sides.
         """
         later = self.position
         history = self._read_snapshot(earlier.snapshot) if earlier.snapshot else None
-        if history and history.first >= later.revision:  # etcd compacted while the snapshot was taken
-            history = None
+        if history and history.first_revision >= later.revision:
+            history = None  # etcd compacted while the snapshot was taken, so it has no keys from before the gap
         # A snapshot can have more revisions than its metadata says.
-        self.position = earlier._replace(revision=history.last) if history else earlier
+        self.position = earlier._replace(revision=history.last_revision) if history else earlier
         if self.position.revision == later.revision:  # there is no gap after all
             return ()
 
         events: list[Event] = []
         is_compared = False
         if history and later_keys is not None:
-            differences = events_across_gap(history.last_keys, later_keys, history.last + 1)
+            differences = events_across_gap(history.last_keys, later_keys, history.last_revision + 1)
             events = [event for event in differences if event.revision <= later.revision]
             is_compared = True
 
         gap = f"revisions {self.position.revision + 1} to {later.revision}"
         when = f"after {as_time(earlier.time)}"
-        if earlier.cluster != later.cluster:
+        if earlier.cluster != later.cluster:  # a restore or a start gives the cluster a new ID
             if events:
-                self._note_gap(f"The cluster was restored or started {when}. That may explain the changes in {gap}.")
+                self._note_gap(
+                    f"The cluster was restored or started {when}, which may have caused the changes listed for {gap}."
+                )
             elif not is_compared:
-                self._note_gap(f"The cluster was restored or started {when}. No backup shows which keys changed then.")
+                self._note_gap(
+                    f"The cluster was restored or started {when}. No backup shows whether that changed any keys."
+                )
         elif is_compared:
             self._note_gap(
-                f"No backup has the individual changes in {gap} ({when}), so only the keys before and after them could "
-                "be compared."
+                f"Some changes in {gap} ({when}) may be missing: no backup has those revisions, so only the "
+                "keys before and after them could be compared."
             )
         else:
             self._note_gap(f"No backup has {gap} ({when}).")
@@ -245,8 +268,8 @@ class Timeline:
 
     def _note_gap(self, note: str) -> None:
         """Add a note about missing changes. After the first few, one last note stands for all the others."""
-        self._gaps += 1
-        if self._gaps <= _MAX_GAP_NOTES:
+        self._gap_count += 1
+        if self._gap_count <= _MAX_GAP_NOTES:
             self.notes.append(note)
-        elif self._gaps == _MAX_GAP_NOTES + 1:
-            self.notes.append(f"The history has more gaps before revision {self.position.revision + 1}.")
+        elif self._gap_count == _MAX_GAP_NOTES + 1:
+            self.notes.append(f"More changes may be missing before revision {self.position.revision + 1}.")

@@ -13,7 +13,7 @@ from etcd_aws_cluster.core.etcd_alarms import write_fence
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberId, MemberStatus
 from etcd_aws_cluster.core.record import RecordState
 from etcd_aws_cluster.repair.function import _problem
-from etcd_aws_cluster.repair.history import Change, Event, Kind, Value, batches, changed, runs
+from etcd_aws_cluster.repair.history import Change, Event, Kind, Value, batches, changed_keys, runs
 from etcd_aws_cluster.repair.record import Text, newest_good, record_problem
 from etcd_aws_cluster.repair.space import DefragmentStep, DisarmStep, defragmentation_problem, largest, next_step
 from tests.builders import a_cohort_record, a_member, a_record, mid
@@ -98,15 +98,15 @@ def test_changes_of_one_kind_are_one_run_until_a_key_changes_twice() -> None:
 
 
 def test_only_changed_keys_without_a_lease_are_restored() -> None:
-    assert changed({b"same": 1, b"new": 2, b"gone": 3}, {b"same": 1, b"new": 5, b"later": 6}) == [b"gone", b"new"]
+    assert changed_keys({b"same": 1, b"new": 2, b"gone": 3}, {b"same": 1, b"new": 5, b"later": 6}) == [b"gone", b"new"]
     right, wrong = Value(b"right", 2), Value(b"wrong", 5)
-    assert Change(b"a", right, wrong).is_lost
-    assert Change(b"a", right, Value()).is_lost
-    assert Change(b"a", Value(b"", 2), Value()).is_lost, "an empty value is a value"
-    assert not Change(b"a", right, Value(b"right", 5)).is_lost
+    assert Change(b"a", right, wrong).needs_restore
+    assert Change(b"a", right, Value()).needs_restore
+    assert Change(b"a", Value(b"", 2), Value()).needs_restore, "an empty value is a value"
+    assert not Change(b"a", right, Value(b"right", 5)).needs_restore
     for lock in (Change(b"a", Value(b"right", 2, 7), Value()), Change(b"a", right, Value(b"wrong", 5, 7))):
         assert lock.has_lease
-        assert not lock.is_lost
+        assert not lock.needs_restore
 
 
 def test_keys_and_errors_are_formatted_for_the_operator() -> None:
