@@ -486,6 +486,6 @@ def test_the_warning_covers_releases_that_read_beyond_a_prefix_with_an_empty_ran
 @each_etcd
 def test_a_snapshot_comes_over_grpc_with_tls_and_a_token(cluster):
     cluster.run()
-    cluster.etcd._grpc_tls, cluster.etcd.stream = cluster.pki.identity().another, None
+    cluster.etcd._grpc_tls, cluster.etcd.stream = cluster.pki.identity().separate_context, None
     with cluster.etcd.snapshot(cluster.endpoint) as blobs:
         assert b"etcd-aws-password" in SnapshotFile(blobs).read()

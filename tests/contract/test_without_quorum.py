@@ -42,7 +42,7 @@ class Cluster:
             connect_timeout=TIMEOUT,
             read_timeout=read_timeout,
             tls=tls,
-            grpc_tls=tls.another,
+            grpc_tls=tls.separate_context,
             login=Login(lambda: ROOT),
             root_tls=root_tls,
         )

@@ -78,7 +78,7 @@ def _pop_messages(buffer: bytearray, max_bytes: int) -> Iterator[bytes]:
         # The compression flag is read as the highest byte of the length, so a compressed message exceeds the limit.
         length = int.from_bytes(buffer[:_PREFIX_BYTES])
         if length > max_bytes:
-            raise EtcdError(f"a message is compressed, or has more than {max_bytes} bytes")
+            raise EtcdError(f"cannot read etcd's gRPC response: it is compressed, or exceeds {max_bytes} bytes")
 
         end = _PREFIX_BYTES + length
         if len(buffer) < end:

@@ -12,7 +12,7 @@ _SLOW_SYNC_S = 0.512
 
 
 def parse_metrics(text: str) -> MemberMetrics:
-    """Return the values that the functions use. Samples that differ only in their labels are added up."""
+    """Parse the Prometheus metrics of a member. Samples that differ only in their labels are added up."""
     totals: dict[str, float] = defaultdict(float)
     histograms: dict[str, dict[float, float]] = defaultdict(lambda: defaultdict(float))
     for name, labels, value in _SAMPLE.findall(text):
@@ -25,7 +25,7 @@ def parse_metrics(text: str) -> MemberMetrics:
     def histogram(name: str) -> Histogram:
         return tuple(sorted(histograms[name].items()))
 
-    # The lineage changes when the member restarts, or receives a copy of the leader's database.
+    # The lineage is an ID that changes when the member restarts, or receives a copy of the leader's database.
     started_at = totals.get("process_start_time_seconds")
     received_copies = totals.get("etcd_snap_db_save_total_duration_seconds_count")
     lineage = ""
@@ -37,6 +37,7 @@ def parse_metrics(text: str) -> MemberMetrics:
     syncs = totals[f"{_WAL_SYNCS}_count"]
     return MemberMetrics(
         wal_syncs=syncs,
+        # A histogram's bucket counts the syncs that took at most that long.
         slow_wal_syncs=syncs - histograms[_WAL_SYNCS].get(_SLOW_SYNC_S, 0),
         lineage=lineage,
         compactions=totals["etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count"],

@@ -64,4 +64,4 @@ def read_number(message: bytes, offset: int) -> tuple[int, int]:
         number |= (byte & _VALUE_BITS) << (7 * index)
         if byte < _CONTINUATION_BIT:
             return number % 2**64, offset + index + 1
-    raise ProtobufError("a protobuf message has an invalid number")
+    raise ProtobufError("a protobuf message is malformed: it has an incomplete or overlong varint")

@@ -35,4 +35,4 @@ def blobs_of_gateway(chunks: Iterable[bytes]) -> Iterator[bytes]:
             yield binascii.a2b_base64(json.loads(line)["result"]["blob"])
         except (ValueError, KeyError, TypeError, RecursionError) as error:
             excerpt = line[:200].decode(errors="replace")
-            raise SnapshotError(f"etcd aborted the snapshot with {excerpt!r}") from error
+            raise SnapshotError(f"etcd aborted the snapshot with the response {excerpt!r}") from error

@@ -155,6 +155,7 @@ class Transport:
             raise EtcdError(f"{request.method} {request.url}: {_root_cause(error)}", timed_out=timed_out) from error
 
     def _adapter(self, endpoint: str) -> HTTPAdapter:
+        """Return the endpoint's connection pool. Creating one for https may first fetch a client certificate."""
         if endpoint not in self._adapters:
             try:
                 self._adapters[endpoint] = _TlsAdapter(self._tls()) if endpoint.startswith("https:") else HTTPAdapter()

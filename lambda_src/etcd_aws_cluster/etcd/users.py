@@ -16,8 +16,7 @@ from .protobuf import decode, encode
 if TYPE_CHECKING:
     from .client import EtcdClient
 
-_PATIENCE = timedelta(seconds=3)
-"""The timeout of each request."""
+_REQUEST_TIMEOUT = timedelta(seconds=3)
 _NAMES_FIELD = 2
 """The number of the field that holds the names in AuthUserListResponse and AuthRoleListResponse."""
 
@@ -37,6 +36,7 @@ class UserApi:
 
         users: dict[str, frozenset[str]] = {}
         for name in user_names:
+            # Each user that this project manages has its own role, named with the prefix OWNED.
             is_managed = name == ROOT or OWNED + name in role_names
             users[name] = self._roles(name) if is_managed else frozenset()
 
@@ -47,7 +47,7 @@ class UserApi:
 
     def apply(self, call: Call, password: str) -> None:
         """Make one change to the users or roles. ``password`` is used only to add a user or to set a password."""
-        key, range_end, permission_type = call.permission or (b"", b"", "")
+        key, range_end, permission_type = call.permission or (b"", b"", "")  # only grants and revokes have one
         key_range = {"key": b64encode(key).decode(), "range_end": b64encode(range_end).decode()}
         bodies: dict[Step, dict[str, object]] = {
             Step.ADD_ROLE: {"name": call.role},
@@ -61,7 +61,7 @@ class UserApi:
             Step.REVOKE_ROLE: {"name": call.user, "role": call.role},
         }
         body = bodies.get(call.step, {})  # enabling and disabling authentication take no arguments
-        self._call(call.step.value, **body)
+        self._call(call.step.value, **body)  # the value of a step is its path in the API
 
     def accepts(self, user: str, password: str) -> bool:
         """Whether a user can log in with this password.
@@ -87,7 +87,7 @@ class UserApi:
         )
 
     def _call(self, path: str, **body: object) -> Any:  # noqa: ANN401 - JSON
-        return self._etcd.call(self._endpoint, f"/auth/{path}", body, _PATIENCE)
+        return self._etcd.call(self._endpoint, f"/auth/{path}", body, _REQUEST_TIMEOUT)
 
 
 class RootApi:
@@ -98,9 +98,10 @@ class RootApi:
         self._tls = tls
 
     def read(self) -> Users:
-        """Return the names of the users and roles."""
+        """Return the names of the users and roles, without the users' roles and the roles' permissions."""
         users = self._list_names("UserList")
         roles = self._list_names("RoleList")
+        # This class is only used after etcd has refused a login, so authentication is enabled.
         return Users(is_enabled=True, users=dict.fromkeys(users, frozenset()), roles=dict.fromkeys(roles, frozenset()))
 
     def apply(self, call: Call, password: str) -> None:
@@ -121,5 +122,5 @@ class RootApi:
 
     def _call(self, method: str, *fields: str) -> bytes:
         request = encode(*(field.encode() for field in fields))
-        timeout_s = _PATIENCE.total_seconds()
+        timeout_s = _REQUEST_TIMEOUT.total_seconds()
         return b"".join(grpc.call(self._endpoint, f"Auth/{method}", request, tls=self._tls, timeout_s=timeout_s))

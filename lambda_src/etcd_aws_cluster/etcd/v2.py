@@ -24,7 +24,7 @@ class V2Api:
         self._login = login
 
     def read(self, known: MemberStatus) -> MemberStatus:
-        """Return ``known``, completed with the member's status and with a member list that a quorum has confirmed.
+        """Add the member's status, and a member list that a quorum has confirmed, to what is already ``known``.
 
         Without that confirmation, the status has an ``error``, and the member's own list in ``unproven_members``.
         """
@@ -71,15 +71,15 @@ class V2Api:
         if response.body:
             return MemberId(int(response.json()["id"], 16))
 
-        # For one second after a single raft message, etcd divides by zero here and returns an empty body.
+        # An etcd bug: for a second after a lone raft message, its message rate divides by zero, and no body is sent.
         # https://github.com/etcd-io/etcd/blob/v3.4.23/etcdserver/api/v2stats/queue.go (Rate)
         # In that case, find the member by its client URL, ignoring the scheme.
         address = urlsplit(endpoint).netloc
         matches = [member for member in members if address in {urlsplit(url).netloc for url in member.client_urls}]
         if len(matches) != 1:
             raise EtcdError(
-                f"cannot identify the member: {response.request} returned nothing, "
-                f"and {endpoint} is the client URL of {len(matches)} members"
+                f"cannot find the member's ID: {response.request} returned nothing, and in the member list, "
+                f"{endpoint} is the client URL of {len(matches)} members instead of one"
             )
         return matches[0].member_id
 

@@ -23,12 +23,12 @@ def watch(etcd: EtcdClient, endpoint: str, request: Mapping[str, object]) -> Gen
     """Yield the responses of a watch. The caller must close the generator: etcd keeps even a canceled watch open.
 
     Args:
-        request: The ``key``, ``range_end`` and ``start_revision``. If ``fragment`` is false, the member sends up to
-            1,000 revisions as one message, so the caller must know that they are small. Responses can be fragments in
-            either case.
+        request: The ``key``, ``range_end`` and ``start_revision``. With ``fragment`` set to false, the member sends up
+            to 1,000 revisions in one message, so the caller must know that they are small. Even then, this function
+            may split a large message into fragments.
     """
     if not request.get("fragment", True):
-        # This returns only if gRPC delivered no event. The JSON gateway is then used instead.
+        # Try gRPC first. It returns, instead of raising, only if it delivered no event. The JSON gateway takes over.
         yield from _watch_over_grpc(etcd, endpoint, request)
 
     with etcd.stream(endpoint, "/watch", {"create_request": {**request, "fragment": True}}) as chunks:
@@ -42,9 +42,10 @@ def watch(etcd: EtcdClient, endpoint: str, request: Mapping[str, object]) -> Gen
 
 
 def _watch_over_grpc(etcd: EtcdClient, endpoint: str, request: Mapping[str, object]) -> Iterator[Mapping[str, Any]]:
-    """Yield the responses of a watch without fragments. If it fails before its first event, return instead of raising.
+    """Yield the responses of a watch over gRPC, which needs far less of the member's memory than converting to JSON.
 
-    This uses gRPC because the member would need many times a message's size in memory to convert it to JSON.
+    If the watch fails or ends before its first event, this returns, so that the caller can use the JSON gateway
+    instead. After an event it raises, because the gateway would deliver the same events again.
     """
     has_events = False
     call = etcd.grpc_stream(endpoint, "Watch/Watch", create_request(request), max_message_bytes=_MAX_MESSAGE_BYTES)
@@ -56,5 +57,5 @@ def _watch_over_grpc(etcd: EtcdClient, endpoint: str, request: Mapping[str, obje
     except EtcdError:
         if has_events:
             raise
-    if has_events:  # falling back to the gateway would repeat these events
+    if has_events:
         raise EtcdError(f"{endpoint}: the watch ended early")

@@ -33,7 +33,7 @@ def create_request(request: Mapping[str, Any]) -> bytes:
     """Return the WatchRequest for a ``key``, an optional ``range_end`` and a ``start_revision``."""
     range_end = b64decode(request.get("range_end", ""))
     watch_create_request = encode(b64decode(request["key"]), range_end, int(request["start_revision"]))
-    return encode(watch_create_request)
+    return encode(watch_create_request)  # a WatchRequest wraps it as its first field
 
 
 def responses(message: bytes) -> Iterator[Mapping[str, Any]]:

@@ -40,8 +40,9 @@ class Versions(NamedTuple):
     def supports_learners(self) -> bool:
         """Whether all members support learners.
 
-        A cluster has the version of its oldest member. While a cluster forms, it has no version, or 3.0. With a
-        member of 3.4 or later, 3.0 cannot be the real version, because etcd is upgraded one minor version at a time.
+        ``server`` is this member's version, and ``cluster`` is the lowest version of any member. While a cluster forms,
+        etcd reports no cluster version, or the placeholder 3.0 (``_UNDECIDED``). Next to a member of 3.4 or later, 3.0
+        cannot be a real version, because etcd is upgraded one minor version at a time.
         https://github.com/etcd-io/etcd/blob/v3.5.1/server/etcdserver/server.go (monitorVersions)
         """
         if self.server < _LEARNERS_SINCE:
@@ -50,7 +51,7 @@ class Versions(NamedTuple):
 
 
 def problem(error: Exception) -> str:
-    """Describe an EtcdError, or one of ``MALFORMED``."""
+    """Describe an EtcdError, or the error that parsing a malformed response has raised."""
     if isinstance(error, EtcdError):
         return str(error)
     return f"the response is not from etcd: {error!r}"
@@ -62,15 +63,15 @@ def parse_versions(response: Mapping[str, str]) -> Versions:
     server = minor_of(text)
     cluster = minor_of(response.get("etcdcluster", ""))  # "not_decided" while a cluster forms
     if server is None or not (2, 0) <= server < (4, 0):
-        raise EtcdError(f"etcd {text[:40]} is not supported, expected 2.x or 3.x")
+        raise EtcdError(f"etcd {text[:40]} is not supported: the controller knows only the APIs of etcd 2 and 3")
     return Versions(server, cluster, text)
 
 
 def parse_status(response: Mapping[str, Any], known: MemberStatus) -> MemberStatus:
-    """Return ``known``, completed from the response to POST /v3/maintenance/status.
+    """Add the response to POST /v3/maintenance/status to what is already ``known`` of a member.
 
-    Before 3.4, the response has no alarms and no applied index, so the index of the log is used. Before 3.6, it has no
-    storage version, so the member's version is used.
+    Before etcd 3.4, the response has no alarms, and the raft log's last index stands in for the applied index. Before
+    3.6, the member's version stands in for the storage version.
     """
     version = minor_of(response["version"])
     has_alarms = version is not None and version >= _ALARMS_SINCE

@@ -49,7 +49,7 @@ class TlsCredentials:
     key: str = field(repr=False)
     is_given: bool
 
-    def own(self) -> x509.Certificate:
+    def leaf_certificate(self) -> x509.Certificate:
         """Return the client's own certificate."""
         return x509.load_pem_x509_certificates(self.certificate.encode())[0]
 
@@ -97,7 +97,10 @@ def signed_credentials(session: boto3.session.Session, signer: str, *, as_root: 
 
 
 def proof(session: boto3.session.Session, csr: str) -> str:
-    """Return the caller's proof of identity: the query of a presigned GetCallerIdentity request, bound to the CSR."""
+    """Return the query string of a presigned STS GetCallerIdentity request, which proves the caller's identity.
+
+    The signature covers the CSR's hash, so that the request is of no use for any other CSR.
+    """
     digest = hashlib.sha256(csr.encode()).hexdigest()
     sts = session.client("sts")
     sts.meta.events.register(
@@ -137,7 +140,9 @@ def given_credentials(source: str, text: str, now: float) -> TlsCredentials:
         raise CertificateError(f"{source}: key does not match the first certificate in cert")
     _check_validity_period(source, leaf, now)
     if not usages & {ExtendedKeyUsageOID.CLIENT_AUTH, ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE}:
-        raise CertificateError(f"{source}: cert is not for clients, expected the extended key usage clientAuth")
+        raise CertificateError(
+            f"{source}: cert is not a client certificate, expected the extended key usage clientAuth"
+        )
 
     # Encoding the CAs again removes any comments between them, which OpenSSL accepts only in ASCII.
     ca_bundle = "".join(ca.public_bytes(serialization.Encoding.PEM).decode() for ca in cas)
@@ -190,9 +195,9 @@ class ClientTls:
         self._lock = threading.Lock()
         self._context: ssl.SSLContext | None = None
         self._expires_at = 0.0
-        self._ends = CertificateEnds()
+        self._expiry_times = CertificateEnds()
         self._next_renewal_at = 0.0
-        self._problem: ClusterError | None = None
+        self._problem: ClusterError | None = None  # why the last renewal failed
 
     def __call__(self) -> ssl.SSLContext:
         """Return the context.
@@ -209,14 +214,14 @@ class ClientTls:
                 raise self._problem or CertificateError("the controller's certificate has expired")
             return self._context
 
-    def another(self) -> ssl.SSLContext:
+    def separate_context(self) -> ssl.SSLContext:
         """Return a separate context with the same certificate, which the caller may change."""
         self()  # renews the credentials if they are due
         return context_of(self._credentials)
 
     def ends(self) -> CertificateEnds:
         """Return when the current credentials expire, without renewing them."""
-        return self._ends
+        return self._expiry_times
 
     def _renew(self, now: float) -> None:
         """Fetch new credentials and schedule the next renewal. After a failure, keep the old credentials."""
@@ -226,13 +231,13 @@ class ClientTls:
         except (AwsError, CertificateError) as error:
             self._problem = error
             self._next_renewal_at = now + _RETRY_AFTER.total_seconds()
-            if now < self._expires_at:
+            if now < self._expires_at:  # otherwise the caller raises the error
                 self._warn(error)
             return
 
         self._credentials = credentials
-        self._expires_at = credentials.own().not_valid_after_utc.timestamp()
-        self._ends = credentials.ends()
+        self._expires_at = credentials.leaf_certificate().not_valid_after_utc.timestamp()
+        self._expiry_times = credentials.ends()
         self._problem = None
         self._next_renewal_at = min(now + self._renew_every.total_seconds(), self._expires_at)
 

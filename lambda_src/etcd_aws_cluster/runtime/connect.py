@@ -79,7 +79,7 @@ def connect(settings: FunctionSettings, session: boto3.session.Session, telemetr
         secrets_manager=functools.cache(lambda: session.client("secretsmanager", config=CLIENT_CONFIG)), ssm=ssm
     )
     tls = _client_tls(settings, session, secrets, telemetry)
-    grpc_tls = tls.another if tls else None
+    grpc_tls = tls.separate_context if tls else None
     root_tls = _root_tls(settings, session)
 
     user_secrets = (settings.etcd_user_secret, settings.own_user_secret)
@@ -126,19 +126,21 @@ def _root_tls(settings: FunctionSettings, session: boto3.session.Session) -> Cal
     from . import client_tls  # noqa: PLC0415 - without TLS the function has no library for certificates
 
     request = functools.partial(client_tls.signed_credentials, session, settings.signer, as_root=True)
-    return client_tls.ClientTls(request, now=time.time, renew_every=_RENEW_ROOT_EVERY).another
+    return client_tls.ClientTls(request, now=time.time, renew_every=_RENEW_ROOT_EVERY).separate_context
 
 
 def _client_tls(
     settings: FunctionSettings, session: boto3.session.Session, secrets: SecretReader, telemetry: Telemetry
 ) -> ClientTls | None:
-    """Return the source of the controller's TLS context; None without TLS."""
+    """Return the object that fetches and renews the controller's client certificate; None without TLS."""
     if not settings.signer and not settings.tls_source:
         return None
     from . import client_tls  # noqa: PLC0415 - without TLS the function has no library for certificates
 
     def warn(error: ClusterError) -> None:
-        telemetry.warning("the controller's certificate was not renewed", error, Metric.BACKGROUND_TASK_ERRORS)
+        telemetry.warning(
+            "the controller's certificate was not renewed, but is still valid", error, Metric.BACKGROUND_TASK_ERRORS
+        )
 
     def fetch() -> client_tls.TlsCredentials:
         if settings.signer:

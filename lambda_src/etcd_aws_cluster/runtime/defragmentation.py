@@ -26,8 +26,10 @@ def with_metrics(status: MemberStatus, metrics: MemberMetrics) -> MemberStatus:
 
 
 def needs_recount(status: MemberStatus) -> bool:
-    """Whether the member's used size may include pages that a compaction has freed."""
-    return is_full(status) and not has_room(status) and status.compact_revision > 0 and not status.is_occupied
+    """Whether to make a full member recount its used size, which may still include pages that a compaction freed."""
+    is_out_of_space = is_full(status) and not has_room(status)  # it has a NOSPACE alarm, and its file is too large
+    has_compacted = status.compact_revision > 0
+    return is_out_of_space and has_compacted and not status.is_occupied
 
 
 def with_recounted_size(members: EtcdApi, status: MemberStatus) -> MemberStatus:
@@ -44,7 +46,8 @@ def with_recounted_size(members: EtcdApi, status: MemberStatus) -> MemberStatus:
     members.recount_free_pages(status.endpoint)
     recounted = members.read(status.endpoint)
     if recounted.used_bytes is None and recounted.error:
-        raise EtcdError(recounted.error)  # an unknown size would skip the memory check
+        # Returning None would make the caller defragment without checking the host's memory.
+        raise EtcdError(recounted.error)
     return replace(status, used_bytes=recounted.used_bytes)
 
 

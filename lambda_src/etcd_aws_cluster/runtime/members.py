@@ -39,7 +39,7 @@ def read_members(etcd: EtcdApi, endpoints: Collection[str]) -> Sequence[MemberSt
 
 
 def may_be_electing(statuses: Sequence[MemberStatus]) -> bool:
-    """Whether a majority of the members responds, but none of them has a quorum."""
+    """Whether a leader election may be in progress: a majority responds, but no member can serve a quorum read."""
     if any(status.is_linearizable for status in statuses):
         return False
     responding = [status for status in statuses if status.raft_index > 0]  # 0 if no status was read
@@ -47,7 +47,7 @@ def may_be_electing(statuses: Sequence[MemberStatus]) -> bool:
 
 
 def retry_while(should_retry: Callable[[_T], bool], read: Callable[[], _T], clock: Clock | None = None) -> _T:
-    """Repeat ``read`` while its result calls for a retry, for as long as an election takes. Return the last result."""
+    """Call ``read`` until ``should_retry`` is false, or until a leader election would be over. Return the result."""
     timer = clock or time
     result = read()
     deadline = timer.monotonic() + _ELECTION_S
@@ -67,7 +67,7 @@ class NoQuorumError(EtcdError):
             detail = "; ".join(causes) or "no member is healthy"
             message = f"the cluster has no quorum ({detail}). For the remedy: etcd-aws explain QuorumLost"
         else:
-            message = "the cluster has no voter"
+            message = "the cluster has no voter that has started"
         super().__init__(message)
         self.statuses = statuses
 

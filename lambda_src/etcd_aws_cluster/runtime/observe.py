@@ -59,11 +59,12 @@ class Memory:
     same_data: Mapping[MemberId, str] = field(default_factory=dict)
 
     def add_to(self, view: View) -> View:
-        """Return the view, updated with what this run has done."""
+        """Return the view, updated with what this run of the controller has done, which AWS may not show yet."""
         instances = tuple(self._with_marked_health(instance) for instance in view.group.instances)
         return replace(
             view,
             group=replace(view.group, instances=instances),
+            # A lifecycle action whose completion failed counts as completed, until AWS has been read again.
             completed=frozenset(self.completed | self.failed),
             has_hooks_to_retry=bool(self.failed),
             abandoned=frozenset(self.abandoned),
@@ -106,7 +107,7 @@ class Observer:
         may_recount: bool = False,
     ) -> None:
         self.memory = Memory()
-        self.is_fresh = False
+        self.is_fresh = False  # whether the last observation read AWS, instead of using the cache
         self._members = members
         self._group = group
         self._store = store
@@ -116,20 +117,20 @@ class Observer:
         self._began = clock.monotonic()
         self._executor = executor
         self._may_recount = may_recount
-        self._aws: tuple[Group, Stored] | None = None
+        self._aws_cache: tuple[Group, Stored] | None = None
         self._aws_read_at = 0.0
         self._hosts_up: frozenset[InstanceId] = frozenset()
         self._failed_hosts: frozenset[InstanceId] = frozenset()
         self._status_check_errors: list[AwsError] = []
-        self._recounted: dict[tuple[str, int], int | None] = {}  # used bytes, by endpoint and compacted revision
-        self._owners: set[InstanceId] = set()  # the instances of etcd's members, which the record may not list yet
+        self._recounted_bytes: dict[tuple[str, int], int | None] = {}  # by endpoint and compacted revision
+        self._member_instances: set[InstanceId] = set()  # according to etcd; the record may not list them yet
 
     @property
     def may_have_active_hooks(self) -> bool:
         """Whether an instance may be waiting at a lifecycle hook. True if the group could not be read."""
-        if self._aws is None:
+        if self._aws_cache is None:
             return True
-        group, _ = self._aws
+        group, _ = self._aws_cache
         return any(instance.lifecycle in HELD_BY for instance in group.instances)
 
     def observe(self) -> View:
@@ -143,15 +144,16 @@ class Observer:
             view = self._map_statuses(view, partial(self._with_defragmentation_facts, view))
         if any(is_corruption(alarm) for alarm in alarms_of(view.statuses)):
             view = self._map_statuses(view, partial(with_hash, self._members))
+        # Without learners, a new member votes at once, so its host may have to pass EC2's status checks first.
         if not all(status.supports_learners for status in view.statuses):
             view = self._with_hosts_up(view)
         return view
 
     def update_stored(self, change: Callable[[Stored], Stored]) -> None:
         """Apply this run's own write to the cached parameters, so that they need not be read again."""
-        if self._aws:
-            group, stored = self._aws
-            self._aws = (group, change(stored))
+        if self._aws_cache:
+            group, stored = self._aws_cache
+            self._aws_cache = (group, change(stored))
 
     def _read_members(self, group: Group, stored: Stored) -> View:
         """Query all members in parallel, and then any further voters that their responses name."""
@@ -164,12 +166,13 @@ class Observer:
     def _remember(self, view: View) -> None:
         """Keep the parts of this view that later observations need."""
         members = {member for status in view.statuses for member in status.members or ()}
-        owners = (owner_of(member, view) for member in members)
-        self._owners |= {owner for owner in owners if owner}
+        instance_ids = (owner_of(member, view) for member in members)
+        self._member_instances |= {instance_id for instance_id in instance_ids if instance_id}
 
+        # For a metric: the longest time that a launching instance or a learner has waited.
         self.memory.longest_wait_s = max(self.memory.longest_wait_s, longest_wait(view))
 
-        # Once a member's file is small again, forget its defragmentation, so that it can get another in the future.
+        # Once a member's file is small again, forget its defragmentation, so that it can be defragmented again.
         for status in view.statuses:
             if status.member_id and status.is_linearizable and not may_need_defragmentation(status):
                 self.memory.defragmented.pop(status.member_id, None)
@@ -179,30 +182,33 @@ class Observer:
         return replace(view, statuses=tuple(self._executor.map(extend, view.statuses)))
 
     def _read_aws(self) -> tuple[Group, Stored]:
-        """Return the group and the parameters, from the cache if it is recent enough."""
-        if self._aws and self._clock.monotonic() - self._aws_read_at < self._aws_max_age.total_seconds():
+        """Return the Auto Scaling group and the SSM parameters, from the cache if it is recent enough.
+
+        This also sets ``is_fresh``, and a fresh read updates which hosts have failed.
+        """
+        if self._aws_cache and self._clock.monotonic() - self._aws_read_at < self._aws_max_age.total_seconds():
             self.is_fresh = False
-            return self._aws
+            return self._aws_cache
 
         stored = self._store.read()
         recorded_members = stored.record.members if stored.record else ()
         recorded_ids = {member.instance for member in recorded_members if member.instance}
-        group = self._group.read(recorded_ids | self._owners)
+        group = self._group.read(recorded_ids | self._member_instances)
         self._failed_hosts = self._read_failed_hosts(group, stored)
         group = replace(group, errors=(*group.errors, *self._status_check_errors))
 
-        self._aws = (add_recorded_addresses(group, stored.record), stored)
+        self._aws_cache = (add_recorded_addresses(group, stored.record), stored)
         self._aws_read_at = self._clock.monotonic()
-        self._hosts_up = frozenset()
-        self.memory.failed.clear()
+        self._hosts_up = frozenset()  # EC2's status checks are read again when they are needed
+        self.memory.failed.clear()  # lifecycle actions whose completion failed may now be retried
         self.is_fresh = True
-        return self._aws
+        return self._aws_cache
 
     def _read_failed_hosts(self, group: Group, stored: Stored) -> frozenset[InstanceId]:
         """Return the unresponsive instances that fail EC2's system status check.
 
-        The result only speeds up a replacement. So after one error, the run continues and does not call EC2 for it
-        again.
+        The result only speeds up a replacement, so an error is stored instead of raised. After one error, this run
+        reads no more system status checks.
         """
         if stored.record is None or self._status_check_errors:
             return frozenset()
@@ -230,16 +236,17 @@ class Observer:
         return self.memory.add_to(view)
 
     def _with_hosts_up(self, view: View) -> View:
-        """Return the view with the launching instances that pass EC2's status checks."""
-        if not self._hosts_up:
+        """Return the view with ``hosts_up`` set to the launching instances that pass EC2's status checks."""
+        if not self._hosts_up:  # once any host has passed, the result is cached until AWS is read again
             launching = (instance.instance_id for instance in view.waiting(Transition.LAUNCHING) if can_host(instance))
             self._hosts_up = frozenset(filter(self._group.passes_status_checks, launching))
         return replace(view, hosts_up=self._hosts_up)
 
     def _with_defragmentation_facts(self, view: View, status: MemberStatus) -> MemberStatus:
-        """Add the facts that a defragmentation depends on to the status. If they cannot be read, mark it occupied.
+        """Return the status, extended with the member's metrics, its recounted size and its host's memory.
 
-        The facts are the member's metrics, a recounted size if the database is full, and its host's memory.
+        These decide whether the member is defragmented. If etcd fails to report them, the member is marked as occupied,
+        which postpones its defragmentation.
         """
         if not status.is_linearizable:
             return status
@@ -250,22 +257,23 @@ class Observer:
         except EtcdError:
             return replace(status, is_occupied=True)
 
-        # Without a recount, the used size of a full database can be far too high. Leaving out the host's memory skips
-        # the memory check, which would rely on that size.
+        # The planner checks that a defragmentation fits into memory only if the host's memory is set. That check needs
+        # the used size, which can be far too high for a full database that cannot be recounted.
         is_size_reliable = not is_full(status) or can_recount_free_pages(status.version)
         if not is_size_reliable or not is_due(status, view.defragmented):
             return status
         return replace(status, host_memory_bytes=host_memory(self._group, view.group, status.endpoint))
 
     def _with_recounted_size(self, status: MemberStatus) -> MemberStatus:
-        """Recount the used size, but only once per compaction, because a run can observe ten times a second."""
+        """Make etcd recount its used size, but only once per compaction, because this can run ten times a second."""
         key = (status.endpoint, status.compact_revision)
-        if key in self._recounted:
-            return replace(status, used_bytes=self._recounted[key])
+        if key in self._recounted_bytes:
+            return replace(status, used_bytes=self._recounted_bytes[key])
 
         status = with_recounted_size(self._members, status)
-        self._recounted[key] = status.used_bytes
-        return with_metrics(status, self._members.read_metrics(status.endpoint))  # a compaction may have ended
+        self._recounted_bytes[key] = status.used_bytes
+        # The recount waits for running compactions, so the metrics from before it may be outdated.
+        return with_metrics(status, self._members.read_metrics(status.endpoint))
 
 
 def with_hash(members: EtcdApi, status: MemberStatus) -> MemberStatus:
@@ -274,11 +282,11 @@ def with_hash(members: EtcdApi, status: MemberStatus) -> MemberStatus:
     The lineage is an ID that changes when the member restarts or receives a copy of the leader's database. If either
     value cannot be read, the status is returned unchanged.
     """
-    if status.cluster_id is None:
+    if status.cluster_id is None:  # the member did not report its status
         return status
     try:
         data_hash = members.hash_data(status.endpoint)
-        # Read the lineage after the checksum. If the lineage is still unchanged, the hashed data was not a copy.
+        # Read the lineage after the checksum, so that it reveals any copy that arrived before the data was hashed.
         return replace(status, data_hash=data_hash, lineage=members.read_metrics(status.endpoint).lineage)
     except EtcdError:
         return status

@@ -59,7 +59,7 @@ class Telemetry:
         self._values[name] += 1
 
     def publish(self) -> None:
-        """Publish the metrics, and reset the counters."""
+        """Publish the metrics that are enabled, only log the values of the others, and reset all values."""
         for metric, value in self._values.items():
             if metric in self._published:
                 publish(metric, value)

@@ -62,6 +62,7 @@ class Reader:
     """
 
     def __init__(self, file: IO[bytes]) -> None:
+        """Verify the SHA-256 at the end of the file and the first meta page, and read the list of buckets."""
         self._file = file
         self._size = file.seek(0, os.SEEK_END) - DIGEST_BYTES
         if self._size < META_BYTES or _sha256(file, self._size) != file.read():
@@ -73,7 +74,8 @@ class Reader:
             raise DamagedError("its first page has a wrong checksum")
         if (meta.magic, meta.version) != (MAGIC, VERSION):
             raise SnapshotError(
-                f"its database has the format {meta.magic:x} {meta.version}, expected {MAGIC:x} {VERSION}"
+                f"its database is not in a known bbolt format: it has the magic number {meta.magic:x} and the "
+                f"version {meta.version}, expected {MAGIC:x} and {VERSION}"
             )
 
         self.page_bytes = meta.page_bytes
@@ -114,6 +116,7 @@ class Reader:
         Args:
             expected_flags: The flags of every pair: ``_IS_BUCKET`` in the tree that lists the buckets, and otherwise 0.
             visited: Collects the page numbers, to detect a cycle.
+            only_last: Follow only the last element of each page, and so yield only the highest key.
         """
         # The padding makes a truncated page fail the checks below, instead of failing to unpack.
         number, kind, count, _ = PAGE_HEADER.unpack_from(page.ljust(PAGE_HEADER.size, b"\0"))
@@ -262,6 +265,7 @@ class _PageWriter:
         distance_to_key = len(pairs) * _ELEMENT_BYTES  # counted from the start of each element
         for key, value in pairs:
             elements.append(LEAF_ELEMENT.pack(flags, distance_to_key, len(key), len(value)))
+            # The next key starts after this value, and the next element starts one element closer to it.
             distance_to_key += len(key) + len(value) - _ELEMENT_BYTES
 
         keys_and_values = (part for pair in pairs for part in pair)
@@ -273,6 +277,7 @@ class _PageWriter:
         distance_to_key = len(children) * _ELEMENT_BYTES  # counted from the start of each element
         for key, page_number in children:
             elements.append(BRANCH_ELEMENT.pack(distance_to_key, len(key), page_number))
+            # The next key starts after this key, and the next element starts one element closer to it.
             distance_to_key += len(key) - _ELEMENT_BYTES
 
         keys = (key for key, _ in children)

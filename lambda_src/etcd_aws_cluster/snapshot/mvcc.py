@@ -34,7 +34,7 @@ _KEY, _VALUE, _LEASE = 1, 5, 6  # fields of mvccpb.KeyValue
 _KEY_TAG = _KEY << 3 | BYTES  # the byte that starts the key field in protobuf
 _USER_PASSWORD, _USER_ROLE = 2, 3  # fields of authpb.User
 _ALARM_MEMBER, _ALARM_KIND = 1, 2  # fields of etcdserverpb.AlarmMember
-_INVALID_NUMBER = "an entry has an invalid number"
+_INVALID_NUMBER = "an entry is not valid protobuf"
 _ALARM_KINDS = {1: "NOSPACE", 2: "CORRUPT"}
 _MIN_TTL_S = 1
 _MAX_COUNTED_KEYS = 4_000_000
@@ -66,9 +66,10 @@ class Database:
     def __init__(self, file: IO[bytes]) -> None:
         self._reader = bolt.Reader(file)
         if not {_KEYS, _META} & set(self._reader.buckets):
-            raise SnapshotError("it seems to be the bbolt database of another program than etcd")
+            raise SnapshotError("it seems to be the bbolt database of another program, not an etcd snapshot")
 
         self._meta = dict(self._reader.pairs(_META))
+        # The revision of the last compaction, whether it has finished or is only scheduled; 0 if there was none.
         self.compacted = max(revision_of(self._meta.get(name, b"")) for name in _COMPACTION_KEYS)
         last_revisions = [revision_of(entry_id) for entry_id, _ in self._reader.pairs(_KEYS, only_last=True)]
         self.revision = max(1, self.compacted, *last_revisions)
@@ -95,7 +96,7 @@ class Database:
         return {name.decode(errors="replace") for name, _ in self._optional_bucket(b"authRoles")}
 
     def corruption_alarms(self) -> Mapping[bytes, EtcdAlarm]:
-        """Return the alarms that report corruption, each under its encoded message."""
+        """Return the alarms that report corruption, by their key in the alarm bucket, which is the encoded alarm."""
         alarms = {message: _read_alarm(message) for message, _ in self._optional_bucket(_ALARMS)}
         return {message: alarm for message, alarm in alarms.items() if is_corruption(alarm)}
 
@@ -108,12 +109,12 @@ class Database:
         key_hashes: set[int] = set()
         for entry_id, message in self._reader.pairs(_KEYS):
             entry_count += 1
-            if not message:  # a restore raises the revision with an empty entry
+            if not message:  # not a key: a restore adds an empty entry to raise the revision
                 continue
             key = _key_of(message)
             if not key or len(key_hashes) >= _MAX_COUNTED_KEYS:
                 continue
-            if len(entry_id) > _ENTRY_ID.size:  # a deletion
+            if len(entry_id) > _ENTRY_ID.size:  # only the ID of a deletion has a suffix
                 key_hashes.discard(hash(key))
             else:
                 key_hashes.add(hash(key))
@@ -127,7 +128,7 @@ class Database:
         The value of a deletion is None.
         """
         for entry_id, message in self._reader.pairs(_KEYS):
-            if not message:  # a restore raises the revision with an empty entry
+            if not message:  # not a key: a restore adds an empty entry to raise the revision
                 continue
             key = _key_of(message)
             if not is_wanted(key):
@@ -135,21 +136,22 @@ class Database:
 
             values = (content for field, content in _decode_entry(message) if field == _VALUE)
             value: bytes | None = bytes(next(values, b""))
-            if len(entry_id) > _ENTRY_ID.size:  # a deletion
+            if len(entry_id) > _ENTRY_ID.size:  # only the ID of a deletion has a suffix
                 value = None
             yield key, value, revision_of(entry_id), _lease_of(message)
 
     def state(self) -> State:
-        """Return the keys that exist at the database's revision, with their fingerprints."""
+        """Return the keys that exist at the database's revision, each with the ID and checksum of its last entry."""
         return apply({}, self._reader.pairs(_KEYS))
 
     def write(
         self, file: IO[bytes], events: Callable[[], Iterable[Event]], ttls: Mapping[int, int], until: int
     ) -> None:
-        """Write a snapshot of the data at a revision. It has no history, and only the leases that have keys.
+        """Write a new snapshot of the data at the revision ``until``, from this snapshot and the events after it.
 
-        A lease without keys may have expired. If it came back, its owner could believe that it still holds a lock.
-        Of the alarms, only CORRUPT ones are kept, and only if no later write shows that they were disarmed.
+        The new snapshot has no history. It omits leases without keys: such a lease may have expired, and if it came
+        back, its owner could believe that it still holds a lock. It keeps only CORRUPT alarms, and only if it adds no
+        events, because etcd accepts writes only after such an alarm is disarmed.
 
         Args:
             file: An empty file that is also readable, because the result is read back and verified.
@@ -158,9 +160,13 @@ class Database:
             until: The revision of the new snapshot.
         """
         if until < self.compacted:
-            raise SnapshotError(f"the snapshot's history begins at revision {self.compacted}, after {until}")
+            raise SnapshotError(
+                f"cannot restore revision {until} from this snapshot, because its history begins later, at "
+                f"revision {self.compacted}"
+            )
 
         def history() -> Iterator[Pair]:
+            """Yield all entries up to ``until``: first this snapshot's, then those of the later events."""
             for entry_id, message in self._reader.pairs(_KEYS):
                 if revision_of(entry_id) <= until:
                     yield entry_id, message
@@ -171,14 +177,17 @@ class Database:
         used_leases: set[int] = set()
 
         def live_entries() -> Iterator[Pair]:
+            """Yield the last entry of each existing key, and add its lease to ``used_leases``."""
             for entry_id, message in history():
                 if entry_id in live_entry_ids:
                     used_leases.add(_lease_of(message))
                     yield entry_id, message
 
+        # Mark the new snapshot as compacted up to ``until``, since it has no history.
         compaction = dict.fromkeys(_COMPACTION_KEYS, _ENTRY_ID.pack(until, b"_", 0))
         buckets: dict[bytes, Iterable[Pair]] = {name: self._reader.pairs(name) for name in self._reader.buckets}
-        kept_alarms = self.corruption_alarms() if until <= self.revision else {}
+        has_later_writes = until > self.revision
+        kept_alarms = {} if has_later_writes else self.corruption_alarms()
         buckets[_ALARMS] = [(message, b"") for message in kept_alarms]
         # Buckets are written in alphabetical order, so ``used_leases`` is complete before the leases are written.
         buckets[_KEYS] = live_entries()
@@ -192,7 +201,8 @@ class Database:
         digest = sum(hash((_key_of(message), _fingerprint(entry_id, message))) for entry_id, message in written_entries)
         if written.revision != until or digest != expected_digest:
             raise SnapshotError(
-                f"the file that was written for revision {until} does not have the keys of that revision"
+                f"the snapshot that was built for revision {until} failed its verification: it does not have "
+                "the keys of that revision"
             )
 
     def _optional_bucket(self, name: bytes) -> Iterable[Pair]:
@@ -200,9 +210,15 @@ class Database:
         return self._reader.pairs(name) if name in self._reader.buckets else ()
 
     def _leases(self, used_leases: set[int], ttls: Mapping[int, int]) -> Iterator[Pair]:
-        """Yield the pairs of the lease bucket. A lease that expired before its TTL was read gets the minimum TTL."""
+        """Yield the lease bucket's key and value for each used lease.
+
+        A lease's TTL comes from ``ttls``, or else from this snapshot. A lease that is in neither expired before the
+        continuous backup could read its TTL, and gets the minimum TTL.
+        """
         stored_leases = dict(self._reader.pairs(_LEASES))
-        ttl_by_lease = {lease % 2**64: ttl for lease, ttl in ttls.items()}  # the events have signed IDs
+        ttl_by_lease = {
+            lease % 2**64: ttl for lease, ttl in ttls.items()
+        }  # events have signed IDs, the database unsigned
         for lease in sorted(used_leases - {0}):  # 0 means that a key has no lease
             key = lease.to_bytes(8)
             if key in stored_leases and lease not in ttl_by_lease:
@@ -218,13 +234,14 @@ def entries(events: Iterable[Event], after: int, until: int) -> Iterator[Pair]:
         SnapshotError: An event is malformed, or a revision is missing. Every revision has at least one event.
     """
     previous_revision = after
-    position = 0
+    position = 0  # of the event within its revision
     for event in events:
         try:
             revision, suffix, message = _read_event(event)
         except (KeyError, TypeError, ValueError, AttributeError, OverflowError) as error:
             raise SnapshotError(
-                f"the changes after revision {previous_revision} are damaged: {type(error).__name__}"
+                f"the continuous backup's changes after revision {previous_revision} are damaged: "
+                f"{type(error).__name__}"
             ) from error
         if not after < revision <= until:
             continue
@@ -234,12 +251,17 @@ def entries(events: Iterable[Event], after: int, until: int) -> Iterator[Pair]:
         elif revision == previous_revision + 1:
             position = 0
         else:
-            raise SnapshotError(f"the changes jump from revision {previous_revision} to {revision}")
+            raise SnapshotError(
+                f"the continuous backup has a gap: its changes jump from revision {previous_revision} to {revision}"
+            )
         previous_revision = revision
         yield _ENTRY_ID.pack(revision, b"_", position) + suffix, message
 
     if previous_revision < until:
-        raise SnapshotError(f"the changes end at revision {previous_revision}, before {until}")
+        raise SnapshotError(
+            f"the continuous backup's changes end at revision {previous_revision}, but are needed up to revision "
+            f"{until}"
+        )
 
 
 def _read_event(event: Event) -> tuple[int, bytes, bytes]:
@@ -262,11 +284,11 @@ def _read_event(event: Event) -> tuple[int, bytes, bytes]:
 
 
 def apply(state: State, history: Iterable[Pair]) -> State:
-    """Apply entries to a state in place, and return the state."""
+    """Replay writes and deletions on ``state``, the fingerprint of each existing key. Change it and return it."""
     for entry_id, message in history:
-        if not message:  # a restore raises the revision with an empty entry
+        if not message:  # not a key: a restore adds an empty entry to raise the revision
             continue
-        if len(entry_id) > _ENTRY_ID.size:  # a deletion
+        if len(entry_id) > _ENTRY_ID.size:  # only the ID of a deletion has a suffix
             state.pop(_key_of(message), None)
         else:
             state[_key_of(message)] = _fingerprint(entry_id, message)
@@ -274,12 +296,13 @@ def apply(state: State, history: Iterable[Pair]) -> State:
 
 
 def _fingerprint(entry_id: bytes, message: bytes) -> bytes:
-    """Return an entry's ID followed by a checksum of its message, so that entries compare without their values."""
+    """Return an entry's ID followed by a checksum of its message, to compare entries without keeping values."""
     return entry_id + zlib.crc32(message).to_bytes(4)
 
 
 def _entry_ids_and_digest(state: State) -> tuple[set[bytes], int]:
-    """Reduce a state to its entry IDs and a checksum, which take half as much memory."""
+    """Return the ID of each key's last entry, and one checksum of all keys. They take half the memory of ``state``."""
+    # ``state`` maps each key to a fingerprint, which is the entry's ID followed by a checksum.
     entry_ids = {fingerprint[: _ENTRY_ID.size] for fingerprint in state.values()}
     return entry_ids, sum(map(hash, state.items()))
 
@@ -315,7 +338,7 @@ def _read_alarm(message: bytes) -> EtcdAlarm:
 def _key_of(message: bytes) -> bytes:
     """Return the key of an entry without decoding the rest of its message."""
     if message[0] != _KEY_TAG:
-        raise DamagedError("an entry does not begin with a key")
+        raise DamagedError("a stored key-value entry does not begin with a key")
     try:
         length, start = read_number(message, 1)
     except ProtobufError as error:

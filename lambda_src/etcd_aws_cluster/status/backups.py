@@ -25,9 +25,11 @@ def oldest_and_newest(
 ) -> tuple[Snapshot | None, Snapshot | None]:
     """Return the cluster's oldest and newest snapshot. In a bucket that may be shared, the oldest is unknown.
 
-    The newest snapshot is the one that the backup function has reported, or the one that the record names.
+    This function may not read the metadata that shows which cluster a snapshot belongs to. So only two snapshots can
+    count as the newest: the one that the backup function reported last, and the one that the record names to restore.
     """
     reported = store.last_backup()  # read before the listing, so that the listing includes this snapshot
+    # The listing has the newest first. REPLACED is the key of the data that a restore has replaced.
     snapshots = [snapshot for snapshot in list_snapshots(s3, settings.backup_bucket) if snapshot["key"] != REPLACED]
 
     own_versions = set()
@@ -37,7 +39,7 @@ def oldest_and_newest(
         own_versions.add(record.restore.version)
     newest = next((snapshot for snapshot in snapshots if snapshot["version"] in own_versions), None)
 
-    # A restore to a time never chooses an import, and commands up to 0.4.0 store imports before they are verified.
+    # An imported snapshot never counts as the oldest: a restore to a time does not use it, and it may be unverified.
     without_imports = [snapshot for snapshot in snapshots if snapshot["key"] != IMPORTED]
     if not without_imports or not settings.has_own_bucket:
         return None, newest
@@ -84,10 +86,10 @@ def _no_backup(error: str = "") -> BackupReport:
 def report_changes(changes: ChangeBucket, record: ClusterRecord | None) -> ContinuousBackupReport:
     """Report when the continuous backup last stored changes, and the results of its verification.
 
-    In the report, ``doubts`` are the failed verifications.
+    In the report, ``proven_until`` is how far the changes are verified, and ``doubts`` are the failed verifications.
     """
     try:
-        # A segment is one object of stored changes. With an infinite start time, the newest one is still listed.
+        # A segment is one file of stored changes. The listing always has the newest, and infinity excludes the rest.
         segments = changes.segments(f"{record.cluster_id or 0:x}", math.inf) if record else ()
         verification = changes.read_state(VERIFICATION)
     except AwsError as error:

@@ -97,22 +97,22 @@ def handle(_event: object, _context: LambdaContext) -> Status:
     backup = _report_backup(s3, cluster.store, view, settings)
     last_run = _read(cluster.store.last_run)
 
-    firing, alarms_error = _firing_alarms(session.client("cloudwatch", config=_FAIL_FAST), settings)
-    detected = list(find_overdue(view, settings, last_run, backup))
+    firing_in_cloudwatch, alarms_error = _firing_alarms(session.client("cloudwatch", config=_FAIL_FAST), settings)
+    detected_alarms = list(find_overdue(view, settings, last_run, backup))
     if settings.auth and is_auth_enabled is False:
-        detected.append("AuthenticationDisabled")
+        detected_alarms.append("AuthenticationDisabled")
 
     setup = _read_setup(cluster.store, view)
     window = _report_window(session, view, settings)
 
     status = describe(view, settings)
-    status = add_alarms(status, [*detected, *firing])
+    status = add_alarms(status, [*detected_alarms, *firing_in_cloudwatch])
     status = add_setup(status, setup)
 
     ec2 = session.client("ec2", config=_FAIL_FAST)
     ssm = session.client("ssm", config=_FAIL_FAST)
     instance_ids = [instance.instance_id for instance in view.group.instances]
-    is_controller_running = "ControllerNotRunning" not in detected
+    is_controller_running = "ControllerNotRunning" not in detected_alarms
     return {
         **status,
         "authentication": {"enabled": is_auth_enabled, "setting": settings.auth},
@@ -121,6 +121,7 @@ def handle(_event: object, _context: LambdaContext) -> Status:
         "last_run_at": _time(last_run),
         "log_group": settings.controller_log,
         "group": _read(cluster.group.interventions),
+        # Why the group must not be scaled to 0 now; empty if that is safe.
         "size_zero": problem_of_size_zero(settings, cluster.group) or obstacle_to_final_snapshot(view) or "",
         "backup": backup,
         "changes": report_changes(changes, view.stored.record) if changes else None,
@@ -141,12 +142,12 @@ def _report_backup(s3: S3Client, store: SsmRecordStore, view: View, settings: Fu
     if not settings.backup_bucket:
         return None
     find_snapshots = partial(oldest_and_newest, s3, store, view.stored.record, settings)
-    unchanged_period = _read(store.unchanged) or (0, 0)
+    unchanged_period = _read(store.unchanged) or (0, 0)  # the start and end of the last period without writes
     return last_backup(find_snapshots, unchanged_period)
 
 
 def _read_setup(store: SsmRecordStore, view: View) -> SetupReport | None:
-    """Return the controller's setup report, or None if no cluster has formed or the report is unavailable."""
+    """Return the controller's report on users, authentication and DNS; None without a cluster or a readable report."""
     record = view.stored.record
     if record is None or record.state is not RecordState.EXISTING:
         return None
@@ -178,7 +179,7 @@ def has_authentication(etcd: EtcdClient, view: View) -> bool | None:
         return None
     for member_id in membership.healthy:
         try:
-            # The revision is negated while authentication is disabled.
+            # ``users_revision`` is positive only while authentication is enabled.
             return etcd.users_revision(membership.answering[member_id].endpoint) > 0
         except EtcdError as error:
             if error.message in auth_errors:
@@ -196,8 +197,11 @@ def read_password_clients(ssm: SSMClient, settings: FunctionSettings) -> Sequenc
 def _recent_resumption(view: View) -> float | None:
     """Return when a restore or a start created the running cluster, or None if none did so recently."""
     record = view.stored.record
-    if record is None or record.state is not RecordState.EXISTING or not record.restored_at:
+    if record is None or record.state is not RecordState.EXISTING:
         return None
+    if not record.restored_at:  # this group has never formed a cluster from a snapshot
+        return None
+
     is_recent = view.observed_at - record.created_at < _RESUMPTION_SHOWN.total_seconds()
     return record.created_at if is_recent else None
 
@@ -233,7 +237,7 @@ def find_overdue(
         return
 
     saved_until = max(_seconds(backup["time"]), _seconds(backup.get("unchanged_until")))
-    # A cluster that was at size 0 had nothing to save until it was created again.
+    # Count from the cluster's creation at the earliest, so that the time for which it was stopped is ignored.
     unsaved_since = max(saved_until, record.created_at)
     if view.observed_at - unsaved_since > settings.backup_overdue.total_seconds():
         yield "BackupOverdue"
@@ -243,13 +247,15 @@ def add_alarms(status: Status, more_alarms: Sequence[str]) -> Status:
     """Add alarms to the status, without duplicates. The cluster stays healthy only if all alarms are advisory."""
     alarms = list(dict.fromkeys([*more_alarms, *status["alarms"]]))
     are_advisory = all(name in ALARMS and ALARMS[name].is_advisory for name in alarms)
-    return {**status, "alarms": alarms, "well": status["well"] and are_advisory}
+    is_healthy = status["well"] and are_advisory
+    return {**status, "alarms": alarms, "well": is_healthy}
 
 
 def add_setup(status: Status, setup: SetupReport | None) -> Status:
-    """Add the controller's setup report to the status. The cluster is not healthy while the report has a problem."""
+    """Add the controller's report on users, authentication and DNS. A problem there makes the cluster unhealthy."""
     has_problems = setup is not None and bool(setup["problems"])
-    return {**status, "setup": setup, "well": status["well"] and not has_problems}
+    is_healthy = status["well"] and not has_problems
+    return {**status, "setup": setup, "well": is_healthy}
 
 
 def observe(members: EtcdApi, group: InstanceGroup, store: RecordStore, clock: Clock, policy: Policy) -> View:
@@ -274,13 +280,14 @@ def describe(view: View, settings: FunctionSettings) -> Status:
 
     voters = measured.get(Metric.VOTERS)
     healthy_voters = measured.get(Metric.HEALTHY_VOTERS)
-    # These alarms fire when their metric is not 0.
+    # The alarms that one observation can detect. Each fires when its metric is not 0.
     alarms = [name for _, name, metric in _DETECTABLE_ALARMS if metric and measured.get(metric)]
     are_all_voters_healthy = voters is not None and healthy_voters == voters
+    is_healthy = are_all_voters_healthy and not alarms and not running_restore(view)
     return {
         "cluster": settings.cluster_name,
         "observed_at": as_time(view.observed_at),
-        "well": are_all_voters_healthy and not alarms and not running_restore(view),
+        "well": is_healthy,
         "voters": voters,
         "healthy_voters": healthy_voters,
         "failure_tolerance": measured.get(Metric.FAILURE_TOLERANCE),
@@ -297,7 +304,7 @@ def describe(view: View, settings: FunctionSettings) -> Status:
         "final_snapshot": report_final_snapshot(view),
         "discarded_until": as_time(view.stored.discard_until) if discards_data(view) else None,
         "users": bool(settings.etcd_user_secret or settings.own_user_secret),
-        "backup": None,
+        "backup": None,  # the caller reads this from S3
         "quota_used_percent": measured.get(Metric.DATABASE_USAGE),
     }
 
@@ -343,15 +350,23 @@ def _recent_recovery(view: View) -> float | None:
 def problem_of_size_zero(settings: FunctionSettings, group: AutoScalingInstanceGroup) -> str | None:
     """Return why the group should not be scaled to 0, or None if the cluster would get its data back afterwards."""
     if not settings.policy.has_backups:
-        return "the cluster has no backups, so its instances would wait instead of terminating"
+        return (
+            "the cluster has no backups, so its data cannot be saved, and the controller would keep its "
+            "instances running"
+        )
     if not settings.hosts_can_restore:
         return HOSTS_CANNOT_RESTORE
+    # ``retains`` is whether AWS keeps an instance whose data was not saved. None means that this is unknown.
     if settings.group_is_attached and _read(group.retains) is False:
-        return "if its data could not be saved, AWS would still terminate the instances (docs/attach.md#size-0)"
+        return (
+            "the group has no retain policy, so AWS would terminate the instances even if the final snapshot "
+            "failed (docs/attach.md#size-0)"
+        )
     return None
 
 
 def _describe_plan(decision: Decision) -> Plan:
+    """Describe what the controller would do next. ``reason`` is a code, and ``because`` is its explanation."""
     action = type(decision.action).__name__ if isinstance(decision, Act) else None
     return {
         "decision": type(decision).__name__,
@@ -379,7 +394,10 @@ def _etcd_alarms(view: View) -> Sequence[EtcdAlarmRow]:
 
 
 def _members(view: View) -> Sequence[MemberRow] | None:
-    """Return the members that a quorum confirms, or else the members in the record. None if the record is invalid."""
+    """Return a row for each member that a quorum confirms, or else for each member in the record.
+
+    The list is empty if there is no cluster. The result is None if the record is invalid.
+    """
     record = view.stored.record
     if record is None or record.state is RecordState.RETIRED:
         return None if view.stored.error else []

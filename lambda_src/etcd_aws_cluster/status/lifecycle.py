@@ -15,8 +15,11 @@ from ..core.view import View, alarms_of, recorded_membership
 def accepts_writes(view: View) -> bool:
     """Whether a quorum responds, no alarm blocks writes, and no final snapshot is about to block them."""
     record = view.stored.record
-    if record is None or record.state is not RecordState.EXISTING or record.saving:
+    if record is None or record.state is not RecordState.EXISTING:
         return False
+    if record.saving:  # the controller has requested a final snapshot
+        return False
+
     membership = recorded_membership(view)
     return membership is not None and not membership.alarms()
 
@@ -29,8 +32,11 @@ def report_restore(view: View) -> RestoreReport | None:
         return RestoreReport(id=request.id, phase="requested", requested_at=requested_at, replaced="", detail="")
 
     record = view.stored.record
-    if record is None or record.restore_progress is None or record.group_arn != view.group.arn:
+    if record is None or record.restore_progress is None:
         return None
+    if record.group_arn != view.group.arn:  # the record is left over from an earlier Auto Scaling group
+        return None
+
     progress = record.restore_progress
     return RestoreReport(
         id=progress.id,
@@ -42,15 +48,19 @@ def report_restore(view: View) -> RestoreReport | None:
 
 
 def report_final_snapshot(view: View) -> FinalSnapshotReport | None:
-    """Return the final snapshot of a stopped cluster, if the next cluster starts with it."""
+    """Return the final snapshot of a stopped cluster, or None unless the next start will restore that snapshot."""
     record = view.stored.record
-    if record is None or record.state is not RecordState.RETIRED or record.restore is None or discards_data(view):
+    if record is None or record.state is not RecordState.RETIRED:  # the cluster is not stopped
+        return None
+    if record.restore is None or discards_data(view):  # the next cluster starts empty
         return None
 
     snapshot = view.stored.final_snapshot
     if snapshot is None or snapshot.key != FINAL:
         return None
-    # The record names a final snapshot by its version, and has the attempt's number as requested_at.
+
+    # ``record.restore`` names the snapshot for the next start. For a final snapshot, its ``requested_at`` holds the
+    # number of the attempt that stored the snapshot.
     if (snapshot.attempt, snapshot.version) != (record.restore.requested_at, record.restore.version):
         return None
     return FinalSnapshotReport(key=snapshot.key, version=snapshot.version, skipped=snapshot.skipped)
@@ -58,14 +68,15 @@ def report_final_snapshot(view: View) -> FinalSnapshotReport | None:
 
 def obstacle_to_final_snapshot(view: View) -> str | None:
     """Return why stopping the cluster now would not preserve its data, or None if nothing stands in the way."""
-    # The second kind of request comes from a command that restores by scaling the group to zero.
-    is_requested = pending_request(view) or (requested_restore(view) and view.group.desired > 0)
-    if is_requested or running_restore(view):
+    # A command either requests the restore from the controller, or names a snapshot and scales the group to 0 itself.
+    is_requested_from_controller = pending_request(view)
+    is_about_to_scale_to_zero = requested_restore(view) and view.group.desired > 0
+    if is_requested_from_controller or is_about_to_scale_to_zero or running_restore(view):
         return "a restore is replacing the data"
     if discards_data(view):
         return None  # an operator has chosen not to keep the data
 
     if any(is_corruption(alarm) for alarm in alarms_of(view.answering())):
-        # The instances would wait for the snapshot, and could not return to service.
+        # The instances would keep waiting for the snapshot, and would be unable to return to service.
         return "the members have different data, so the final snapshot would fail (etcd-aws explain Corrupt)"
     return None

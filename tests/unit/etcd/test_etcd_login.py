@@ -152,7 +152,7 @@ def test_the_voters_token_is_renewed_if_a_learner_rejects_it() -> None:
     ):
         add(client, voter)
         assert "invalid auth token" in client.read(learner.endpoint).error
-        assert "does not know a voter's token yet" in client.read(learner.endpoint).error
+        assert "but it has not received one yet" in client.read(learner.endpoint).error
         add(client, voter)
         assert client.read(learner.endpoint).error == ""
 
