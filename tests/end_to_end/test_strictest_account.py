@@ -47,7 +47,7 @@ REMEDIES = (
     f"EC2 does not offer m7g.large in {', '.join(ZONES)}",
     "free plan, which cannot launch m7g.large. Set etcd:instance_type to t4g.small",
     "request-service-quota-increase",
-    "Allow the role AWSServiceRoleForAutoScaling in its key policy",
+    "Allow the role AWSServiceRoleForAutoScaling in the key's policy",
 )
 
 

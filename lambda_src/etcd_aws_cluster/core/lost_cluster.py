@@ -30,11 +30,11 @@ def recover_lost_cluster(view: View, policy: Policy, record: ClusterRecord) -> D
     if update:
         return update
 
-    has_other_instances = any(
+    may_have_data_left = any(
         instance.instance_id not in record.terminated_since and can_have_data(instance)
         for instance in view.group.instances
     )
-    if not record.is_lost or has_other_instances or view.answering():
+    if not record.is_lost or may_have_data_left or view.answering():
         return None
     if view.is_paused or discards_data(view) or requested_restore(view):
         return None  # an operator is already handling the cluster
@@ -58,32 +58,37 @@ def _record_terminations(view: View, record: ClusterRecord) -> Act | None:
     if not unrecorded:
         return None
 
-    updated = replace(without_timers(record), terminated_since={**terminated, **record.terminated_since}, saving=0)
+    terminated_since = {**terminated, **record.terminated_since}  # a recorded time is kept
+    # saving=0 cancels any attempt at a final snapshot, since it began before these instances were known to be lost.
+    updated = replace(without_timers(record), terminated_since=terminated_since, saving=0)
     detail = ", ".join(sorted(unrecorded))
     return Act(action=actions.PublishRecord(updated), reason=Reason.INSTANCE_TERMINATED, detail=detail)
 
 
 def _restore_newest(view: View, policy: Policy, record: ClusterRecord) -> Decision:
-    """Have the backup function find the newest snapshot. Then retire the record, so that the next cluster uses it.
+    """Have the backup function find the newest snapshot. Then make the next cluster start from that snapshot.
 
-    The function is called, and reports its result, as for a final snapshot: ``record.saving`` is the attempt's number
-    and its time. Refuse if the snapshot is too old, or if the previous automatic restore is too recent.
+    The search is requested and reported in the same way as a final snapshot. Refuse if the search fails, if the
+    snapshot is too old, or if the previous automatic restore is too recent.
     """
     if is_recent_recovery(view, record):
-        return _refuse(f"the cluster was already restored automatically at {_format_time(record.recovered_at)}")
+        recovered_at = _format_time(record.recovered_at)
+        return _refuse(f"the cluster was already restored automatically at {recovered_at}, less than a day ago")
 
+    attempt = record.saving  # an attempt's number is the time at which it began
     snapshot = final_snapshot_result(view, record)
     if snapshot.key:
         taken_at = _format_time(snapshot.taken_at)
         lost_at = max(record.terminated_since.values())
-        if lost_at - snapshot.taken_at > policy.oldest_recovery.total_seconds():
+        is_too_old = lost_at - snapshot.taken_at > policy.oldest_recovery.total_seconds()
+        if is_too_old:
             return _refuse(f"backups were overdue: the newest snapshot is from {taken_at}")
-        restore = Restore(key=snapshot.key, version=snapshot.version, requested_at=record.saving)
-        action = retire(replace(record, recovered_at=record.saving), restore)
+        restore = Restore(key=snapshot.key, version=snapshot.version, requested_at=attempt)
+        action = retire(replace(record, recovered_at=attempt), restore)
         return Act(action=action, reason=Reason.CLUSTER_LOST, detail=f"{snapshot.key} of {taken_at}")
 
     error = final_snapshot_error(view, record, snapshot)
-    next_step = request_final_snapshot(view, record, record.saving, error, Reason.CLUSTER_LOST)
+    next_step = request_final_snapshot(view, record, attempt, error, Reason.CLUSTER_LOST)
     if next_step:
         return next_step
     if error:
@@ -92,7 +97,7 @@ def _restore_newest(view: View, policy: Policy, record: ClusterRecord) -> Decisi
 
 
 def _refuse(cause: str) -> Refuse:
-    detail = f"all instances are terminated. You have to restore a backup, because {cause}"
+    detail = f"all instances are terminated. You have to restore a backup yourself, because {cause}"
     return Refuse(reason=Reason.QUORUM_LOST, detail=detail)
 
 

@@ -44,7 +44,10 @@ def complete_finished_hooks(cluster: FormedCluster) -> Decision | None:
 
 
 def publish_members(cluster: FormedCluster) -> Decision | None:
-    """Publish each change before the next one, so that no host boots with a member list that is two changes old."""
+    """Publish the record if more than its timers has changed.
+
+    This comes before the next change of members, so that no host boots with a member list that is two changes old.
+    """
     if without_timers(cluster.current) == without_timers(cluster.record):
         return None
     detail = cluster.current.initial_cluster()
@@ -61,7 +64,8 @@ def disarm_alarm_of_snapshot(cluster: FormedCluster) -> Decision | None:
     are_all_launching = all(
         instance and cluster.view.is_waiting(instance, Transition.LAUNCHING) for instance in instances
     )
-    if not cluster.record.restored_at or not are_all_launching:
+    is_just_restored = cluster.record.restored_at and are_all_launching
+    if not is_just_restored:
         return None
     return _disarm_orphaned_alarm(cluster, {"CORRUPT", "NOSPACE"})
 
@@ -110,11 +114,10 @@ def promote_or_remove_learner(cluster: FormedCluster) -> Decision | None:
 
 
 def give_up_learner(cluster: FormedCluster) -> Decision | None:
-    """Remove a learner that was joining while the members' data differed, because it may have copied corrupt data.
+    """Remove the learner after a corruption alarm, because it may have copied corrupt data.
 
-    A learner without a known instance was added by hand. It can stay, because it is never promoted.
-
-    The launch of the learner's instance is abandoned first, so that the instance does not join again.
+    The launch of its instance is abandoned first, so that the instance does not join again. A learner without a known
+    instance was added by hand. It can stay, because it is never promoted.
     """
     learner = next((member for member in cluster.membership.learners if cluster.owner(member) is not None), None)
     if learner is None:
@@ -126,9 +129,10 @@ def give_up_learner(cluster: FormedCluster) -> Decision | None:
 
 
 def refuse_promotion(cluster: FormedCluster) -> Decision | None:
-    """Report a learner that the previous rule did not promote because of the risk to the quorum.
+    """Report that promoting the learner could cost the quorum.
 
-    Later rules replace the unresponsive voter that causes the risk.
+    ``promote_or_remove_learner`` runs first and handles every other case, so no check is needed here. Later rules
+    replace the unresponsive voter that causes the risk.
     """
     if not cluster.membership.learners:
         return None
@@ -144,10 +148,13 @@ def remove_leaving_voters(cluster: FormedCluster) -> Decision | None:
     leader = cluster.membership.leader
     healthy = cluster.membership.healthy
     leaving = [
-        voter for voter in cluster.membership.voters if cluster.is_leaving(voter) and _waits_for_removal(cluster, voter)
+        voter
+        for voter in cluster.membership.voters
+        if cluster.is_leaving(voter) and _has_reached_terminate_hook(cluster, voter)
     ]
     if not leaving:
         return None
+    # False sorts first: unresponsive voters, then healthy followers, then the leader.
     leaving.sort(key=lambda voter: (voter.member_id in healthy, voter.member_id == leader, voter.member_id))
 
     first = leaving[0]
@@ -157,6 +164,7 @@ def remove_leaving_voters(cluster: FormedCluster) -> Decision | None:
         return None  # a later rule adds the replacement
 
     target = next_leader(cluster)
+    # After a failed transfer, the leader is removed anyway, and the other voters elect a new one.
     if first.member_id == leader and target and cluster.can_remove(first) and not cluster.view.transfer_failed:
         return move_leadership(first, target, Reason.LEADER_LEAVING)
     return _remove_first(cluster, leaving, Reason.INSTANCE_LEAVING)
@@ -181,7 +189,8 @@ def replace_unresponsive_instances(cluster: FormedCluster) -> Decision | None:
         instance = cluster.view.group.find(instance_id)
         if instance is None or not _has_exceeded_grace(cluster, instance):
             continue
-        if not instance.is_healthy:  # Auto Scaling has already marked it for replacement
+        is_marked_for_replacement = not instance.is_healthy  # Auto Scaling's health status, not etcd's
+        if is_marked_for_replacement:
             continue
         if _waits_for_its_turn(cluster, instance):
             return Wait(reason=Reason.ONE_AT_A_TIME, detail=f"before {instance_id} is replaced")
@@ -196,7 +205,7 @@ def replace_unresponsive_instances(cluster: FormedCluster) -> Decision | None:
 
 
 def publish_remaining_changes(cluster: FormedCluster) -> Decision | None:
-    """Publish the changes that no host is waiting for: the timers, and the member list as plain text."""
+    """Publish the changes that no host is waiting for: the record's timers, and a plain-text copy of the members."""
     if cluster.current != cluster.record:
         return Act(action=actions.PublishRecord(cluster.current), reason=Reason.TIMERS)
 
@@ -246,10 +255,10 @@ def _waits_for_its_turn(cluster: FormedCluster, instance: Instance) -> bool:
     membership = cluster.membership
     being_replaced = [other for other in cluster.view.group.instances if is_being_replaced(cluster, other)]
     if membership.of(instance.instance_id) is None:
-        return bool(being_replaced)
+        return bool(being_replaced)  # an instance without a member waits for any other replacement
 
-    # An unresponsive voter waits only for other unresponsive members, or there could be a deadlock: a group that
-    # launches first keeps the other instance until its replacement joins, which etcd may reject because of this voter.
+    # This instance has an unresponsive voter, and etcd may reject new members until that voter is removed. If it waited
+    # for the replacement of a healthy member, both could wait forever. So it waits only for other unresponsive members.
     other_members = [membership.of(other.instance_id) for other in being_replaced]
     return any(member and member.member_id not in membership.healthy for member in other_members)
 
@@ -265,12 +274,12 @@ def _reason_to_replace(cluster: FormedCluster, instance: Instance) -> Reason:
 def _remove_voter_to_replace(cluster: FormedCluster) -> Decision | None:
     """Remove an unresponsive voter that the group is about to replace.
 
-    This prevents a deadlock in a group that launches before it terminates. That group keeps the old instance until the
-    new one is in service, but etcd may reject the new member as long as the unresponsive voter is a member.
+    This prevents a deadlock if the group launches a replacement first. The group then keeps the old instance until the
+    new one is in service, but etcd may reject the new member until the unresponsive voter is removed.
     """
     for voter in cluster.membership.voters:
         instance = cluster.view.group.find(cluster.owner(voter))
-        if instance is None or instance.is_healthy:  # Auto Scaling's flag, not etcd's health
+        if instance is None or instance.is_healthy:  # Auto Scaling has not marked the instance for replacement
             continue
         if _has_exceeded_grace(cluster, instance) and cluster.can_remove(voter):
             return _remove(cluster, voter, _reason_to_replace(cluster, instance))
@@ -283,7 +292,7 @@ def _add(cluster: FormedCluster, instance: Instance) -> Decision:
     holder = next((member for member in cluster.membership.members if member.is_at(url)), None)
     if holder:
         return Refuse(reason=Reason.PEER_URL_TAKEN, detail=f"{url} belongs to {holder}")
-    if not cluster.current.has_room():  # the member could be added, but no change could be published after that
+    if not cluster.current.has_room():  # with one more member, the record might be too large to store
         return Refuse(reason=Reason.RECORD_FULL, detail=instance.instance_id)
     if not cluster.can_add():
         return Refuse(reason=Reason.QUORUM_AT_RISK, detail=f"adding {instance.instance_id}")
@@ -304,13 +313,15 @@ def _add(cluster: FormedCluster, instance: Instance) -> Decision:
 def _promote_or_remove(cluster: FormedCluster, member: Member) -> Decision | None:
     """Return the next step for a joining member: a learner, or a voter that has not started."""
     is_overdue = _is_overdue(cluster, member)
-    if member.member_id in cluster.membership.healthy:  # a running voter that is about to publish its name
+    if member.member_id in cluster.membership.healthy:
+        # This voter already runs, but counts as started only when etcd lists its name and client URLs.
         return _abandon_launch(cluster, member, Reason.LEARNER_OVERDUE) if is_overdue else None
 
     if cluster.is_leaving(member):
         return _remove(cluster, member, Reason.INSTANCE_LEAVING)
     if is_overdue or cluster.is_of_another_cluster(member):
         reason = Reason.LEARNER_OVERDUE if is_overdue else Reason.FOREIGN_CLUSTER
+        # The launch is abandoned first. The member is removed after a later observation.
         return _abandon_launch(cluster, member, reason) or _remove(cluster, member, reason)
 
     if not member.is_learner:
@@ -323,7 +334,8 @@ def _promote_when_ready(cluster: FormedCluster, learner: Member) -> Decision | N
 
     A learner without a known instance was added by hand, and is never promoted.
     """
-    # etcd would allow the promotion up to 7 s before the learner serves clients (decision 0010).
+    # etcd itself rejects the promotion of a learner that lags, but allows it up to 7 s before the learner serves
+    # clients. So also wait for the learner's response (decision 0010).
     is_ready = learner.is_started and learner.member_id in cluster.membership.answering
     was_added_by_hand = cluster.owner(learner) is None
     if not is_ready or was_added_by_hand:
@@ -361,7 +373,7 @@ def _waits_for_replacement(cluster: FormedCluster, member: Member) -> bool:
     if instance is not None and instance.lifecycle_raw.startswith("ReplacingRootVolume"):
         return False  # the same instance returns, so no replacement is launched
 
-    # With a desired capacity of 0, the other instances may start leaving at any moment. Until then, all voters stay.
+    # With a desired capacity of 0 the whole cluster is about to stop, and all voters stay for its final snapshot.
     desired = cluster.view.group.desired
     if desired > 0 and len(_healthy_staying_voters(cluster)) >= desired:
         return False
@@ -375,8 +387,11 @@ def _healthy_staying_voters(cluster: FormedCluster) -> tuple[Member, ...]:
     return tuple(voter for voter in cluster.staying_voters() if voter.member_id in cluster.membership.healthy)
 
 
-def _waits_for_removal(cluster: FormedCluster, member: Member) -> bool:
-    """Whether a leaving member's instance has reached the terminate hook. The state Terminating precedes the hook."""
+def _has_reached_terminate_hook(cluster: FormedCluster, member: Member) -> bool:
+    """Whether a leaving member's instance has reached the terminate hook.
+
+    An instance in the state Terminating has not: it waits at the hook only in the next state, Terminating:Wait.
+    """
     instance = cluster.view.group.find(cluster.owner(member))
     return instance is not None and instance.lifecycle is not Lifecycle.TERMINATING
 

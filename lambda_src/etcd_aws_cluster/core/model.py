@@ -177,10 +177,10 @@ class Group:
     def ec2_state(self, instance_id: InstanceId) -> Ec2State:
         """Return EC2's state of an instance.
 
-        EC2 may not list a new instance yet, so an instance that the group lists is UNKNOWN instead of ABSENT.
+        If the group lists the instance and EC2 does not, return UNKNOWN instead of ABSENT: EC2 may not show it yet.
         """
         listed = self.find(instance_id)
-        if listed is None:
+        if listed is None:  # the instance is outside the group
             return self.elsewhere.get(instance_id, Ec2State.UNKNOWN)
         if listed.ec2_state is Ec2State.ABSENT:
             return Ec2State.UNKNOWN
@@ -348,7 +348,7 @@ class MemberStatus:
     @property
     def is_linearizable(self) -> bool:
         """Whether the member served a linearizable read, which needs a quorum."""
-        return self.members is not None
+        return self.members is not None  # the member list is set only after such a read
 
     @property
     def is_running(self) -> bool:
@@ -359,7 +359,8 @@ class MemberStatus:
     def is_busy(self) -> bool:
         """Whether etcd is running but its database is blocked, for example during a defragmentation.
 
-        Since etcd 3.6, a busy member still reports its status. Unlike a partitioned member, it knows the leader.
+        Before etcd 3.6, a busy member reports no status. Since 3.6 it does, and unlike a partitioned member it knows
+        the leader.
         """
         if not self.is_running or self.is_linearizable or self.reports_no_leader:
             return False

@@ -95,7 +95,8 @@ def plan(view: View, policy: Policy) -> Decision:
 
     current = current_record(view, record, members)
     if any(map(is_corruption, members.alarms())):
-        current = replace(current, saving=record.saving)  # the repair may be waiting for this snapshot attempt
+        # current_record has dropped the running snapshot attempt, but the repair of the corruption may still need it.
+        current = replace(current, saving=record.saving)
     return _plan_in_cluster(FormedCluster(view=view, policy=policy, record=record, current=current, membership=members))
 
 
@@ -134,7 +135,7 @@ def _unless_paused(view: View, decision: Decision) -> Decision:
 
 
 def _publish_unstarted_voter(view: View, record: ClusterRecord) -> Decision | None:
-    """Publish a new voter that the quorum depends on. It cannot start until the record lists it."""
+    """Add a new voter to the record if the cluster has no quorum without it. The voter starts only after that."""
     members = read_unstarted_voter(view, record)
     if members is None:
         return None
@@ -142,7 +143,10 @@ def _publish_unstarted_voter(view: View, record: ClusterRecord) -> Decision | No
 
 
 def _refuse_without_quorum(view: View, record: ClusterRecord) -> Decision:
-    """Refuse all changes without a quorum. But if the member lists differ, wait: a change is only in progress."""
+    """Refuse all changes, because no quorum confirms one member list.
+
+    If healthy members report different lists, wait instead: a member was added or removed while they were read.
+    """
     member_lists = {frozenset(status.members or ()) for status in view.statuses if status.is_linearizable}
     if len(member_lists) > 1:
         return Wait(reason=Reason.LISTS_DIFFER)

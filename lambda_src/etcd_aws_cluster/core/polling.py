@@ -12,7 +12,7 @@ from .restoring import running_restore
 from .view import View
 
 _MIN_PAUSE = timedelta(milliseconds=20)
-_PAUSE_PER_WAIT = 1 / 16
+_PAUSE_AS_SHARE_OF_WAIT = 1 / 16
 _MAX_REFUSAL_S = 10
 """A run stops after refusing for this long. An election is faster, and etcd rejects changes for only 5 to 7 s
 after a member has connected."""
@@ -62,10 +62,12 @@ class PollIntervals(NamedTuple):
 
         is_stuck = isinstance(decision, Refuse) and lasted_s >= _MAX_REFUSAL_S
         if is_stuck or not _may_end_soon(view, policy, decision):
+            # The run ends, unless it has to retry a failed call to complete a lifecycle action.
             return self.aws if view.has_hooks_to_retry else None
 
-        pause = max(timedelta(seconds=lasted_s) * _PAUSE_PER_WAIT, _MIN_PAUSE)
-        # While a member is occupied, each observation reads every member's metrics, and a snapshot can take minutes.
+        pause = max(timedelta(seconds=lasted_s) * _PAUSE_AS_SHARE_OF_WAIT, _MIN_PAUSE)
+        # These pauses have no upper limit. A member can be occupied with a snapshot for minutes, and meanwhile each
+        # observation reads every member's metrics.
         if isinstance(decision, Refuse) or decision.reason is Reason.MEMBER_OCCUPIED:
             return pause
         return min(pause, self.etcd)
@@ -75,21 +77,21 @@ def _may_end_soon(view: View, policy: Policy, decision: Decision) -> bool:
     """Whether a wait or refusal may resolve within seconds, so that polling is worthwhile."""
     if isinstance(decision, Settled):
         return False
-    if decision.reason in {Reason.GATHERING, Reason.VOTERS_MISSING} and _has_unseen_launch(view):
+    if decision.reason in {Reason.GATHERING, Reason.VOTERS_MISSING} and _has_unready_launch(view):
         return True
     if decision.reason is Reason.GENERATION_ENDING and running_restore(view):
-        return True  # etcd is unavailable, and EC2's events may be disabled
-    return decision.reason in _MAY_END_SOON or _has_grace_period(view, policy)
+        return True  # etcd is down until the old instances have terminated, and there may be no event for that
+    return decision.reason in _MAY_END_SOON or _is_any_instance_in_grace_period(view, policy)
 
 
-def _has_unseen_launch(view: View) -> bool:
-    """Whether the group lists a launching instance that EC2 does not show yet."""
+def _has_unready_launch(view: View) -> bool:
+    """Whether a launching instance cannot run a member yet, usually because EC2 does not show it or its address."""
     unready = (instance for instance in view.waiting(Transition.LAUNCHING) if not can_host(instance))
     return any(not view.group.ec2_state(instance.instance_id).is_ending for instance in unready)
 
 
-def _has_grace_period(view: View, policy: Policy) -> bool:
-    """Whether any instance is within its grace period. One response saves its voter, so the run keeps polling."""
+def _is_any_instance_in_grace_period(view: View, policy: Policy) -> bool:
+    """Whether an unresponsive instance is within its grace period, in which one response prevents its replacement."""
     record = view.stored.record
     if record is None or view.is_paused:
         return False

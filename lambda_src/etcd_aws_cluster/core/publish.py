@@ -23,9 +23,9 @@ _MAX_TIME_TO_RESIZE_S = 30
 
 
 def unfulfilled_request(view: View) -> Restore | None:
-    """Return the open request of a command that restores by resizing; None if there is none or it is obsolete.
+    """Return the snapshot that an old ``etcd-aws restore`` has requested; None if there is none or it is obsolete.
 
-    Commands up to 0.4.0 restore this way: they write their request, and then scale the group to zero and back.
+    Up to release 0.4.0, that command writes its request, and then scales the group to zero and back.
     """
     request = view.stored.restore
     if request and request.requested_at > _request_cutoff(view):
@@ -34,7 +34,7 @@ def unfulfilled_request(view: View) -> Restore | None:
 
 
 def requested_restore(view: View) -> Restore | None:
-    """Return the unfulfilled restore request if it is valid and has not expired."""
+    """Return the open request of an ``etcd-aws restore`` up to 0.4.0, if it is valid and has not expired."""
     request = unfulfilled_request(view)
     if request is None or not request.key:  # an invalid request has an empty key
         return None
@@ -46,7 +46,7 @@ def discards_data(view: View) -> bool:
     """Whether an operator, or the deletion of the stack, has asked to discard the cluster's data."""
     progress = view.stored.record.restore_progress if view.stored.record else None
     if progress and progress.is_running and progress.requested_at >= view.stored.discarded_at:
-        return False  # a later restore request has chosen the data of the next cluster
+        return False  # a running restore overrides an earlier request to discard the data
     return view.observed_at < view.stored.discard_until
 
 
@@ -58,8 +58,10 @@ def initial_record(view: View, policy: Policy, instances: Iterable[Instance]) ->
     by_id = sorted(instances, key=lambda instance: instance.instance_id)
 
     restore = _snapshot_to_start_from(view)
-    # A cluster that starts empty keeps the cutoff in restored_at, so that older restore requests stay obsolete.
+    # Restore requests up to the time restored_at are obsolete. A cluster that starts empty sets that time too, so that
+    # it does not carry out an old request later.
     restored_at = previous.restored_at if previous and restore else _request_cutoff(view)
+    # How far the first revision is ahead of the number that revisions.py derives from the time.
     revision_lead = _restored_lead(view, restore) if restore else 0
 
     record = ClusterRecord(
@@ -116,15 +118,15 @@ def _initial_member(instance: Instance, policy: Policy, generation: int, now: in
 def _progress_of_next_generation(view: View, restore: Restore | None) -> RestoreProgress | None:
     """Return the restore progress to carry over into a generation that starts from ``restore``.
 
-    The strays (old instances without a member) are dropped: they no longer hold data when a new cluster forms.
+    Its list of old instances without a member (``strays``) is cleared: by now, these instances hold no data.
     """
     progress = view.stored.record.restore_progress if view.stored.record else None
     if progress is None:
         return None
 
-    # The new cluster starts empty, or from the snapshot that a command has requested by resizing the group.
-    has_other_data = restore is None or restore == view.stored.restore
-    if progress.phase is Phase.DONE and has_other_data:
+    # view.stored.restore is a separate request, from an `etcd-aws restore` up to 0.4.0.
+    drops_restored_data = restore is None or restore == view.stored.restore
+    if progress.phase is Phase.DONE and drops_restored_data:
         return None  # otherwise the command would report the restore as done, although its data is gone
     return _failed_if_superseded(replace(progress, strays=()), restore)
 
@@ -133,7 +135,7 @@ def _failed_if_superseded(progress: RestoreProgress | None, restore: Restore | N
     """Return the progress of a restore, marked as failed if the next cluster does not start from its snapshot."""
     if progress is None or not progress.is_running:
         return progress
-    if restore and restore.requested_at == progress.requested_at:
+    if restore and restore.requested_at == progress.requested_at:  # the time identifies the request
         return progress
     detail = "it was superseded by another restore, or the cluster's data was discarded or deleted"
     return replace(progress, phase=Phase.FAILED, detail=detail)
@@ -142,8 +144,8 @@ def _failed_if_superseded(progress: RestoreProgress | None, restore: Restore | N
 def _restored_lead(view: View, restore: Restore) -> int:
     """Return the revision lead of a cluster that starts from a snapshot now.
 
-    The lead is how far the cluster's revision may be ahead of a number that grows with the time (``revisions.py``). It
-    depends on the snapshot's revision, which is taken from the record, the request or the final snapshot's report.
+    A restored cluster's first revision is a number derived from the time, plus this lead (``revisions.py``). It has to
+    exceed the revisions of both the previous cluster and the snapshot.
     """
     previous = view.stored.record
     request = view.stored.restore
@@ -152,11 +154,12 @@ def _restored_lead(view: View, restore: Restore) -> int:
 
     if restore.revision is not None:
         snapshot_revision: int | None = restore.revision
-    elif request and request == restore:
+    elif request and request == restore:  # this comparison ignores the revision
         snapshot_revision = request.revision
     elif final and restore == Restore(key=final.key, version=final.version, requested_at=final.attempt):
-        snapshot_revision = final.revision or 0  # a lost cluster's own snapshot is covered by that cluster's lead
-        # Releases up to 0.3.0 record no lead. But a cluster that they stopped wrote nothing after its final snapshot.
+        # This is the previous cluster's own snapshot. If its revision is unknown, previous_lead alone is enough.
+        snapshot_revision = final.revision or 0
+        # Releases up to 0.3.0 record no lead. Derive it from the final snapshot, after which nothing was written.
         if previous_lead is None and final.revision and previous and previous.created_at <= final.attempt:
             previous_lead = lead_of(final.revision, final.attempt)
     else:
@@ -182,10 +185,12 @@ def adoption_record(view: View, membership: Membership) -> ClusterRecord:
 def current_record(view: View, previous: ClusterRecord, membership: Membership) -> ClusterRecord:
     """Return the record of a formed cluster as it should be now. It has exactly the members that etcd lists.
 
-    The fields of a formation and of a final snapshot are reset. A caller that still needs them sets them again.
+    Fields that matter only while a cluster forms, or during a final snapshot (``saving``, ``resuming``), are reset. A
+    caller that still needs them sets them again.
     """
     restored_at = previous.restore.requested_at if previous.restore else previous.restored_at
-    lineages = view.same_data or previous.same_data  # see ClusterRecord.same_data
+    # Each member's lineage when all members last had the same data. A restart or a copied database changes a lineage.
+    lineages = view.same_data or previous.same_data
     member_ids = [member.member_id for member in membership.members]
 
     return replace(
@@ -218,9 +223,10 @@ def _progress_of_formed_cluster(previous: ClusterRecord) -> RestoreProgress | No
 
 
 def _abandoned_request_time(view: View) -> int | None:
-    """Return the time of a restore request whose command never scaled the group to zero; None if there is none.
+    """Return the time of a restore request that its command has abandoned; None if there is none.
 
-    The record keeps this time, so that the request is not carried out when the cluster is stopped later.
+    Up to release 0.4.0, ``etcd-aws restore`` scales the group to zero right after its request. If that did not happen,
+    the record keeps the request's time, so that the request is not carried out when the cluster is stopped later.
     """
     request = unfulfilled_request(view)
     if request is None or view.group.desired == 0:
@@ -230,7 +236,7 @@ def _abandoned_request_time(view: View) -> int | None:
 
 
 def retire(record: ClusterRecord, restore: Restore | None) -> actions.ConcludeFormation | actions.PublishRecord:
-    """Return the action that retires a generation. The next generation starts from ``restore``, or empty."""
+    """Return the action that ends a generation for good. The next generation starts from ``restore``, or empty."""
     retired = replace(
         without_timers(record),
         state=RecordState.RETIRED,
@@ -246,12 +252,15 @@ def retire(record: ClusterRecord, restore: Restore | None) -> actions.ConcludeFo
 
 
 def _request_cutoff(view: View) -> int:
-    """Return when the data was last saved or restored, or a request ignored. Older restore requests are obsolete."""
+    """Return the time up to which restore requests are obsolete.
+
+    That is when the data was last saved or restored, or the time of the last ignored request, whichever is later.
+    """
     record = view.stored.record
     if record is None:
         return 0
-    saved_at = record.restore.requested_at if record.restore else 0
-    return max(record.restored_at, record.ignored_at, saved_at)
+    next_snapshot_chosen_at = record.restore.requested_at if record.restore else 0
+    return max(record.restored_at, record.ignored_at, next_snapshot_chosen_at)
 
 
 def without_timers(record: ClusterRecord) -> ClusterRecord:
@@ -271,9 +280,10 @@ def _token(group_arn: str, generation: int) -> str:
 
 
 def _observed_lead(view: View, previous: ClusterRecord, membership: Membership) -> int | None:
-    """Return the recorded revision lead, raised if necessary to cover the revision that the members report.
+    """Return the recorded revision lead, raised if the members' revision has outgrown it.
 
-    The lead is how far the cluster's revision may be ahead of a number that grows with the time (``revisions.py``).
+    A later restore starts at a number derived from the time, plus this lead (``revisions.py``). The sum has to exceed
+    every revision of this cluster.
     """
     revision = max((status.revision or 0 for status in membership.healthy_statuses()), default=0)
     if not revision:
@@ -282,7 +292,7 @@ def _observed_lead(view: View, previous: ClusterRecord, membership: Membership) 
 
 
 def _storage_version(membership: Membership) -> str:
-    """Return the minor version of etcd that can read the data of all healthy voters; empty if it is unknown."""
+    """Return the oldest minor version of etcd that can read the data of all healthy voters; empty if it is unknown."""
     versions = [minor_of(status.storage_version) for status in membership.healthy_statuses()]
     known_versions = [version for version in versions if version]
     if not known_versions:
@@ -305,6 +315,7 @@ def _entry(view: View, previous: ClusterRecord, membership: Membership, member: 
         client_urls = ()
 
     old_entry = previous.entry_of(member)
+    # The incarnation differs each time an instance becomes a member, so that its agent recognizes outdated data.
     incarnation = old_entry.incarnation if old_entry else f"{member.member_id:x}"
     recorded_since = old_entry.since if old_entry else None
     return RecordedMember(
@@ -338,7 +349,7 @@ def _unresponsive_instances(view: View, membership: Membership) -> Iterable[Inst
 
 
 def _leaving_instances(view: View, membership: Membership) -> Iterable[InstanceId]:
-    """Yield the instances that wait to leave the group but still have a member."""
+    """Yield the instances that still have a member, but wait to terminate or wait at a hook of the warm pool."""
     for instance in view.group.instances:
         waits_to_leave = view.is_waiting(instance, Transition.TERMINATING) or instance.lifecycle in POOL_WAIT
         if waits_to_leave and membership.of(instance.instance_id):

@@ -37,9 +37,9 @@ def carry_out_restore(view: View, _policy: Policy) -> Decision | None:
 
     request = pending_request(view)
     if request and view.group.desired > 0 and not view.is_paused:
-        beginning = _begin(view, record, request)
-        if beginning:
-            return beginning
+        first_step = _begin(view, record, request)
+        if first_step:
+            return first_step
 
     progress = running_restore(view)
     if progress is None:
@@ -56,7 +56,7 @@ def pending_request(view: View) -> RestoreRequest | None:
     if record is None or request is None:
         return None
     if record.restore_progress and record.restore_progress.id == request.id:
-        return None
+        return None  # this request has already begun
 
     is_recent = view.observed_at - request.requested_at < MAX_WAIT_TO_BEGIN.total_seconds()
     is_same_cluster = request.group_arn == view.group.arn and request.replaces_generation == record.formed_generation
@@ -81,9 +81,9 @@ def is_stuck(view: View) -> bool:
 
 
 def old_instances(record: ClusterRecord) -> frozenset[str]:
-    """Return the instances that a restore may terminate. There are none until it has retired the record.
+    """Return the instances that a restore may terminate. There are none until it has ended the old cluster for good.
 
-    They are the members' instances, and the strays: instances that may hold data but have no recorded member.
+    They are the members' instances, and the ``strays``: instances that may hold data but have no recorded member.
     """
     progress = record.restore_progress
     if record.state is not RecordState.RETIRED or progress is None or progress.phase is not Phase.REPLACING:
@@ -96,7 +96,7 @@ def _begin(view: View, record: ClusterRecord, request: RestoreRequest) -> Decisi
     if record.state is not RecordState.EXISTING:
         return _begin_without_cluster(view, record, request)
     if record.group_arn != view.group.arn or record.cluster_id is None:
-        return None  # later rules retire or refuse such a record
+        return None  # the record is from a deleted group, or is incomplete. Later rules handle that
 
     progress = RestoreProgress(id=request.id, phase=Phase.SAVING, requested_at=request.requested_at)
     begun = replace(record, restore_progress=progress, saving=next_attempt(view, record.saving))
@@ -104,18 +104,18 @@ def _begin(view: View, record: ClusterRecord, request: RestoreRequest) -> Decisi
 
 
 def _begin_without_cluster(view: View, record: ClusterRecord, request: RestoreRequest) -> Decision | None:
-    """Make the next cluster start from the requested snapshot. A cluster that is still forming is retired."""
+    """Make the next cluster start from the requested snapshot. A cluster that is still forming is abandoned."""
     if record.state is RecordState.NEW:
-        formed = conclude_if_formed(view, record)
-        if formed:
-            return formed  # clients may have written to that cluster, so the request becomes void
+        conclusion = conclude_if_formed(view, record)
+        if conclusion:
+            return conclusion  # the cluster has formed and clients may have written to it, so it is not replaced
 
     old_ids = old_instances(record)
     if any(can_have_data(instance) and instance.instance_id not in old_ids for instance in view.group.instances):
-        return None  # the record may have been deleted, and these may be members of a running cluster
+        return None  # such an instance may belong to a running cluster whose record was deleted
 
-    # This restore takes over from any earlier one. It keeps the name of the snapshot with the replaced data, and the
-    # strays: old instances that have no member but must be terminated too.
+    # This restore supersedes any earlier one, and inherits two values: the name of the snapshot with the old cluster's
+    # data (replaced), and the old instances that have no member but must be terminated too (strays).
     earlier = running_restore(view)
     if earlier:
         replaced = earlier.replaced
@@ -133,14 +133,14 @@ def _begin_without_cluster(view: View, record: ClusterRecord, request: RestoreRe
         strays=strays,
     )
     begun = replace(record, restore_progress=progress, group_arn=view.group.arn)
-    return Act(action=retire(begun, _snapshot_of(request)), reason=Reason.RESTORE_REQUESTED, detail=request.id)
+    return Act(action=retire(begun, _requested_snapshot(request)), reason=Reason.RESTORE_REQUESTED, detail=request.id)
 
 
 def _end_old_cluster(view: View, record: ClusterRecord, progress: RestoreProgress) -> Decision:
-    """Retire the record once the old cluster's data is saved, or fail the restore."""
+    """End the old cluster for good once its data is saved, or fail the restore."""
     request = view.stored.restore_request
     if request is None or request.id != progress.id:
-        return _fail(record, progress, "the restore request was overwritten")
+        return _fail(record, progress, "the restore request in Parameter Store was overwritten or deleted")
     if view.is_paused:
         return _fail(record, progress, "an operator has paused the controller")
 
@@ -149,45 +149,48 @@ def _end_old_cluster(view: View, record: ClusterRecord, progress: RestoreProgres
         return _fail(record, progress, obstacle)
 
     if _has_no_data_left(view, record):
-        return _replace(view, request, progress, detail="All instances of the old cluster were already terminated.")
+        return _retire_old_cluster(
+            view, request, progress, detail="All instances of the old cluster were already terminated."
+        )
     return _save_old_data(view, record, request, progress)
 
 
 def _save_old_data(view: View, record: ClusterRecord, request: RestoreRequest, progress: RestoreProgress) -> Decision:
-    """Request the final snapshot and wait for it. Then retire the record, if the operator accepts what is lost."""
+    """Request the final snapshot and wait for it. Then end the old cluster, if the operator accepts what is lost."""
     snapshot = final_snapshot_result(view, record)
-    if snapshot.key and _is_final(snapshot, _answering_voters(view, record)):
+    if snapshot.key and _is_up_to_date(snapshot, _answering_voters(view, record)):
         progress = replace(progress, replaced=_name_of(snapshot))
-        loss, detail = _loss_despite(view, record, snapshot)
-        return _replace_if_accepted(view, record, request, progress, loss=loss, detail=detail)
+        loss, detail = _possible_loss(view, record, snapshot)
+        return _retire_if_loss_accepted(view, record, request, progress, loss=loss, detail=detail)
 
     error = final_snapshot_error(view, record, snapshot)
     if not error and view.observed_at - progress.requested_at >= _MAX_SAVING_TIME.total_seconds():
         error = "it took too long"
     if error:
         detail = f"The final snapshot failed: {error}"
-        return _replace_if_accepted(view, record, request, progress, loss=AcceptedLoss.UNSAVED_DATA, detail=detail)
+        return _retire_if_loss_accepted(view, record, request, progress, loss=AcceptedLoss.UNSAVED_DATA, detail=detail)
 
-    # A snapshot that is stored at this point is not final, so another attempt is needed.
-    outdated = "the cluster has changed since the snapshot" if snapshot.key else ""
-    next_step = request_final_snapshot(view, record, record.saving, outdated, Reason.RESTORE_SAVING)
-    return next_step or Wait(reason=Reason.RESTORE_SAVING, detail=outdated)
+    # If a snapshot is stored, the first check above has found it outdated, so another attempt is needed.
+    retry_reason = "the cluster has changed since the final snapshot, so it is taken again" if snapshot.key else ""
+    attempt = record.saving
+    next_step = request_final_snapshot(view, record, attempt, retry_reason, Reason.RESTORE_SAVING)
+    return next_step or Wait(reason=Reason.RESTORE_SAVING, detail=retry_reason)
 
 
 def _answering_voters(view: View, record: ClusterRecord) -> list[MemberStatus]:
-    """Return the statuses of the recorded voters, which are the members that the backup function reads."""
+    """Return the statuses of the recorded voters that respond. The backup function reads only recorded voters too."""
     voters = {member.member_id for member in record.members if member.is_started and not member.is_learner}
     statuses = view.answering()
     return [status for status in statuses if status.cluster_id == record.cluster_id and status.member_id in voters]
 
 
-def _is_final(snapshot: FinalSnapshot, voters: Sequence[MemberStatus]) -> bool:
+def _is_up_to_date(snapshot: FinalSnapshot, voters: Sequence[MemberStatus]) -> bool:
     """Whether no later attempt could save more data than this snapshot has.
 
-    A write fence is the alarm that blocks writes for the snapshot. A snapshot without a fence is final only while no
-    fence can be raised: with corruption, or without a quorum.
-    One linearizable read proves that there is a quorum, even if the controller cannot reach a majority.
+    With a write fence, that holds if the fence is still armed and the revision is unchanged. Without a fence, it holds
+    only while etcd accepts no writes anyway: with a corruption alarm, or without a quorum.
     """
+    # One linearizable read proves that there is a quorum, even if the controller cannot reach a majority.
     serving = [status for status in voters if status.is_linearizable]
     if snapshot.is_fenced:
         fence = write_fence(snapshot.attempt)
@@ -208,12 +211,11 @@ def _is_corrupt(voters: Sequence[MemberStatus]) -> bool:
 
 def _unread_instances(view: View, record: ClusterRecord, snapshot: FinalSnapshot) -> list[str]:
     """Return the running instances that may have writes that the snapshot lacks."""
-    unread = set(snapshot.unread)
+    unread = set(snapshot.unread)  # the voters that the backup function was unable to read
 
     voters = _answering_voters(view, record)
-    # Neither a write fence nor a corruption alarm has blocked writes since the snapshot.
     if not snapshot.is_fenced and not _is_corrupt(voters):
-        # A voter that has stopped responding since the snapshot may have been part of a quorum before that.
+        # No alarm has blocked writes. So a voter that does not respond now may have accepted some after the snapshot.
         answering = {status.member_id for status in voters}
         recorded = (member for member in record.members if member.is_started and not member.is_learner)
         unread |= {member.instance for member in recorded if member.instance and member.member_id not in answering}
@@ -221,7 +223,7 @@ def _unread_instances(view: View, record: ClusterRecord, snapshot: FinalSnapshot
     return sorted(instance for instance in unread if not _has_ended(view, record, InstanceId(instance)))
 
 
-def _loss_despite(view: View, record: ClusterRecord, snapshot: FinalSnapshot) -> tuple[AcceptedLoss, str]:
+def _possible_loss(view: View, record: ClusterRecord, snapshot: FinalSnapshot) -> tuple[AcceptedLoss, str]:
     """Return what could be lost with the old cluster despite this snapshot, and an explanation for the operator."""
     foreign = refuse_foreign_cluster(view, record)
     if foreign:
@@ -238,10 +240,11 @@ def _loss_despite(view: View, record: ClusterRecord, snapshot: FinalSnapshot) ->
             f"There was no quorum, and {', '.join(unread)} could not be read. "
             "The final snapshot may lack the newest writes."
         )
-    return AcceptedLoss.LATER_WRITES, snapshot.skipped
+    skipped_checks = snapshot.skipped
+    return AcceptedLoss.LATER_WRITES, skipped_checks  # the least loss, which every restore implies
 
 
-def _replace_if_accepted(
+def _retire_if_loss_accepted(
     view: View,
     record: ClusterRecord,
     request: RestoreRequest,
@@ -250,24 +253,25 @@ def _replace_if_accepted(
     loss: AcceptedLoss,
     detail: str,
 ) -> Act:
-    """Retire the record if the operator has accepted this loss. Otherwise fail, and note which consent is needed."""
+    """End the old cluster if the operator has accepted this loss. Otherwise fail, and note which consent is needed."""
     if request.accepted_loss.includes(loss):
-        return _replace(view, request, progress, detail=detail)
+        return _retire_old_cluster(view, request, progress, detail=detail)
     return _fail(record, replace(progress, needs=loss), detail)
 
 
-def _replace(view: View, request: RestoreRequest, progress: RestoreProgress, *, detail: str) -> Act:
-    """Retire the record. This is the point of no return: the old cluster never accepts writes again.
+def _retire_old_cluster(view: View, request: RestoreRequest, progress: RestoreProgress, *, detail: str) -> Act:
+    """Mark the old cluster as retired. This is the point of no return: it never accepts writes again.
 
-    The record also lists the strays, the instances without a member that have to be terminated with the cluster.
+    The record also gets the snapshot to restore, and the ``strays``: instances that have no member, but may hold data
+    and so have to be terminated too.
     """
     record = view.stored.record
     if record is None:
-        raise AssertionError("a restore has begun without a record")
+        raise AssertionError("a restore is running, but the controller's record is missing")
 
-    strays = tuple(instance.instance_id for instance in _strays(view, record))
+    strays = tuple(instance.instance_id for instance in _unrecorded_instances_with_data(view, record))
     replacing = replace(progress, phase=Phase.REPLACING, strays=strays, detail=detail[:_MAX_DETAIL_CHARS])
-    action = retire(replace(record, restore_progress=replacing), _snapshot_of(request))
+    action = retire(replace(record, restore_progress=replacing), _requested_snapshot(request))
     return Act(action=action, reason=Reason.RESTORE_REPLACING, detail=f"{progress.replaced} {detail}".strip())
 
 
@@ -280,11 +284,11 @@ def _fail(record: ClusterRecord, progress: RestoreProgress, detail: str) -> Act:
 
 def _terminate_old_instances(view: View, record: ClusterRecord) -> Decision | None:
     """Terminate the next old instance. The rules in ``formation.py`` release those that wait at a lifecycle hook."""
-    doomed = old_instances(record)
+    old_ids = old_instances(record)
     for instance in view.group.instances:
-        if instance.instance_id not in doomed or instance.lifecycle not in _TERMINABLE or view.is_leaving(instance):
+        if instance.instance_id not in old_ids or instance.lifecycle not in _TERMINABLE or view.is_leaving(instance):
             continue
-        # The group can list a retained instance long after it was terminated.
+        # Auto Scaling can list an instance as Terminating:Retained long after EC2 has terminated it.
         if instance.lifecycle is Lifecycle.TERMINATING_RETAINED and instance.ec2_state.has_ended:
             continue
         action = actions.TerminateInstance(instance.instance_id)
@@ -293,23 +297,24 @@ def _terminate_old_instances(view: View, record: ClusterRecord) -> Decision | No
 
 
 def _termination_obstacle(view: View, record: ClusterRecord, *, has_quorum: bool) -> str | None:
-    """Return why an old instance could not be terminated. Such an instance would block the new cluster (INV-1)."""
+    """Return why the restore would be unable to terminate an old instance, which blocks the new cluster (INV-1)."""
     for member in record.members:
         if member.instance is None:
-            return f"the instance of the member at {member.peer_urls[0]} is unknown, so it cannot be terminated"
+            return f"the member at {member.peer_urls[0]} runs on an unknown instance, which cannot be terminated"
         if _has_ended(view, record, member.instance):
             continue
         if view.group.find(member.instance) is None:
             return f"the member {member.instance} is not in the group, so it cannot be terminated"
+        # Without a quorum the cluster is down anyway, so an unknown state is no reason to hold up the restore.
         if has_quorum and view.group.ec2_state(member.instance) is Ec2State.UNKNOWN:
-            return f"EC2 does not report the state of {member.instance}, so its termination could not be confirmed"
+            return f"EC2 does not report the state of {member.instance}, so its termination cannot be confirmed"
     return None
 
 
 def _has_no_data_left(view: View, record: ClusterRecord) -> bool:
     """Whether all instances that could hold the old cluster's data are terminated."""
     are_members_gone = all(member.instance and _has_ended(view, record, member.instance) for member in record.members)
-    return are_members_gone and not _strays(view, record) and not view.answering()
+    return are_members_gone and not _unrecorded_instances_with_data(view, record) and not view.answering()
 
 
 def _has_ended(view: View, record: ClusterRecord, instance_id: InstanceId) -> bool:
@@ -317,7 +322,7 @@ def _has_ended(view: View, record: ClusterRecord, instance_id: InstanceId) -> bo
     return instance_id in record.terminated_since or view.group.ec2_state(instance_id).is_ending
 
 
-def _strays(view: View, record: ClusterRecord) -> list[Instance]:
+def _unrecorded_instances_with_data(view: View, record: ClusterRecord) -> list[Instance]:
     """Return the instances that may hold data but have no recorded member. No cluster forms while they exist."""
     members = {member.instance for member in record.members}
     return [
@@ -325,14 +330,14 @@ def _strays(view: View, record: ClusterRecord) -> list[Instance]:
     ]
 
 
-def _snapshot_of(request: RestoreRequest) -> Restore:
+def _requested_snapshot(request: RestoreRequest) -> Restore:
     return Restore(
         key=request.key, version=request.version, requested_at=request.requested_at, revision=request.max_revision
     )
 
 
 def _name_of(snapshot: FinalSnapshot) -> str:
-    """Return the snapshot's name as ``etcd-aws restore`` accepts it. Functions up to 0.4.0 report no time."""
-    if not snapshot.stored_at:
+    """Return the snapshot's name as ``etcd-aws restore`` accepts it."""
+    if not snapshot.stored_at:  # backup functions up to release 0.4.0 do not report this time
         return f"{snapshot.key}@{snapshot.version}"
     return f"{snapshot.key}@{datetime.fromtimestamp(snapshot.stored_at, UTC).isoformat(timespec='seconds')}"

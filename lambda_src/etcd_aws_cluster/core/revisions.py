@@ -14,12 +14,12 @@ _MARGIN = 10**9
 
 
 def lead_of(revision: int, at: float) -> int:
-    """Return how far a revision is ahead of the revision clock at the time ``at``, in epoch seconds."""
+    """Return how far a revision is ahead of the revision clock, a number derived from the epoch time ``at``."""
     return max(0, revision - _revision_clock(at))
 
 
 def observed_lead(lead: int | None, revision: int, at: float) -> int:
-    """Return the lead to record for a running cluster: the recorded lead, unless the revision has outgrown it."""
+    """Return a running cluster's new lead: an upper bound on how far its revision is ahead of the revision clock."""
     recorded_lead = lead or 0
     actual_lead = lead_of(revision, at)
     if actual_lead > recorded_lead:
@@ -30,7 +30,8 @@ def observed_lead(lead: int | None, revision: int, at: float) -> int:
 def first_revision(created_at: int, lead: int | None) -> int:
     """Return the revision at which a restored cluster starts.
 
-    ``lead`` is how far that revision is ahead of the revision clock; None if it is unknown.
+    That is the revision clock (a number that grows faster than etcd can write) plus ``lead``. If the lead is unknown,
+    a much higher number is used to be safe.
     """
     if lead is None:
         return created_at * 10**6  # the time in microseconds, which has 16 digits
@@ -38,15 +39,16 @@ def first_revision(created_at: int, lead: int | None) -> int:
 
 
 def restored_lead(created_at: int, replaced_lead: int | None, snapshot_revision: int | None) -> int:
-    """Return a lead that puts a restored cluster ahead of both the replaced cluster and the snapshot.
+    """Return the lead with which a restored cluster starts above all revisions of the old cluster and the snapshot.
 
-    An argument is None if its value is unknown.
+    A lead is how far a revision is ahead of a number derived from the time. An argument is None if it is unknown.
     """
     revision = first_revision(created_at, replaced_lead)
     if snapshot_revision is not None and snapshot_revision >= revision:
         revision = snapshot_revision + _MARGIN
 
-    # If the snapshot's revision is unknown, or too long anyway, start no lower than the time in microseconds.
+    # The time in microseconds is the safest start, but has more digits than some clients can handle. Use it only if the
+    # snapshot's revision is unknown, or if the revision has too many digits anyway.
     if snapshot_revision is None or revision >= SHORT_BELOW:
         revision = max(revision, first_revision(created_at, lead=None))
     return lead_of(revision, created_at)

@@ -19,9 +19,10 @@ _SNAPSHOT_TIMEOUT = timedelta(minutes=16)
 
 
 def release_empty_group(view: View, policy: Policy) -> Decision | None:
-    """Release all instances if the group is being deleted, or if it is scaled to zero and its data is kept.
+    """Let all instances terminate if the group is being deleted or is scaled to zero.
 
-    The record is retired first. Then the instances are released one by one, until the group is settled.
+    First the data is saved, unless it is to be discarded, and the record is marked as retired. Then the instances are
+    released from their lifecycle hooks one by one.
     """
     if not _is_shutting_down(view):
         return None
@@ -31,7 +32,7 @@ def release_empty_group(view: View, policy: Policy) -> Decision | None:
 
     is_data_discarded = view.group.is_deleting or discards_data(view)
     if not is_data_discarded and not requested_restore(view) and _may_have_unrecorded_data(view):
-        return None  # later rules refuse, or adopt the cluster
+        return None  # keep the instances. Later rules adopt their cluster, or report why they cannot
 
     release = _release_next_instance(view)
     if release:
@@ -44,10 +45,10 @@ def release_empty_group(view: View, policy: Policy) -> Decision | None:
 
 
 def resume_writes(cluster: FormedCluster) -> Decision | None:
-    """Disarm a write fence that is no longer needed, because the group grew again or restored a fenced snapshot.
+    """Disarm a write fence that is no longer needed, for example because the group was scaled up again.
 
-    A write fence is the alarm that blocks writes for a final snapshot. The record announces the disarming first. If
-    another controller is about to retire the record, that controller's write then counts as stale.
+    This is first announced in the record. A concurrent controller may be about to shut the cluster down, trusting that
+    writes are still blocked. The announcement makes that controller's write of the record stale, so it is ignored.
     """
     fences = [alarm for alarm in cluster.membership.alarms() if is_write_fence(alarm)]
     if not fences:
@@ -71,7 +72,8 @@ def is_saved(membership: Membership, snapshot: FinalSnapshot) -> bool:
 def final_snapshot_result(view: View, record: ClusterRecord) -> FinalSnapshot:
     """Return the backup function's report on the current attempt, or an empty report whose ``attempt`` is 0."""
     snapshot = view.stored.final_snapshot
-    if snapshot and snapshot.attempt == record.saving:
+    current_attempt = record.saving
+    if snapshot and snapshot.attempt == current_attempt:
         return snapshot
     return FinalSnapshot(attempt=0)
 
@@ -81,9 +83,10 @@ def final_snapshot_error(view: View, record: ClusterRecord, snapshot: FinalSnaps
     if snapshot.error:
         return snapshot.error
 
-    # A report without a key means that the backup function has started, but has stored nothing yet.
+    # A report without an S3 key means that the backup function has started, but has stored nothing yet.
     is_in_progress = snapshot.attempt and not snapshot.key
-    is_overdue = view.observed_at - record.saving >= _SNAPSHOT_TIMEOUT.total_seconds()
+    began_at = record.saving  # an attempt's number is the time at which it began
+    is_overdue = view.observed_at - began_at >= _SNAPSHOT_TIMEOUT.total_seconds()
     if is_in_progress and is_overdue:
         return "the snapshot took too long"
     return None
@@ -103,8 +106,9 @@ def request_final_snapshot(
     """
     if not attempt:
         return _begin_attempt(view, current, attempt, reason, detail="")
-    if view.asked_for == attempt:
-        return None  # this run has already made its request
+    is_requested_in_this_run = view.asked_for == attempt
+    if is_requested_in_this_run:
+        return None
     if error:
         return _begin_attempt(view, current, attempt, reason, detail=error)
 
@@ -115,14 +119,15 @@ def request_final_snapshot(
 
 
 def _begin_attempt(view: View, record: ClusterRecord, current_attempt: int, reason: Reason, *, detail: str) -> Act:
+    """Return the action that stores the number of a new attempt at a final snapshot in the record."""
     begun = replace(record, saving=next_attempt(view, current_attempt))
     return Act(action=actions.PublishRecord(begun), reason=reason, detail=detail)
 
 
 def next_attempt(view: View, current_attempt: int) -> int:
-    """Return the number of a new attempt: the current time, but higher than any earlier attempt.
+    """Return the number of a new attempt at a final snapshot: the current time, but higher than any earlier number.
 
-    An earlier attempt may have begun in the same second, and its write fence must never be raised again.
+    An earlier attempt may have begun in the same second. The number identifies the write fence, so it must be unique.
     """
     reported_attempt = view.stored.final_snapshot.attempt if view.stored.final_snapshot else 0
     return max(int(view.observed_at), current_attempt + 1, reported_attempt + 1)
@@ -146,8 +151,9 @@ def _release_next_instance(view: View) -> Act | None:
 
 
 def _retire_cluster(view: View, policy: Policy, record: ClusterRecord) -> Decision | None:
-    """Retire the record, so that the instances can terminate. A formed cluster needs a final snapshot first.
+    """Mark the cluster as shut down for good, so that its instances can terminate.
 
+    A running cluster needs a final snapshot first, unless its data is discarded or replaced by a requested restore.
     Without a quorum, no final snapshot can be taken. A later rule then refuses, and the instances keep waiting.
     """
     if view.group.is_deleting or discards_data(view):
@@ -155,6 +161,7 @@ def _retire_cluster(view: View, policy: Policy, record: ClusterRecord) -> Decisi
 
     request = requested_restore(view)
     if record.state is RecordState.NEW:
+        # A cluster that is still forming has no new data. If it has just formed, record that, so that it is saved.
         retirement = Act(action=retire(record, request or record.restore), reason=Reason.GROUP_SHUTDOWN)
         return conclude_if_formed(view, record) or retirement
     if view.is_paused:
@@ -169,9 +176,9 @@ def _retire_cluster(view: View, policy: Policy, record: ClusterRecord) -> Decisi
 
 
 def _save_data(view: View, policy: Policy, record: ClusterRecord, membership: Membership) -> Decision:
-    """Request the final snapshot, and retire the record once the snapshot is stored.
+    """Request the final snapshot, and mark the cluster as shut down once the snapshot is stored.
 
-    If no snapshot can be stored, the record is retired only if nothing was ever written to the cluster.
+    If no snapshot can be stored, the cluster is shut down only if nothing was ever written to it.
     """
     attempt = record.saving
     snapshot = final_snapshot_result(view, record)
@@ -190,7 +197,7 @@ def _save_data(view: View, policy: Policy, record: ClusterRecord, membership: Me
     if error and is_unwritten(membership):
         return Act(action=retire(record, None), reason=Reason.NOTHING_TO_SAVE)
 
-    # The first attempt is always recorded. An obstacle makes every further step pointless.
+    # With an obstacle no attempt can succeed, so only record the first one. Its time dates the wait below.
     if not attempt or not obstacle:
         current = current_record(view, record, membership)
         next_step = request_final_snapshot(view, current, attempt, error, Reason.SAVING_DATA)
@@ -200,11 +207,12 @@ def _save_data(view: View, policy: Policy, record: ClusterRecord, membership: Me
 
 
 def _wait_for_snapshot(view: View, policy: Policy, record: ClusterRecord, error: str | None) -> Wait | Refuse:
-    """Wait for the final snapshot, or refuse if it has failed or is overdue. Report when AWS will stop waiting."""
-    waiting_since = min(record.leaving_since.values(), default=record.saving)
+    """Wait for the final snapshot, or refuse if it has failed or is overdue. Report when the hooks time out."""
+    attempt_began_at = record.saving
+    waiting_since = min(record.leaving_since.values(), default=attempt_began_at)
     hook_deadline = datetime.fromtimestamp(waiting_since, UTC) + policy.longest_hook
     situation = error or "the snapshot is being taken"
-    detail = f"{situation}. AWS waits until {hook_deadline:%Y-%m-%d %H:%M} UTC"
+    detail = f"{situation}. AWS delays the termination until {hook_deadline:%Y-%m-%d %H:%M} UTC"
 
     if error or view.seconds_since(waiting_since) >= _SNAPSHOT_TIMEOUT.total_seconds():
         return Refuse(reason=Reason.DATA_NOT_SAVED, detail=detail)
@@ -244,7 +252,8 @@ def _is_shutting_down(view: View) -> bool:
         if instance.lifecycle not in LEAVING and not group.ec2_state(instance.instance_id).is_ending:
             return False
 
-    # AWS can return an outdated group that looks empty. So EC2 has to confirm that each unlisted member is terminated.
+    # Auto Scaling can return an outdated, empty list of instances. So if it does not list a recorded member's instance,
+    # EC2 has to confirm that the instance is terminated.
     members = view.stored.record.members if view.stored.record else ()
     unlisted_ids = [member.instance for member in members if group.find(member.instance) is None]
     return all(instance_id and group.ec2_state(instance_id).is_ending for instance_id in unlisted_ids)

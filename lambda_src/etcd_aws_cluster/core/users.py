@@ -38,7 +38,7 @@ class Users(NamedTuple):
     roles: Mapping[str, frozenset[Permission]]
 
     def owns(self, user: str) -> bool:
-        """Whether the controller has created a user, or has begun to."""
+        """Whether the controller has created a user, or has begun to. It creates a role to mark each such user."""
         return OWNED + user in self.roles
 
     def is_foreign(self, user: str) -> bool:
@@ -92,18 +92,18 @@ def plan_users(
 
     Args:
         auth: Whether authentication should be enabled; None to leave it as it is.
-        takes_over: Users of a restored snapshot that the operator has handed over to the declared clients.
+        takes_over: Users from a restored snapshot that the controller may replace although it has not created them.
     """
     clients = list(clients)
-    handed_over = [name for name in managed_users(clients) if name in takes_over]
-    takeover_calls, current = _take_over(current, handed_over)
+    replaceable = [name for name in managed_users(clients) if name in takes_over]
+    first_calls, current = _clear_foreign_users(current, replaceable)
 
-    if ROOT in takes_over and _lacks_role_root(current):
-        takeover_calls.append(Call(Step.GRANT_ROLE, ROOT, ROOT))
+    if ROOT in takes_over and _lacks_role_root(current):  # root is not replaced, but gets the role that it needs
+        first_calls.append(Call(Step.GRANT_ROLE, ROOT, ROOT))
         current = current._replace(users={**current.users, ROOT: current.users[ROOT] | {ROOT}})
 
     plan = _plan_declared(current, clients, auth=auth)
-    return plan._replace(calls=[*takeover_calls, *plan.calls])
+    return plan._replace(calls=[*first_calls, *plan.calls])
 
 
 def managed_users(clients: Iterable[Client]) -> list[str]:
@@ -112,16 +112,17 @@ def managed_users(clients: Iterable[Client]) -> list[str]:
     return sorted({FUNCTIONS_USER, *client_users} - {ROOT})
 
 
-def _take_over(current: Users, names: Iterable[str]) -> tuple[list[Call], Users]:
-    """Return the calls that take over the users among ``names``, and etcd's users after those calls.
+def _clear_foreign_users(current: Users, names: Iterable[str]) -> tuple[list[Call], Users]:
+    """Return the calls that delete the foreign users among ``names``, and etcd's users after those calls.
 
-    Only foreign users, which the controller has not created, are affected. They are deleted, and later created again as
-    declared, so that no old password or role remains.
+    A foreign user is one that the controller has not created. Later calls create it again as declared, so that no old
+    password or role remains.
     """
     foreign = [name for name in names if current.is_foreign(name)]
     calls = []
     if current.is_enabled and FUNCTIONS_USER in foreign:
-        # The controller may be logged in as this user. Once it owns the user, it corrects the password and the roles.
+        # The controller may be logged in as this user, so it is not deleted. This role marks it as the controller's,
+        # and its password and roles are corrected later.
         foreign.remove(FUNCTIONS_USER)
         calls.append(Call(Step.ADD_ROLE, FUNCTIONS_USER, OWNED + FUNCTIONS_USER))
         current = current._replace(roles={**current.roles, OWNED + FUNCTIONS_USER: frozenset()})
@@ -151,22 +152,23 @@ def _plan_declared(current: Users, clients: Iterable[Client], *, auth: bool | No
     calls = []
     if should_disable:
         calls.append(Call(Step.DISABLE, ""))
-    if HAS_PASSWORD not in current.roles:
+    if HAS_PASSWORD not in current.roles:  # an empty role that marks the users that have a password
         calls.append(Call(Step.ADD_ROLE, "", HAS_PASSWORD))
     for client in to_set_up.values():
         calls.extend(_set_up(current, client))
     calls.extend(_delete_obsolete_users(current, declared))
 
-    will_enable = should_enable and required.keys().isdisjoint(foreign)
+    has_required_users = required.keys().isdisjoint(foreign)
+    will_enable = should_enable and has_required_users
     if will_enable:
-        # A restored snapshot may have another password, and etcd checks none while authentication is disabled.
+        # Set the password first. A restored snapshot may have an old one, and no login can test it yet.
         calls.append(Call(Step.SET_PASSWORD, FUNCTIONS_USER, with_password=True))
         calls.append(Call(Step.ENABLE, FUNCTIONS_USER))
 
     will_be_enabled = will_enable or (current.is_enabled and not should_disable)
-    if_refused = _password_resets(to_set_up.values(), calls) if will_be_enabled else []
+    resets_if_login_fails = _password_resets(to_set_up.values(), calls) if will_be_enabled else []
     problems = [_describe_conflict(current, name) for name in foreign]
-    return UserPlan(calls, problems, if_refused)
+    return UserPlan(calls, problems, resets_if_login_fails)
 
 
 def _required_users(current: Users, *, for_enabling: bool) -> dict[str, Client]:
@@ -179,7 +181,8 @@ def _required_users(current: Users, *, for_enabling: bool) -> dict[str, Client]:
 
 
 def _delete_obsolete_users(current: Users, declared: Collection[str]) -> Iterator[Call]:
-    """Yield the calls that delete the owned users that the stack no longer declares. The user root always stays."""
+    """Yield the calls that delete the controller's users that the stack no longer declares. The user root stays."""
+    # Each user that the controller has created has a role whose name is the prefix OWNED plus the user's name.
     owned = sorted(role.removeprefix(OWNED) for role in current.roles if role.startswith(OWNED))
     for name in owned:
         if name in declared or name == ROOT:
@@ -200,7 +203,11 @@ def _password_resets(clients: Iterable[Client], calls: Iterable[Call]) -> list[C
 
 
 def plan_recovery(current: Users, takes_over: Collection[str] = ()) -> UserPlan:
-    """Plan the calls that let the functions log in again. This uses only the names of users and roles."""
+    """Plan the calls that let the Lambda functions log in again. This uses only the names of users and roles.
+
+    If the controller has not created their user, that is reported as a problem. But if ``takes_over`` lists the user,
+    it is deleted and created again.
+    """
     name = FUNCTIONS_USER
     calls = []
     if current.is_foreign(name):
@@ -243,7 +250,8 @@ def _set_up_user(current: Users, client: Client) -> Iterator[Call]:
     name = client.user
     current_roles = current.users.get(name)
 
-    # Adding or removing a password requires a new user. But the functions are logged in as theirs, so it must stay.
+    # etcd cannot add or remove a user's password, so such a user is deleted and created again. The Lambda functions'
+    # user is exempt, because they are logged in with it.
     if current_roles is not None and name != FUNCTIONS_USER:
         had_password = HAS_PASSWORD in current_roles
         if had_password != client.has_password:
@@ -300,5 +308,5 @@ def _describe_conflict(current: Users, name: str) -> str:
 
     problem = f"the etcd user {name} was not created by the controller, so it keeps its own password and permissions"
     if name in {ROOT, FUNCTIONS_USER}:  # etcd or the controller needs these users, so they cannot be deleted
-        return f"{problem}. To hand it over: etcdctl role add {OWNED}{name}"
-    return f"{problem}. To have it created as declared: etcdctl user delete {name}"
+        return f"{problem}. To let the controller manage this user: etcdctl role add {OWNED}{name}"
+    return f"{problem}. To have the controller create it as declared: etcdctl user delete {name}"

@@ -83,7 +83,8 @@ class View:
         False for a warm-pool instance, whose state does not identify the hook.
         """
         is_done = (instance.instance_id, transition) in self.completed
-        return HELD_BY.get(instance.lifecycle) == (transition,) and not is_done
+        possible_hooks = HELD_BY.get(instance.lifecycle)
+        return possible_hooks == (transition,) and not is_done
 
     def waiting(self, transition: Transition) -> tuple[Instance, ...]:
         """Return the instances that wait at this hook, oldest first."""
@@ -99,10 +100,9 @@ class View:
         return tuple(status for status in self.statuses if status.cluster_id is not None)
 
     def established(self) -> tuple[MemberStatus, ...]:
-        """Return the statuses that show which cluster runs in this group.
+        """Return the statuses of the responding etcds, except on launching or terminating instances that never joined.
 
-        A launching or terminating instance that never was a member does not count, because its image may start an
-        unrelated etcd.
+        The image of such an instance may start an unrelated etcd, which says nothing about this group's cluster.
         """
         recorded = self.stored.record.members if self.stored.record else ()
         member_instances = {member.instance for member in recorded if member.is_started}
@@ -249,13 +249,13 @@ def endpoints_to_query(view: View, policy: Policy) -> tuple[str, ...]:
     Call this again after adding the responses to the view, because they may name voters that an outdated record lacks.
     Voters that are never queried would count as unresponsive, and the cluster might seem to have no quorum.
     """
-    hosts = _recorded_hosts(view) | _listed_hosts(view)
+    hosts = _possible_etcd_hosts(view) | _hosts_of_listed_voters(view)
     endpoints = {policy.client_url(host) for host in hosts if host}
     queried = {status.endpoint for status in view.statuses}
     return tuple(sorted(endpoints - queried))
 
 
-def _recorded_hosts(view: View) -> set[str | None]:
+def _possible_etcd_hosts(view: View) -> set[str | None]:
     """Return the addresses at which etcd may be running: the group's instances and the recorded members.
 
     The addresses come from EC2 and from peer URLs, which a quorum has confirmed. Client URLs are not used, because a
@@ -269,7 +269,7 @@ def _recorded_hosts(view: View) -> set[str | None]:
 
     hosts: set[str | None] = set()
     for instance in group.instances:
-        if instance.ec2_state.has_ended or instance.lifecycle in POOL:
+        if instance.ec2_state.has_ended or instance.lifecycle in POOL:  # the warm pool
             continue
         # An instance that waits to be added runs no etcd yet, so querying it would only cost a timeout.
         if is_formed and instance.lifecycle in LAUNCHING and instance.instance_id not in member_instances:
@@ -283,7 +283,7 @@ def _recorded_hosts(view: View) -> set[str | None]:
     return hosts
 
 
-def _listed_hosts(view: View) -> set[str | None]:
+def _hosts_of_listed_voters(view: View) -> set[str | None]:
     """Return the addresses of the group's instances that etcd lists as voters."""
     voters = {member for status in view.statuses for member in status.members or () if not member.is_learner}
     voter_hosts = {urlsplit(url).hostname for voter in voters for url in voter.peer_urls}
@@ -349,9 +349,9 @@ def alarms_of(statuses: Iterable[MemberStatus]) -> frozenset[EtcdAlarm]:
 def read_unstarted_voter(view: View, record: ClusterRecord) -> Membership | None:
     """Return the membership of a cluster that has no quorum until its newly added voter starts.
 
-    This happens only in etcd without learners, for example when a second voter is added to a single one. The new voter
-    starts only after it is published. No quorum can confirm the member list, but a majority of the recorded voters
-    reports it, and they had to agree to the addition.
+    This happens only if etcd is too old for learners, for example when a cluster of one gets its second voter. That
+    voter starts only once the record lists it. No quorum can confirm the member list, so it is trusted if a majority of
+    the recorded voters reports it: they had to agree to the addition. Return None in any other situation.
     """
     recorded_ids = {member.member_id for member in record.members if not member.is_learner}
     statuses = [status for status in view.answering() if status.cluster_id == record.cluster_id]
@@ -360,6 +360,7 @@ def read_unstarted_voter(view: View, record: ClusterRecord) -> Membership | None
     if len(statuses) < majority(len(recorded_ids)):
         return None
 
+    # unproven_members is a member's local copy of the list, which can be read without a quorum.
     member_lists = {status.members or status.unproven_members or () for status in statuses}
     if len(member_lists) != 1:
         return None

@@ -53,7 +53,7 @@ class Account:
         """Yield what is wrong with the account's limits and with the VPC."""
         checks_by_property: Mapping[str, Mapping[str, _Check]] = {
             "InstanceType": {
-                "The zones of the instance type": self._check_zones,
+                "The instance type's availability zones": self._check_zones,
                 "The account's plan": self._check_free_plan,
                 "The vCPU quota": self._check_vcpu_quota,
             },
@@ -61,8 +61,8 @@ class Account:
             "DefaultKey": {"The default key for EBS": self._check_default_key},
             "Zone": {"The VPC": self._check_vpc},  # the hosted zone; "Zones" are availability zones
         }
-        for name, named_checks in checks_by_property.items():
-            if name in self._properties:
+        for property_name, named_checks in checks_by_property.items():
+            if property_name in self._properties:  # the template sets a property only if its checks apply
                 for subject, check in named_checks.items():
                     yield from self._run(subject, check)
 
@@ -72,7 +72,7 @@ class Account:
             yield from self._run(f"The role {arn}", partial(self._check_role, arn))
 
     def _run(self, subject: str, check: _Check) -> list[str]:
-        """Return a check's findings. A cluster does not need these calls, so a check that cannot run only warns.
+        """Return a check's findings. If the check's own AWS calls fail, only warn: the cluster does not need them.
 
         A denied call is retried for a while first, because the function's permissions may not work yet.
         """
@@ -145,7 +145,7 @@ class Account:
             )
 
     def _check_vcpu_quota(self) -> Iterator[str]:
-        """Check that the vCPU quota has room for the cluster. If it has room for no replacement, only warn."""
+        """Check that the vCPU quota has room for the cluster. If only a replacement would not fit, warn."""
         if not _STANDARD_FAMILY.match(self._instance_type):
             return  # other families have other quotas
 
@@ -163,9 +163,10 @@ class Account:
             return
 
         prefix = WARNING if needed_to_run <= quota else ""
+        usage = f", of which {used} are in use" if self._launches_now else ""
         yield (
             f"{prefix}{size} instances of {self._instance_type} need {cluster_vcpus} vCPUs, and each update needs "
-            f"{instance_vcpus} more. The account's quota is {quota}, of which {used} are in use. Choose a smaller "
+            f"{instance_vcpus} more. The account's quota is {quota}{usage}. Choose a smaller "
             "etcd:instance_type or etcd:size, or raise the quota with `aws service-quotas "
             f"request-service-quota-increase --region {self._ec2.meta.region_name} --service-code ec2 "
             f"--quota-code {_VCPU_QUOTA_CODE} --desired-value {needed_to_update}`"
@@ -184,7 +185,10 @@ class Account:
 
         architecture = images[0]["Architecture"]
         if architecture not in supported_architectures:
-            yield f"The image {image_id} is for {architecture}, and {self._instance_type} is not. Check etcd:ami_id"
+            yield (
+                f"The image {image_id} is for {architecture}, but {self._instance_type} has another processor "
+                "architecture. Check etcd:ami_id"
+            )
 
     def _check_default_key(self) -> Iterator[str]:
         """Check that Auto Scaling may use the account's default KMS key for EBS volumes."""
@@ -194,7 +198,8 @@ class Account:
             return  # Auto Scaling needs no permission for a key that AWS manages
 
         remedy = (
-            f"Allow the role {_AUTO_SCALING_ROLE} in its key policy, or set etcd:volume_kms_key: {_KEY_POLICY_DOCS}"
+            f"Allow the role {_AUTO_SCALING_ROLE} in the key's policy, or set etcd:volume_kms_key. "
+            f"See {_KEY_POLICY_DOCS}"
         )
         try:
             key = kms.describe_key(KeyId=key_id)["KeyMetadata"]
@@ -208,7 +213,7 @@ class Account:
 
         # A custom image may be encrypted. Its volumes then use the image's key instead of the default key.
         prefix = WARNING if "Image" in self._properties else ""
-        yield f"{prefix}Auto Scaling may not use the account's default key for EBS, {key_id}. {remedy}"
+        yield f"{prefix}Auto Scaling is not allowed to use the account's default key for EBS, {key_id}. {remedy}"
 
     def _check_vpc(self) -> Iterator[str]:
         """Check that the VPC can use a private hosted zone."""
@@ -220,7 +225,7 @@ class Account:
         if is_new_zone and owner != self._properties["AccountId"]:
             yield (
                 f"{vpc} belongs to account {owner}, and only that account can associate a hosted zone with it. Set "
-                "etcd:dns_zone_id to such a zone, or etcd:dns_zone_name to an empty string"
+                "etcd:dns_zone_id to a zone that is already associated, or etcd:dns_zone_name to an empty string"
             )
 
         prefix = "" if is_new_zone else WARNING  # an existing zone may serve clients in other VPCs
@@ -250,6 +255,7 @@ def _may_allow_auto_scaling(kms: Any, key: str) -> bool:  # noqa: ANN401 - boto3
         statements = [statements]
     principals = [statement.get("Principal", "*") for statement in statements if statement["Effect"] == "Allow"]
     principals += kms.get_paginator("list_grants").paginate(KeyId=key).search("Grants[].GranteePrincipal")
+    # Principals can be strings, lists or objects, so search their JSON text.
     return any(name in json.dumps(principals) for name in (_AUTO_SCALING_ROLE, '"*"', "autoscaling."))
 
 

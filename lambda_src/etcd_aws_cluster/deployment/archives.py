@@ -53,14 +53,15 @@ def copy_archives(s3: S3Client, properties: Mapping[str, Any]) -> Iterator[str]:
             )
         else:
             yield (
-                f"{WARNING}{failure} New instances need GitHub until the copy succeeds. The next deployment that "
-                "replaces the members tries again."
+                f"{WARNING}{failure} Until the copy succeeds, new instances download etcd from GitHub. The next "
+                "deployment that replaces the members tries the copy again."
             )
 
 
 def empty_bucket(s3: S3Client, bucket: str) -> None:
-    """Delete all archives, so that CloudFormation can delete the bucket. Somebody may have enabled its versioning."""
+    """Delete all archives, so that CloudFormation can delete the bucket."""
     try:
+        # List versions, because somebody may have enabled the bucket's versioning.
         pages = list(s3.get_paginator("list_object_versions").paginate(Bucket=bucket))
     except s3.exceptions.NoSuchBucket:
         return

@@ -37,7 +37,7 @@ def handle(event: dict[str, Any], _context: object) -> None:
             try:
                 shorten_negative_caching(boto3.client("route53"), domain)
             except AwsError:
-                # The cluster works without it, so this must not roll back a deployment.
+                # The cluster also works with the default TTL, so this failure must not roll back a deployment.
                 _logger.exception("could not lower the TTL of the zone's SOA record")
 
     # If the domain changes, so does the ID. CloudFormation then deletes the resource with the old ID.

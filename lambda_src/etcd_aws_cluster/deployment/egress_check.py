@@ -45,7 +45,7 @@ def handle(event: Mapping[str, str], _context: object) -> Sequence[str]:
     if url and not problem:
         # Like the instances, use the original source only if the stack's copy is unusable.
         copy_url = os.environ.get("ETCD_COPY")
-        is_copy_usable = copy_url and not _check_archive(copy_url, sha256)
+        is_copy_usable = copy_url and _check_archive(copy_url, sha256) is None
         if not is_copy_usable:
             problem = _check_archive(url, sha256)
     return [problem] if problem else []
@@ -93,7 +93,7 @@ def check_web_archive(url: str, sha256: str) -> str | None:
                 return _check_checksum(safe_url, response.raw.stream(_CHUNK_BYTES, decode_content=False), sha256)
             _log_inconclusive(safe_url, f"HTTP {response.status_code}")
     except (requests.ConnectionError, requests.Timeout) as error:
-        # After a redirect this is another host, which a firewall must allow too.
+        # Name the host of the request that failed. After a redirect, it differs from the URL's host.
         host = urlsplit(getattr(error.request, "url", url)).hostname or ""
         # The instances may trust other CAs, and a private host may admit only their security group.
         is_inconclusive = isinstance(error, requests.exceptions.SSLError) or _is_private(host)
@@ -126,17 +126,17 @@ def _check_checksum(url: str, chunks: Iterable[bytes], expected: str) -> str | N
     if digest.hexdigest() == expected:
         return None
     return (
-        f"etcd's archive {url} has the SHA-256 {digest.hexdigest()}, expected {expected}. {_REMEDY}, and that the "
-        "archive is for the instances' processor. For your own build, set etcd:etcd_sha256"
+        f"etcd's archive {url} has the SHA-256 {digest.hexdigest()}, expected {expected}. {_REMEDY}. The archive "
+        "must be for the instances' processor. For your own build, set etcd:etcd_sha256"
     )
 
 
 def _is_private(host: str) -> bool:
-    """Whether a host has a private address, where a security group may admit the instances but not this function."""
+    """Whether a host has a private address. Such a host may admit the instances, but not this Lambda function."""
     try:
         address_infos = socket.getaddrinfo(host, None, socket.AF_INET)
     except OSError:
-        return False  # the instances have the same DNS servers
+        return False  # the instances use the same DNS servers, so the name would not resolve for them either
     return any(not ipaddress.ip_address(address[0]).is_global for *_, address in address_infos)
 
 

@@ -55,8 +55,8 @@ def _refusal(event: Mapping[str, Any]) -> str | None:
     try:
         key_problems = list(problems(session.client("kms"), event["ResourceProperties"]))
         stacks = session.client("cloudformation").describe_stacks(StackName=event["StackId"])["Stacks"]
-    except (BotoCoreError, ClientError) as error:  # the policy of another account's key cannot be read
-        logger.warning("the key was not checked", extra={"error": str(error)})
+    except (BotoCoreError, ClientError) as error:  # for example, another account's key policy cannot be read
+        logger.warning("the KMS key could not be checked", extra={"error": str(error)})
         return None
 
     if not key_problems or "ROLLBACK" in stacks[0]["StackStatus"]:
@@ -69,7 +69,10 @@ def problems(kms: Any, properties: Mapping[str, Any]) -> Iterator[str]:  # noqa:
     key = properties["Key"]
     metadata = kms.describe_key(KeyId=key)["KeyMetadata"]
     if (metadata["KeyState"], metadata["KeySpec"]) != ("Enabled", "SYMMETRIC_DEFAULT"):
-        yield f"it is {metadata['KeyState']} and {metadata['KeySpec']}, expected Enabled and SYMMETRIC_DEFAULT"
+        yield (
+            f"its state is {metadata['KeyState']} and its type is {metadata['KeySpec']}, "
+            "expected Enabled and SYMMETRIC_DEFAULT"
+        )
         return
 
     policy = json.loads(kms.get_key_policy(KeyId=key, PolicyName="default")["Policy"])
@@ -91,7 +94,7 @@ def _grant_as_statement(grant: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _may_allow(statement: Mapping[str, Any], use: _Use, account: str) -> bool:
-    """Whether a statement allows the use's action to one of its principals, ignoring most conditions."""
+    """Whether a statement allows ``use.action`` to one of ``use.principals``. Most conditions are ignored."""
     principals = _principals_of(statement)
     patterns = [pattern.format(account=account) for pattern in use.principals]
     has_principal = any(name == "*" or fnmatchcase(name, pattern) for name in principals for pattern in patterns)
@@ -116,7 +119,7 @@ def _principals_of(statement: Mapping[str, Any]) -> list[str]:
 
 
 def _principals_in_condition(statement: Mapping[str, Any]) -> list[str]:
-    """Return the exact ARNs to which a condition limits the statement, as in our documented statement for volumes.
+    """Return the exact ARNs to which a condition on ``aws:PrincipalArn`` limits the statement.
 
     The list is empty if there is no such condition, or if it has a wildcard or a variable.
     """

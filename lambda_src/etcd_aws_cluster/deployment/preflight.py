@@ -40,8 +40,8 @@ _REMEDIES = {
         "the policy of the VPC endpoint."
     ),
     "(?i)time(d )?out|EndpointConnectionError|ConnectionClosedError|cannot be reached": (
-        "The subnets may have no route there: check their NAT gateway or endpoints, routes, network ACLs and firewall "
-        "(docs/network.md)."
+        "The subnets may have no route to that destination: check their NAT gateway or endpoints, routes, network ACLs "
+        "and firewall (docs/network.md)."
     ),
     "TooManyRequests": "Lambda's quota of concurrent executions may be used up: request an increase.",
     "Throttl|RequestLimitExceeded|Unavailable|Internal(Failure|Error|Serv)|ServiceException|ResourceConflict|"
@@ -53,8 +53,9 @@ _STOPPED_REFUSAL = "The cluster is stopped, and would fail to start after this d
 _UPDATE_REFUSAL = "The cluster would not work after this deployment."
 _HOW_TO_SKIP = "If this check is wrong, set etcd:preflight=false."
 _UNTESTED_SETTINGS = (
-    "The instances' settings were changed while the cluster was stopped, so no instance has tried them. If its next "
-    "start fails, nothing rolls back. Start it now to try them (docs/stop-and-start.md#deploy-while-it-is-stopped)"
+    "The instances' settings were changed while the cluster was stopped, so no instance has tried them. If the next "
+    "start fails, CloudFormation will not roll them back. Start the cluster now to try them "
+    "(docs/stop-and-start.md#deploy-while-it-is-stopped)"
 )
 _NO_WARNINGS = "none"
 _MAX_WARNING_CHARACTERS = 1000
@@ -69,9 +70,9 @@ _ONE_LONG_CALL = Config(read_timeout=150, retries={"total_max_attempts": 1})
 def handle(event: Mapping[str, Any], _context: object) -> None:
     """Handle a request from CloudFormation. Several resources share this function, and differ in their properties."""
     properties = event["ResourceProperties"]
-    if "Signer" in properties:
+    if "Signer" in properties:  # the resource that fills the clients' secrets
         respond_to(event, lambda: _fill_secrets(event))
-    elif "NeedsRole" in properties:
+    elif "NeedsRole" in properties:  # the resource that checks a new maintenance window
         respond_to(event, lambda: _require_role(event), on_error="The maintenance window could not be checked.")
     else:
         _respond_with_findings(event)
@@ -109,12 +110,17 @@ def _respond_with_findings(event: Mapping[str, Any]) -> None:
 
 
 def _refusal_headline(event: Mapping[str, Any]) -> str:
+    """Return the first sentence of the message that refuses a deployment."""
     if event["RequestType"] == "Create":
         return _CREATION_REFUSAL
-    # The account check can also refuse the update of a running cluster. _check_update refuses only a stopped one.
-    if event["RequestType"] == "Update" and "AccountId" in event["ResourceProperties"]:
+    if event["RequestType"] == "Update" and _is_account_check(event):
         return _UPDATE_REFUSAL
-    return _STOPPED_REFUSAL
+    return _STOPPED_REFUSAL  # the other checks refuse an update only if the cluster is stopped
+
+
+def _is_account_check(event: Mapping[str, Any]) -> bool:
+    """Whether the request is for the resource that checks the account. Only that resource has this property."""
+    return "AccountId" in event["ResourceProperties"]
 
 
 def _as_sentence(finding: str) -> str:
@@ -128,7 +134,7 @@ def _findings(event: Mapping[str, Any]) -> Sequence[str]:
         return _manage_archives(event)
     if event["RequestType"] == "Delete":
         return ()
-    if "AccountId" in properties:
+    if _is_account_check(event):
         return _check_account(event)
     if event["RequestType"] == "Create":
         return _check_first_deployment(event)
@@ -136,10 +142,11 @@ def _findings(event: Mapping[str, Any]) -> Sequence[str]:
 
 
 def _check_account(event: Mapping[str, Any]) -> Sequence[str]:
-    """Run all account checks for a new cluster.
+    """Check the AWS account, and return the problems and warnings.
 
-    In an update, check the added roles, and the rest only if the update changes the instances of a stopped cluster.
-    All findings become warnings if the request may be a rollback, or may only add this check to an existing cluster.
+    A creation runs all checks. An update checks the added IAM roles, and runs the other checks only if it changes the
+    instances of a stopped cluster. Problems become warnings if the request may be a rollback, or may only add this
+    resource to an existing cluster.
     """
     session = boto3.session.Session()
     new = event["ResourceProperties"]
@@ -175,7 +182,7 @@ def _manage_archives(event: Mapping[str, Any]) -> Sequence[str]:
         try:
             empty_bucket(s3, properties["Bucket"])
         except (ClientError, BotoCoreError):  # CloudFormation reports the bucket that it cannot delete
-            logger.exception("the bucket of archives was not emptied")
+            logger.exception("could not empty the bucket with etcd's archives")
         return ()
 
     findings = list(copy_archives(s3, properties))
@@ -234,8 +241,8 @@ def _changes_stopped_cluster(session: boto3.session.Session, event: Mapping[str,
 def _fill_secrets(event: Mapping[str, Any]) -> str | None:
     """Have the signer fill the clients' secrets, and return why that failed, or None.
 
-    The signer is not a custom resource itself, because clients may invoke it. An update never fails, because it may be
-    a rollback. The signer's schedule then retries.
+    CloudFormation does not call the signer directly, because clients may invoke the signer and could pose as
+    CloudFormation. Only a creation can fail: an update may be a rollback, and the signer retries on its schedule.
     """
     if event["RequestType"] == "Delete":
         return None
@@ -251,7 +258,7 @@ def _fill_secrets(event: Mapping[str, Any]) -> str | None:
 def _require_role(event: Mapping[str, Any]) -> str | None:
     """Refuse a new maintenance window in a stack without a CloudFormation service role.
 
-    The window's schedule may only start an update, so CloudFormation needs a role of its own to carry the update out.
+    The window's schedule has only the permission to start an update. CloudFormation needs the role to carry it out.
     """
     if event["RequestType"] != "Create":
         return None
@@ -284,8 +291,8 @@ def final_problems(check: Callable[[], Sequence[str]]) -> Sequence[str]:
 
 
 def _with_remedies(problems: Sequence[str]) -> list[str]:
-    """Return only a few problems, followed by their remedies, because CloudFormation limits a reason's length."""
-    # Permanent problems have no entry in _REMEDIES, so they sort first.
+    """Return the first few problems, followed by their remedies. CloudFormation limits the length of a message."""
+    # Only transient problems have a remedy here, so permanent problems sort first.
     ordered = sorted(problems, key=lambda problem: (_remedy(problem) or "", problem))
     shown = ordered[:_MAX_PROBLEMS]
 
@@ -302,7 +309,7 @@ def _may_be_transient(problem: str) -> bool:
 
 
 def _remedy(problem: str) -> str | None:
-    """Return what to do if a problem that may be transient persists. None for a permanent problem."""
+    """If a problem may be transient, return what to do in case it persists. Return None for a permanent problem."""
     for pattern, remedy in _REMEDIES.items():
         if re.search(pattern, problem):
             return remedy
@@ -329,7 +336,7 @@ def has_hook(autoscaling: AutoScalingClient, group: str, hook_name: str) -> bool
     try:
         hooks = autoscaling.describe_lifecycle_hooks(AutoScalingGroupName=group)["LifecycleHooks"]
     except ClientError:
-        return False  # usually there is no such group. After any other error, the caller runs its checks too
+        return False  # usually there is no such group. After any other error, assume that there is no controller
     return any(hook["LifecycleHookName"] == hook_name for hook in hooks)
 
 
@@ -343,7 +350,7 @@ def create_auto_scaling_role(iam: Any) -> bool:  # noqa: ANN401 - a client of bo
 
 
 def _check_first_deployment(event: Mapping[str, Any]) -> Sequence[str]:
-    """Have the functions test their calls, unless a controller already manages the group. Return their findings.
+    """Have the Lambda functions test their access to AWS, unless the cluster already exists. Return their findings.
 
     This also creates Auto Scaling's service-linked role if the account has none, and waits until launches can use it.
     """
@@ -358,19 +365,19 @@ def _check_first_deployment(event: Mapping[str, Any]) -> Sequence[str]:
         return ()
 
     is_role_new = create_auto_scaling_role(session.client("iam"))
-    findings = final_problems(lambda: list(_problems(event, session)))
+    findings = final_problems(lambda: list(_findings_of_functions(event, session)))
     will_launch = all(finding.startswith(WARNING) for finding in findings)
     if is_role_new and will_launch:
         time.sleep(max(0, started_at + _MIN_ROLE_AGE_S - time.monotonic()))
 
-    # Look for the hook again: the first time, the function's new permission may not have worked yet.
+    # Look for a controller again: the first attempt may have been denied, because this function's role was too new.
     if findings and not has_controller():
         return findings
     return ()
 
 
 def _check_update(event: Mapping[str, Any]) -> Sequence[str]:
-    """Check new settings of a stopped cluster's instances. A problem that may be transient is only a warning."""
+    """Check an update that changes a stopped cluster's instances. A problem that may be transient is only a warning."""
     new = event["ResourceProperties"]
     old = event["OldResourceProperties"]
     session = boto3.session.Session()
@@ -378,15 +385,19 @@ def _check_update(event: Mapping[str, Any]) -> Sequence[str]:
         return ()
 
     findings = []
-    if new.get("Size") == old.get("Size"):  # a new size launches instances, which test the settings
+    stays_stopped = new.get("Size") == old.get("Size")  # a new size would launch instances, which test the settings
+    if stays_stopped:
         findings.append(WARNING + _UNTESTED_SETTINGS)
-    for finding in _problems(event, session):
+    for finding in _findings_of_functions(event, session):
         if _may_be_transient(finding):
             findings.append(_as_warning(finding))
         else:
             findings.append(finding)
-    # Transient problems are warnings by now, so this does not retry. It only chooses what to report.
-    return final_problems(lambda: findings)
+
+    problems = [finding for finding in findings if not finding.startswith(WARNING)]
+    if problems:
+        return _with_remedies(problems)
+    return findings
 
 
 def is_stopped(session: boto3.session.Session, group_name: str, stack_id: str) -> bool:
@@ -400,11 +411,12 @@ def is_stopped(session: boto3.session.Session, group_name: str, stack_id: str) -
     return stack["StackStatus"] == "UPDATE_IN_PROGRESS" and sizes == [0]
 
 
-def _problems(event: Mapping[str, Any], session: boto3.session.Session) -> Iterator[str]:
+def _findings_of_functions(event: Mapping[str, Any], session: boto3.session.Session) -> Iterator[str]:
     """Invoke the egress check and the other functions that the resource's properties name, and yield their findings."""
     properties = event["ResourceProperties"]
     functions = session.client("lambda", config=_ONE_LONG_CALL)
     if "WayOut" in properties:  # the name of the egress check's function
+        # The egress check tests access to S3 with the bucket to which custom resources send their responses.
         response_bucket_url = urljoin(event["ResponseURL"], "/")
         yield from invoke_function(functions, properties["WayOut"], {"answer_to": response_bucket_url})
     for name in properties.get("Functions", ()):

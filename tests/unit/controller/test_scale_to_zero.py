@@ -74,7 +74,9 @@ def test_no_instance_terminates_before_the_snapshot_is_stored() -> None:
     for _ in range(3):
         scale(world, 0, minutes=1)
         assert running(world) == 3
-    assert "DATA_NOT_SAVED RuntimeError: S3 refuses. AWS waits until 20" in world.telemetry.decisions[-1]
+    assert (
+        "DATA_NOT_SAVED RuntimeError: S3 refuses. AWS delays the termination until 20" in world.telemetry.decisions[-1]
+    )
     scale(world, 0)
     assert running(world) == 0
     scale(world, 3)
@@ -94,7 +96,10 @@ def test_a_backup_function_that_cannot_be_called_is_reported() -> None:
     world.backups.request_final = refuse  # type: ignore[method-assign]
     scale(world, 0)
     assert running(world) == 3
-    assert "DATA_NOT_SAVED Invoke failed: AccessDenied. AWS waits until 20" in world.telemetry.decisions[-1]
+    assert (
+        "DATA_NOT_SAVED Invoke failed: AccessDenied. AWS delays the termination until 20"
+        in world.telemetry.decisions[-1]
+    )
     world.backups.request_final = request  # type: ignore[method-assign]
     scale(world, 0)
     assert running(world) == 0

@@ -107,15 +107,15 @@ def findings(changes, properties=None, *, launches_now=True):
         (quota(7), {}, "3 instances of t4g.small need 6 vCPUs, and each update needs 2 more. The account's quota is 7"),
         (quota(8), {}, "Warning: 3 instances"),
         (quota(9), {}, "Warning: 3 instances"),
-        (key(), {}, f"Auto Scaling may not use the account's default key for EBS, {KEY}. Allow the role"),
-        (key(ROLE, effect="Deny"), {}, "Auto Scaling may not use"),
-        (key(), IMAGE, "Warning: Auto Scaling may not use"),
+        (key(), {}, f"Auto Scaling is not allowed to use the account's default key for EBS, {KEY}. Allow the role"),
+        (key(ROLE, effect="Deny"), {}, "Auto Scaling is not allowed to use"),
+        (key(), IMAGE, "Warning: Auto Scaling is not allowed to use"),
         (key() | {"GetKeyPolicy": DENIED}, {}, "Warning: The account's default key for EBS cannot be read"),
         (dns(hostnames=False), {}, "vpc-1 has enableDnsHostnames disabled"),
         (dns(support=False), {}, "vpc-1 has enableDnsSupport disabled"),
         (dns(hostnames=False), {"Zone": "existing"}, "Warning: vpc-1 has enableDnsHostnames disabled"),
         (SHARED, {}, "vpc-1 belongs to account 444455556666"),
-        (image("x86_64"), IMAGE, "The image ami-1 is for x86_64, and t4g.small is not"),
+        (image("x86_64"), IMAGE, "The image ami-1 is for x86_64, but t4g.small has another"),
         (image(), IMAGE, "Warning: EC2 does not list the image ami-1"),
     ],
 )
@@ -158,7 +158,7 @@ def test_running_instances_do_not_count_against_the_quota_of_a_stopped_cluster()
 
 def test_a_check_that_cannot_run_does_not_hide_the_next_one():
     warning, problem = findings({"DescribeInstanceTypeOfferings": DENIED} | dns(hostnames=False))
-    assert warning == "Warning: The zones of the instance type could not be checked: AccessDeniedException"
+    assert warning == "Warning: The instance type's availability zones could not be checked: AccessDeniedException"
     assert problem.startswith("vpc-1 has")
 
 

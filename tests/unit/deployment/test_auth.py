@@ -36,7 +36,7 @@ def test_authentication_that_was_enabled_by_hand_can_be_declared_at_once():
 
 
 def test_the_auth_setting_must_be_false_before_it_is_removed():
-    assert "first deploy false" in refusal(ON, DECLARED, ENABLED)
+    assert "first deploy etcd:auth=false" in refusal(ON, DECLARED, ENABLED)
     assert not refusal(ON, OFF, ENABLED)
     assert not refusal(OFF, NOTHING, DISABLED)
     assert not refusal(OFF, NOTHING, None)
@@ -45,7 +45,7 @@ def test_the_auth_setting_must_be_false_before_it_is_removed():
 @pytest.mark.parametrize("is_rollback", [False, None])
 @pytest.mark.parametrize("deployed", [ON, OFF, DECLARED])
 def test_the_functions_keep_a_user_while_authentication_is_enabled(deployed, is_rollback):
-    assert "would remove the functions' etcd user" in refusal(deployed, NOTHING, ENABLED, is_rollback=is_rollback)
+    assert "would remove the etcd user" in refusal(deployed, NOTHING, ENABLED, is_rollback=is_rollback)
 
 
 def test_the_operators_own_user_is_enough_for_the_functions():

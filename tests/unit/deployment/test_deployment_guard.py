@@ -304,7 +304,7 @@ def test_an_older_etcd_is_refused_while_only_a_snapshot_has_the_data(is_lost: bo
         world.group.desired = 0
     world.live(minutes=5)
     assert not world.in_service()
-    assert "starts with data of etcd 3.7, and 3.6.17 cannot read it" in refusal("3.6.17")
+    assert "in the format of etcd 3.7, and 3.6.17 cannot read it" in refusal("3.6.17")
     assert refusal("3.7.2") == refusal("3.8.0") == ""
     assert refusal("3.7.3", "3.8.0") == refusal("3.7.3", "3.6.17") == "", "rollbacks"
     assert refusal("3.6.17", "3.6.16") == "", "no other etcd is asked for"

@@ -229,7 +229,7 @@ def test_ports_can_change_when_the_hosts_of_all_members_have_died(deployed):
 
 def test_a_stopped_cluster_refuses_an_etcd_that_cannot_read_its_data(deployed):
     stop(deployed)
-    assert "starts with data of etcd 3.5, and 3.4.40 cannot read it" in refusal(deployed, new(etcd_version="3.4.40"))
+    assert "in the format of etcd 3.5, and 3.4.40 cannot read it" in refusal(deployed, new(etcd_version="3.4.40"))
 
 
 def test_an_update_is_refused_if_the_record_cannot_be_read(deployed):
@@ -288,7 +288,7 @@ def test_the_window_updates_the_image_only_of_a_cluster_without_alarms(deployed)
     assert refusal(deployed, with_image(NEW_TEMPLATE, "ami-2"), before) == ACCEPTED
 
     deployed.etcd.alarms.add(EtcdAlarm(MemberId(1), "NOSPACE"))
-    assert "has 0 of 3 members that are healthy" in refusal(deployed, with_image(NEW_TEMPLATE, "ami-2"), before)
+    assert "only 0 of 3 members are healthy" in refusal(deployed, with_image(NEW_TEMPLATE, "ami-2"), before)
     assert refusal(deployed, with_image(NEW_TEMPLATE, "ami-2", "an operator's change"), before) == ACCEPTED
     assert refusal(deployed, before, with_image(NEW_TEMPLATE, "ami-2")) == ACCEPTED, "a rollback"
 
@@ -365,7 +365,7 @@ def test_the_functions_keep_their_user_while_etcd_has_authentication_enabled(dep
     assert refusal(deployed, current(), with_auth("false")) == ACCEPTED
 
     deployed.etcd.auth.is_enabled = True
-    assert "would remove the functions' etcd user" in refusal(deployed, current(), with_auth("false"))
+    assert "would remove the etcd user" in refusal(deployed, current(), with_auth("false"))
 
 
 def with_tokens(token_type, template, auth="true"):

@@ -49,7 +49,7 @@ def test_a_grant_counts_and_a_disabled_key_does_not():
     role = "arn:aws:iam::111122223333:role/aws-service-role/autoscaling.amazonaws.com/AWSServiceRoleForAutoScaling"
     grant = {"GranteePrincipal": role, "Operations": ["CreateGrant"]}
     assert list(key_check.problems(kms(without("Volumes"), grants=[grant]), PROPERTIES)) == []
-    assert "it is Disabled" in next(key_check.problems(kms(DOCUMENTED, "Disabled"), PROPERTIES))
+    assert "its state is Disabled" in next(key_check.problems(kms(DOCUMENTED, "Disabled"), PROPERTIES))
 
 
 @pytest.mark.parametrize(

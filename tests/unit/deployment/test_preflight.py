@@ -39,7 +39,7 @@ def test_new_permissions_and_routes_get_three_minutes(slept: list[float]) -> Non
     assert sum(slept) == 180
     assert problems == [f"{DENIED}.", f"{NO_WAY}.", f"{NO_WAY}."]
     assert permissions.startswith("Allow the call in your organization's service control policies")
-    assert routes.startswith("The subnets may have no route there")
+    assert routes.startswith("The subnets may have no route to that destination")
 
 
 @pytest.mark.parametrize(
@@ -86,7 +86,12 @@ def answer(monkeypatch: pytest.MonkeyPatch) -> Any:
         answers: dict[str, str] = {}
         monkeypatch.setattr("boto3.session.Session", lambda: SESSION)
         monkeypatch.setattr("etcd_aws_cluster.aws.custom_resource.respond", lambda _, **given: answers.update(given))
-        fixed = {"has_hook": False, "create_auto_scaling_role": False, "is_stopped": is_stopped, "_problems": found}
+        fixed = {
+            "has_hook": False,
+            "create_auto_scaling_role": False,
+            "is_stopped": is_stopped,
+            "_findings_of_functions": found,
+        }
         for name, value in fixed.items():
             monkeypatch.setattr(preflight, name, Mock(return_value=value))
         old = {"Group": "etcd", "Hook": "etcd-launch", "Template": "a", "Size": "3"}

@@ -52,9 +52,9 @@ def token_problems(
     read_users: Callable[[], Users | None],
     is_rollback: Callable[[], bool],
 ) -> Iterator[str]:
-    """Refuse another token type while authentication is enabled (docs/contributing/decisions/0033-tokens.md)."""
+    """Refuse a change of token type while authentication is enabled (docs/contributing/decisions/0033-tokens.md)."""
     if proposed.token_type is None or deployed.token_type is None:
-        return
+        return  # one of the templates does not state its token type
     if proposed.token_type == deployed.token_type or is_rollback():
         return
 
@@ -100,19 +100,20 @@ def auth_problems(
     if enables_auth and not is_enabled:
         yield from _enabling_problems(proposed, deployed, etcd_users, changes_more=changes_more)
 
-    # The rollback of a deployment that has enabled authentication unsets it too, and must pass. That rollback never
-    # removes the functions' user, because they must have it before authentication is enabled.
-    if unsets_auth and (is_certainly_forward or removes_functions_user):
+    # Rolling back a deployment that set etcd:auth=true also unsets it, and must pass. Such a rollback never removes the
+    # functions' user, which an earlier deployment has created.
+    is_not_a_rollback = is_certainly_forward or removes_functions_user
+    if unsets_auth and is_not_a_rollback:
         yield (
             "etcd:auth is true, and removing the setting would leave authentication enabled. Keep the setting, or "
-            "first deploy false."
+            "first deploy etcd:auth=false."
         )
 
     may_be_enabled = etcd_users is None and deployed.auth != "false" and is_certainly_forward
     if removes_functions_user and (is_enabled or may_be_enabled):
         yield (
-            "This deployment would remove the functions' etcd user, although authentication is enabled or "
-            "its state cannot be read. Set etcd:auth=true to keep the user, or first deploy etcd:auth=false."
+            "This deployment would remove the etcd user of the Lambda functions, although authentication may still be "
+            "enabled. Set etcd:auth=true to keep the user, or first deploy etcd:auth=false."
         )
 
 
@@ -123,12 +124,13 @@ def _enabling_problems(
 
     ``etcd_users`` is None if etcd's users cannot be read. Then only the clients' settings are checked.
     """
-    # With a separate deployment, a rollback returns to functions that have a user, and clients get their credentials
-    # before they need them.
-    if changes_more or not deployed.is_managed or proposed.clients != deployed.clients:
+    # An earlier deployment has to create all users. Then clients have their credentials before they need them, and the
+    # Lambda functions can still log in if this deployment is rolled back.
+    changes_users = not deployed.is_managed or proposed.clients != deployed.clients
+    if changes_more or changes_users:
         yield (
             "Enabling authentication takes a deployment of its own. First deploy everything else, including the "
-            "clients, with etcd:auth=false. Then change only that to true (docs/users.md)."
+            "clients, with etcd:auth=false. Then deploy only etcd:auth=true (docs/users.md)."
         )
 
     locked_out = []
@@ -140,5 +142,5 @@ def _enabling_problems(
         yield (
             f"These clients have no etcd user, and would lose access: {', '.join(locked_out)}. Declare each in "
             "etcd:clients with its permissions, and deploy that first. If you just did, wait a minute for the "
-            "controller."
+            "controller to create the users."
         )

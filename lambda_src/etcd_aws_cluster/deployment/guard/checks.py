@@ -75,8 +75,8 @@ def problems(
 
     members = {instance.instance_id: instance for instance in group.instances if instance.lifecycle in _MEMBER_STATES}
     if not members:  # no instance is in service or on standby, for example in a stopped cluster
-        yield from _leaving_problems(group, stored, proposed, deployed)
-        yield from _data_problems(group, stored, proposed.settings.etcd_version, deployed.settings.etcd_version)
+        yield from _problems_for_leaving_members(group, stored, proposed, deployed)
+        yield from _data_version_problems(group, stored, proposed.settings.etcd_version, deployed.settings.etcd_version)
         return
     if any(_has_proposed_template(member, proposed, deployed) for member in members.values()):
         return  # a rollback, or an update that keeps the launch template, such as a change of the size
@@ -92,7 +92,7 @@ def problems(
     yield from connection_problems(proposed.settings, deployed.settings)
     yield from volume_problems(proposed.settings, deployed.settings)
 
-    # In a migration to https, the signer is created only after this check.
+    # Test the signer only if https is already deployed. In a migration to https, it is created after this check.
     error = signer_error() if deployed.settings.etcd_client_scheme == "https" else None
     if error:
         yield from _signer_problems(proposed, deployed, error)
@@ -104,7 +104,7 @@ def _pause_problems(group: Group, stored: Stored) -> Iterator[str]:
     if time.time() < stored.pause.until:
         paused_until = datetime.fromtimestamp(stored.pause.until, UTC)
         yield (
-            f"The controller is paused until {paused_until:%H:%M} UTC, so new instances could not join. Deploy after "
+            f"The controller is paused until {paused_until:%H:%M} UTC, so no new instance can join. Deploy after "
             f"that, or end the pause with `etcd-aws resume {group.name}`."
         )
 
@@ -134,7 +134,7 @@ def _signer_problems(proposed: Deployment, deployed: Deployment, error: str) -> 
     if not (is_new_release and has_same_settings):
         yield (
             f"The members cannot be checked, because the signer issues no certificate: {error}. Fix that first. If "
-            "another release of etcd-aws-cluster fixes it, deploy that release with unchanged settings and "
+            "another release of etcd-aws-cluster repairs the signer, deploy that release with unchanged settings and "
             f"etcd:etcd_version={deployed.settings.etcd_version}."
         )
 
@@ -159,24 +159,26 @@ def _member_problems(
     with ThreadPoolExecutor() as pool:
         results = list(pool.map(query, members.values()))
 
-    unresponsive: dict[Instance, EtcdError] = {}
+    failed: dict[Instance, EtcdError] = {}
     versions: dict[str, Versions] = {}
     for member, result in zip(members.values(), results, strict=True):
         if isinstance(result, EtcdError):
-            unresponsive[member] = result
+            failed[member] = result
         else:
             versions[member.instance_id] = result
 
-    yield from _unresponsive_problems(group, unresponsive, len(members))
-    # This needs at least one member. If none has responded, the guard has already stopped at a problem above.
+    yield from _health_problems(group, failed, len(members))
+    # The caller stops at the first problem. So this line runs only if all members responded, and versions is not empty.
     yield from version_problems(proposed.settings.etcd_version, versions)
 
 
-def _leaving_problems(group: Group, stored: Stored, proposed: Deployment, deployed: Deployment) -> Iterator[str]:
-    """Yield the problems for members that are still running but wait to terminate, while none is in service.
+def _problems_for_leaving_members(
+    group: Group, stored: Stored, proposed: Deployment, deployed: Deployment
+) -> Iterator[str]:
+    """Check a deployment while no member is in service, but some still run and wait to terminate.
 
-    Their data has yet to be saved, or new members are about to join them. Their health and the group's size are not
-    checked, because a deployment may be the remedy. A rollback passes, because no member has the template that failed.
+    These members have yet to save their data, or new members are about to join them, so the new settings must be
+    compatible. Their health and the group's size are not checked, because the deployment may be meant to fix those.
     """
     record = stored.record
     if record is None or record.state is not RecordState.EXISTING:
@@ -188,12 +190,16 @@ def _leaving_problems(group: Group, stored: Stored, proposed: Deployment, deploy
         if instance and not group.ec2_state(instance.instance_id).is_ending:
             running_templates.add(instance.launch_template)
 
-    if deployed.launch_template in running_templates and proposed.launch_template not in running_templates:
+    # False in a rollback, because no member runs the template of the deployment that failed.
+    changes_template = (
+        deployed.launch_template in running_templates and proposed.launch_template not in running_templates
+    )
+    if changes_template:
         yield from connection_problems(proposed.settings, deployed.settings)
         yield from volume_problems(proposed.settings, deployed.settings)
 
 
-def _data_problems(group: Group, stored: Stored, proposed_version: str, deployed_version: str) -> Iterator[str]:
+def _data_version_problems(group: Group, stored: Stored, proposed_version: str, deployed_version: str) -> Iterator[str]:
     """Yield a problem if the next cluster starts with the previous one's data, and its etcd is too old to read it.
 
     Args:
@@ -208,14 +214,14 @@ def _data_problems(group: Group, stored: Stored, proposed_version: str, deployed
     # Either the record names the snapshot for the next cluster, or the current cluster has yet to be saved.
     is_data_needed = record.restore or record.state is RecordState.EXISTING
     data_version = record.storage_version
-    # A rollback passes: its etcd is not older than the data, unless the failed deployment replaced all members.
+    # A rollback normally passes, because the data's version rises only after all members have been upgraded.
     if (
         is_data_needed
         and is_older_minor(proposed_version, deployed_version)
         and is_older_minor(proposed_version, data_version)
     ):
         yield (
-            f"The next cluster starts with data of etcd {data_version}, and {proposed_version} cannot read it. Start "
+            f"The cluster's data is in the format of etcd {data_version}, and {proposed_version} cannot read it. Start "
             f"the cluster with {data_version}, and then downgrade as in docs/versions.md#go-back-to-an-older-etcd."
         )
 
@@ -234,33 +240,32 @@ def _size_problems(group: Group, deployed: Deployment) -> Iterator[str]:
         alternative = f", or set etcd:size={group.desired} in a deployment of its own"
     yield (
         f"The group has {group.desired} instances, but the template has {deployed.size}. If this deployment failed, "
-        f"CloudFormation would go back to {deployed.size}. First resize the group with `{resize_command}`{alternative}."
+        f"its rollback would resize the group to {deployed.size}. First resize it yourself with "
+        f"`{resize_command}`{alternative}."
     )
 
 
-def _unresponsive_problems(
-    group: Group, unresponsive: Mapping[Instance, EtcdError], member_count: int
-) -> Iterator[str]:
+def _health_problems(group: Group, failed: Mapping[Instance, EtcdError], member_count: int) -> Iterator[str]:
     """Yield the problems with members that do not respond, or whose data differ.
 
     Args:
-        unresponsive: The error of each such member.
+        failed: The error of each member that has failed its health check.
     """
-    corruptions = [error for error in unresponsive.values() if isinstance(error, DataDiffersError)]
+    corruptions = [error for error in failed.values() if isinstance(error, DataDiffersError)]
     if corruptions:
         yield (
             f"The data of the members differ ({corruptions[0]}), and new members could copy the wrong data. Deploy "
             f"when `etcd-aws status {group.name}` no longer reports this. If it persists, see docs/runbook.md#corrupt."
         )
 
-    if not survives(voters=member_count, unresponsive=len(unresponsive)):
-        errors = "; ".join(f"{member.instance_id}: {error}" for member, error in unresponsive.items())
+    if not survives(voters=member_count, unresponsive=len(failed)):
+        errors = "; ".join(f"{member.instance_id}: {error}" for member, error in failed.items())
         yield (
-            "Most members do not respond, and without a quorum no instance can be replaced. To recover, also onto "
-            f"larger instances, see docs/runbook.md#quorumlost. {errors}"
+            "Most members do not respond, and without a quorum no instance can be replaced. To recover, on larger "
+            f"instances if necessary, see docs/runbook.md#quorumlost. {errors}"
         )
 
-    for member, error in unresponsive.items():
+    for member, error in failed.items():
         if member.lifecycle is Lifecycle.STANDBY:
             remedy = (
                 "It is not replaced while on standby. Start its etcd, then end the maintenance with `aws autoscaling "
@@ -274,9 +279,9 @@ def _unresponsive_problems(
 def _has_proposed_template(member: Instance, proposed: Deployment, deployed: Deployment) -> bool:
     """Whether a member already runs the proposed launch template, as it does in a rollback.
 
-    When AWS rolls back a change of the image, it may give the old template a new version. A member whose version is
-    older than the failed one therefore counts too. That does not apply on standby: a refresh skips such instances, so
-    their version can be older without a rollback.
+    When AWS rolls back a change of the image, it may propose the old content under a new version number. So a member
+    also counts if its version is older than the version that failed. A member on standby does not count that way: an
+    instance refresh skips it, so its version can be older without a rollback.
     https://github.com/aws-cloudformation/cloudformation-coverage-roadmap/issues/1912
     """
     running = member.launch_template

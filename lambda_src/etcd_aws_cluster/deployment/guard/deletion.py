@@ -35,6 +35,6 @@ def allow_deletion(event: Mapping[str, Any], store: SsmRecordStore) -> None:
         try:
             store.discard_data(until, reason)
         except AwsError:
-            logger.exception("the deletion may have to wait for a final snapshot")
+            logger.exception("could not store whether to discard the data, so a deletion may wait for a final snapshot")
 
     respond_to(event, write_mark)

@@ -65,7 +65,7 @@ def persistent_signer_error(get_certificate: Callable[[], object]) -> str | None
         AwsError: The last request did not reach the signer. Deploying a new signer would not fix that.
     """
     last_error = ClusterError()
-    for wait_s in (0, 5, 5):  # ClientTls does not call the signer more often than this
+    for wait_s in (0, 5, 5):  # ClientTls calls the signer again only after 5 s
         time.sleep(wait_s)
         try:
             get_certificate()
@@ -74,7 +74,8 @@ def persistent_signer_error(get_certificate: Callable[[], object]) -> str | None
         else:
             return None
 
-    if isinstance(last_error.__cause__, BotoCoreError | ClientError):
+    has_invocation_failed = isinstance(last_error.__cause__, BotoCoreError | ClientError)
+    if has_invocation_failed:
         raise last_error
     return str(last_error)
 

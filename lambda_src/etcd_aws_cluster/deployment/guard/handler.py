@@ -44,7 +44,7 @@ function's timeout of two minutes, so that CloudFormation gets a response."""
 
 @logger.inject_lambda_context
 def handle(event: dict[str, Any], _context: LambdaContext) -> None:
-    """Handle a request from CloudFormation, for the guard or for the resource that prepares the stack's deletion."""
+    """Handle a request from CloudFormation: check a deployment, or prepare the stack's deletion."""
     if event["ResourceType"] == DELETION:
         settings = FunctionSettings.from_environment()
         store = SsmRecordStore(ssm=boto3.client("ssm", config=_RETRYING_CONFIG), prefix=settings.parameter_prefix)
@@ -77,8 +77,9 @@ def check(
 
         if event["RequestType"] == "Update":
             old = event["OldResourceProperties"]
-            proposed = Deployment.from_properties(new, old)
-            deployed = Deployment.from_properties(old, new)
+            # A setting that only one of the two deployments has is copied from the other, and so counts as unchanged.
+            proposed = Deployment.from_properties(new, other=old)
+            deployed = Deployment.from_properties(old, other=new)
             return next(update_problems(proposed, deployed), None)
         return None
 
@@ -102,8 +103,8 @@ def _problems(event: Mapping[str, Any], proposed: Deployment, deployed: Deployme
 
     with cluster.etcd:
         group = _group(settings.cluster_name)
-        # A rollback returns to a launch template that existed before. Any other change of key, quota or token
-        # type comes with a new launch template.
+        # A change of the key, the quota or the token type creates a new launch template. So if the proposed template is
+        # older than the deployed one, this is a rollback.
         is_rollback = functools.partial(group.is_older_template, proposed.launch_template, deployed.launch_template)
         yield from key_problems(proposed.settings, deployed.settings, is_rollback)
         yield from problems(proposed, deployed, group, cluster.store, read_versions, signer_error=signer_error)

@@ -45,7 +45,7 @@ class Deployment:
             launch_template=properties["LaunchTemplate"],
             settings=settings,
             code=properties.get("Code", ""),
-            # Unlike settings.quota_mib, this is never taken from the other deployment.
+            # None if this template has no quota. settings.quota_mib would then hold the other deployment's quota.
             quota_mib=int(properties["Settings"].get("quota_mib") or 0) or None,
             users=UserSettings.from_properties(properties),
         )

@@ -29,8 +29,9 @@ def quota_problems(
 
     statuses = members()
     is_full = any(alarm.kind == "NOSPACE" for alarm in alarms_of(statuses))
-    if deployed_mib is None and (is_full or not statuses):
-        return  # the quota may be unchanged, and a full or stopped cluster must still accept other changes
+    is_stopped = not statuses
+    if deployed_mib is None and (is_full or is_stopped):
+        return  # the old quota is unknown and may be the same, so do not block other changes to such a cluster
 
     largest_database = max((status.database_bytes or 0 for status in statuses), default=0)
     size = largest_database or saved_bytes()

@@ -51,7 +51,7 @@ def key_problems(
 
 
 def connection_problems(proposed: GuardedSettings, deployed: GuardedSettings) -> Iterator[str]:
-    """Yield the reasons why old and new members could not connect to each other, each with what to do instead."""
+    """Yield the reasons why old and new members would be unable to connect to each other."""
     for name in ("etcd_client_port", "etcd_peer_port"):
         old_port = getattr(deployed, name)
         new_port = getattr(proposed, name)
@@ -67,8 +67,9 @@ def connection_problems(proposed: GuardedSettings, deployed: GuardedSettings) ->
         old_schemes = " and ".join(deployed.schemes)
         new_schemes = " and ".join(proposed.schemes)
         yield (
-            f"Clients and peers use {old_schemes}; with {new_schemes}, new members would not reach the old ones. "
-            "Deploy etcd:tls_transition=true first, then the new schemes, and then remove etcd:tls_transition."
+            f"The schemes for clients and peers are {old_schemes}. With {new_schemes}, new members would not reach the "
+            "old ones. Deploy etcd:tls_transition=true first, then the new schemes, and then remove "
+            "etcd:tls_transition."
         )
 
     if deployed.uses_tls and proposed.uses_tls:
@@ -79,8 +80,8 @@ def _trust_problems(proposed: GuardedSettings, deployed: GuardedSettings) -> Ite
     """Yield the reason why old and new members would not trust each other's certificates."""
     if deployed.pki != proposed.pki:
         yield (
-            f"Members have certificates of etcd:pki={deployed.pki}, which members with etcd:pki={proposed.pki} would "
-            "not trust. Go back to http first, using etcd:tls_transition."
+            f"etcd:pki cannot change from {deployed.pki} to {proposed.pki} while members use TLS, because new members "
+            "would not trust the old ones. Go back to http first (docs/tls.md#from-http-to-https)."
         )
         return
 
@@ -89,14 +90,15 @@ def _trust_problems(proposed: GuardedSettings, deployed: GuardedSettings) -> Ite
     has_managed_ca = proposed.pki == "automatic"  # the CAs of the user's own certificates are not known here
     if has_managed_ca and not (old_members_trust_new and new_members_trust_old):
         yield (
-            f"Members have certificates of CA {deployed.ca_signing} and trust CA {deployed.ca_trusted}. New members "
-            f"would have certificates of CA {proposed.ca_signing} and trust CA {proposed.ca_trusted}, so they would "
-            "not trust each other. Change only one of etcd:ca_trusted and etcd:ca_signing in each deployment."
+            "Old and new members would not trust each other. The old ones have certificates from CA "
+            f"{deployed.ca_signing} and trust CA {deployed.ca_trusted}. The new ones would have certificates from CA "
+            f"{proposed.ca_signing} and trust CA {proposed.ca_trusted}. Change only one of etcd:ca_trusted and "
+            "etcd:ca_signing in each deployment."
         )
 
 
 def volume_problems(proposed: GuardedSettings, deployed: GuardedSettings) -> Iterator[str]:
-    """Yield a problem if a lost cluster could be restored although its volumes have newer data."""
+    """Yield a problem if the automatic restore of a lost cluster would ignore newer data on volumes that are kept."""
     if proposed.restore_lost_cluster == "true" and deployed.data_volume_on_termination == "keep":
         yield (
             "The current members' volumes are kept when their instances are terminated, and could have newer data "
@@ -127,9 +129,10 @@ def version_problems(proposed_version: str, members: Mapping[str, Versions]) -> 
     oldest_member_minor = min(versions.server for versions in members.values())
     current = _format_minor(cluster_minor)
     # etcd raises the cluster's version to its oldest member's, unless a downgrade keeps it lower.
-    if cluster_minor < oldest_member_minor:
+    is_downgrading = cluster_minor < oldest_member_minor
+    if is_downgrading:
         yield (
-            f"etcd's downgrade to {current} is enabled, and no new member can join until it ends. Cancel it with "
+            f"etcd's downgrade to {current} is in progress, and no new member can join until it ends. Cancel it with "
             "`etcdctl downgrade cancel`, or complete it as in docs/versions.md#go-back-to-an-older-etcd."
         )
         return
@@ -139,7 +142,7 @@ def version_problems(proposed_version: str, members: Mapping[str, Versions]) -> 
     situation = f"The cluster runs etcd {current}, and this deployment sets etcd:etcd_version={proposed_version}."
     if proposed_minor < cluster_minor:
         yield (
-            f"{situation} A member of an older minor version cannot join. To go back, see "
+            f"{situation} A member of an older minor version cannot join. To downgrade, see "
             "docs/versions.md#go-back-to-an-older-etcd."
         )
     elif proposed_minor > next_minor:

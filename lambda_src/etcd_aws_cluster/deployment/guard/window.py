@@ -21,5 +21,8 @@ def window_problems(size: int, voters: Sequence[MemberStatus], is_rollback: Call
     if len(healthy) >= size or is_rollback():
         return
 
-    state = f"has {len(healthy)} of {size} members that are healthy and without an alarm" if voters else "is stopped"
-    yield f"The image is not updated, because the cluster {state}. The next maintenance window tries again."
+    if voters:
+        reason = f"only {len(healthy)} of {size} members are healthy and have no alarm"
+    else:
+        reason = "the cluster is stopped"
+    yield f"The image is not updated, because {reason}. The next maintenance window tries again."
