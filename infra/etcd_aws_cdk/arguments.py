@@ -40,7 +40,7 @@ def read_arguments(cluster: Construct, arguments: Mapping[str, Any], vpc: ec2.IV
     if vpc:
         unvalidated["vpc_id"] = vpc.node.path  # a stand-in, which tells the rules that the VPC is not the cluster's own
     context = {f"{KEY_PREFIX}{key}": value for key, value in known_values.items()}
-    settings = read_settings(context, unread=unvalidated)
+    settings = read_settings(context, stand_ins=unvalidated)
 
     # Flatcar's user data is URL-encoded, so CloudFormation could not replace a token in it.
     if "host_tls_source" in tokens and settings.operating_system == "flatcar":

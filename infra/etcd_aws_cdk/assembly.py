@@ -70,7 +70,7 @@ def make_parts(
     archives = Archives(scope, "Archives", settings=settings, preflight=preflight) if settings.copies_etcd else None
     etcd_copy_url = archives.url_for_members if archives else ""
     archive = _archive_to_check(settings, has_own_stack=has_own_stack)
-    preflight.try_egress(EgressCheck(scope, "WayOut", archive=archive, etcd_copy=etcd_copy_url, **shared))
+    preflight.add_egress_step(EgressCheck(scope, "WayOut", archive=archive, etcd_copy=etcd_copy_url, **shared))
 
     # The id contains the zone, so a change of zone replaces the construct. Deleting the old one empties the old zone.
     zone_id = Stack.of(scope).resolve(settings.dns_zone_id)  # a construct's id cannot contain a token
@@ -108,7 +108,7 @@ def make_parts(
         )
         if archives:
             archives.allow_reading(members.role)
-        preflight.check_changes_of(members.template_id)
+        preflight.repeat_on_change_of(members.template_id)
         guard = Guard(scope, "Guard", members=members, **shared)
         if backups:
             backups.take_before_new_image(members)
@@ -171,7 +171,7 @@ def order_parts(parts: Parts, *network: Construct) -> None:
     controller = parts.controller
     backups = parts.backups
 
-    egress_check = preflight.first
+    egress_check = preflight.egress_step
     egress_check.node.add_dependency(*network)
     if parts.dns:  # in a shared VPC the zone fails, and the preflight check explains that better than Route 53 does
         parts.dns.node.add_dependency(egress_check)
@@ -184,7 +184,7 @@ def order_parts(parts: Parts, *network: Construct) -> None:
     functions_to_check = [controller.function]
     if parts.certificates.signer:
         functions_to_check.append(parts.certificates.signer)
-    function_check = preflight.try_functions(*functions_to_check)
+    function_check = preflight.add_functions_step(*functions_to_check)
     function_check.node.add_dependency(controller, parts.certificates)
 
     if parts.hooks:  # an attached group
@@ -204,7 +204,7 @@ def _order_own_group(parts: Parts, group: Construct, guard: Guard, *network: Con
     backups. The second then tells the controller to let the instances terminate.
     """
     # The guard refuses unsafe deployments. It runs early, so that nothing has changed yet if it refuses.
-    guard.resource.node.add_dependency(parts.preflight.first)
+    guard.resource.node.add_dependency(parts.preflight.egress_step)
     for guarded_part in (_resource(parts.controller.function), parts.certificates):
         guarded_part.node.add_dependency(guard.resource)
 

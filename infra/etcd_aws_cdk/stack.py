@@ -70,13 +70,17 @@ class EtcdCluster(Construct):
         if settings is None:
             settings = read_arguments(self, {"cluster_name": construct_id, **arguments}, vpc)
         elif arguments:
-            raise SettingsError(f"settings: cannot be combined with these arguments: {', '.join(arguments)}")
-        elif vpc:  # the path stands in for the id, and tells the parts that the VPC is not the cluster's own
+            raise SettingsError(
+                f"the argument settings cannot be combined with these arguments: {', '.join(arguments)}"
+            )
+        elif vpc:
+            # A non-empty vpc_id means "use an existing VPC". The real id may be unknown yet, so the construct's path
+            # stands in for it.
             settings = settings.model_copy(update={"vpc_id": vpc.node.path})
 
         has_own_stack = isinstance(self.node.scope, EtcdClusterStack)
         check_cluster(self, settings, has_own_stack=has_own_stack)
-        claim_name(self, settings.cluster_name)
+        claim_name(self, settings.cluster_name)  # refuses a second cluster with this name
         self._settings = settings
         self._metrics = Metrics(settings)
         self.cluster_name = settings.cluster_name
@@ -99,9 +103,9 @@ class EtcdCluster(Construct):
         parts = make_parts(self, functions, network, groups, has_own_stack=has_own_stack)
         if parts.members:
             function_roles = [function.role for function in functions.etcd_clients if function.role]
-            allow_keys(arguments, function_roles, parts.members.role)
+            allow_keys(arguments, function_roles, parts.members.role)  # KMS keys that were passed as constructs
             self.auto_scaling_group: autoscaling.IAutoScalingGroup = parts.members.group
-        else:
+        else:  # the group exists already (attach)
             self.auto_scaling_group = autoscaling.AutoScalingGroup.from_auto_scaling_group_name(
                 self, "Group", settings.cluster_name
             )
@@ -109,6 +113,7 @@ class EtcdCluster(Construct):
         self.backup_bucket = parts.backups.bucket if parts.backups else None
         self.alarms = parts.monitoring.alarms
 
+        # These two calls set the order in which CloudFormation creates and deletes the parts.
         check_account_first(parts, network, groups)
         order_parts(parts, network, groups)
         _add_tags_and_protection(self, settings)
@@ -168,7 +173,7 @@ class EtcdCluster(Construct):
             SettingsError: An argument is invalid, or conflicts with the cluster's settings or with another client.
         """
         entry = {
-            "role": "construct",  # a placeholder, because an entry without permissions must name a role
+            "role": "construct",  # a dummy name for read_client. It is cleared below, where the real role is passed
             "user": user,
             "certificate_hours": certificate_hours,
             "read": read,
@@ -229,7 +234,7 @@ class EtcdCluster(Construct):
         for name, value in outputs.items():
             CfnOutput(self, name, value=value, description=DESCRIPTIONS[name])
 
-        if self.client_security_group:
+        if self.client_security_group:  # this output is also exported, so that other stacks can import it
             CfnOutput(
                 self,
                 "ClientSecurityGroupId",
@@ -257,7 +262,8 @@ def _add_tags_and_protection(cluster: EtcdCluster, settings: Settings) -> None:
 
     if settings.deletion_protection:
         Stack.of(cluster).termination_protection = True
-        if not isinstance(cluster.node.scope, EtcdClusterStack):
+        has_own_stack = isinstance(cluster.node.scope, EtcdClusterStack)
+        if not has_own_stack:
             Annotations.of(cluster).add_info_v2(
                 "etcd-aws-cluster:deletion_protection",
                 f"{KEY_PREFIX}deletion_protection protects the whole stack, including the resources that are not part "

@@ -136,7 +136,7 @@ def in_region(region: str, zones: str, **more: str) -> EtcdClusterStack:
 
 
 def test_route_53s_endpoint_is_refused_where_it_cannot_be_in_all_zones() -> None:
-    with pytest.raises(SettingsError, match=r"etcd:zones: .* none in apne2-az2 and apne2-az4"):
+    with pytest.raises(SettingsError, match=r"etcd:zones: .* avoid apne2-az2 and apne2-az4"):
         in_region("ap-northeast-2", "abc")
     in_region("ap-northeast-2", "", **{"etcd:zones": "ap-northeast-2a,ap-northeast-2c"})
 

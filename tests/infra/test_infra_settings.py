@@ -242,7 +242,7 @@ def test_settings_that_contradict_each_other_are_refused(given: dict[str, Any], 
 def test_working_hours_may_be_typed_in_many_ways(text: str, begin: str, end: str, zone: str) -> None:
     assert read_settings({"etcd:working_hours": text}).working_hours == text
     hours = Hours.parse(text)
-    assert (hours.begin, hours.end, hours.time_zone) == (begin, end, zone)
+    assert (hours.start_cron, hours.stop_cron, hours.time_zone) == (begin, end, zone)
 
 
 @pytest.mark.parametrize("name", ["m7gd.medium", "c6id.large", "r5dn.xlarge", "i4i.large", "im4gn.large", "g5.xlarge"])
@@ -279,11 +279,11 @@ def test_a_minor_version_means_its_newest_known_release(typed: object) -> None:
         ),
         ("3.5", "--corrupt-check-time=1h", "expected --experimental-corrupt-check-time=1h, because"),
         ("3.5", "--hartbeat-interval=200", "expected --heartbeat-interval=200, because etcd 3.5 has no flag"),
-        ("3.6", "--enable-v2=true", "expected clients that use the v3 API"),
+        ("3.6", "--enable-v2=true", "expected nothing (move your clients to the v3 API), because"),
         (
             "3.6",
             "--experimental-initial-corrupt-check=true --feature-gates=InitialCorruptCheck=true",
-            "only --feature-gates=InitialCorruptCheck=true",
+            "expected --feature-gates=InitialCorruptCheck=true without --experimental-initial-corrupt-check",
         ),
         (
             "3.7",

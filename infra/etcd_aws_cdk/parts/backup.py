@@ -21,9 +21,9 @@ from etcd_aws_cluster.api.snapshots import FINAL, KEPT_DAYS
 from ..settings.model import Settings
 from ..support.functions import (
     Functions,
-    allow_parameter,
     allow_parameters,
     allow_wildcard,
+    allow_writing_parameter,
     role_arn,
 )
 from ..support.nag import acknowledge, acknowledge_wildcard
@@ -368,7 +368,7 @@ class Backups(Construct):
 
         allow_parameters(function, ["ssm:GetParameters"], settings.cluster_name)
         for parameter in (Parameter.FINAL_SNAPSHOT, Parameter.UNCHANGED, Parameter.LAST_BACKUP):
-            allow_parameter(function, parameter.of(settings.cluster_name))
+            allow_writing_parameter(function, parameter.of(settings.cluster_name))
 
         reason = "AWS has no resource-level permissions for describe calls."
         allow_wildcard(function, ["autoscaling:DescribeAutoScalingGroups"], "*", reason)

@@ -20,6 +20,7 @@ def connect_statements(stack: Stack, cluster_name: str) -> list[iam.PolicyStatem
     document = stack.format_arn(service="ssm", account="", resource="document", resource_name=PORT_FORWARDING)
     sessions = stack.format_arn(service="ssm", resource="session", resource_name="*")
     return [
+        # `etcd-aws connect` asks the status function which members it can connect to.
         iam.PolicyStatement(actions=["lambda:InvokeFunction"], resources=[status_function]),
         iam.PolicyStatement(
             actions=["ssm:StartSession"],
@@ -31,7 +32,7 @@ def connect_statements(stack: Stack, cluster_name: str) -> list[iam.PolicyStatem
             },
         ),
         iam.PolicyStatement(actions=["ssm:StartSession"], resources=[document]),
-        # The ID of a role's session does not contain aws:userid, but this tag does:
+        # Callers may resume and end only their own sessions. For a role, only this tag identifies a session's owner:
         # https://docs.aws.amazon.com/systems-manager/latest/userguide/getting-started-restrict-access-examples.html
         iam.PolicyStatement(
             actions=["ssm:ResumeSession", "ssm:TerminateSession"],

@@ -82,7 +82,7 @@ class Controller(Construct):
         ]
         if settings.attach:
             describe.append("autoscaling:DescribeLifecycleHooks")
-        reason = "AWS has no resource-level permissions for describe calls and traces."
+        reason = "AWS has no resource-level permissions for describe calls or for X-Ray tracing."
         allow_wildcard(self.function, describe, "*", reason)
 
         change = [
@@ -96,7 +96,7 @@ class Controller(Construct):
         group_arn = stack.format_arn(
             service="autoscaling", resource="autoScalingGroup:*:autoScalingGroupName", resource_name=name
         )
-        reason = "The wildcard stands for an id that AWS chooses. The ARN still names this one group."
+        reason = "The wildcard stands for the group's id, which AWS chooses. The ARN still matches only this group."
         allow_wildcard(self.function, change, group_arn, reason)
 
         allow_parameters(self.function, ["ssm:GetParameters", "ssm:PutParameter"], name)

@@ -66,9 +66,10 @@ class Dns(Construct):
         )
 
     def grant_write(self, function: lambda_.Function) -> None:
-        """Allow a function to write the cluster's records for as long as it exists."""
+        """Allow a function to write the cluster's DNS records, and have them cleaned up only after its deletion."""
         self._allow_writes(function, _CLUSTER_RECORD_TYPES)
-        # CloudFormation deletes in the opposite order, so the records are deleted when nothing writes them any more.
+        # With this dependency, CloudFormation deletes the function before the cleanup resource deletes the records.
+        # Otherwise the function could write them again.
         cast("Construct", function.node.default_child).node.add_dependency(self._cleanup)
 
     def _hosted_zone(self, settings: Settings, vpc: ec2.IVpc) -> route53.IHostedZone:
@@ -76,12 +77,13 @@ class Dns(Construct):
             return route53.HostedZone.from_hosted_zone_id(self, "Zone", settings.dns_zone_id)
 
         vpc_account = vpc.env.account
-        if vpc_account != Stack.of(self).account:
+        is_shared_by_other_account = vpc_account != Stack.of(self).account
+        if is_shared_by_other_account:
             # https://docs.aws.amazon.com/Route53/latest/DeveloperGuide/hosted-zone-private-creating.html
             expectation = (
-                f"a private zone that account {vpc_account} has associated with its VPC {settings.vpc_id}, because "
-                "only the VPC's owner can associate a zone. For a cluster without a DNS name, set "
-                f"{KEY_PREFIX}dns_zone_name to an empty string"
+                f"the id of a private hosted zone that is associated with {settings.vpc_id}. That VPC belongs to "
+                f"account {vpc_account}, and only its owner can associate a zone. For a cluster without a DNS name, "
+                f"set {KEY_PREFIX}dns_zone_name to an empty string"
             )
             raise SettingsError(problem("dns_zone_id", "", expectation))
 

@@ -11,7 +11,7 @@ from etcd_aws_cluster.api.parameters import Parameter
 
 from ..settings.markers import Guarded
 from ..settings.model import Settings, marked
-from ..support.functions import Functions, allow_parameter, allow_parameters, allow_wildcard
+from ..support.functions import Functions, allow_parameters, allow_wildcard, allow_writing_parameter
 from .members import Members, member_settings
 
 GUARD = "Custom::EtcdGuard"
@@ -45,7 +45,8 @@ class Guard(Construct):
         ]
         allow_wildcard(self.function, actions, "*", "AWS has no resource-level permissions for describe calls.")
         allow_parameters(self.function, ["ssm:GetParameters"], settings.cluster_name)
-        allow_parameter(self.function, Parameter.DISCARD.of(settings.cluster_name))
+        # When the stack is deleted, the guard writes this parameter so that instances need not wait for a snapshot.
+        allow_writing_parameter(self.function, Parameter.DISCARD.of(settings.cluster_name))
 
         self.resource = CustomResource(
             self,
@@ -62,8 +63,8 @@ class Guard(Construct):
         properties: dict[str, object] = {
             "Cluster": settings.cluster_name,
             "Code": Stack.of(self).resolve(code)["s3Key"],  # a hash of all functions' sources
-            # The guard does not read this, but new subnets make it run there. If they have no egress it cannot
-            # respond, and the deployment fails before the controller moves to them.
+            # The guard does not read "Subnets". It is here so that a change of subnets calls the guard, in the new
+            # subnets. If those have no egress, the deployment fails before the controller has moved to them.
             "Subnets": [subnet.subnet_id for subnet in functions.subnets],
             "Size": settings.size,
             "LaunchTemplate": members.template_version,
@@ -71,17 +72,18 @@ class Guard(Construct):
         if settings.maintenance_window:
             # These two let the guard recognize a maintenance window's update, which changes only the image.
             properties["Image"] = members.image.image_id
-            properties["Content"] = members.template_id
+            properties["Content"] = members.template_id  # contains a hash of the launch template's other content
 
         guarded_settings = {name: _as_string(getattr(settings, name)) for name in sorted(marked(Guarded))}
         properties["Settings"] = {**member_settings(settings), **guarded_settings}
         return properties
 
     def allow_deletion_of(self, *constructs: Construct) -> CustomResource:
-        """Create the resource whose deletion lets the controller release the instances without a final snapshot.
+        """Create a custom resource that keeps the controller from blocking the deletion of these constructs.
 
-        CloudFormation deletes that resource before any of these constructs. If the cluster has backups, another
-        resource has taken the final snapshot by then (``Backups.take_before_deletion_of``).
+        CloudFormation deletes the resource before the constructs. The guard then tells the controller to let the
+        instances terminate without waiting for a snapshot. If the cluster has backups, the final snapshot has already
+        been taken by then (``Backups.take_before_deletion_of``).
         """
         resource = CustomResource(
             self,

@@ -45,7 +45,7 @@ class Image:
         ssm_name = newest_image_parameter(settings)
         if settings.ami_id:
             self.image_id = settings.ami_id
-        elif settings.maintenance_window:
+        elif settings.maintenance_window:  # CloudFormation looks up the newest image on each update of the stack
             self.parameter = CfnParameter(
                 scope,
                 "Image",
@@ -53,10 +53,11 @@ class Image:
                 default=ssm_name,
                 description="The parameter that names the members' newest machine image. Leave it as it is.",
             )
-            # A stack keeps a parameter's value, so another operating system or processor needs another parameter.
+            # A deployed stack keeps a parameter's value even if its default changes. So the parameter's id names the
+            # operating system and the processor, and a change of either creates a new parameter.
             self.parameter.override_logical_id(image_parameter_id(settings))
             self.image_id = self.parameter.value_as_string
-        elif has_environment(Stack.of(scope)):
+        elif has_environment(Stack.of(scope)):  # the CDK CLI looks up the image once, and keeps it in cdk.context.json
             query = {"parameterName": ssm_name}
             lookup = ContextProvider.get_value(scope, provider="ssm", props=query, dummy_value="ami-12345678")
             self.image_id = str(lookup.value)
@@ -71,17 +72,17 @@ class Image:
 
 
 def processor_names(settings: Settings) -> tuple[str, str]:
-    """Return the name that etcd and Canonical use for the instances' processor, and the one that Amazon Linux uses."""
+    """Return two names of the instances' processor: etcd's and Ubuntu's (``amd64``), and Amazon's (``x86_64``)."""
     return _PROCESSORS[ec2.InstanceType(settings.instance_type).architecture]
 
 
 def newest_image_parameter(settings: Settings) -> str:
     """Return AWS's public SSM parameter that names the newest image. Empty for Flatcar and for an attached group."""
-    etcd_name, amazon_name = processor_names(settings)
+    etcd_processor, amazon_processor = processor_names(settings)
     if settings.attach:
         return ""
     pattern = _IMAGE_PARAMETERS.get(settings.operating_system, "")
-    return pattern.format(amazon=amazon_name, etcd=etcd_name)
+    return pattern.format(amazon=amazon_processor, etcd=etcd_processor)
 
 
 def image_parameter_id(settings: Settings) -> str:
@@ -92,9 +93,10 @@ def image_parameter_id(settings: Settings) -> str:
 
 
 def allow_reading_images(function: lambda_.Function, settings: Settings) -> None:
-    """Let a function compare the members' image with the newest one."""
+    """Give a function the permissions and the setting that it needs to compare the members' image with the newest."""
     allow_wildcard(function, ["ec2:DescribeImages"], "*", "AWS has no resource-level permissions for describe calls.")
     if name := newest_image_parameter(settings):
         function.add_environment("NEWEST_IMAGE", name)
-        arn = Stack.of(function).format_arn(service="ssm", account="", resource="parameter", resource_name=name[1:])
+        path = name[1:]  # without the leading slash, which format_arn adds itself
+        arn = Stack.of(function).format_arn(service="ssm", account="", resource="parameter", resource_name=path)
         function.add_to_role_policy(iam.PolicyStatement(actions=["ssm:GetParameters"], resources=[arn]))

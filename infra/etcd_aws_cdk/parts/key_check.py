@@ -32,8 +32,9 @@ class KeyCheck(Construct):
             iam.PolicyStatement(actions=["cloudformation:DescribeStacks"], resources=[stack.stack_id])
         )
 
-        # When this hash changes, CloudFormation runs the check again.
-        release_and_settings = stack.resolve([VERSION, *(str(value) for _, value in settings)])
+        # A new release or a changed setting changes this hash, so that CloudFormation runs the check again.
+        setting_values = [str(value) for _name, value in settings]
+        release_and_settings = stack.resolve([VERSION, *setting_values])
         settings_hash = hashlib.sha256(str(release_and_settings).encode()).hexdigest()
         CustomResource(
             self,

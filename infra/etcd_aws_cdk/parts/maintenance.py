@@ -38,7 +38,7 @@ class Maintenance(Construct):
         super().__init__(scope, construct_id)
         self._settings = settings
         self._image = image
-        self.node.add_validation(cast("IValidation", self))
+        self.node.add_validation(cast("IValidation", self))  # CDK calls validate() at synthesis
         stack = Stack.of(self)
         window = Window.parse(settings.maintenance_window)
 
@@ -51,6 +51,7 @@ class Maintenance(Construct):
         )
         role.add_to_policy(iam.PolicyStatement(actions=["cloudformation:UpdateStack"], resources=[stack.stack_id]))
 
+        # The update keeps the template and all parameters. It still makes CloudFormation look up the newest image.
         parameter_names = [image.logical_id, *(self.node.try_get_context(MORE_PARAMETERS) or ())]
         request = {
             "StackName": stack.stack_id,
@@ -78,6 +79,7 @@ class Maintenance(Construct):
         )
         schedule.node.add_dependency(role)
 
+        # The status function reports the next window, and the outcome of the last one.
         start_times = [str(start) for start in window.starts]
         status.add_environment("WINDOW", " ".join([window.time_zone, *start_times]))
         status.add_environment("STACK_ID", stack.stack_id)
@@ -85,12 +87,12 @@ class Maintenance(Construct):
         status.add_to_role_policy(read_events)
 
     def validate(self) -> list[str]:
-        """Refuse a stack in which the update would fail, or would change more than the members' image."""
+        """Return an error if the window's stack update would fail, or would change more than the members' image."""
         stack = Stack.of(self)
         parameters = [child for child in stack.node.find_all() if isinstance(child, CfnParameter)]
         other_paths = [parameter.node.path for parameter in parameters if parameter.node.path != self._image.node.path]
         if stack.nested:
-            reason = "a nested stack should be updated only through its root stack"
+            reason = "the window updates the stack, and a nested stack should be updated only through its root stack"
         elif other_paths:
             reason = (
                 "each maintenance window would also apply new values of the stack's other parameters: "
@@ -99,5 +101,5 @@ class Maintenance(Construct):
         else:
             return []
 
-        expectation = f"nothing, or a stack for this cluster alone, because {reason}"
+        expectation = f"nothing, unless the cluster has a stack of its own, because {reason}"
         return [problem("maintenance_window", self._settings.maintenance_window, expectation)]

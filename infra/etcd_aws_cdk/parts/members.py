@@ -97,7 +97,9 @@ class Members(Construct):
         # CDK warns that each deployment resets the size. But the update policy ignores a size that the template does
         # not change, so a size that was set by hand is kept.
         Annotations.of(self.group).acknowledge_warning("@aws-cdk/aws-autoscaling:desiredCapacitySet")
-        acknowledge(self.group, "AS3", "The alarms report problems. Notifications of every scaling would repeat them.")
+        acknowledge(
+            self.group, "AS3", "Scaling notifications are not needed, because the cluster's alarms report problems."
+        )
 
     @property
     def template_version(self) -> str:
@@ -118,15 +120,15 @@ class Members(Construct):
             max_capacity=MAX_MEMBERS + 1,
             desired_capacity=settings.size,
             update_policy=_update_policy(),
-            # A cancelled refresh leaves one instance too many, and the newest is the one that failed.
+            # A cancelled instance refresh leaves a surplus instance. Terminate the newest: it is the one that failed.
             termination_policies=[autoscaling.TerminationPolicy.NEWEST_INSTANCE],
-            # An instance whose member etcd did not remove keeps running, with its data.
+            # If the terminate hook is abandoned, the instance may still be a member. Keep it running, with its data.
             instance_lifecycle_policy=autoscaling.InstanceLifecyclePolicy(
                 retention_triggers=autoscaling.RetentionTriggers(
                     terminate_hook_abandon=autoscaling.TerminateHookAbandonAction.RETAIN
                 )
             ),
-            # A forced deletion does not run lifecycle hooks.
+            # A forced deletion would terminate the instances without running their lifecycle hooks.
             deletion_protection=autoscaling.DeletionProtection.PREVENT_FORCE_DELETION,
             health_checks=autoscaling.HealthChecks.ec2(grace_period=Duration.minutes(1)),
             default_instance_warmup=Duration.seconds(0),
@@ -143,7 +145,7 @@ class Members(Construct):
                 "the canonical name, such as America/New_York or Asia/Kolkata.",
             )
 
-        for construct_id, cron, size in (("Begin", hours.begin, self._settings.size), ("End", hours.end, 0)):
+        for construct_id, cron, size in (("Begin", hours.start_cron, self._settings.size), ("End", hours.stop_cron, 0)):
             self.group.scale_on_schedule(
                 construct_id,
                 schedule=autoscaling.Schedule.expression(cron),
@@ -176,13 +178,13 @@ class Members(Construct):
                 object_path = url.removeprefix("s3://")
                 downloads.append(stack.format_arn(service="s3", region="", account="", resource=object_path))
         role.add_to_policy(iam.PolicyStatement(actions=["s3:GetObject"], resources=downloads))
-        reason = "The agent's versions are named by their hashes. No other app's assets are .pyz files."
+        reason = "The wildcard covers all versions of the agent, which are the only .pyz files in the asset bucket."
         acknowledge_wildcard(role, agent_versions, reason)
 
         if self._backup_bucket:
             snapshots = f"arn:{Aws.PARTITION}:s3:::{self._backup_bucket}/*"
             role.add_to_policy(iam.PolicyStatement(actions=["s3:GetObjectVersion"], resources=[snapshots]))
-            acknowledge_wildcard(role, snapshots, "All snapshots of this one cluster.")
+            acknowledge_wildcard(role, snapshots, "The wildcard covers only this cluster's backup bucket.")
             allow_key(role, self._settings)
 
         if self._settings.session_manager:
@@ -232,7 +234,8 @@ class Members(Construct):
         self.template_id = f"LaunchTemplate{content_hash}"
         resource.override_logical_id(self.template_id)
         if self.image.parameter:  # with a maintenance window, a new image must replace the launch template too
-            # A logical id cannot depend on a stack parameter. A name can, and a new name also replaces the resource.
+            # The image is then a stack parameter, which a logical id cannot contain. So the image goes into the launch
+            # template's name, because a new name also makes CloudFormation replace the resource.
             resource.launch_template_name = f"etcd-{self._settings.cluster_name}-{content_hash}-{self.image.image_id}"
         return template
 
@@ -242,9 +245,11 @@ class Members(Construct):
         subnet_ids = [subnet.subnet_id for subnet in subnets]
         content = Stack.of(self).resolve([resource.launch_template_data, subnet_ids, member_settings(self._settings)])
 
-        if self._settings.tags:  # CDK adds them to the launch template only later
+        if self._settings.tags:  # the tags are not in launch_template_data yet, because CDK adds them later
             content.append(self._settings.tags)
-        if self._settings.kms_key:  # the guard needs a new launch template to tell the key's removal from a rollback
+        # The guard refuses a change of the key, except in a rollback. It recognizes a rollback by the return to an
+        # older launch template, so each key needs a launch template of its own.
+        if self._settings.kms_key:
             content.append(self._settings.kms_key)
         return hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()[:16]
 
@@ -287,7 +292,7 @@ def etcd_archive(settings: Settings) -> tuple[str, str]:
 
 
 def member_settings(settings: Settings) -> dict[str, str]:
-    """Return the settings that must be compatible among members. The guard checks them (``deployment.guard.rules``)."""
+    """Return the settings in which old and new members must be compatible, so that a deployment can check them."""
     return {
         "etcd_version": settings.etcd_version,
         "etcd_client_scheme": settings.etcd_client_scheme,
@@ -306,7 +311,7 @@ def _update_policy() -> autoscaling.UpdatePolicy:
 
     AWS does that if the minimum and the maximum healthy percentage are both 100:
     https://docs.aws.amazon.com/autoscaling/ec2/userguide/instance-refresh-overview.html
-    The policy has no alarm, because an alarm that has fired would prevent the rollback.
+    The refresh watches no CloudWatch alarm, because an alarm that has fired would also prevent the rollback.
     """
     return autoscaling.UpdatePolicy.instance_refresh(
         strategy=autoscaling.InstanceRefreshStrategy.ROLLING,

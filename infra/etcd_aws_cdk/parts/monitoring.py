@@ -43,10 +43,11 @@ class Metrics:
     """Creates the CloudWatch metric objects of one cluster.
 
     Attributes:
-        period_min: The default period. It is the controller's timeout, because a run publishes its metrics at its end.
+        period_min: The default period in minutes.
     """
 
     def __init__(self, settings: Settings) -> None:
+        # The controller publishes its metrics at the end of a run, so a period must be as long as the longest run.
         self.period_min = math.ceil(settings.function_timeout_s / 60)
         self._cluster_name = settings.cluster_name
 
@@ -62,7 +63,7 @@ class Metrics:
         )
 
     def alarm_period_min(self, condition: Condition) -> int:
-        """Return an alarm's period. For the controller's metrics, it is at least as long as a run."""
+        """Return an alarm's period in minutes. For the controller's metrics, it covers the controller's timeout."""
         if condition.metric is Metric.BACKUP_SIZE:  # the backup function publishes this metric, not the controller
             return condition.period_min
         return max(condition.period_min, self.period_min)
@@ -128,8 +129,8 @@ class Monitoring(Construct):
     ) -> cloudwatch.Alarm:
         """Create an alarm. It evaluates ``special_metric`` if there is one, and otherwise its condition's metric."""
         period_min = metrics.alarm_period_min(condition)
-        # A condition has either a duration or a number of periods. Without a duration, for_min is 0.
-        periods = math.ceil(condition.for_min / period_min) or condition.periods
+        # A condition has either a duration in minutes (for_min) or a number of periods.
+        periods = math.ceil(condition.for_min / period_min) if condition.for_min else condition.periods
         operator = _BELOW if condition.below else _AT_LEAST
         alarm = cloudwatch.Alarm(
             self,
@@ -156,12 +157,15 @@ class Monitoring(Construct):
         encrypt(topic, settings, "kms_master_key_id")
         for address in settings.alarm_emails:
             topic.add_subscription(subscriptions.EmailSubscription(address))
-        acknowledge(topic, "SNS3", "Only CloudWatch publishes here, and it uses TLS.")
+        acknowledge(topic, "SNS3", "Only CloudWatch publishes to this topic, and it always uses TLS.")
         return topic
 
 
 def _alarm_description(name: str, cluster_name: str) -> str:
-    """Return an alarm's description. The status function finds a cluster's alarms by its last words."""
+    """Return an alarm's description.
+
+    It must contain "(etcd cluster NAME)", because the status function finds a cluster's alarms by that text.
+    """
     alarm = ALARMS[name]
     first_step = alarm.first.format(cluster=cluster_name)
     return (
@@ -178,8 +182,8 @@ def certificate_alarm_hours(settings: Settings) -> float:
 def _conditions(settings: Settings, metrics: Metrics) -> Mapping[str, Condition]:
     """Return the conditions of all alarms, with the values that depend on settings."""
     overrides: dict[str, dict[str, Any]] = {
-        # The metric exceeds the threshold only once, and then the instance is replaced. The alarm stays on until the
-        # next instance could have timed out too, so that repeated failures raise a single alarm.
+        # An instance that exceeds the join timeout is replaced, so the metric breaches the threshold only briefly.
+        # "for_min" keeps the alarm on until the replacement could time out too, so repeated failures raise one alarm.
         "JoinTimeout": {
             "threshold": settings.join_timeout_s,
             "for_min": settings.join_timeout_s / 60 + _NEXT_LAUNCH_MIN,
@@ -188,8 +192,8 @@ def _conditions(settings: Settings, metrics: Metrics) -> Mapping[str, Condition]
         "Outdated": {"threshold": settings.image_alarm_days},
         "ControllerNotRunning": {"period_min": MISSED_RUNS * metrics.period_min},
     }
-    # Without a set interval the default period fits: the backup function then publishes a value every minute, unless
-    # the newest snapshot is too old.
+    # With a fixed backup interval, the alarm expects one value in each interval. Otherwise it keeps its default period,
+    # because the backup function then publishes a value every minute while the newest snapshot is recent enough.
     if is_interval_set(settings):
         overrides["BackupOverdue"] = {"period_min": settings.backup_interval_min}
 
@@ -199,14 +203,14 @@ def _conditions(settings: Settings, metrics: Metrics) -> Mapping[str, Condition]
 def _special_metrics(metrics: Metrics, controller: Controller) -> Mapping[str, cloudwatch.IMetric]:
     """Return the metrics of the alarms that evaluate a formula or one of AWS's own metrics."""
     minutes = ALARMS["LeaderChanges"].condition.period_min
-    terms = {
+    raft_terms = {
         "newest": metrics.get(Metric.RAFT_TERM, "Maximum", minutes=minutes),
         "oldest": metrics.get(Metric.RAFT_TERM, "Minimum", minutes=minutes),
     }
     return {
-        # Each election begins a new term.
+        # Each election increments the Raft term, so the difference counts the elections in the period.
         "LeaderChanges": cloudwatch.MathExpression(
-            expression="newest - oldest", using_metrics=terms, period=Duration.minutes(minutes)
+            expression="newest - oldest", using_metrics=raft_terms, period=Duration.minutes(minutes)
         ),
         "FunctionErrors": controller.function.metric_errors(period=Duration.minutes(metrics.period_min)),
         "DeadLetters": controller.dead_letter_queue.metric_approximate_number_of_messages_visible(

@@ -79,17 +79,16 @@ class Network(Construct):
 
         if subnets:
             self.subnets = list(subnets)
-        # Before CDK has looked up an existing VPC, it synthesizes once with a dummy VPC, whose subnets are not checked.
-        elif settings.vpc_id and not self.vpc.select_subnets(subnets=[]).is_pending_lookup:
+        elif settings.vpc_id and not _is_dummy(self.vpc):
             self.subnets = self._named_subnets() if settings.subnet_ids else self._subnets_by_egress()
-        else:
+        else:  # a new VPC, or the dummy that CDK uses until it has looked up the existing VPC
             self.subnets = self.vpc.select_subnets(subnet_type=subnet_type).subnets
 
     def address_ranges(self) -> list[str] | None:
         """Return the VPC's IPv4 ranges, or None if they are unknown."""
         if not self._settings.vpc_id:  # the stack creates the VPC
             return [self._settings.vpc_cidr]
-        if ranges := self.node.try_get_context(VPC_RANGES):
+        if ranges := self.node.try_get_context(VPC_RANGES):  # the complete list, if the caller has provided it
             return list(ranges)
 
         try:
@@ -99,7 +98,7 @@ class Network(Construct):
         if Token.is_unresolved(primary):  # only the deployment knows the range, so it cannot be merged with others
             return [primary]
 
-        # Only its subnets show that a VPC has secondary ranges.
+        # CDK knows only the VPC's primary range, so the subnets' ranges are added to cover any secondary ranges.
         # Parsing is not strict, because the ranges of CDK's dummy VPC have host bits set.
         networks = [ipaddress.IPv4Network(primary, strict=False)]
         for subnet in (*self.vpc.public_subnets, *self.vpc.private_subnets, *self.vpc.isolated_subnets):
@@ -127,7 +126,7 @@ class Network(Construct):
             subnet_configuration=subnets,
             gateway_endpoints={"S3": ec2.GatewayVpcEndpointOptions(service=ec2.GatewayVpcEndpointAwsService.S3)},
         )
-        acknowledge(vpc, "VPC7", "Flow logs cost by traffic, so the account's owner decides about them.")
+        acknowledge(vpc, "VPC7", "Flow logs are billed by volume, so enabling them is left to the account's owner.")
         return vpc
 
     def _zones(self) -> list[str]:
@@ -165,8 +164,8 @@ class Network(Construct):
 
         if not subnets:
             expectation = (
-                f"a VPC with {kind}, because {KEY_PREFIX}egress is {egress}; "
-                f"or name the subnets in {KEY_PREFIX}subnet_ids"
+                f"a VPC with {kind}, because {KEY_PREFIX}egress is {egress}. "
+                f"To use other subnets, list them in {KEY_PREFIX}subnet_ids"
             )
             raise SettingsError(problem("vpc_id", self._settings.vpc_id, expectation))
         return subnets
@@ -182,6 +181,11 @@ class Network(Construct):
             expectation = f"private or isolated subnets of {self._settings.vpc_id}: {', '.join(sorted(usable))}"
             raise SettingsError(problem("subnet_ids", ",".join(unusable_ids), expectation))
         return [usable[subnet_id] for subnet_id in subnet_ids]
+
+
+def _is_dummy(vpc: ec2.IVpc) -> bool:
+    """Whether this is the dummy VPC with which CDK synthesizes once, before it has looked up the real VPC."""
+    return bool(vpc.select_subnets(subnets=[]).is_pending_lookup)
 
 
 def allow_dns(group: ec2.ISecurityGroup) -> None:
@@ -223,7 +227,7 @@ class SecurityGroups(Construct):
             caller.add_egress_rule(ec2.Peer.any_ipv4(), _HTTPS, "AWS APIs and downloads")
             for port in _download_ports(settings):
                 caller.add_egress_rule(ec2.Peer.any_ipv4(), ec2.Port.tcp(port), "Downloads")
-            if settings.vpc_id:
+            if settings.vpc_id:  # an existing VPC may have its own DNS servers
                 allow_dns(caller)
         self._create_endpoints(settings)
 
@@ -235,7 +239,7 @@ class SecurityGroups(Construct):
 
         group = self._group("Endpoints", "AWS APIs of the etcd cluster")
         self._admit_whole_vpc(group)
-        # The cluster also has rules of its own, so that it works even if the VPC's known ranges are incomplete.
+        # The members and the controller get explicit rules too, in case some of the VPC's address ranges are unknown.
         for caller in (self.members, self.controller):
             group.add_ingress_rule(caller, _HTTPS, "AWS APIs")
 
@@ -251,8 +255,9 @@ class SecurityGroups(Construct):
             self._create_endpoint(name, group)
 
     def _admit_whole_vpc(self, group: ec2.SecurityGroup) -> None:
-        """Admit everything in the VPC, because an endpoint's private DNS name replaces the service's public one there.
+        """Allow every address in the VPC to connect to the endpoints.
 
+        An endpoint's private DNS redirects all of the VPC's calls to that AWS service, even from other applications.
         https://docs.aws.amazon.com/vpc/latest/privatelink/privatelink-access-aws-services.html
         """
         ranges = self._network.address_ranges()
@@ -260,8 +265,8 @@ class SecurityGroups(Construct):
             ranges = list(_PRIVATE_RANGES)
             Annotations.of(self).add_warning_v2(
                 "etcd-aws-cluster:vpc_ranges",
-                f"The VPC's address ranges are unknown, so its endpoints admit {', '.join(ranges)}. To admit exactly "
-                "the VPC, import it with vpc_cidr_block or with Vpc.from_lookup.",
+                f"The VPC's address ranges are unknown, so its endpoints admit {', '.join(ranges)}. To admit only "
+                "the VPC's own addresses, import the VPC with vpc_cidr_block or with Vpc.from_lookup.",
             )
         for cidr in ranges:
             group.add_ingress_rule(ec2.Peer.ipv4(cidr), _HTTPS, "AWS APIs for the whole VPC")
@@ -269,28 +274,30 @@ class SecurityGroups(Construct):
             acknowledge(group, "EC23", "The rule admits the VPC's range, which is known only during the deployment.")
 
     def _check_route_53(self, settings: Settings) -> None:
-        """Refuse a region or zones that have no endpoint for Route 53, and warn if some zones may have none."""
+        """Refuse a region or availability zones without a VPC endpoint for Route 53, or warn if that is uncertain."""
         region = Stack.of(self).region
         if region.startswith(("cn-", "us-gov-")):
             expectation = (
-                f"an empty string with {KEY_PREFIX}egress=endpoints, because no endpoint for Route 53 is known in this "
-                "region"
+                f"an empty string, because {KEY_PREFIX}egress is endpoints, and no endpoint for Route 53 is known in "
+                "this region"
             )
             raise SettingsError(problem("dns_zone_name", settings.dns_zone_name, expectation))
         if region not in _ZONES_WITHOUT_ROUTE_53:
             return
 
-        unsupported_zones, max_zones = _ZONES_WITHOUT_ROUTE_53[region]
+        unsupported_zone_ids, supported_zone_count = _ZONES_WITHOUT_ROUTE_53[region]
         key = "subnet_ids" if settings.vpc_id else "zones"
         value = getattr(settings, key)
         expectation = (
-            f"only zones that have an endpoint for Route 53. In {region} there is none in {unsupported_zones}; "
-            "`aws ec2 describe-availability-zones` shows the zone names for these ids. Or set "
+            f"only zones that have an endpoint for Route 53. In {region}, avoid {unsupported_zone_ids} "
+            "(`aws ec2 describe-availability-zones` maps zone ids to names). To do without Route 53, set "
             f"{KEY_PREFIX}dns_zone_name to an empty string"
         )
 
+        # CDK knows the zones' names but not their ids. So it is certain that an unsupported zone is used only if there
+        # are more zones than supported ones.
         zones = {subnet.availability_zone for subnet in self._network.subnets}
-        if len(zones) > max_zones:
+        if len(zones) > supported_zone_count:
             raise SettingsError(problem(key, value, expectation))
         if not value:  # the user has not chosen the zones, so an unsupported one may be among them
             warning = f"{KEY_PREFIX}{key} should name {expectation}."

@@ -63,7 +63,7 @@ class EgressCheck(Construct):
             timeout=Duration.minutes(2),
         )
 
-        source = etcd_copy or url
+        source = etcd_copy or url  # the instances download the stack's own copy of the archive, if there is one
         if source.startswith("s3://"):
             object_path = source.removeprefix("s3://")
             bucket_name = object_path.partition("/")[0]
@@ -82,19 +82,20 @@ class _ExistingRoles:
 
     def __init__(self, scope: Construct) -> None:
         self._app = scope.node.root
-        self._names: dict[str, str] = {}
+        self._names_by_arn: dict[str, str] = {}
 
     def add(self, arn: str, name: str) -> None:
-        # The name of a role that the app creates is a token, and the check must not wait for that role.
+        """Add a role that must exist before the deployment. A role whose name is a CDK token is skipped."""
+        # A token usually means that this app creates the role, so the role does not exist yet when the check runs.
         if not Token.is_unresolved(name):
-            self._names[arn] = name.rpartition("/")[2]
+            self._names_by_arn[arn] = name.rpartition("/")[2]  # without the role's path
 
     def produce(self) -> list[str]:
-        """Return the ARNs, except for roles that the app creates under a fixed name."""
-        if not self._names:
+        """Return the ARNs of the roles that must exist already. Roles that this app creates itself are left out."""
+        if not self._names_by_arn:
             return []
         created_names = {child.role_name for child in self._app.node.find_all() if isinstance(child, iam.CfnRole)}
-        return [arn for arn, name in self._names.items() if name not in created_names]
+        return [arn for arn, name in self._names_by_arn.items() if name not in created_names]
 
 
 class Preflight(Construct):
@@ -105,11 +106,12 @@ class Preflight(Construct):
 
     Attributes:
         account: The step that checks the account. Everything that is slow to create or delete depends on it.
-        first: The step that checks the VPC's egress. Each custom resource whose function is in the VPC must depend on
-            it. Such a function responds through S3, so without egress CloudFormation would wait and show no reason.
+        egress_step: The step that checks the VPC's egress. Each custom resource whose function is in the VPC must
+            depend on it. Such a function responds through S3, so without egress CloudFormation would wait and show no
+            reason.
     """
 
-    first: CustomResource
+    egress_step: CustomResource
 
     def __init__(self, scope: Construct, construct_id: str, *, settings: Settings, functions: Functions) -> None:
         super().__init__(scope, construct_id)
@@ -118,8 +120,8 @@ class Preflight(Construct):
         self._roles = _ExistingRoles(self)
         self._steps: list[CustomResource] = []
 
-        # No API returns the account's limit for Lambda's memory. This function is created first, so it requests as much
-        # as the largest function. If that is too much, Lambda refuses it before anything slow has been created.
+        # No API returns the account's limit for Lambda's memory. To test that limit early, this function, which is
+        # created first, requests as much memory as the largest function.
         memory_mib = settings.backup_memory_mib if settings.backup_interval_min else settings.memory_mib
         self._function = functions.add(
             self,
@@ -133,13 +135,16 @@ class Preflight(Construct):
 
         checks = self._account_checks(functions) if settings.preflight else {}
         self.account = self.add_step(self, "Account", ACCOUNT_CHECK, AccountId=Aws.ACCOUNT_ID, **checks)
-        if settings.members_role_name and settings.has_signer:
+        if settings.members_role_name and settings.has_signer:  # an attached group's role will get certificates
             self.require_role(role_arn(self, settings.members_role_name), settings.members_role_name)
 
     def _grant(self) -> None:
         """Allow the function to inspect the account, and to create Auto Scaling's service-linked role."""
         function = self._function
-        reason = "These actions only read. The keys and roles are not known in advance, and the rest name no resource."
+        reason = (
+            "These actions only read. The KMS keys and IAM roles to check are not known in advance, and the other "
+            "actions have no resource-level permissions."
+        )
         allow_wildcard(function, _READ_ACTIONS, "*", reason)
         function.add_to_role_policy(
             iam.PolicyStatement(actions=["cloudformation:DescribeStacks"], resources=[Stack.of(self).stack_id])
@@ -150,7 +155,7 @@ class Preflight(Construct):
         function.add_to_role_policy(iam.PolicyStatement(actions=["iam:CreateServiceLinkedRole"], resources=[role]))
 
     def _account_checks(self, functions: Functions) -> dict[str, object]:
-        """Return the custom resource's properties. The function runs a check only if its property is present."""
+        """Return the properties of the account check. Each property that is present enables one of its checks."""
         settings = self._settings
         checks: dict[str, object] = {"Roles": Lazy.list(self._roles)}
         if settings.vpc_id:
@@ -170,11 +175,15 @@ class Preflight(Construct):
 
     @property
     def warnings(self) -> str:
-        """The warnings of all steps so far, or ``none``. The value is a token."""
+        """A CDK token for the warnings of all steps so far. It resolves to the word ``none`` if there are none."""
+        # Each step passes on the warnings of the earlier steps, so the last step has them all.
         return self._steps[-1].get_att_string("Warnings")
 
     def add_step(self, scope: Construct, construct_id: str, resource_type: str, **properties: object) -> CustomResource:
-        """Create a custom resource that runs after the previous step, and adds its warnings to the earlier ones."""
+        """Add a step to the preflight check: a custom resource that runs after the previous step.
+
+        The step receives the warnings of the earlier steps, and returns them together with its own.
+        """
         if self._steps:
             properties["Warnings"] = self.warnings  # this reference also makes the step wait for the previous one
         step = self._custom_resource(
@@ -184,11 +193,11 @@ class Preflight(Construct):
         return step
 
     def require_role(self, arn: str, name: str) -> None:
-        """Check that a role exists under this ARN, unless this app creates it."""
+        """Have the deployment check that an IAM role with this ARN exists, unless this app creates the role."""
         self._roles.add(arn, name)
 
-    def try_egress(self, egress_check: EgressCheck) -> None:
-        """Add the step that checks the VPC's egress, and store it in ``self.first``.
+    def add_egress_step(self, egress_check: EgressCheck) -> None:
+        """Add the step that checks the VPC's egress, and store it in ``self.egress_step``.
 
         If ``etcd:preflight`` is false, the step checks nothing. It still exists, because other resources depend on it.
         """
@@ -196,42 +205,46 @@ class Preflight(Construct):
         checks: dict[str, object] = {}
         if settings.preflight:
             checks["Subnets"] = self._subnet_ids
-            if settings.backup_interval_min or not settings.attach:  # otherwise no function needs S3
-                checks["WayOut"] = egress_check.function.function_name
-            if not settings.attach:
+            needs_s3 = settings.backup_interval_min or not settings.attach
+            if needs_s3:
+                checks["WayOut"] = egress_check.function.function_name  # the function that tests the egress
+            if not settings.attach:  # on an update, a changed size tells the step that instances will launch
                 checks["Size"] = settings.size
-        self.first = self.add_step(self, "First", PREFLIGHT, **checks)
+        self.egress_step = self.add_step(self, "First", PREFLIGHT, **checks)
 
-        # A separate policy avoids a cycle: the egress function depends on the account check, which depends on the
-        # role's default policy.
+        # In the role's default policy, this permission would form a cycle: that policy would depend on the egress
+        # function, which depends on the account check, which depends on that policy.
         policy = iam.Policy(
             self, "InvokeWayOut", statements=[_invoke_statement(egress_check.function)], roles=[self.role]
         )
-        self.first.node.add_dependency(policy)
+        self.egress_step.node.add_dependency(policy)
 
-    def check_changes_of(self, launch_template: str) -> None:
-        """Repeat the steps so far whenever the launch template's logical id changes.
+    def repeat_on_change_of(self, launch_template: str) -> None:
+        """Run the steps that were added so far again whenever the launch template's logical id changes.
 
-        The function then checks the instances' new settings if the cluster is stopped, because no launch would
-        reveal a mistake.
+        This matters for a stopped cluster: it launches no instance, so only these steps can find a mistake in the
+        instances' new settings.
         """
         for step in self._steps:
             cast("CfnResource", step.node.default_child).add_property_override("Template", launch_template)
 
-    def try_functions(self, *functions: lambda_.Function) -> CustomResource:
-        """Add the step in which these functions test their AWS calls. It runs after the egress check, ``first``."""
-        # A separate policy avoids a cycle: these functions depend on the step "first", which depends on the role's
-        # default policy.
+    def add_functions_step(self, *functions: lambda_.Function) -> CustomResource:
+        """Add the step in which these functions test their AWS calls. It runs after the egress step."""
+        # In the role's default policy, this permission would form a cycle: that policy would depend on these
+        # functions, which depend on the egress step, which depends on that policy.
         self._invoke_policy = iam.Policy(self, "Invoke", statements=[_invoke_statement(*functions)])
         self._invoke_policy.attach_to_role(self.role)
 
         names = [function.function_name for function in functions] if self._settings.preflight else []
         step = self.add_step(self, "Resource", PREFLIGHT, Functions=names)
-        step.node.add_dependency(self._invoke_policy, self.first)
+        step.node.add_dependency(self._invoke_policy, self.egress_step)
         return step
 
     def fill_secrets(self, scope: Construct, signer: lambda_.Function) -> CustomResource:
-        """Create a custom resource that has the signer fill the clients' secrets, on creation and on each update."""
+        """Create a custom resource that makes the signer write certificates into the clients' secrets.
+
+        The resource does so when it is created, and whenever it is updated.
+        """
         resource = self._custom_resource(scope, "Secrets", "Custom::EtcdClientSecrets", Signer=signer.function_name)
         resource.node.add_dependency(self._invoke_policy, signer)
         return resource

@@ -78,7 +78,7 @@ def read_clients(raw: object) -> tuple[Client, ...]:
 def read_client(entry: Mapping[str, object]) -> Client:
     """Read and validate one client, or raise ClientError.
 
-    A client is managed if it declares permissions or a password, so that the controller sets up its etcd user.
+    A client that declares permissions or a password is "managed": the controller sets up its etcd user.
     """
     for key in entry.keys() - set(Client._fields):  # only one unknown key is reported
         similar_keys = difflib.get_close_matches(str(key).lower(), Client._fields, n=1)
@@ -101,10 +101,12 @@ def read_client(entry: Mapping[str, object]) -> Client:
             "To grant all permissions, set admin to true"
         )
     if len(json.dumps([client.read, client.write])) > _MAX_PREFIX_BYTES:
-        raise ClientError(f"read and write: expected at most {_MAX_PREFIX_BYTES} bytes of prefixes together")
+        raise ClientError(f"read and write: expected prefixes with a total size of at most {_MAX_PREFIX_BYTES} bytes")
 
     client = client._replace(read=tuple(client.read), write=tuple(client.write))
-    if not client.is_managed and values.keys() & {"read", "write"}:  # these keys are present, but their lists are empty
+    # "read": [] declares that the client has no permissions. Omitting both keys leaves its permissions to the operator.
+    declares_prefixes = "read" in values or "write" in values
+    if declares_prefixes and not client.is_managed:
         return WithoutPermissions(*client)
     return client
 
@@ -125,11 +127,13 @@ def _normalize_entry(entry: Mapping[str, object]) -> dict[str, object]:
 def _invalid_keys(client: Client, values: Mapping[str, object]) -> Iterator[str]:
     """Yield the keys whose values are invalid.
 
-    A managed client, whose etcd user the controller sets up, needs a user. Any other client needs a role.
+    If the controller sets up the client's etcd user (``is_managed``), ``user`` is required. Otherwise ``role`` is.
     """
-    if (client.role or not client.is_managed) and not _ROLE.fullmatch(client.role):
+    needs_role = not client.is_managed
+    needs_user = client.is_managed
+    if (client.role or needs_role) and not _ROLE.fullmatch(client.role):
         yield "role"
-    if (client.user or client.is_managed) and not re.fullmatch(ETCD_USER, client.user):
+    if (client.user or needs_user) and not re.fullmatch(ETCD_USER, client.user):
         yield "user"
     if "certificate_hours" in values and not 1 <= client.certificate_hours <= MAX_CERTIFICATE_HOURS:
         yield "certificate_hours"
@@ -140,22 +144,28 @@ def _invalid_keys(client: Client, values: Mapping[str, object]) -> Iterator[str]
 
 
 def conflicts(client: Client, earlier: Sequence[Client]) -> Iterator[str]:
-    """Yield a message for each conflict between a client and the earlier clients. Roles must have no paths."""
+    """Yield a message for each conflict between a client and the clients that were declared before it.
+
+    Roles are compared by name, so the caller must have removed their IAM paths.
+    """
     if client.role and client.role.lower() in {other.role.lower() for other in earlier}:
         yield f"the role {client.role} is named twice, expected each role once"
     if any(_contradicts(client, other) for other in earlier):
         yield (
-            f"the user {client.user} is declared twice with different values, expected the same for each role. "
-            "Permissions belong to the user, so a role with other permissions needs another user"
+            f"the user {client.user} is declared twice with different values, expected entries that differ only in "
+            "their role. To give a role other permissions, give it another user"
         )
-    if len(earlier) >= MAX_CLIENTS and any(other.is_managed for other in (client, *earlier)):
+
+    limit_applies = any(other.is_managed for other in (client, *earlier))  # no limit if no etcd user is managed
+    if limit_applies and len(earlier) >= MAX_CLIENTS:
         yield f"there are more than {MAX_CLIENTS} clients, expected at most {MAX_CLIENTS}"
 
 
 def _contradicts(client: Client, other: Client) -> bool:
-    """Whether two clients both have the controller set up the same user, but differ in more than their roles."""
-    share_a_user = client.is_managed and other.is_managed and client.user == other.user
-    return share_a_user and other._replace(role=client.role) != client
+    """Whether two clients declare the same etcd user in different ways. Only their IAM roles may differ."""
+    declare_same_user = client.is_managed and other.is_managed and client.user == other.user
+    differ_apart_from_role = other._replace(role=client.role) != client
+    return declare_same_user and differ_apart_from_role
 
 
 def prefix_warnings(client: Client) -> Iterator[str]:

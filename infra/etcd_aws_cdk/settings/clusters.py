@@ -40,11 +40,13 @@ def _raise_if_any(problems: Iterable[str]) -> None:
 
 
 def _entries(raw: object) -> Sequence[Mapping[str, Any]]:
-    """Read the list, which is a JSON string if it comes from the command line."""
+    """Return the entries of ``etcd:clusters``. On the command line, that list is a JSON string."""
     try:
         entries = json.loads(raw) if isinstance(raw, str) else raw
     except ValueError as error:
-        raise SettingsError(f"{CLUSTERS_KEY}: got {raw!r}, expected {_EXAMPLE}; as JSON: {error}") from error
+        raise SettingsError(
+            f"{CLUSTERS_KEY}: got {raw!r}, expected {_EXAMPLE}; the value is not valid JSON: {error}"
+        ) from error
     if not isinstance(entries, list) or not entries or not all(isinstance(entry, Mapping) for entry in entries):
         raise SettingsError(f"{CLUSTERS_KEY}: got {raw!r}, expected {_EXAMPLE}")
     return entries
@@ -66,7 +68,7 @@ def _name_problems(entries: Sequence[Mapping[str, Any]], shared: Mapping[str, An
             if key.startswith(KEY_PREFIX):
                 yield f"{_label(number, entry)}: got the key {key}, expected it without {KEY_PREFIX}"
 
-    # Some file systems ignore case, and one template would overwrite the other.
+    # Names must differ in more than case. Each is part of a template's file name, and some file systems ignore case.
     name_counts = Counter(str(entry[_NAME]).lower() for entry in entries if _NAME in entry)
     names = [str(entry.get(_NAME, "")).lower() for entry in entries]
     for name, count in name_counts.items():
@@ -121,7 +123,7 @@ def _shared_vpc_problems(clusters: Sequence[Settings]) -> Iterator[str]:
         if len(names) > 1:
             yield (
                 f"{KEY_PREFIX}create_vpc_endpoints: got {endpoint} for each of {', '.join(names)} in {vpc_id}, "
-                "expected it in one of them, because a VPC can have only one endpoint for each service"
+                "expected it for only one of these clusters, because a VPC can have only one endpoint for each service"
             )
 
 

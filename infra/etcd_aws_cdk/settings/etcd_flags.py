@@ -130,7 +130,8 @@ def with_hash_check(flags: Mapping[str, str], version: tuple[int, ...]) -> Mappi
     # Since 3.6, a feature gate enables the check, and the interval's flag has no "experimental-".
     gate = _GATES[enable_flag]
     operator_gates = flags.get("feature-gates", "")
-    if enable_flag not in flags and f"{gate}=" not in operator_gates:
+    operator_has_decided = enable_flag in flags or f"{gate}=" in operator_gates
+    if not operator_has_decided:
         flags = {**flags, "feature-gates": f"{gate}=true,{operator_gates}".rstrip(",")}
 
     if interval_flag in flags:  # 3.6 accepts the old and the new name, but does not start if both are set
@@ -162,32 +163,37 @@ def flag_problems(flags: Mapping[str, str], minor: Minor) -> Iterator[str]:
     gates = flags.get("feature-gates", "")
     for flag, value in flags.items():
         stable_name = flag.removeprefix("experimental-")
+        is_set_under_both_names = stable_name != flag and stable_name in flags and stable_name in known
+        is_also_set_as_gate = flag in _GATES and f"{_GATES[flag]}=" in gates
         if flag not in known:
             yield f"{_replacement(flag, value, known)}, because etcd {major_number}.{minor_number} has no flag --{flag}"
-        elif stable_name != flag and stable_name in flags and stable_name in known:
-            yield f"only --{stable_name} and not --{flag} too, because etcd does not start with both"
-        elif flag in _GATES and f"{_GATES[flag]}=" in gates:
-            yield f"only --feature-gates={gates} and not --{flag} too, because etcd does not start with both"
+        elif is_set_under_both_names:
+            yield f"--{stable_name} without --{flag}, because etcd does not start if both are set"
+        elif is_also_set_as_gate:
+            yield f"--feature-gates={gates} without --{flag}, because etcd does not start if both are set"
 
 
 def _replacement(flag: str, value: str, known: frozenset[str]) -> str:
-    """Return what to use instead of a flag that is not among the version's known flags. It may be "nothing"."""
-    if flag in _GATES and "feature-gates" in known:
+    """Suggest what to use instead of a flag that this etcd version lacks. ``known`` holds the version's flags.
+
+    The result follows the word "expected" in an error. It is the word "nothing" if there is no replacement.
+    """
+    if flag in _GATES and "feature-gates" in known:  # since 3.6, feature gates replace these flags
         return f"--feature-gates={_GATES[flag]}={value}"
     if flag == "feature-gates":  # before 3.6, each of these features has an experimental flag
         gates = [gate.partition("=")[0] for gate in value.split(",")]
         old_flags = [f"--{old_flag}" for old_flag, gate in _GATES.items() if gate in gates and old_flag in known]
         return " and ".join(old_flags) or "nothing"
     if flag in {"enable-v2", "experimental-enable-v2v3"}:
-        return "no such flag, and clients that use the v3 API"
+        return "nothing (move your clients to the v3 API)"
 
     stable_name = flag.removeprefix("experimental-")
     for name in (stable_name, f"experimental-{stable_name}"):
         if name in known:
             return f"--{name}={value}"
 
-    # A flag of another version is not a typing error, so a flag with a similar name would mean something else.
-    if any(flag in names for names in _ADDED.values()):
+    exists_in_another_version = any(flag in names for names in _ADDED.values())
+    if exists_in_another_version:  # then it is not a typing error, so a similar name would be a wrong suggestion
         return "nothing"
     similar_flags = difflib.get_close_matches(flag, known, n=1, cutoff=0.8)
     return f"--{similar_flags[0]}={value}" if similar_flags else "nothing"

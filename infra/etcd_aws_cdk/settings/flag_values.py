@@ -31,7 +31,7 @@ _TYPES = (
     ("log-format", "json|console", "json or console"),
     ("tls-m..-version", r"TLS1\.[23]", "TLS1.2 or TLS1.3"),
     ("cipher-suites", r"TLS_[A-Z0-9_]+(,TLS_[A-Z0-9_]+)*", "names such as TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"),
-    ("auth-token", "simple|jwt,.*", "simple, or jwt with its options"),
+    ("auth-token", "simple|jwt,.*", "'simple', or 'jwt,' followed by its options"),
     ("v2-deprecation", "not-yet|write-only(-drop-data|-skip-check)?|gone", "a stage such as write-only"),
     ("cors|listen-metrics-urls", f"({_URL})(,({_URL}))*", "URLs with a port, such as http://127.0.0.1:2381"),
 )
@@ -51,7 +51,7 @@ _MIN_HEARTBEATS_PER_ELECTION = 5
 
 def whole_number(text: str) -> int | None:
     """Parse an integer as Go does, where a leading zero means octal. Return None if the string is not an integer."""
-    base = 8 if re.fullmatch("0[0-7_]+", text) else 0
+    base = 8 if re.fullmatch("0[0-7_]+", text) else 0  # with base 0, Python accepts decimal, 0x, 0o and 0b
     try:
         return int(text, base)
     except ValueError:
@@ -68,7 +68,7 @@ def known_gates(minor: Minor) -> list[str]:
 
 
 def value_problems(flags: Mapping[str, str], minor: Minor) -> list[str]:
-    """Return what was expected in place of each value that etcd refuses.
+    """Return a message for each flag value that etcd refuses. It follows the word "expected" in an error.
 
     Args:
         flags: The values by flag name, without ``--``. This version must have all of these flags.
@@ -85,7 +85,7 @@ def value_problems(flags: Mapping[str, str], minor: Minor) -> list[str]:
 
 
 def _type_problem(flag: str, value: str, minor: Minor) -> str | None:
-    """Return what was expected if etcd cannot parse a flag's value, or None if it can."""
+    """Describe the expected value if etcd would be unable to parse this flag's value. Otherwise return None."""
     name = flag.removeprefix("experimental-")
     if name == "feature-gates":
         return _feature_gates_problem(value, minor)
@@ -106,7 +106,7 @@ def _feature_gates_problem(value: str, minor: Minor) -> str | None:
     pair_pattern = f"({'|'.join(gates)})=({_BOOLEAN})"
     if all(re.fullmatch(pair_pattern, pair) for pair in value.split(",") if pair):
         return None
-    return f"--feature-gates to have pairs such as InitialCorruptCheck=true. The gates are {', '.join(gates)}"
+    return f"--feature-gates to have entries such as InitialCorruptCheck=true. The known gates are {', '.join(gates)}"
 
 
 def _timeout_problems(flags: Mapping[str, str]) -> Iterator[str]:
@@ -123,22 +123,25 @@ def _timeout_problems(flags: Mapping[str, str]) -> Iterator[str]:
 
 
 def _combination_problems(flags: Mapping[str, str], minor: Minor) -> Iterator[str]:
-    """Yield what was expected in place of values that have the right type, but that etcd still refuses."""
+    """Find flag values that have the right type, but with which etcd does not start.
+
+    Each message follows the word "expected" in an error. The names in ``flags`` are without ``experimental-``.
+    """
     enabled = _enabled_flags_and_gates(flags)
     persists_checkpoints = enabled & {"enable-lease-checkpoint-persist", "LeaseCheckpointPersist"}
     takes_checkpoints = enabled & {"enable-lease-checkpoint", "LeaseCheckpoint", "AllAlpha"}
     if persists_checkpoints and not takes_checkpoints:
-        yield "lease checkpoints to be enabled too, because etcd cannot persist them otherwise"
+        yield "a flag that enables lease checkpoints, because another flag tells etcd to persist them"
 
     negative_or_zero = r"-.*|[^1-9]+"  # a duration such as -5m or 0s
     if re.fullmatch(negative_or_zero, flags.get("compact-hash-check-time", "1m")):
-        yield "a time above 0 between two hash checks"
+        yield "a --compact-hash-check-time above 0"
 
     if flags.get("tls-min-version") == "TLS1.3":
         if flags.get("tls-max-version") == "TLS1.2":
             yield "a --tls-max-version that is not below --tls-min-version"
         if "cipher-suites" in flags:
-            yield "no --cipher-suites with --tls-min-version=TLS1.3, whose cipher suites cannot be chosen"
+            yield "no --cipher-suites with --tls-min-version=TLS1.3, because TLS 1.3 has fixed cipher suites in etcd"
 
     loggers = {"zap", "capnslog"} if minor < (3, 5) else {"zap"}
     if flags.get("logger", "zap") not in loggers:
@@ -149,7 +152,7 @@ def _combination_problems(flags: Mapping[str, str], minor: Minor) -> Iterator[st
 
     log_files = set(flags.get("log-outputs", "default").split(",")) - {"default", "stdout", "stderr"}
     if "enable-log-rotation" in enabled and len(log_files) != 1:
-        yield "one file in --log-outputs for --enable-log-rotation"
+        yield "exactly one file in --log-outputs, because --enable-log-rotation is set"
 
 
 def _enabled_flags_and_gates(flags: Mapping[str, str]) -> set[str]:

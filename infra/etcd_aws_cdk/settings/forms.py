@@ -61,13 +61,17 @@ def squashed(text: str) -> str:
 
 def _is_integer_field(field: FieldInfo) -> bool:
     """Whether the field's type is ``int``, ``int | None``, or a ``Literal`` of integers."""
-    if field.annotation is int:
-        return True
-    return any(argument is int or type(argument) is int for argument in get_args(field.annotation))
+    arguments = get_args(field.annotation)
+    is_optional_int = any(argument is int for argument in arguments)
+    is_literal_of_ints = any(type(argument) is int for argument in arguments)
+    return field.annotation is int or is_optional_int or is_literal_of_ints
 
 
 def _join_items(name: str, raw: object) -> object:
-    """Convert a JSON list to a string. ``etcd_flags`` and ``client_roles`` may also be JSON objects."""
+    """Join a JSON list into the string form of the setting ``name``. Return any other value unchanged.
+
+    For ``etcd_flags`` and ``client_roles``, the entries of a JSON object are joined too.
+    """
     if isinstance(raw, Mapping) and name in {_FLAGS_SETTING, "client_roles"}:
         raw = [_format_item(name, key, value) for key, value in raw.items()]
     if not isinstance(raw, list):
@@ -77,7 +81,11 @@ def _join_items(name: str, raw: object) -> object:
 
 
 def _format_item(name: str, key: str, value: object) -> str:
-    """Format an entry of a JSON object as ``--flag=value`` or ``role:user``. A null value gives only the key."""
+    """Format one entry of the JSON object that was given for the setting ``name``.
+
+    The result is ``--flag=value`` for ``etcd_flags``, ``role:user`` for ``client_roles``, or the key alone if the value
+    is null.
+    """
     if value is None:
         return key
     text = value if isinstance(value, str) else json.dumps(value)
@@ -106,7 +114,7 @@ def _normalize_flags(text: str) -> str:
 
 
 def _apply_marker(marker: object, text: str) -> str:
-    """Normalize a value as one of its setting's annotations (markers.py) says. Other annotations change nothing."""
+    """Apply one of a setting's annotations (markers.py) to its value. Most annotations leave the value unchanged."""
     match marker:
         case LowerCase():
             return text.lower()
@@ -134,7 +142,7 @@ def _convert_unit(name: str, text: str) -> object:
 
 
 def _amount_in(unit: str, text: str) -> float | None:
-    """Return a duration or a size as a number of this unit, or None if the string cannot be converted."""
+    """Convert a duration or a size to a unit: ``2h`` in ``min`` is 120. Return None if that is not possible."""
     if unit in _SECONDS_PER_UNIT:
         seconds = read_seconds(text)
         return None if seconds is None else seconds / _SECONDS_PER_UNIT[unit]
@@ -144,12 +152,15 @@ def _amount_in(unit: str, text: str) -> float | None:
         return None
     number, typed_unit = size.groups()
     mib = float(number) * _MIB_PER_UNIT[typed_unit.lower()]
-    unit_letter = unit[0]  # "m" or "g"
+    unit_letter = unit[0]  # the table's keys are single letters: "m" for MiB, "g" for GiB
     return mib / _MIB_PER_UNIT[unit_letter]
 
 
 def _match_choice(field: FieldInfo, text: str) -> str:
-    """Return the field's choice that a string spells differently, or the string itself if there is no such choice."""
+    """Return the allowed value that the user meant, such as ``arm64`` for ``ARM-64`` or ``graviton``.
+
+    If the setting has no such value, return the text unchanged.
+    """
     choices = [choice for choice in get_args(field.annotation) if isinstance(choice, str)]
     by_spelling = {squashed(choice): choice for choice in choices}
     by_spelling |= {synonym: choice for synonym, choice in _SYNONYMS.items() if choice in choices}

@@ -49,7 +49,9 @@ class Hours(NamedTuple):
         if match is None:
             raise HoursError("one range of hours, such as Mon-Fri 7:00-19:00 Europe/Berlin, or empty")
         if _is_ambiguous(match["begin"], match["end"]):
-            raise HoursError(f"a 24-hour clock, or am and pm, because {match['begin']}-{match['end']} is ambiguous")
+            raise HoursError(
+                f"24-hour times, or times with am or pm, because {match['begin']}-{match['end']} is ambiguous"
+            )
 
         begin = _parse_clock(match["begin"])
         end = _parse_clock(match["end"])
@@ -60,34 +62,46 @@ class Hours(NamedTuple):
         time_zone = _parse_time_zone(match["zone"] or "UTC")
 
         never_stops = minutes == _DAY and len(starts) == len(_DAYS)
-        if begin >= _DAY or not minutes or never_stops:
-            raise HoursError("hours with a beginning and an end. For a cluster that always runs, leave it empty")
+        if begin >= _DAY or minutes == 0 or never_stops:
+            raise HoursError(
+                "hours that begin before 24:00 and end at another time of day. "
+                "For a cluster that always runs, leave it empty"
+            )
         return cls(starts, minutes, time_zone)
 
     @property
-    def begin(self) -> str:
-        """The cron expression for the start. It omits a day if the previous day's hours last until that start."""
+    def start_cron(self) -> str:
+        """The cron expression for starting the cluster.
+
+        With hours such as ``Mon-Fri 0-24``, one day's stop coincides with the next day's start. Such starts are left
+        out, because the cluster keeps running.
+        """
         return _cron(start for start in self.starts if start not in self._stops)
 
     @property
-    def end(self) -> str:
-        """The cron expression for the stop. It omits a day if the next day's hours begin at that time."""
+    def stop_cron(self) -> str:
+        """The cron expression for stopping the cluster.
+
+        With hours such as ``Mon-Fri 0-24``, one day's stop coincides with the next day's start. Such stops are left
+        out, so that the cluster keeps running.
+        """
         return _cron(stop for stop in self._stops if stop not in self.starts)
 
     @property
     def _stops(self) -> list[int]:
         return [(start + self.minutes) % _WEEK for start in self.starts]
 
-    def contain(self, window: "Window") -> bool:
+    def leave_time_for(self, window: "Window") -> bool:
         """Whether a maintenance window has the same time zone, and always begins well within the working hours."""
         has_time = all(self._has_time_for_maintenance(window_start) for window_start in window.starts)
         return has_time and window.time_zone == self.time_zone
 
     def _has_time_for_maintenance(self, window_start: int) -> bool:
-        """Whether the cluster has run for half an hour at this time, and runs for two more hours."""
+        """Whether, at this minute of the week, the cluster has run for half an hour and will run for two more hours."""
         for start in self.starts:
-            uptime = (window_start - start) % _WEEK
-            if _HOUR / 2 <= uptime <= self.minutes - 2 * _HOUR:
+            minutes_since_start = (window_start - start) % _WEEK
+            minutes_until_stop = self.minutes - minutes_since_start
+            if minutes_since_start >= _HOUR / 2 and minutes_until_stop >= 2 * _HOUR:
                 return True
         return False
 
@@ -107,7 +121,7 @@ class Window(NamedTuple):
         """
         match = _WINDOW.fullmatch(_normalize_ranges(text))
         if match is None or _parse_clock(match["begin"]) >= _DAY:
-            raise HoursError("a day and a starting time without an end, such as Sun 03:00 Europe/Berlin, or empty")
+            raise HoursError("a day and a start time, without an end time, such as Sun 03:00 Europe/Berlin, or empty")
 
         begin = _parse_clock(match["begin"])
         starts = tuple(day * _DAY + begin for day in _parse_days(match["days"]))
@@ -116,7 +130,7 @@ class Window(NamedTuple):
     @property
     def expression(self) -> str:
         """The schedule for EventBridge Scheduler."""
-        hour, minute = divmod(self.starts[0] % _DAY, _HOUR)
+        hour, minute = divmod(self.starts[0] % _DAY, _HOUR)  # all starts have the same time of day
         day_names = [_DAYS[start // _DAY] for start in self.starts]
         days = ",".join(name[:3].upper() for name in day_names)
         return f"cron({minute} {hour} ? * {days} *)"
@@ -135,7 +149,8 @@ def is_canonical(time_zone: str) -> bool:
 def _normalize_ranges(text: str) -> str:
     """Write each range with a plain hyphen and no spaces: ``Mon to Fri 7 - 19`` becomes ``Mon-Fri 7-19``."""
     words = " ".join(text[:_MAX_CHARACTERS].split())
-    return re.sub(r"(?i) ?[-\u2010-\u2015\u2212] ?| (?:to|until|through) ", "-", words)
+    any_dash = r"[-\u2010-\u2015\u2212]"  # ASCII's hyphen, and Unicode's hyphens, dashes and minus sign
+    return re.sub(rf"(?i) ?{any_dash} ?| (?:to|until|through) ", "-", words)
 
 
 def _is_ambiguous(begin_text: str, end_text: str) -> bool:
@@ -143,10 +158,12 @@ def _is_ambiguous(begin_text: str, end_text: str) -> bool:
     begin = _parse_clock(begin_text)
     end = _parse_clock(end_text)
     if _has_am_or_pm(end_text):
-        # 1-5pm can begin at 1:00 or at 13:00.
-        return not _has_am_or_pm(begin_text) and begin + _NOON < end
-    # 9-5 can end at 17:00 or at 5:00. A leading zero, as in 9-05, shows a 24-hour clock.
-    return end < begin <= _NOON and not end_text.startswith("0")
+        could_begin_after_noon = begin + _NOON < end  # 1-5pm can begin at 1:00 or at 13:00
+        return could_begin_after_noon and not _has_am_or_pm(begin_text)
+
+    could_end_after_noon = end < begin <= _NOON  # 9-5 can end at 17:00, or at 5:00 on the next day
+    uses_24_hour_clock = end_text.startswith("0")  # as in 9-05
+    return could_end_after_noon and not uses_24_hour_clock
 
 
 def _has_am_or_pm(clock: str) -> bool:
@@ -154,7 +171,7 @@ def _has_am_or_pm(clock: str) -> bool:
 
 
 def _cron(minutes_of_week: Iterable[int]) -> str:
-    """Return the cron expression for moments that have the same time of day."""
+    """Return the cron expression for moments with the same time of day, given in minutes since Sunday 0:00."""
     moments = list(minutes_of_week)
     hour, minute = divmod(moments[0] % _DAY, _HOUR)
     is_daily = len(moments) == len(_DAYS)
@@ -188,7 +205,7 @@ def _parse_days(text: str) -> list[int]:
 
     days: list[int] = []
     for word in words or ["daily"]:
-        day_or_range = _NAMED_DAYS.get(word.removesuffix("s"), word)
+        day_or_range = _NAMED_DAYS.get(word.removesuffix("s"), word)  # "weekdays" becomes "mon-fri"
         first_name, hyphen, last_name = day_or_range.partition("-")
         first_day = _parse_day(first_name)
         last_day = _parse_day(last_name) if hyphen else first_day
@@ -199,11 +216,13 @@ def _parse_days(text: str) -> list[int]:
 
 
 def _parse_day(word: str) -> int:
-    """Return the number of a day whose name may be abbreviated to two or three letters. Sunday is 0."""
+    """Return the number of a day, from a word such as ``tu``, ``tue``, ``tues.`` or ``tuesday``. Sunday is 0."""
+    is_alphabetic = word.rstrip(".").isalpha()
     for number, name in enumerate(_DAYS):
-        if word[:3] in {name[:2], name[:3]} and word.rstrip(".").isalpha():
+        abbreviations = {name[:2], name[:3]}
+        if is_alphabetic and word[:3] in abbreviations:
             return number
-    raise HoursError(f"days such as Mon-Fri, Mon,Wed,Fri or weekdays in place of {word!r}")
+    raise HoursError(f"days such as 'Mon-Fri', 'Mon,Wed,Fri' or 'weekdays' in place of {word!r}")
 
 
 def _parse_time_zone(text: str) -> str:

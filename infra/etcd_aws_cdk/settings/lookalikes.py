@@ -40,19 +40,20 @@ class Lookalike(NamedTuple):
             return f"{key} is not a setting of the cluster. If you meant {KEY_PREFIX}{self.setting}, rename it"
         return (
             f"{key}: got {self.value!r:.{_MAX_CHARACTERS}}, expected the key {KEY_PREFIX}{self.setting}. "
-            "This key has no effect, so delete it if the cluster is already deployed without that value"
+            "As written, the key has no effect. Rename it to apply the value, or delete it to keep a deployed cluster "
+            "as it is"
         )
 
 
 def lookalikes(context: Mapping[str, Any]) -> Iterator[Lookalike]:
-    """Yield the keys that are in camel case, lack the exact prefix, are misspelled, or are nested under ``etcd``."""
+    """Yield the context keys that resemble a setting but lack the prefix ``etcd:``, such as ``etcd.size``."""
     for key, value in context.items():
         if squashed(key) == "etcd" and isinstance(value, Mapping):
             yield from _nested_lookalikes(key, value)
         elif not key.startswith(KEY_PREFIX) and _PLAIN_KEY.fullmatch(key[:_MAX_CHARACTERS]):
             setting = closest_setting(key, cutoff=0.8)
             if setting:
-                yield Lookalike(key, value, setting, _is_certainly_a_setting(key))
+                yield Lookalike(key, value, setting, is_certain=_is_certainly_a_setting(key))
 
 
 def _nested_lookalikes(outer_key: str, nested: Mapping[Any, Any]) -> Iterator[Lookalike]:
@@ -60,17 +61,17 @@ def _nested_lookalikes(outer_key: str, nested: Mapping[Any, Any]) -> Iterator[Lo
     for key, value in nested.items():
         setting = closest_setting(str(key), cutoff=0.8)
         if setting:
-            yield Lookalike(f"{outer_key}.{key}", value, setting, _matches_a_setting(str(key)))
+            yield Lookalike(f"{outer_key}.{key}", value, setting, is_certain=_matches_a_setting(str(key)))
 
 
 def _is_certainly_a_setting(key: str) -> bool:
-    """Whether a key without the exact prefix must have been meant as a setting, and not for the user's own code.
+    """Whether a context key without the prefix ``etcd:`` is surely a mistyped setting, and not the user's own key.
 
-    That is so for a setting's name with a misspelled prefix, and for a few reserved names without any prefix.
+    That is true of a setting with a mistyped prefix (``etcd.size``), and of a few reserved names (``vpc_id``).
     """
     if squashed(key).startswith("etcd"):
         return _matches_a_setting(key)
-    is_camel_case = re.search("[a-z][A-Z]", key) is not None  # the usual spelling of other apps' keys
+    is_camel_case = re.search("[a-z][A-Z]", key) is not None  # a key such as vpcId probably belongs to other code
     return squashed(key) in _RESERVED and not is_camel_case
 
 
@@ -91,7 +92,8 @@ def closest_setting(key: str, *, cutoff: float) -> str | None:
         if spelling in _SETTINGS_BY_SQUASHED_NAME:
             return _SETTINGS_BY_SQUASHED_NAME[spelling]
 
-    candidates = _SETTINGS_BY_SQUASHED_NAME.keys() - {"clusters"}  # many apps have a key "cluster"
+    # "clusters" must match exactly. Otherwise the key "cluster", which many apps use, would count as a typing error.
+    candidates = _SETTINGS_BY_SQUASHED_NAME.keys() - {"clusters"}
     for spelling in spellings:
         matches = difflib.get_close_matches(spelling, candidates, n=1, cutoff=cutoff)
         if matches:

@@ -104,7 +104,7 @@ def _to_tag_list(raw: object) -> object:
     if not isinstance(raw, Mapping):
         return raw
     if any("=" in key or "," in f"{key}{value}" for key, value in raw.items()):
-        return raw
+        return raw  # validation then rejects the object
 
     tags = []
     for key, value in raw.items():
@@ -115,19 +115,19 @@ def _to_tag_list(raw: object) -> object:
 
 def _validate_cidr(value: str) -> str:
     if "/" not in value or ipaddress.IPv4Network(value).prefixlen not in range(16, 25):
-        raise ValueError  # without a message, because the error shows the setting's title
+        raise ValueError  # no message is needed: the user sees the setting's description of its valid values
     return value
 
 
 def _validate_hours(value: str) -> str:
     if value:
-        Hours.parse(value)
+        Hours.parse(value)  # raises HoursError if the value is invalid
     return value
 
 
 def _validate_window(value: str) -> str:
     if value:
-        Window.parse(value)
+        Window.parse(value)  # raises HoursError if the value is invalid
     return value
 
 
@@ -249,7 +249,7 @@ class EtcdSettings(_Group):
     compaction_retention_hours: int = Field(1, ge=0, le=8760)
     """Hours for which etcd keeps old revisions. A watch that resumes later must read its keys again. 0: forever."""
     etcd_flags: Annotated[str, NotForAttached()] = _string(
-        "", f"|{_FLAG}( {_FLAG})*", "flags with values such as --heartbeat-interval=200 --election-timeout=2000"
+        "", f"|{_FLAG}( {_FLAG})*", "flags with values, such as --heartbeat-interval=200 --election-timeout=2000"
     )
     """More [flags](https://etcd.io/docs/v3.7/op-guide/configuration/) for etcd, separated by spaces."""
 
@@ -258,7 +258,7 @@ class TlsSettings(_Group):
     """Certificates and users."""
 
     auth: Annotated[
-        bool | None, ForFunctions(), NotForAttached("deployments are not checked against the running cluster")
+        bool | None, ForFunctions(), NotForAttached("the stack cannot check that a change of authentication is safe")
     ] = Field(None, title="true or false")
     """Enable or disable [etcd's authentication](users.md). Not set: leave it unchanged. Set it for a new cluster."""
     clients: Annotated[tuple[Client, ...], PlainValidator(read_clients)] = Field((), title=f"a list such as {EXAMPLE}")
@@ -283,7 +283,7 @@ class TlsSettings(_Group):
     """Accept only members' certificates on the peer port. Set it to false for etcd 2.x proxies."""
     ca_signing: int = Field(1, ge=1, le=999)
     """Generation of the CA that signs certificates. Raising it creates a new CA: see [TLS](tls.md)."""
-    ca_trusted: str = _string("", r"|[1-9][0-9]{0,2}(,[1-9][0-9]{0,2}){0,2}", "up to three generations such as 1,2")
+    ca_trusted: str = _string("", r"|[1-9][0-9]{0,2}(,[1-9][0-9]{0,2}){0,2}", "up to three CA generations, like 1,2")
     """Generations of the CA that are trusted. Empty: only `ca_signing`."""
     controller_tls_source: Annotated[str, MayBeConstruct("ISecret", "secret_arn")] = _string(
         "", f"|{_SECRET_ARN}{_SECRET_CHAR}+|ssm:/{_PARAMETER_CHAR}+", _CERTIFICATE_SOURCE
@@ -315,7 +315,7 @@ class NetworkSettings(_Group):
     )
     """Subnets of the existing VPC. Empty: all private subnets with `egress=nat`, otherwise all isolated subnets."""
     vpc_cidr: Annotated[str, AfterValidator(_validate_cidr), OnlyForNewVpc()] = Field(
-        "10.0.0.0/16", title="an IPv4 network without host bits such as 10.0.0.0/16, prefix /16 to /24"
+        "10.0.0.0/16", title="an IPv4 network address with prefix /16 to /24, such as 10.0.0.0/16"
     )
     """Address range of the new VPC."""
     az_count: Annotated[int, OnlyForNewVpc()] = Field(3, ge=1, le=6)
@@ -350,7 +350,10 @@ class BackupSettings(_Group):
     continuous_backup: Annotated[bool, NeedsBackups()] = False
     """Also store [the changes of each minute](backups.md#continuous-backup), for point-in-time recovery."""
     restore_lost_cluster: Annotated[
-        bool, NotForAttached("you decide whether volumes are kept"), NeedsBackups(), Guarded()
+        bool,
+        NotForAttached("the stack cannot know whether terminated instances leave newer data on their volumes"),
+        NeedsBackups(),
+        Guarded(),
     ] = False
     """Restore the newest snapshot automatically [if all instances are terminated](restore.md#after-a-total-loss)."""
     backup_bucket: Annotated[str, NeedsBackups(), _TO_BUCKET_NAME, MayBeConstruct("IBucket", "bucket_name")] = _string(
@@ -374,7 +377,7 @@ class ProtectionSettings(_Group):
         str,
         MayBeConstruct("IKey", "key_arn"),
         Guarded(),
-        NotForAttached("the stack could not prevent a later change of the key"),
+        NotForAttached("the stack would be unable to prevent a later change of the key"),
     ] = _string("", _KMS_KEY, "the ARN of a KMS key")
     """[Your own KMS key](encryption.md) for volumes, buckets, secrets, logs and the alarm topic. It cannot change."""
     deletion_protection: bool = False
@@ -471,7 +474,7 @@ class Settings(
 
     @property
     def role_accounts(self) -> dict[str, set[str]]:
-        """The account IDs in role ARNs, by setting name. The stack compares them with its own account."""
+        """For each setting that was given role ARNs, their account IDs. The stack refuses roles of other accounts."""
         return self._role_accounts
 
     @property
@@ -485,8 +488,9 @@ class Settings(
 
     @property
     def has_image_alarm(self) -> bool:
-        """Whether the stack has the alarm Outdated. AWS does not publish the ID of Flatcar's newest image."""
-        return self.image_alarm_days > 0 and not self.attach and self.operating_system != "flatcar"
+        """Whether the stack has the alarm ``Outdated``, which reports an old machine image."""
+        newest_image_is_published = self.operating_system != "flatcar"
+        return self.image_alarm_days > 0 and not self.attach and newest_image_is_published
 
     @property
     def uses_tls(self) -> bool:
@@ -511,13 +515,16 @@ class Settings(
 
     @property
     def memory_mib(self) -> int:
-        """The memory of all functions but the backup function."""
+        """The memory of each function except the backup function. ``function_memory_mib`` can only lower it."""
         return min(self.function_memory_mib or _MEMORY_MIB, _MEMORY_MIB)
 
     @property
     def backup_memory_mib(self) -> int:
         """The memory of the backup function, which starts etcd on snapshots to verify them."""
-        return self.function_memory_mib or min(max(self.quota_mib // 2, _MEMORY_MIB), _MAX_DEFAULT_MEMORY_MIB)
+        if self.function_memory_mib:
+            return self.function_memory_mib
+        preferred_mib = max(self.quota_mib // 2, _MEMORY_MIB)
+        return min(preferred_mib, _MAX_DEFAULT_MEMORY_MIB)
 
     @property
     def longest_terminate_hook_s(self) -> int:
@@ -536,8 +543,9 @@ class Settings(
 
     @property
     def manages_users(self) -> bool:
-        """Whether the controller sets up users. ``grant_client`` can add more users later."""
-        return self.auth is not None or any(client.is_managed for client in self.clients)
+        """Whether the settings make the controller manage etcd's users. ``grant_client`` calls are not counted."""
+        is_auth_set = self.auth is not None  # to true or to false
+        return is_auth_set or any(client.is_managed for client in self.clients)
 
     @property
     def etcd_flag_values(self) -> Mapping[str, str]:
@@ -560,7 +568,11 @@ class Settings(
 
 
 def marked(kind: type[_Marker]) -> dict[str, _Marker]:
-    """Return the settings that are annotated with this class of markers.py, each with its annotation."""
+    """Find the settings that are annotated with a marker class, such as ``NeedsBackups``.
+
+    Returns:
+        The marker of each such setting, by the setting's name.
+    """
     markers = {}
     for name, field in Settings.model_fields.items():
         for marker in field.metadata:
@@ -571,7 +583,7 @@ def marked(kind: type[_Marker]) -> dict[str, _Marker]:
 
 def expected(field: FieldInfo) -> str:
     """Describe a setting's valid values, for error messages and the manual."""
-    if field.title:
+    if field.title:  # a setting's title, if it has one, describes its valid values
         return field.title
     if field.annotation is bool:
         return "true or false"

@@ -47,7 +47,7 @@ def parse_settings(context: Mapping[str, Any]) -> Settings:
     if problems:
         raise SettingsError("\n".join(problems))
 
-    # Normalizing has removed the account from each role's ARN.
+    # normalize() has reduced role ARNs to names. Keep their account IDs, so that the stack can refuse other accounts.
     for key in marked(Role):
         accounts = set(ROLE_ARN.findall(str(raw_values.get(key))))
         if accounts:
@@ -81,7 +81,7 @@ def refuse_oversized(raw_values: Mapping[str, object]) -> None:
         if _is_oversized(key, raw):
             raise SettingsError(
                 f"{KEY_PREFIX}{printable(key[:100])}: expected at most {_MAX_CHARACTERS} characters, "
-                f"{_MAX_DEPTH} levels of lists and objects, and numbers of {_MAX_DIGITS} digits"
+                f"{_MAX_DEPTH} levels of nesting, and {_MAX_DIGITS} digits in a number"
             )
 
 
@@ -100,14 +100,16 @@ def _is_oversized(key: str, raw: object) -> bool:
 
 
 def _children(value: object) -> Iterable[object]:
-    """Return the values that are nested directly in a list, an object or a JSON string."""
+    """Return what is nested directly in a value: a list's items, an object's keys and values, or a string's JSON."""
     if isinstance(value, Mapping):
-        return (*value, *value.values())
+        return (*value.keys(), *value.values())
     if isinstance(value, str) and value.lstrip().startswith(("[", "{")):  # JSON from the command line
         try:
             return [json.loads(value)]
         except RecursionError:
-            return [value]  # as its own child, the string exceeds the depth limit
+            # The JSON is nested too deeply to parse. Returning the string itself makes the caller descend into it again
+            # and again, until the caller's own limit is exceeded.
+            return [value]
         except ValueError:
             return ()
     return value if isinstance(value, list | tuple) else ()

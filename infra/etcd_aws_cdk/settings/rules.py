@@ -28,7 +28,7 @@ from .model import (
     problem,
 )
 from .parse import parse_settings
-from .sizing import data_volume_setting, min_volume_gib, needed_volume_gib
+from .sizing import data_volume_setting, min_accepted_volume_gib, min_safe_volume_gib
 
 
 class Conflict(NamedTuple):
@@ -79,17 +79,18 @@ _MIN_PORT = 1024
 _NO_INTERNET = f"with {KEY_PREFIX}egress=endpoints the instances have no internet access"
 
 
-def read_settings(context: Mapping[str, Any], *, unread: Mapping[str, str] = MappingProxyType({})) -> Settings:
+def read_settings(context: Mapping[str, Any], *, stand_ins: Mapping[str, str] = MappingProxyType({})) -> Settings:
     """Read the settings of one cluster from CDK context.
 
     Args:
         context: The settings, with their prefix.
-        unread: Placeholders for the values that only CDK can resolve, by setting name. Messages show them.
+        stand_ins: Strings that stand in for values that only the deployment knows, by setting name. They are not
+            parsed, but they count as set when conflicts are checked, and error messages show them.
 
     Raises:
         SettingsError: Some settings are invalid, or conflict with each other.
     """
-    settings = parse_settings(context).model_copy(update=unread)
+    settings = parse_settings(context).model_copy(update=stand_ins)
     problems = [
         problem(conflict.key, getattr(settings, conflict.key), conflict.expected) for conflict in _conflicts(settings)
     ]
@@ -99,7 +100,8 @@ def read_settings(context: Mapping[str, Any], *, unread: Mapping[str, str] = Map
 
 
 def needed_endpoints(settings: Settings) -> tuple[str, ...]:
-    """Return the AWS services that members and controller call from their VPC."""
+    """Return the AWS services that the members and the functions call from their VPC."""
+    # Each of these settings is empty, names an SSM parameter ("ssm:/..."), or is the ARN of a secret.
     sources = (settings.controller_tls_source, settings.host_tls_source, settings.etcd_user_secret_arn)
     reads_a_secret = any(source and not source.startswith("ssm:") for source in sources)
     needed = {
@@ -117,12 +119,14 @@ def needed_endpoints(settings: Settings) -> tuple[str, ...]:
 
 
 def endpoints_to_create(settings: Settings) -> tuple[str, ...]:
-    """Return the endpoints that the stack creates. Every new VPC already has the free endpoint for S3."""
+    """Return the AWS services for which the stack adds VPC endpoints."""
     if settings.egress != "endpoints":
         return ()
     needed = needed_endpoints(settings)
-    if not settings.vpc_id:
+    creates_vpc = not settings.vpc_id
+    if creates_vpc:  # a new VPC gets all needed endpoints, but the one for S3 is created as part of the VPC
         return tuple(name for name in needed if name != "s3")
+
     requested = settings.create_vpc_endpoints.split(",")
     return tuple(name for name in needed if name in requested or requested == ["all"])
 
@@ -154,7 +158,7 @@ def _explicitly_set(settings: Settings, keys: Iterable[str]) -> list[str]:
 
 
 def _new_group_conflicts(settings: Settings) -> Iterator[Conflict]:
-    """A group that the stack creates has stricter rules for its name, and takes no settings of attached groups."""
+    """Check a cluster without ``attach``: its name has stricter rules, and the settings for attaching are refused."""
     if not _NEW_GROUP_NAME.fullmatch(settings.cluster_name):
         yield Conflict("cluster_name", expected(ClusterSettings.model_fields["cluster_name"]))
     for key in _explicitly_set(settings, AttachSettings.model_fields.keys() - {"attach"}):
@@ -173,19 +177,21 @@ def _attached_group_conflicts(settings: Settings) -> Iterator[Conflict]:
     if settings.has_signer and not settings.members_role_name:
         yield Conflict(
             "members_role_name",
-            "the IAM role of the group's instances, because they get certificates. Alternatively, set "
+            "the IAM role of the group's instances, because they need permission to get certificates. Or set "
             f"{KEY_PREFIX}pki=own, or set {KEY_PREFIX}etcd_client_scheme and {KEY_PREFIX}etcd_peer_scheme to http",
         )
 
-    # All settings of instances are refused too, with the marker's default reason.
-    refused = dict.fromkeys(MemberSettings.model_fields, NotForAttached()) | marked(NotForAttached)
+    # Refuse each setting that configures instances (MemberSettings), and each that is marked NotForAttached.
+    instance_settings = dict.fromkeys(MemberSettings.model_fields, NotForAttached())
+    refused = instance_settings | marked(NotForAttached)
     for key in _explicitly_set(settings, refused):
         yield Conflict(key, f"nothing, because with {KEY_PREFIX}attach {refused[key].reason}")
 
 
 def _timeout_conflicts(settings: Settings) -> Iterator[Conflict]:
     """A lifecycle hook must not time out before the controller has made its decision."""
-    # The controller sends a heartbeat each minute. After a failed run, the next run begins after 1.5 function timeouts.
+    # The controller sends the hook a heartbeat each minute, but a failed run delays the next run by 1.5 function
+    # timeouts. The minimum leaves time for two such delays.
     min_hook_timeout_s = 3 * settings.function_timeout_s + 60
     for key in ("launch_hook_timeout_s", "terminate_hook_timeout_s"):
         if getattr(settings, key) < min_hook_timeout_s:
@@ -204,15 +210,14 @@ def _timeout_conflicts(settings: Settings) -> Iterator[Conflict]:
     if settings.gather_window_s + settings.formation_timeout_s >= settings.launch_hook_timeout_s:
         yield Conflict(
             "gather_window_s",
-            f"this value plus {KEY_PREFIX}formation_timeout_s ({settings.formation_timeout_s}) "
-            f"to be {below_launch_hook}",
+            f"its sum with {KEY_PREFIX}formation_timeout_s ({settings.formation_timeout_s}) to be {below_launch_hook}",
         )
 
 
 def _network_conflicts(settings: Settings) -> Iterator[Conflict]:
     if settings.vpc_id:
         for key in _explicitly_set(settings, marked(OnlyForNewVpc)):
-            yield Conflict(key, f"nothing, because the VPC {settings.vpc_id} exists and is not changed")
+            yield Conflict(key, f"nothing, because the VPC {settings.vpc_id} exists, and the stack does not change it")
     else:
         for key in _explicitly_set(settings, ("subnet_ids", "create_vpc_endpoints")):
             yield Conflict(key, f"{KEY_PREFIX}vpc_id too")
@@ -238,10 +243,11 @@ def _network_conflicts(settings: Settings) -> Iterator[Conflict]:
 
 def _dns_conflicts(settings: Settings) -> Iterator[Conflict]:
     if settings.dns_zone_id and "dns_zone_name" not in settings.model_fields_set:
-        yield Conflict("dns_zone_id", f"{KEY_PREFIX}dns_zone_name too, the name of that zone")
+        yield Conflict("dns_zone_id", f"{KEY_PREFIX}dns_zone_name to be set too, to the name of this hosted zone")
 
     name = domain(settings.cluster_name, settings.dns_zone_name)
-    # Only the name of an existing group can give an invalid label: it may be longer, and may contain dots.
+    # A label is a part of a DNS name between dots. Only an attached group's name can make a label empty or too long,
+    # because other cluster names have at most 63 characters and no dots.
     has_invalid_label = settings.attach and not all(1 <= len(label) <= _MAX_LABEL_LENGTH for label in name.split("."))
     if settings.dns_zone_name and (len(name) > _MAX_DOMAIN_LENGTH or has_invalid_label):
         yield Conflict("dns_zone_name", f"an empty string, because {name} cannot be a DNS name")
@@ -250,8 +256,11 @@ def _dns_conflicts(settings: Settings) -> Iterator[Conflict]:
 def _port_conflicts(settings: Settings) -> Iterator[Conflict]:
     if settings.etcd_client_port == settings.etcd_peer_port:
         yield Conflict("etcd_client_port", f"a port that differs from {KEY_PREFIX}etcd_peer_port")
-    if settings.metrics_port in {*range(1, _MIN_PORT), settings.etcd_client_port, settings.etcd_peer_port}:
-        yield Conflict("metrics_port", f"0, or a port from {_MIN_PORT} that is not the client port or the peer port")
+
+    is_privileged = 0 < settings.metrics_port < _MIN_PORT
+    is_taken = settings.metrics_port in {settings.etcd_client_port, settings.etcd_peer_port}
+    if is_privileged or is_taken:
+        yield Conflict("metrics_port", f"0, or a port of at least {_MIN_PORT} other than the client and peer ports")
     if settings.metrics_port and "listen-metrics-urls" in settings.etcd_flag_values:
         yield Conflict("metrics_port", f"0, because {KEY_PREFIX}etcd_flags has --listen-metrics-urls")
 
@@ -279,7 +288,7 @@ def _release_conflicts(settings: Settings) -> Iterator[Conflict]:
         )
 
     major, minor, patch = release(version)
-    # SERVES_BOTH_SINCE has the first patch releases of 3.4 and 3.5. Later minor versions can do it from the start.
+    # etcd 3.4 and 3.5 serve http and https on one port only since a certain patch release. Later versions always do.
     serves_both_schemes = (major, minor) >= (3, 4) and patch >= SERVES_BOTH_SINCE.get((major, minor), 0)
     if settings.tls_transition and not serves_both_schemes:
         yield Conflict(
@@ -298,10 +307,10 @@ def _flag_conflicts(settings: Settings) -> Iterator[Conflict]:
     """Refuse flags that the stack controls, flags that this etcd version lacks, and values that etcd refuses."""
     unreserved_flags = dict(settings.etcd_flag_values)
     for flag in settings.etcd_flag_values:
-        for pattern, key in _RESERVED_FLAGS.items():
+        for pattern, setting_to_use in _RESERVED_FLAGS.items():
             if re.fullmatch(pattern, flag):
                 del unreserved_flags[flag]
-                remedy = f"{KEY_PREFIX}{key} in place of --{flag}" if key else f"nothing for --{flag}"
+                remedy = f"{KEY_PREFIX}{setting_to_use} in place of --{flag}" if setting_to_use else f"no --{flag}"
                 yield Conflict("etcd_flags", f"{remedy}, because the stack controls this flag")
 
     major, minor, _ = release(settings.etcd_version)
@@ -332,9 +341,10 @@ def _operating_system_conflicts(settings: Settings) -> Iterator[Conflict]:
 
 def _data_volume_conflicts(settings: Settings) -> Iterator[Conflict]:
     size_key = data_volume_setting(settings)
-    if size_key and getattr(settings, size_key) < min_volume_gib(settings):
-        databases = f"two databases of {KEY_PREFIX}quota_mib={settings.quota_mib}"
-        yield Conflict(size_key, f"at least {needed_volume_gib(settings)}, to have room for {databases}")
+    if size_key and getattr(settings, size_key) < min_accepted_volume_gib(settings):
+        # The message recommends the safe size, which is a little above the size that is accepted.
+        databases = f"two copies of a full database ({KEY_PREFIX}quota_mib={settings.quota_mib})"
+        yield Conflict(size_key, f"at least {min_safe_volume_gib(settings)}, to have room for {databases}")
 
     kind = settings.data_volume
     if kind == "ebs":
@@ -384,8 +394,8 @@ def _backup_conflicts(settings: Settings) -> Iterator[Conflict]:
     if not settings.backup_interval_min:
         for key in marked(NeedsBackups):
             if value := getattr(settings, key):
-                disabled = "false" if value is True else "nothing"
-                yield Conflict(key, f"{disabled}, because {KEY_PREFIX}backup_interval_min is 0")
+                expected_value = "false" if value is True else "nothing"
+                yield Conflict(key, f"{expected_value}, because {KEY_PREFIX}backup_interval_min is 0")
         return
 
     if settings.restore_lost_cluster and settings.data_volume_on_termination == "keep":
@@ -395,9 +405,9 @@ def _backup_conflicts(settings: Settings) -> Iterator[Conflict]:
     version = settings.etcd_version
     major, minor, patch = release(version)
     is_already_refused = version in LOSE_WRITES or not _is_tested(version)  # by _release_conflicts
-    # Other minor versions cannot restore at all, so their default is higher than any patch release.
-    min_restorable_patch = RESTORABLE_SINCE.get((major, minor), 1000)
-    if not is_already_refused and patch < min_restorable_patch:
+    unreachable_patch = 1000  # for a minor version in which no release restores safely
+    restores_safely = patch >= RESTORABLE_SINCE.get((major, minor), unreachable_patch)
+    if not restores_safely and not is_already_refused:
         yield Conflict(
             "backup_interval_min",
             (
@@ -416,7 +426,7 @@ def _maintenance_conflicts(settings: Settings) -> Iterator[Conflict]:
         return
 
     working_hours = Hours.parse(settings.working_hours)
-    if not working_hours.contain(Window.parse(settings.maintenance_window)):
+    if not working_hours.leave_time_for(Window.parse(settings.maintenance_window)):
         yield Conflict(
             "maintenance_window",
             f"a time within {KEY_PREFIX}working_hours, because a stopped cluster is not patched. Use the same time "
@@ -426,18 +436,24 @@ def _maintenance_conflicts(settings: Settings) -> Iterator[Conflict]:
 
 def _backup_copy_conflicts(settings: Settings) -> Iterator[Conflict]:
     if settings.backup_copy and settings.backup_bucket:
-        yield Conflict("backup_copy", f"nothing, because the stack does not change {KEY_PREFIX}backup_bucket")
+        yield Conflict(
+            "backup_copy",
+            f"nothing, because the stack does not set up replication for an existing {KEY_PREFIX}backup_bucket",
+        )
 
     needs_key = settings.backup_copy and settings.kms_key
     both_settings = f"{KEY_PREFIX}backup_copy and {KEY_PREFIX}kms_key"
     if needs_key and not settings.backup_copy_kms_key:
-        yield Conflict("backup_copy_kms_key", f"the copy's KMS key, because {both_settings} are set")
+        yield Conflict(
+            "backup_copy_kms_key", f"the KMS key that encrypts the copied snapshots, because {both_settings} are set"
+        )
     if settings.backup_copy_kms_key and not needs_key:
-        yield Conflict("backup_copy_kms_key", f"nothing without both {both_settings}")
+        yield Conflict("backup_copy_kms_key", f"nothing, unless both {both_settings} are set")
 
 
 def _tag_conflicts(settings: Settings) -> Iterator[Conflict]:
-    has_repeated_key = len(settings.tag_values) < len(settings.tags.split(","))
+    distinct_key_count = len(settings.tag_values)
+    has_repeated_key = distinct_key_count < len(settings.tags.split(","))
     if settings.tags and has_repeated_key:
         yield Conflict("tags", "each key once")
     if len(settings.tag_values) > _MAX_TAGS:
@@ -449,7 +465,7 @@ def _tag_conflicts(settings: Settings) -> Iterator[Conflict]:
                 "tags", f"keys of up to {_MAX_TAG_KEY_LENGTH} characters, values of up to {_MAX_TAG_VALUE_LENGTH}"
             )
         if not key or key in {"Name", "etcd-aws-cluster"} or key.lower().startswith("aws:"):
-            yield Conflict("tags", f"no key {key!r}, because AWS or the stack controls it")
+            yield Conflict("tags", f"no tag with the key {key!r}, because AWS or the stack reserves that key")
 
 
 def _auth_conflicts(settings: Settings) -> Iterator[Conflict]:
@@ -473,19 +489,20 @@ def _certificate_conflicts(settings: Settings) -> Iterator[Conflict]:
 
 
 def _own_pki_conflicts(settings: Settings) -> Iterator[Conflict]:
-    """With ``pki=own``, the user provides the controller's certificate, and the hosts must not be able to read it."""
+    """Check the settings for ``pki=own``, with which the user provides all certificates."""
     if settings.client_roles:
         yield Conflict("client_roles", f"nothing, because with {KEY_PREFIX}pki=own the stack issues no certificates")
     if settings.etcd_client_scheme == "https" and not settings.controller_tls_source:
         valid_sources = expected(Settings.model_fields["controller_tls_source"]).removesuffix(", or empty")
         yield Conflict("controller_tls_source", valid_sources)
 
-    # The hosts' IAM policy has a wildcard for each placeholder. It must not cover the controller's secrets.
+    # The hosts' IAM policy allows reading host_tls_source, with a wildcard in place of each placeholder. That pattern
+    # must not match the controller's secrets.
     readable_by_hosts = settings.host_tls_source.replace("{instance_id}", "*").replace("{private_ip}", "*")
     for key in ("controller_tls_source", "etcd_user_secret_arn"):
         if "*" in readable_by_hosts and fnmatchcase(getattr(settings, key), readable_by_hosts):
             yield Conflict(
                 key,
-                "a name that hosts may not read; they may read everything that matches "
+                "a name that hosts may not read. Rename it, because hosts may read every name that matches "
                 f"{KEY_PREFIX}host_tls_source={settings.host_tls_source}",
             )

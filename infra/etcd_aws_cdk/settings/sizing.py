@@ -33,16 +33,17 @@ def usable_mib(volume_gib: int) -> int:
     return int(volume_gib * 1024 * _USABLE_SHARE) - _JOURNAL_MIB
 
 
-def needed_volume_gib(settings: Settings) -> int:
+def min_safe_volume_gib(settings: Settings) -> int:
     """Return the smallest volume that has room for etcd's files and for the file system's overhead."""
     needed_mib = _reserved_mib(settings) + _MIN_LOG_MIB + _JOURNAL_MIB
     return math.ceil(needed_mib / _USABLE_SHARE / 1024)
 
 
-def min_volume_gib(settings: Settings) -> int:
-    """Return the smallest volume that is accepted.
+def min_accepted_volume_gib(settings: Settings) -> int:
+    """Return the smallest volume size that validation accepts.
 
-    This ignores the file system's overhead, so that stacks that are already deployed stay valid.
+    Unlike ``min_safe_volume_gib``, this ignores the file system's overhead. A stricter limit would refuse the settings
+    of stacks that are already deployed.
     """
     return math.ceil((_reserved_mib(settings) + _MIN_LOG_MIB) / 1024)
 
@@ -50,12 +51,12 @@ def min_volume_gib(settings: Settings) -> int:
 def volume_warning(settings: Settings) -> str | None:
     """Return a warning if the volume is accepted, but is too small after the file system's overhead."""
     key = data_volume_setting(settings)
-    if not key or getattr(settings, key) >= needed_volume_gib(settings):
+    if not key or getattr(settings, key) >= min_safe_volume_gib(settings):
         return None
     return (
-        f"{KEY_PREFIX}{key}={getattr(settings, key)} leaves too little space for two databases of "
-        f"{KEY_PREFIX}quota_mib={settings.quota_mib} and etcd's log, because the file system needs space too. "
-        f"Defragmenting a full database can fill the volume. Set it to at least {needed_volume_gib(settings)}."
+        f"{KEY_PREFIX}{key}={getattr(settings, key)} leaves too little space for etcd's log and two copies of "
+        f"a full database ({KEY_PREFIX}quota_mib={settings.quota_mib}). Defragmentation copies the database, "
+        f"so it could fill the volume. Set {KEY_PREFIX}{key} to at least {min_safe_volume_gib(settings)}."
     )
 
 
@@ -65,10 +66,10 @@ def retention_warning(settings: Settings) -> str | None:
     if hours <= _MAX_RETENTION_HOURS:
         return None
     return (
-        f"{KEY_PREFIX}compaction_retention_hours={hours}: etcd first compacts when the leader's process has run for "
-        "that long. If deployments or the maintenance window replace the members more often, it never compacts, and "
-        f"the database fills up. Set at most {_MAX_RETENTION_HOURS}, and use {KEY_PREFIX}continuous_backup for a "
-        "longer history (docs/capacity.md)."
+        f"{KEY_PREFIX}compaction_retention_hours={hours}: etcd compacts only after its leader has run for "
+        "that many hours. If deployments or the maintenance window replace the members sooner, etcd never "
+        f"compacts, and the database fills up. Set at most {_MAX_RETENTION_HOURS}, and use "
+        f"{KEY_PREFIX}continuous_backup for a longer history (docs/capacity.md)."
     )
 
 
@@ -77,7 +78,10 @@ def snapshot_count(settings: Settings) -> int:
 
     That flag is the number of write-ahead log entries after which etcd may discard old ones. It is not about backups.
     """
-    return min(_MAX_ENTRIES, _entries_that_fit(settings) or _MAX_ENTRIES)
+    max_count = _entries_that_fit(settings)
+    if max_count is None:  # the volume's size is unknown
+        return _MAX_ENTRIES
+    return min(max_count, _MAX_ENTRIES)
 
 
 def log_warning(settings: Settings) -> str | None:
@@ -87,24 +91,27 @@ def log_warning(settings: Settings) -> str | None:
     if not count or not max_count or count <= max_count:
         return None
     return (
-        f"{KEY_PREFIX}etcd_flags has --snapshot-count={count}, but only {max_count} requests of the largest size "
-        f"fit into {KEY_PREFIX}{data_volume_setting(settings)}. "
-        "Large writes can fill the volumes of all members at once."
+        f"{KEY_PREFIX}etcd_flags has --snapshot-count={count}, so etcd keeps that many requests in its "
+        f"write-ahead log. But the volume ({KEY_PREFIX}{data_volume_setting(settings)}) has room for only "
+        f"{max_count} requests of the maximum size, so large writes can fill the volumes of all members at "
+        "once. Lower the count, or enlarge the volume."
     )
 
 
 def _entries_that_fit(settings: Settings) -> int | None:
     """Return how many log entries of the maximum size fit the volume, or None if its size is unknown."""
     key = data_volume_setting(settings)
-    if key is None:  # an attached group, or an instance store
-        return None  # no limit is needed for an instance store: the smallest has 59 GB
+    if key is None:
+        # Either the group is attached, or the volume is an instance store, which is large enough (at least 59 GB).
+        return None
 
     free_mib = usable_mib(getattr(settings, key)) - _reserved_mib(settings)
-    # A volume that is too small gets a warning instead. An even shorter log would not help, and would make etcd slow.
+    # The log gets its minimum size even on a volume that is too small, because a shorter log would make etcd slow.
+    # volume_warning reports such a volume.
     log_mib = max(free_mib, _MIN_LOG_MIB)
-    room_mib = log_mib - _SPARE_LOG_MIB
+    entries_mib = log_mib - _SPARE_LOG_MIB  # the log's files are partly empty
     request_bytes = whole_number(settings.etcd_flag_values.get("max-request-bytes", "")) or _MAX_REQUEST_BYTES
-    return max(1, room_mib * _MIB // request_bytes)
+    return max(1, entries_mib * _MIB // request_bytes)
 
 
 def _reserved_mib(settings: Settings) -> int:

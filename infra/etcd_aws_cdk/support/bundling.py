@@ -38,8 +38,9 @@ class AgentFile(s3_assets.Asset):
         if Stack.of(scope).bundling_required:
             build_script = runpy.run_path(str(SOURCES / "bootstrap_agent" / "build.py"))
             build_script["build"](file)
-        else:  # for "cdk destroy", and for stacks that are not deployed now
-            # CDK copies each path only once, so the placeholder must not have the real file's name.
+        else:
+            # An empty file is enough for "cdk destroy", and for stacks that are not deployed now. It needs another
+            # name: CDK caches assets by path, so a stack that is deployed would otherwise get the empty file too.
             file = file.with_name("not-built.pyz")
             file.touch()
 
@@ -48,7 +49,7 @@ class AgentFile(s3_assets.Asset):
 
 
 def function_code(source: Path, lock: str, settings: Settings) -> lambda_.Code:
-    """Return a function's code: the folder ``source``, and the packages in its lock file, whose name is ``lock``.
+    """Return a function's code: the folder ``source``, plus the packages in its requirements file named ``lock``.
 
     CDK builds the code again only when the folder, the runtime or the processor has changed.
     """
@@ -74,12 +75,15 @@ class _Bundling:
 
     def try_bundle(self, output_dir: str, *_: object, **__: object) -> bool:
         """Build the code in ``output_dir``. A failure raises, because False would make CDK fall back to Docker."""
-        fill(Path(output_dir), self._source, self._lock, self._settings)
+        build_code(Path(output_dir), self._source, self._lock, self._settings)
         return True
 
 
-def fill(output: Path, source: Path, lock: str, settings: Settings) -> None:
-    """Put the code in ``source``, and the packages in its lock file ``lock``, into ``output``, and compile them."""
+def build_code(output: Path, source: Path, lock: str, settings: Settings) -> None:
+    """Build a function's code in ``output``: install its packages, copy the folder ``source``, and compile both.
+
+    ``lock`` is the name of the requirements file in ``source``.
+    """
     options = (*_pip_options(settings), f"--requirement={source / lock}", f"--target={output}")
     _run([sys.executable, "-m", "pip", "install", *options])
     shutil.copytree(source, output, dirs_exist_ok=True, ignore=shutil.ignore_patterns("requirements*", *_CACHES))
@@ -101,11 +105,11 @@ def compile_for(runtime: str, folder: Path) -> bool:
     if python is None:
         sys.stderr.write(
             f"{runtime} is not installed here, so the functions' code is not compiled and their cold starts take "
-            f"longer. `uv python install {runtime.removeprefix('python')}` installs it for the next release.\n"
+            f"longer. `uv python install {runtime.removeprefix('python')}` installs it for later builds.\n"
         )
         return False
 
-    # Tracebacks then show the paths in Lambda.
+    # Record /var/task, Lambda's folder for the code, in place of the local folder, so that tracebacks are right.
     path_options = ("-s", str(folder), "-p", "/var/task")
     # The deployed files do not change, so Python need not compare them with their sources.
     cache_options = ("--invalidation-mode", "unchecked-hash")

@@ -18,10 +18,10 @@ _LOG_ACTIONS = [
 
 
 def encrypt(construct: Construct, settings: Settings, key_property: str = "kms_key_id") -> None:
-    """Encrypt a secret, a log group or a topic with the key. CloudFormation does that without replacing the resource.
+    """Encrypt a secret, a log group or a topic with ``etcd:kms_key``, if that is set. The resource is not replaced.
 
-    This sets the property directly. With CDK's own argument, CDK would add roles to the key's policy, which the stack
-    does not own.
+    This sets the CloudFormation property directly. If the key were passed to the construct, CDK would try to add roles
+    to the key's policy, which the stack does not own.
     """
     resource = construct.node.default_child
     if settings.kms_key and isinstance(resource, CfnResource):
@@ -29,7 +29,7 @@ def encrypt(construct: Construct, settings: Settings, key_property: str = "kms_k
 
 
 def key_statement(settings: Settings, *, writes: bool = False) -> iam.PolicyStatement:
-    """Return the statement that allows using the key, but only through S3 and Secrets Manager."""
+    """Return the statement that allows using ``etcd:kms_key``, but only through S3 and Secrets Manager."""
     actions = ["kms:Decrypt"]
     if writes:
         actions.append("kms:GenerateDataKey")
@@ -41,13 +41,13 @@ def key_statement(settings: Settings, *, writes: bool = False) -> iam.PolicyStat
 
 
 def allow_key(role: iam.IRole, settings: Settings, *, writes: bool = False) -> None:
-    """Let a role use the key for the objects and secrets to which it has access."""
+    """Let a role decrypt S3 objects and secrets with ``etcd:kms_key``, if set. With ``writes``, it may encrypt too."""
     if settings.kms_key:
         role.add_to_principal_policy(key_statement(settings, writes=writes))
 
 
 def allow_key_for_logs(role: iam.IRole, settings: Settings) -> None:
-    """Let a role use the key for the logs that it may write or read.
+    """Let a role use ``etcd:kms_key``, if that is set, for the logs that it may write or read.
 
     https://docs.aws.amazon.com/AmazonCloudWatch/latest/logs/encrypt-log-data-kms.html#cmk-permissions-readwrite
     """

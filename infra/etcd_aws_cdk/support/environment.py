@@ -23,7 +23,7 @@ _MAX_SNAPSHOT_DURATION_MIN = 15
 
 
 def function_environment(settings: Settings, domain: dict[str, str] | None = None) -> dict[str, str]:
-    """Return the environment of a function that calls members.
+    """Return the environment variables of a Lambda function that connects to etcd.
 
     ``SETTINGS`` and ``MORE_SETTINGS`` are JSON objects with the fields of ``FunctionSettings``. Add new keys only to
     ``MORE_SETTINGS``: a rollback briefly runs old code with this environment, and releases up to 0.3.0 fail on an
@@ -45,6 +45,7 @@ def function_environment(settings: Settings, domain: dict[str, str] | None = Non
         "ca_generations": settings.ca_generations if settings.has_signer else (),
         "tls_source": settings.controller_tls_source if settings.uses_tls else "",
         "backup_function": backup_function,
+        # An attached group's hosts can be given access to snapshots only if their IAM role is known.
         "hosts_can_restore": not settings.attach or bool(settings.members_role_name),
         "run_overdue_s": MISSED_RUNS * function_timeout_min * 60,
         "backup_overdue_s": MISSED_BACKUPS * settings.backup_interval_min * 60,
@@ -68,10 +69,10 @@ def function_environment(settings: Settings, domain: dict[str, str] | None = Non
 
 def _policy(settings: Settings) -> dict[str, Any]:
     """Return the fields of the controller's ``Policy``."""
-    # A lost cluster is restored automatically if its newest snapshot was at most this old at the loss. 0: never.
-    oldest_recovery_s = 0
+    # A lost cluster is restored automatically only if its newest snapshot was at most this old when it was lost.
+    max_snapshot_age_s = 0  # 0 disables the automatic restore
     if settings.restore_lost_cluster:
-        oldest_recovery_s = (settings.backup_interval_min + _MAX_SNAPSHOT_DURATION_MIN) * 60
+        max_snapshot_age_s = (settings.backup_interval_min + _MAX_SNAPSHOT_DURATION_MIN) * 60
 
     return {
         "gather_window_s": settings.gather_window_s,
@@ -85,5 +86,5 @@ def _policy(settings: Settings) -> dict[str, Any]:
         "peer_port": settings.etcd_peer_port,
         "has_backups": settings.backup_interval_min > 0,
         "longest_hook_s": settings.longest_terminate_hook_s,
-        "oldest_recovery_s": oldest_recovery_s,
+        "oldest_recovery_s": max_snapshot_age_s,
     }

@@ -9,9 +9,10 @@ _SHORT_TIMEOUTS = Config(connect_timeout=2, read_timeout=5, retries={"total_max_
 
 
 def memory_limit_notice(session: Session, stack_name: str) -> str | None:
-    """Return the remedy for Lambda's memory limit if the stack is new or its creation has failed. This only reads.
+    """Return advice on Lambda's memory limit if this is the stack's first deployment, or a retry of it.
 
-    No API returns that limit, and Lambda's refusal of the first function does not name our setting.
+    The advice is given in advance, because no API returns an account's limit, and Lambda's error does not name the
+    setting to change.
     """
     try:
         cloudformation = session.client("cloudformation", config=_SHORT_TIMEOUTS)
@@ -24,12 +25,12 @@ def memory_limit_notice(session: Session, stack_name: str) -> str | None:
         return None
     return (
         f"If the first deployment of {stack_name} fails because of MemorySize, as it can in a new account, "
-        "set etcd:function_memory_mib to the limit in that message."
+        "set etcd:function_memory_mib to the limit that the error names."
     )
 
 
 def protected_failed_creation(session: Session, stack_name: str, account: str) -> str | None:
-    """Return the remedy if the stack's creation has failed and the stack is protected. This only reads.
+    """Return instructions if termination protection keeps CDK from retrying a stack whose creation has failed.
 
     The CDK CLI enables termination protection before it creates the resources. After a failure, the next ``cdk deploy``
     deletes the stack without disabling the protection, and CloudFormation refuses that:

@@ -38,7 +38,8 @@ def make_log_group(
 
 def make_function(scope: Construct, settings: Settings, **properties: Any) -> lambda_.Function:
     """Create a function with its log group and its role. ``properties`` are passed to ``aws_lambda.Function``."""
-    log_group = make_log_group(scope, settings, retain=properties["handler"] in _AUDITED)
+    is_audit_log = properties["handler"] in _AUDITED  # such a log outlives the stack
+    log_group = make_log_group(scope, settings, retain=is_audit_log)
     properties.setdefault("memory_size", settings.memory_mib)
     function = lambda_.Function(
         scope,
@@ -53,7 +54,11 @@ def make_function(scope: Construct, settings: Settings, **properties: Any) -> la
     allow_key_for_logs(role, settings)
     if "vpc" in properties:
         for policy in ("AWSLambdaBasicExecutionRole", "AWSLambdaVPCAccessExecutionRole"):
-            acknowledge(role, _MANAGED_POLICY_FINDING.format(policy), "AWS keeps this policy up to date.")
+            acknowledge(
+                role,
+                _MANAGED_POLICY_FINDING.format(policy),
+                "This managed policy is acceptable, because AWS keeps it up to date.",
+            )
     else:
         # AWS's managed policy allows writing to every log group, so a narrower grant replaces it.
         cast("iam.CfnRole", role.node.default_child).managed_policy_arns = None
@@ -61,7 +66,7 @@ def make_function(scope: Construct, settings: Settings, **properties: Any) -> la
 
     newest_runtime = get_args(Settings.model_fields["function_runtime"].annotation)[-1]
     if settings.function_runtime != newest_runtime:
-        acknowledge(function, "L1", "etcd:function_runtime selects an older runtime.")
+        acknowledge(function, "L1", "The user has chosen an older runtime with etcd:function_runtime.")
     return function
 
 
@@ -85,7 +90,7 @@ class Functions:
 
     @property
     def etcd_clients(self) -> Sequence[lambda_.Function]:
-        """The functions that call etcd, in the order of ``Handler``. With https, each needs a certificate."""
+        """The Lambda functions that connect to etcd, in the order of the enum ``Handler``."""
         return [self._etcd_clients[handler] for handler in Handler if handler in self._etcd_clients]
 
     def add(self, scope: Construct, handler: Handler, **properties: Any) -> lambda_.Function:
@@ -136,7 +141,9 @@ class Functions:
         variables.update(environment or {})
         function = self.add_in_vpc(scope, handler, environment=variables, **properties)
         self._etcd_clients[handler] = function
-        allow_key(cast("iam.IRole", function.role), self.settings, writes=handler is Handler.BACKUP)
+
+        stores_backups = handler is Handler.BACKUP  # the other functions only decrypt with the KMS key
+        allow_key(cast("iam.IRole", function.role), self.settings, writes=stores_backups)
         return function
 
 
@@ -151,9 +158,10 @@ def allow_wildcard(function: lambda_.Function, actions: list[str], resource: str
     acknowledge_wildcard(cast("Construct", function.role), resource, reason)
 
 
-def allow_parameter(function: lambda_.Function, name: str) -> None:
-    """Allow a function to write one parameter."""
-    arn = Stack.of(function).format_arn(service="ssm", resource="parameter", resource_name=name[1:])
+def allow_writing_parameter(function: lambda_.Function, name: str) -> None:
+    """Allow a function to write one SSM parameter, whose name begins with a slash."""
+    path = name[1:]  # format_arn adds the slash itself
+    arn = Stack.of(function).format_arn(service="ssm", resource="parameter", resource_name=path)
     function.add_to_role_policy(iam.PolicyStatement(actions=["ssm:PutParameter"], resources=[arn]))
 
 
@@ -162,7 +170,6 @@ def allow_parameters(function: lambda_.Function, actions: list[str], cluster_nam
 
     To allow only some of them, add a path to ``cluster_name``, as in ``orders/generations``.
     """
-    parameters = Stack.of(function).format_arn(
-        service="ssm", resource="parameter", resource_name=f"{parameter_prefix(cluster_name)[1:]}/*"
-    )
-    allow_wildcard(function, actions, parameters, "The parameters of this one cluster.")
+    path = parameter_prefix(cluster_name)[1:]  # without the leading slash, which format_arn adds itself
+    parameters = Stack.of(function).format_arn(service="ssm", resource="parameter", resource_name=f"{path}/*")
+    allow_wildcard(function, actions, parameters, "The wildcard covers only this cluster's parameters.")

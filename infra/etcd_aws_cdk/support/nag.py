@@ -9,7 +9,7 @@ _WILDCARD_RULE = "IAM5"
 
 
 def acknowledge(construct: IConstruct, rule: str, reason: str) -> None:
-    """Accept one finding, such as ``AS3``. Any other finding still fails the synthesis."""
+    """Suppress one cdk-nag rule, such as ``AS3``, for one construct. Other findings still fail the synthesis."""
     owner = construct
     if rule.startswith(_WILDCARD_RULE):  # cdk-nag reports a role's wildcards on its policy
         owner = construct.node.try_find_child("DefaultPolicy") or construct
@@ -21,7 +21,7 @@ def acknowledge(construct: IConstruct, rule: str, reason: str) -> None:
 
 
 def acknowledge_wildcard(role: IConstruct, resource: str, reason: str) -> None:
-    """Accept a resource ARN with a wildcard in a role's policy. The ARN may contain CDK tokens."""
+    """Suppress cdk-nag's finding for one wildcard ARN in a role's policy. The ARN may contain CDK tokens."""
     resolved = cdk.Stack.of(role).resolve(resource)
     # An ARN with tokens resolves to {"Fn::Join": [separator, parts]}.
     parts = [resolved] if isinstance(resolved, str) else resolved["Fn::Join"][1]

@@ -35,6 +35,7 @@ def render_user_data(settings: Settings, *, architecture: str, unknown: DeployTi
     files = host_files(settings, architecture=architecture)
     text = render_ignition(files) if settings.operating_system == "flatcar" else render_cloud_config(files)
 
+    # The real values are not known yet, so measure the user data with the longest values that are possible.
     size = len(_MAX_LENGTH_VALUES.fill_in(text).encode())
     if size > MAX_BYTES:
         expected = f"shorter flags, because the user data has {size} bytes, and EC2 allows only 16 KiB"

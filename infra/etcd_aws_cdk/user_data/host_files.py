@@ -49,7 +49,10 @@ class DeployTimeValues:
     etcd_copy: str = ""
 
     def fill_in(self, text: str) -> str:
-        """Replace the placeholders in rendered user data. They consist of characters that no format escapes."""
+        """Replace the placeholders in rendered user data with these values.
+
+        Plain replacement is safe, because neither placeholders nor values have characters that need escaping.
+        """
         for field in dataclasses.fields(self):
             text = text.replace(_placeholder(field.name), getattr(self, field.name))
         return text
@@ -97,7 +100,7 @@ def etcd_sha256(settings: Settings, architecture: str) -> str:
 
 
 def host_files(settings: Settings, *, architecture: str) -> tuple[HostFile, ...]:
-    """Return the files for a processor, with placeholders for the values of :class:`DeployTimeValues`."""
+    """Return the files that user data writes on an instance, with placeholders for :class:`DeployTimeValues`."""
     library, programs = _directories(settings)
     extra_wants = " docker.service" if _runs_in_container(settings) else ""  # for the units' Wants= and After=
     data_volume_gib = settings.data_volume_gib if settings.data_volume == "ebs" else 0  # 0: a disk of any size
@@ -109,7 +112,7 @@ def host_files(settings: Settings, *, architecture: str) -> tuple[HostFile, ...]
         "wants": extra_wants,
         # First the agent may restore a snapshot. Then etcd waits for a quorum, or until the member has caught up.
         "start_timeout_s": _RESTORE_TIMEOUT_S + max(settings.formation_timeout_s, settings.join_timeout_s),
-        "kind": settings.data_volume,
+        "kind": settings.data_volume,  # "kind" and "gib" tell data-volume.sh which disk to look for
         "gib": data_volume_gib,
     }
 
@@ -136,8 +139,9 @@ def host_files(settings: Settings, *, architecture: str) -> tuple[HostFile, ...]
             unit("etcd-data-volume.service"),
             unit("var-lib-etcd.mount"),
         ]
-    # These units renew the certificates. They are not needed if the machine image provides the certificates.
-    if settings.has_signer or (settings.uses_tls and settings.host_tls_source):
+    # Certificates that are part of the machine image are not renewed.
+    renews_certificates = settings.has_signer or (settings.uses_tls and settings.host_tls_source)
+    if renews_certificates:
         files += [unit("etcd-certificates.service"), unit("etcd-certificates.timer", is_started=True)]
     if settings.member_logs:
         files += [
@@ -244,8 +248,8 @@ def _runs_in_container(settings: Settings) -> bool:
 
 
 def _directories(settings: Settings) -> tuple[str, str]:
-    """Return the directories of this project's files and of etcd's programs. Flatcar's /usr is read-only."""
-    if settings.operating_system == "flatcar":
+    """Return two directories on the instance: for this project's files, and for etcd's binaries."""
+    if settings.operating_system == "flatcar":  # its /usr is read-only
         return "/opt/etcd-aws-cluster", "/opt/bin"
     return "/usr/local/lib/etcd-aws-cluster", "/usr/local/bin"
 

@@ -69,7 +69,7 @@ def test_each_setting_accepts_null_and_its_own_unit(name, field):
 )
 def test_hours_are_read_as_people_write_them(typed, begin, end, zone):
     hours = Hours.parse(read_settings({"etcd:working_hours": typed}).working_hours)
-    assert (hours.begin, hours.end, hours.time_zone) == (begin, end, zone)
+    assert (hours.start_cron, hours.stop_cron, hours.time_zone) == (begin, end, zone)
 
 
 @pytest.mark.parametrize(

@@ -39,7 +39,7 @@ def test_etcd_3_6_never_gets_a_flag_under_both_its_old_and_its_new_name() -> Non
     old = {"experimental-compact-hash-check-time": "3m"}
     assert with_hash_check(old, (3, 6, 17)) == {**old, "feature-gates": "CompactHashCheck=true"}
     (problem,) = flag_problems({**old, "compact-hash-check-time": "3m"}, (3, 6))
-    assert problem.startswith("only --compact-hash-check-time and not --experimental-")
+    assert problem.startswith("--compact-hash-check-time without --experimental-")
 
 
 def test_the_first_safe_patch_release_is_safe_and_the_one_before_is_not() -> None:
