@@ -80,6 +80,9 @@ def take_diverged(
             "the members have different data, and it is unknown whose data is correct (see the alarm Corrupt)"
         )
 
+    if not divergence.suspect:  # for example, because the member with the incorrect data does not respond
+        raise SnapshotError("etcd reports corruption, but no responding member has incorrect data to store")
+
     # The incorrect data comes first: on a faulty disk it may fail in every attempt, and each attempt would otherwise
     # store the correct data again.
     member_by_hash = {status.data_hash: status for status in divergence.suspect}

@@ -129,6 +129,13 @@ def test_corruption_is_repaired_only_with_a_verified_snapshot_of_the_right_data(
     assert (final.key, final.version, final.skipped) == ("k", "v", "a check")
 
 
+def test_the_repair_snapshot_fails_with_a_reason_if_no_member_has_incorrect_data():
+    etcd = Etcd(*"aaa")
+    divergence = Divergence(correct=list(etcd.statuses.values()), suspect=[])
+    with pytest.raises(SnapshotError, match="no responding member has incorrect data"):
+        take_diverged(SAVING, divergence, Mock(), etcd.take)
+
+
 def test_no_changes_are_stored_while_the_members_data_differ():
     etcd, buckets = Etcd(*"aab"), Mock()
     etcd.arm_alarm("", EtcdAlarm(MemberId(0), "CORRUPT"))
