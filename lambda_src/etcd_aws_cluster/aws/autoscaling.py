@@ -232,8 +232,8 @@ class AutoScalingInstanceGroup:
         }
         broken = [name for transition, name in self._hook_names.items() if (name, transition.value) not in intact]
         if broken:
-            names = " and ".join(broken)
-            raise AwsError(f"{self._name}: the lifecycle hook {names} is missing, or its default result is not ABANDON")
+            names = ", ".join(broken)
+            raise AwsError(f"{self._name}: a lifecycle hook is missing, or its default result is not ABANDON: {names}")
 
     def _cancel_failing_refresh(self, failed_instance: InstanceId) -> None:
         """After an instance has failed to join, cancel the instance refresh unless its launch template works.

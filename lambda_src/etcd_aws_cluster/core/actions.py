@@ -150,7 +150,7 @@ class Reason(StrEnum):
     GATHER_WINDOW_OVER = "a majority of the instances is ready, and the wait for the others has timed out"
     FORMED = "a majority of the initial members is healthy"
     GENERATION_OVER = "the instance belongs to the previous cluster, which has been shut down"
-    FORMATION_FAILED = "the cluster did not form in time"
+    FORMATION_FAILED = "the cluster did not form in time, or too few of its instances are alive"
     PREDECESSOR_DELETED = "the record was left behind by a deleted Auto Scaling group with the same name"
     STALE_WRITE = "a delayed write has overwritten the record with outdated data"
     MEMBERS_CHANGED = "the member list has changed"

@@ -37,10 +37,10 @@ def test_unchanged_hooks_pass_the_check_and_other_hooks_are_ignored() -> None:
 @pytest.mark.parametrize(
     ("hooks", "named"),
     [
-        (BOTH[:1], "hook etcd-terminate is missing"),
-        ([], "hook etcd-launch and etcd-terminate is missing"),
-        ([BOTH[0], {**BOTH[1], "DefaultResult": "CONTINUE"}], "hook etcd-terminate is missing"),
-        ([{**BOTH[0], "LifecycleTransition": BOTH[1]["LifecycleTransition"]}, BOTH[1]], "hook etcd-launch is missing"),
+        (BOTH[:1], "hook is missing.*: etcd-terminate$"),
+        ([], "hook is missing.*: etcd-launch, etcd-terminate$"),
+        ([BOTH[0], {**BOTH[1], "DefaultResult": "CONTINUE"}], "not ABANDON: etcd-terminate$"),
+        ([{**BOTH[0], "LifecycleTransition": BOTH[1]["LifecycleTransition"]}, BOTH[1]], "missing.*: etcd-launch$"),
     ],
 )
 def test_the_error_names_a_missing_or_changed_hook(hooks: list[dict[str, Any]], named: str) -> None:

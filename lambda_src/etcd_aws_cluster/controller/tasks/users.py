@@ -239,7 +239,11 @@ def _make_call(api: UserApi, call: Call, password: str) -> None:
 
 
 def _describe_failure(call: Call, error: ClusterError) -> str:
-    return f"{call.step.name} failed for the etcd user {call.user or call.role}: {error}"
+    if call.user:
+        return f"{call.step.name} failed for the etcd user {call.user}: {error}"
+    if call.role:
+        return f"{call.step.name} failed for the etcd role {call.role}: {error}"
+    return f"{call.step.name} failed: {error}"
 
 
 def _users_to_take_over(view: View) -> Collection[str]:
