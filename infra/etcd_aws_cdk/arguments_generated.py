@@ -208,7 +208,7 @@ class Arguments(TypedDict, total=False):
     etcd_flags: str | Sequence[str]
     """More flags for etcd, separated by spaces.
 
-    Expected: flags with values such as --heartbeat-interval=200 --election-timeout=2000, or empty.
+    Expected: flags with values, such as --heartbeat-interval=200 --election-timeout=2000, or empty.
     """
 
     auth: bool | str
@@ -269,7 +269,7 @@ class Arguments(TypedDict, total=False):
     ca_trusted: str | Sequence[str]
     """Generations of the CA that are trusted. Empty: only `ca_signing`.
 
-    Expected: up to three generations such as 1,2, or empty.
+    Expected: up to three CA generations, like 1,2, or empty.
     """
 
     controller_tls_source: str | ISecret
@@ -306,7 +306,7 @@ class Arguments(TypedDict, total=False):
     vpc_cidr: str
     """Address range of the new VPC.
 
-    Default: 10.0.0.0/16. Expected: an IPv4 network without host bits such as 10.0.0.0/16, prefix /16 to /24.
+    Default: 10.0.0.0/16. Expected: an IPv4 network address with prefix /16 to /24, such as 10.0.0.0/16.
     """
 
     az_count: int | str
