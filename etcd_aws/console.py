@@ -57,7 +57,7 @@ class Consent:
             CommandError: The operator typed something else, or there is no terminal. Nothing was changed.
         """
         if self.asks and ask(question) != self._cluster:
-            raise CommandError("nothing was changed, because that is not the cluster's name")
+            raise CommandError("nothing was changed, because the answer was not the cluster's name")
 
     def accept(self, action: str, remedy: str, cause: Exception | None = None) -> None:
         """Have the operator accept a possible loss of data, by typing the cluster's name or with ``--force``.

@@ -94,7 +94,7 @@ def _excluded_costs(settings: Settings) -> Iterator[str]:
     if settings.continuous_backup:
         yield "continuous backup (about $4)"
     if settings.backup_copy:
-        yield "the copy of the backups"
+        yield "the backup copy in another region or account"
     if settings.member_logs:
         yield "etcd's log"
     yield "traffic"

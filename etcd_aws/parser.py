@@ -66,7 +66,7 @@ class Parser:
 
         self._commands = _commands_by_name(groups)
         for name, command in self._commands.items():
-            # Shell completion needs argparse to know the summaries. Otherwise the help would list them twice.
+            # Only shell completion gets the summaries from argparse. The help already has them from _overview.
             listing: dict[str, Any] = {"help": command.summary} if for_completion else {}
             parser = self._subparsers.add_parser(name, formatter_class=_LAYOUT, **listing)
             parser.set_defaults(run=command.run, needs_region=command.needs_region, groups=groups)
@@ -98,7 +98,8 @@ class Parser:
             return "The command comes first, and then the cluster"
 
         similar = difflib.get_close_matches(name.lower(), self._commands, n=1)
-        if similar and self._commands[similar[0]].name in _READ_ONLY:  # a wrong guess must not change anything
+        # Suggest only read-only commands, so that following a wrong suggestion does no harm.
+        if similar and self._commands[similar[0]].name in _READ_ONLY:
             return f"Did you mean {self._commands[similar[0]].name}?"
         return "etcd-aws --help lists them all"
 
@@ -128,10 +129,10 @@ class Parser:
         parser = self._subparsers.choices[name]
         command = self._commands[name]
 
-        program: list[str] = []
+        after_separator: list[str] = []
         if PROGRAM in command.options and "--" in words:
             separator = words.index("--")
-            program = words[separator + 1 :]
+            after_separator = words[separator + 1 :]
             words = words[:separator]
 
         options: argparse.Namespace
@@ -148,8 +149,8 @@ class Parser:
                 message += f". Did you mean {suggestion}?"
             parser.error(message)
 
-        if program:
-            options.program = [*options.program, *program]
+        if after_separator:  # the program's first words may stand before --, where argparse has read them
+            options.program = [*options.program, *after_separator]
         return options
 
 

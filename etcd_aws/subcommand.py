@@ -65,12 +65,14 @@ def command(
 CLUSTER = option("cluster", help="the cluster's name")
 OUTPUT = option("-o", "--output", choices=["table", "json"], default="table", help="the format (default: table)")
 YES = option("-y", "--yes", action="store_true", help="skip the confirmation")
-PROGRAM = option("program", nargs="*", default=[], metavar="COMMAND", help="after --: a command with its arguments")
+PROGRAM = option(
+    "program", nargs="*", default=[], metavar="COMMAND", help="the command to run, with its arguments; put -- before it"
+)
 FORCE = switch("--force", "with --yes: continue even if data that is in no snapshot may be lost")
 WITHOUT_SNAPSHOT = switch("--without-snapshot", "continue without a snapshot of the data")
 AT = option(
     "--at",
     metavar="TIME",
-    help='such as "2 hours ago", 03:14, "yesterday 17:00 Europe/Berlin" or 2026-12-17T03:00, by default in UTC; '
-    "revision=18301; or a snapshot as KIND@TIME, such as manual.db@2026-12-17T03:00:07",
+    help='a time ("2 hours ago", 03:14, "yesterday 17:00 Europe/Berlin", 2026-12-17T03:00), a revision '
+    "(revision=18301) or a snapshot (manual.db@2026-12-17T03:00:07). Times are in UTC unless you add a time zone",
 )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import time
-from datetime import UTC, date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone, tzinfo
 
 from dateutil import parser, tz
 
@@ -68,7 +68,7 @@ def read_selection(when: str) -> Selection:
 
 
 def describe_selection(when: str, selection: Selection) -> list[str]:
-    """Return a line that shows how the operator's ``when`` was understood, or no line unless it is a plain time."""
+    """If the operator's ``when`` is a time, return one line that shows how it was understood. Otherwise no lines."""
     is_plain_time = "until" in selection and "key" not in selection  # not a revision, a snapshot's name, or "latest"
     if not is_plain_time:
         return []
@@ -92,7 +92,11 @@ def _read_time(text: str) -> float | None:
 
 
 def _read_clock_time(text: str) -> float | None:
-    """Return the epoch seconds of a time such as ``03:14`` or ``yesterday 17:00 Europe/Berlin``, or None if invalid."""
+    """Return the epoch seconds of a time such as ``03:14`` or ``yesterday 17:00 Europe/Berlin``, or None if invalid.
+
+    Raises:
+        CommandError: The date or the time is ambiguous, or the time zone is unknown.
+    """
     if _DAY_OR_MONTH_FIRST.search(text):
         raise CommandError(f"{text!r} is ambiguous: write the date as year-month-day, such as 2026-12-17")
 
@@ -136,7 +140,7 @@ def _split_zone(text: str) -> tuple[str, TimeZone]:
     match = _ZONE.search(text)
     # A match is a time zone only if it follows a time of day, and is not that time's am or pm.
     if match is None or match[0].lower() in {"am", "pm"} or not _CLOCK.search(text[: match.start()]):
-        return text, TimeZone(None, UTC)
+        return text, TimeZone(name=None, clock=UTC)
 
     zone = read_time_zone(match[0]) or _local_zone(match[0])
     if zone is None:
@@ -147,13 +151,16 @@ def _split_zone(text: str) -> tuple[str, TimeZone]:
 
 
 def _local_zone(name: str) -> TimeZone | None:
-    """Return this computer's time zone if ``name`` is ``local`` or that zone's abbreviation. Otherwise return None."""
+    """Return this computer's time zone if ``name`` is ``local`` or that zone's abbreviation. Otherwise return None.
+
+    An abbreviation such as CEST also states an offset from UTC, which is returned as ``stated_offset``.
+    """
     standard, daylight_saving = time.tzname
     seconds_west = {daylight_saving.upper(): time.altzone, standard.upper(): time.timezone}
     if name.upper() in seconds_west:
         utc_offset = timedelta(seconds=-seconds_west[name.upper()])
-        return TimeZone(None, tz.tzlocal(), stated_offset=utc_offset)
-    return TimeZone(None, tz.tzlocal()) if name.lower() == "local" else None
+        return TimeZone(name=None, clock=tz.tzlocal(), stated_offset=utc_offset)
+    return TimeZone(name=None, clock=tz.tzlocal()) if name.lower() == "local" else None
 
 
 def _in_zone(text: str, wall_time: datetime, zone: TimeZone) -> datetime:
@@ -162,7 +169,7 @@ def _in_zone(text: str, wall_time: datetime, zone: TimeZone) -> datetime:
     Raises:
         CommandError: The time is ambiguous, or does not exist, because of daylight saving time.
     """
-    if zone.stated_offset is None:
+    if zone.stated_offset is None:  # the zone was not typed as an abbreviation such as CET
         moment = wall_time.replace(tzinfo=zone.clock)
         if not tz.datetime_exists(moment) or tz.datetime_ambiguous(moment):
             raise CommandError(
@@ -171,22 +178,38 @@ def _in_zone(text: str, wall_time: datetime, zone: TimeZone) -> datetime:
             )
         return moment
 
-    # The zone was typed as an abbreviation such as CET, whose offset may not apply on that date.
-    as_stated = wall_time.replace(tzinfo=timezone(zone.stated_offset))
-    in_region = as_stated.astimezone(zone.clock)
-    on_this_computer = as_stated.astimezone()
-    # Also accept an abbreviation that this computer uses on that date. Arizona, for example, uses MST all year.
-    is_local = on_this_computer.utcoffset() == zone.stated_offset and on_this_computer.tzname() in text.upper().split()
-    offset_applies = in_region.utcoffset() == zone.stated_offset
-    if offset_applies or is_local:
-        return as_stated
+    return _at_stated_offset(text, wall_time, zone.clock, zone.stated_offset)
 
-    as_region_time = wall_time.replace(tzinfo=timezone(in_region.utcoffset() or timedelta()))
+
+def _at_stated_offset(text: str, wall_time: datetime, region: tzinfo, stated_offset: timedelta) -> datetime:
+    """Return the moment of a date and time that the operator typed with an abbreviation such as CET.
+
+    Args:
+        text: What the operator typed.
+        region: The time zone that uses the abbreviation, such as Europe/Berlin.
+        stated_offset: The abbreviation's offset from UTC.
+
+    Raises:
+        CommandError: The abbreviation does not apply on that date, such as CET in July.
+    """
+    with_stated_offset = wall_time.replace(tzinfo=timezone(stated_offset))
+    in_region = with_stated_offset.astimezone(region)
+    on_this_computer = with_stated_offset.astimezone()
+
+    region_uses_abbreviation = in_region.utcoffset() == stated_offset
+    # This computer may use an abbreviation when its region does not. Arizona, for example, uses MST all year.
+    computer_uses_abbreviation = (
+        on_this_computer.utcoffset() == stated_offset and on_this_computer.tzname() in text.upper().split()
+    )
+    if region_uses_abbreviation or computer_uses_abbreviation:
+        return with_stated_offset
+
+    with_region_offset = wall_time.replace(tzinfo=timezone(in_region.utcoffset() or timedelta()))
     season = "summer" if in_region.dst() else "winter"
     raise CommandError(
         f"{text!r} is ambiguous, because that date is in {season} time ({in_region.tzname()}). Give one of these:\n"
-        f"  {_as_choice(as_region_time)}: what the clocks in that time zone showed\n"
-        f"  {_as_choice(as_stated)}: with the offset of the abbreviation that you typed"
+        f"  {_as_choice(with_region_offset)}: what the clocks in that time zone showed\n"
+        f"  {_as_choice(with_stated_offset)}: with the offset of the abbreviation that you typed"
     )
 
 
@@ -200,7 +223,7 @@ def _read_iso(text: str) -> float | None:
     """Return the epoch seconds of an ISO 8601 time, in UTC by default. None if it is invalid, or before 1971."""
     try:
         moment = datetime.fromisoformat(text)
-        if moment.year <= _EPOCH_YEAR:
+        if moment.year <= _EPOCH_YEAR:  # its epoch seconds might be negative
             return None
         if moment.tzinfo is None:
             moment = moment.replace(tzinfo=UTC)

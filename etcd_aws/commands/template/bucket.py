@@ -60,7 +60,7 @@ class Bucket:
         except ClientError as error:
             expected_by_code = {
                 "404": f"a bucket that exists. To create it: aws s3 mb s3://{name} --region {region}",
-                "403": f"a bucket of account {account} that you may list",
+                "403": f"a bucket that you may list, and that belongs to account {account}",
             }
             expected = expected_by_code.get(error.response["Error"]["Code"], f"a bucket in {region}: {error}")
             raise self._refusal(expected) from error
@@ -80,8 +80,8 @@ class Bucket:
 
         if rule := next(filter(takes_files_away, rules), None):
             raise self._refusal(
-                f"a bucket without the lifecycle rule {rule.get('ID', '')!r}, which deletes or archives files "
-                f"in {PREFIX}. Each new instance downloads the agent from there"
+                f"a bucket that keeps the files in {PREFIX}, because each new instance downloads the agent from "
+                f"there. Change the lifecycle rule {rule.get('ID', '')!r}, which deletes or archives these files"
             )
 
     def last_template(self) -> Template:
@@ -98,6 +98,7 @@ class Bucket:
 
     def publish(self, template: bytes, files: Mapping[str, Path]) -> str:
         """Upload the files that are missing, and then the template. Return its URL, which changes with its content."""
+        # CDK names each file after a hash, so a file that is already in the bucket is up to date.
         for key, path in files.items():
             is_uploaded = self._s3.list_objects_v2(Prefix=key, MaxKeys=1, **self._bucket_arguments).get("Contents")
             if not is_uploaded:

@@ -53,9 +53,9 @@ def _changes_vpc(old: Template, new: Template) -> bool:
             if isinstance(security_group["VpcId"], str):  # an id, and not a reference
                 existing_vpcs.add(security_group["VpcId"])
 
-    creates_same_vpc = of_type(old, "AWS::EC2::VPC").keys() == of_type(new, "AWS::EC2::VPC").keys()
+    adds_or_removes_vpc = of_type(old, "AWS::EC2::VPC").keys() != of_type(new, "AWS::EC2::VPC").keys()
     uses_different_existing_vpcs = len(existing_vpcs) > 1
-    return uses_different_existing_vpcs or not creates_same_vpc
+    return uses_different_existing_vpcs or adds_or_removes_vpc
 
 
 def describe(old: Template, new: Template, changes: Sequence[Mapping[str, Any]]) -> Iterator[str]:
@@ -92,9 +92,11 @@ def _loss_warnings(resources: _ResourceNames) -> Iterator[str]:
     for (action, resource_type), names in resources.items():
         if resource_type not in _WHAT_IS_LOST or action in {"add", "change"}:
             continue
-        at_risk = [name for name in names if name != "ArchivesBucket"]  # that bucket has only etcd's public archive
+        # ArchivesBucket holds only a copy of etcd's release, which can be downloaded again.
+        at_risk = [name for name in names if name != "ArchivesBucket"]
         if at_risk:
-            yield f"CAREFUL: {action} {', '.join(at_risk)}: that is {_WHAT_IS_LOST[resource_type]}."
+            verb = action if action == "may replace" else f"will {action}"
+            yield f"CAREFUL: this update {verb} {', '.join(at_risk)}. At risk: {_WHAT_IS_LOST[resource_type]}."
 
 
 def _setting_changes(old: Template, new: Template) -> Iterator[str]:

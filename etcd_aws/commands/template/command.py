@@ -20,7 +20,7 @@ from ...subcommand import CLUSTER, command, option
         "--settings",
         type=Path,
         metavar="FILE",
-        help="the settings file; the template is written beside it (default: etcd.json, or cdk.json in a clone)",
+        help="the settings file; the template goes beside it (default: etcd.json, or cdk.json in this project's clone)",
     ),
     option(
         "--bucket",
@@ -31,14 +31,16 @@ from ...subcommand import CLUSTER, command, option
     examples=["orders", "orders --settings etcd.json --bucket my-etcd-files"],
 )
 def template(session: Session, options: Namespace) -> None:
-    settings = options.settings or Path("etcd.json")
-    if not options.settings and not settings.exists() and is_clone():  # a clone of this project uses cdk.json
-        settings = Path("cdk.json")
+    settings_path = options.settings or Path("etcd.json")
+    if not options.settings and not settings_path.exists() and is_clone():  # a clone of this project uses cdk.json
+        settings_path = Path("cdk.json")
 
     try:
         from .steps import write_template  # noqa: PLC0415 - it needs the optional packages
 
-        write_template(session, options.cluster, settings=settings, bucket=options.bucket, stack=options.stack)
+        write_template(
+            session, options.cluster, settings_path=settings_path, bucket=options.bucket, stack=options.stack
+        )
     except ModuleNotFoundError as error:
         raise CommandError(
             f"this command needs optional packages, and {error.name} is missing. Install them with this "

@@ -21,7 +21,10 @@ def of_type(template: Template, resource_type: str) -> dict[str, Any]:
 
 
 def count_resources(template: Template) -> Counter[str]:
-    """Return the number of resources by their type. A VPC endpoint counts once for each of its subnets."""
+    """Return the number of resources by their type, for the cost table.
+
+    A VPC endpoint counts once for each of its subnets, because AWS charges for its network interface in each.
+    """
     counts = Counter(resource["Type"] for resource in template["Resources"].values())
     endpoints = of_type(template, "AWS::EC2::VPCEndpoint").values()
     counts["AWS::EC2::VPCEndpoint"] = sum(len(endpoint.get("SubnetIds", ())) for endpoint in endpoints)

@@ -11,7 +11,7 @@ from botocore.exceptions import ClientError, WaiterError
 from ...errors import CommandError
 from .content import Template, existing_subnets, of_type
 
-_AT_REST = {"CREATE_COMPLETE", "UPDATE_COMPLETE", "UPDATE_ROLLBACK_COMPLETE", "IMPORT_COMPLETE"}
+_UPDATABLE = {"CREATE_COMPLETE", "UPDATE_COMPLETE", "UPDATE_ROLLBACK_COMPLETE", "IMPORT_COMPLETE"}
 _NEVER_CREATED = {"REVIEW_IN_PROGRESS", "ROLLBACK_COMPLETE", "DELETE_COMPLETE"}
 _NO_CHANGES = ("didn't contain changes", "No updates are to be performed")
 
@@ -26,7 +26,7 @@ class Deployed:
         tags: The stack's own tags.
 
     Raises:
-        CommandError: The stack exists, but is not a cluster's own stack.
+        CommandError: The stack exists, but is not dedicated to an etcd-aws cluster.
     """
 
     def __init__(self, session: boto3.session.Session, name: str) -> None:
@@ -43,7 +43,7 @@ class Deployed:
         except ClientError as error:
             if "does not exist" not in str(error):
                 raise
-            return
+            return  # there is no such stack, so the attributes stay empty
 
         self.status = stack["StackStatus"]
         self.role = stack.get("RoleARN", "")
@@ -55,15 +55,15 @@ class Deployed:
             # This project's templates are JSON, which boto3 parses, and their descriptions end with its name.
             if not isinstance(body, dict) or not body.get("Description", "").endswith("(etcd-aws-cluster)"):
                 raise CommandError(
-                    f"the stack {name} is not a cluster's own stack, "
-                    "so deploying the template would delete its resources. Choose another name with --stack"
+                    f"the stack {name} already exists, and is not dedicated to an etcd-aws cluster. Deploying the "
+                    "template would delete that stack's resources. Choose another name with --stack"
                 )
             self.template = body
 
     @property
-    def is_at_rest(self) -> bool:
-        """Whether the stack can be updated now."""
-        return self.status in _AT_REST
+    def can_be_updated(self) -> bool:
+        """Whether CloudFormation accepts an update in the stack's current status."""
+        return self.status in _UPDATABLE
 
     @property
     def creation_has_failed(self) -> bool:

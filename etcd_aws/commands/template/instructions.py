@@ -32,7 +32,7 @@ class Instructions:
         if self._deployed.status == "ROLLBACK_COMPLETE":
             yield self._cloudformation("delete-stack")
             yield self._cloudformation("wait stack-delete-complete")
-        else:  # the rollback has failed too, so something blocks the deletion
+        else:  # the rollback has failed too. Unlike delete-stack, etcd-aws destroy clears what blocks the deletion
             stack_option = [] if self._has_default_name else ["--stack", self._deployed.name]
             yield self._command("etcd-aws", "destroy", self._settings.cluster_name, *stack_option)
 
@@ -46,7 +46,10 @@ class Instructions:
         has_service_role = self._is_update and self._deployed.role
         if self._settings.maintenance_window and not has_service_role:
             options += ["--role-arn", "SERVICE_ROLE"]
-            yield "A maintenance window needs a service role. Put its ARN in place of SERVICE_ROLE below. To create it:"
+            yield (
+                "A maintenance window needs a CloudFormation service role. Replace SERVICE_ROLE below with its ARN. "
+                "To see how to create the role:"
+            )
             yield "  etcd-aws explain template.md#a-service-role"
 
         yield "Run terraform apply, or this command, which waits for the result:"

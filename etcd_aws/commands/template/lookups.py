@@ -29,6 +29,8 @@ class Lookups:
         self._settings = settings
         self._earlier_templates = earlier
         self._ec2 = session.client("ec2")
+
+        # The lookups fill these in, for the caller to read afterwards.
         self.images: dict[str, str] = {}
         self.newer_image = ""
         self.vpc_ranges: list[str] = []
@@ -51,7 +53,7 @@ class Lookups:
         earlier_images = (own_metadata(template, "Images").get(name) for template in self._earlier_templates)
         chosen = next(filter(None, earlier_images), newest)
         if not chosen:
-            expectation = f"an image id, because this region lacks the SSM parameter {name} with the default image"
+            expectation = f"an image id, because this region has no default image (the SSM parameter {name} is missing)"
             raise SettingsError(problem("ami_id", "", expectation))
 
         self.images[name] = chosen
@@ -59,7 +61,10 @@ class Lookups:
         return chosen
 
     def _zones(self, _query: Mapping[str, Any]) -> list[str]:
-        """Return the region's availability zones. The zones that earlier templates use come first."""
+        """Return the region's availability zones, starting with the zones that earlier templates use.
+
+        The stack takes its zones from the start of this list, so this order keeps its subnets where they are.
+        """
         used = []
         for template in self._earlier_templates:
             for subnet in of_type(template, "AWS::EC2::Subnet").values():
@@ -86,7 +91,7 @@ class Lookups:
         if vpc_is_parameter:
             subnet_type = "Private" if self._settings.egress == "nat" else "Isolated"
             owner = query["account"]
-            groups = [_subnet_group(SOME_SUBNET, subnet_type, f"{region}a", "unknown")]
+            groups = [_subnet_group(SOME_SUBNET, subnet_type, zone=f"{region}a", table_id="unknown")]
         else:
             vpcs = self._ec2.describe_vpcs(Filters=[{"Name": "vpc-id", "Values": [vpc_id]}])["Vpcs"]
             if not vpcs:
@@ -145,5 +150,6 @@ def _subnet_type(subnet: Mapping[str, Any], route_table: Mapping[str, Any]) -> s
 
 
 def _subnet_group(subnet_id: str, subnet_type: str, zone: str, table_id: str) -> dict[str, Any]:
+    """Describe one subnet as a subnet group, in the format of CDK's VPC lookup."""
     subnet = {"subnetId": subnet_id, "availabilityZone": zone, "routeTableId": table_id}
     return {"name": subnet_id, "type": subnet_type, "subnets": [subnet]}

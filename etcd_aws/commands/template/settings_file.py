@@ -19,7 +19,10 @@ _MAX_BYTES = 1024**2
 _CDK_FLAG_PREFIX = "@aws-cdk"
 _EXAMPLE = 'a JSON object such as {"etcd_version": "3.7", "size": 3}'
 _OTHER_FORMATS = {
-    "a tfvars or INI file": (r'"?[\w:-]+"?\s*=', 'Write each line as "name": value, between braces and with commas'),
+    "a tfvars or INI file": (
+        r'"?[\w:-]+"?\s*=',
+        'Write each setting as "name": value, separate them with commas, and put { } around the whole file',
+    ),
     "YAML": (r"---|[\w:-]+:(\s|$)", "Convert it with: yq -o=json"),
     "a list of settings without braces": (r'"[\w:-]+"\s*:', "Put { at the start of the file and } at its end"),
 }
@@ -45,8 +48,8 @@ def read_file(path: Path, cluster: str) -> SettingsFile:
     """
     try:
         context = _context(_load(path))
-        names_no_cluster = CLUSTERS_KEY not in context and context.get(f"{KEY_PREFIX}cluster_name") is None
-        if names_no_cluster:
+        lacks_cluster_name = CLUSTERS_KEY not in context and context.get(f"{KEY_PREFIX}cluster_name") is None
+        if lacks_cluster_name:
             context[f"{KEY_PREFIX}cluster_name"] = cluster
         settings = _select_cluster(clusters_from_context(context), cluster)
     except SettingsError as error:
@@ -54,8 +57,8 @@ def read_file(path: Path, cluster: str) -> SettingsFile:
         raise SettingsError("\n".join(f"{path}: {line}" for line in lines)) from error
 
     flags = {key: value for key, value in context.items() if key.startswith(_CDK_FLAG_PREFIX)}
-    warnings = [str(lookalike) for lookalike in lookalikes(context)]  # of keys that look like misspelled settings
-    return SettingsFile(settings, flags, warnings)
+    misspelling_warnings = [str(lookalike) for lookalike in lookalikes(context)]
+    return SettingsFile(settings, flags, misspelling_warnings)
 
 
 def _load(path: Path) -> object:
@@ -127,7 +130,9 @@ def _context(content: object) -> dict[str, Any]:
 
     misplaced_keys = [key for key in content if key.startswith(KEY_PREFIX) or key in Settings.model_fields]
     if misplaced_keys:
-        raise SettingsError(f'got {", ".join(misplaced_keys)} beside "context", expected all settings inside "context"')
+        raise SettingsError(
+            f'got {", ".join(misplaced_keys)} outside the "context" object, expected all settings inside it'
+        )
     return dict(content["context"])
 
 
@@ -146,7 +151,7 @@ def _select_cluster(clusters: tuple[Settings, ...], cluster: str) -> Settings:
     for key in ("subnet_ids", "create_vpc_endpoints", "attach"):
         if vpc_is_parameter and getattr(settings, key):
             expected = (
-                f"nothing, because {KEY_PREFIX}vpc_id={PARAMETER} leaves the VPC open until the deployment. "
+                f"nothing, because with {KEY_PREFIX}vpc_id={PARAMETER} the VPC is unknown until you deploy. "
                 f"Remove this setting, or set {KEY_PREFIX}vpc_id to a VPC's id"
             )
             raise SettingsError(problem(key, getattr(settings, key), expected))

@@ -26,7 +26,9 @@ from .lookups import Lookups
 from .settings_file import SettingsFile, read_file
 
 
-def write_template(session: boto3.session.Session, cluster: str, *, settings: Path, bucket: str, stack: str) -> None:
+def write_template(
+    session: boto3.session.Session, cluster: str, *, settings_path: Path, bucket: str, stack: str
+) -> None:
     """Upload a cluster's template, save it beside the settings, and print its cost, changes and next steps."""
     # Fail early if CDK is missing. It is imported much later, because importing it starts Node.
     if importlib.util.find_spec("aws_cdk") is None:
@@ -37,9 +39,9 @@ def write_template(session: boto3.session.Session, cluster: str, *, settings: Pa
         raise CommandError(f"--bucket: got {bucket!r}, expected the name of an S3 bucket, without a folder")
 
     try:
-        settings_file = read_file(settings, cluster)
+        settings_file = read_file(settings_path, cluster)
         for warning in settings_file.warnings:
-            say(f"Warning: {settings}: {warning}")
+            say(f"Warning: {settings_path}: {warning}")
 
         account = session.client("sts").get_caller_identity()["Account"]
         default_bucket = f"etcd-aws-cluster-{account}-{session.region_name}"
@@ -56,7 +58,7 @@ def write_template(session: boto3.session.Session, cluster: str, *, settings: Pa
         say("\n".join([*costs, ""]))
         needs_deployment = _preview(deployed, template, url)
 
-        file = settings.with_name(f"{cluster}.template.json")
+        file = settings_path.with_name(f"{cluster}.template.json")
         file.write_bytes(_as_bytes(template))
         file.with_suffix(".url").write_bytes(f"{url}\n".encode())
     except (SettingsError, OSError) as error:
@@ -86,7 +88,7 @@ def _check_group(session: boto3.session.Session, settings: Settings, deployed: D
     name = settings.cluster_name
     if settings.attach:
         group = ExistingGroup(session, name, vpc_id=settings.vpc_id, security_group=settings.members_security_group_id)
-        group.own_stack = deployed.name  # --stack may differ from the default name
+        group.own_stack = deployed.name  # the stack that would manage the group; --stack can set its name
         if problems := list(refusals(group)):
             raise CommandError("\n".join(f"{name} cannot be attached to: {problem}" for problem in problems))
         for line in recommendations(group):
@@ -158,7 +160,7 @@ def _preview(deployed: Deployed, template: Template, url: str) -> bool:
     if not deployed.template:
         say("The stack does not exist yet.")
         return True
-    if not deployed.is_at_rest:
+    if not deployed.can_be_updated:
         say(
             f"The stack is {deployed.status}, so it cannot be updated now. Run this again later to see what would "
             "change."

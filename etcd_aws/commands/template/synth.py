@@ -49,8 +49,9 @@ def synthesize(settings_file: SettingsFile, place: Place, lookups: Lookups, fold
         SettingsError: The settings do not fit the account.
     """
     # As with the CDK CLI, the app runs twice. The first run builds nothing, and only lists what to look up in AWS.
-    _run_app(settings_file, place, {"aws:cdk:bundling-stacks": []}, folder / "questions")
-    manifest = json.loads((folder / "questions" / "manifest.json").read_bytes())
+    first_run_folder = folder / "questions"
+    _run_app(settings_file, place, {"aws:cdk:bundling-stacks": []}, first_run_folder)
+    manifest = json.loads((first_run_folder / "manifest.json").read_bytes())
     context = {query["key"]: lookups.answer(query["provider"], query["props"]) for query in manifest.get("missing", ())}
     stack = _run_app(settings_file, place, {**context, VPC_RANGES: lookups.vpc_ranges}, folder)
 
@@ -67,7 +68,8 @@ def synthesize(settings_file: SettingsFile, place: Place, lookups: Lookups, fold
 
     files = _asset_files(stack, folder)
     template = _with_references(json.loads((folder / stack.template_file).read_bytes()))
-    # Terraform notices a rollback only in a stack's parameters, so the template gets one for that purpose.
+    # Terraform users set the parameter Revision to the template's file name. A rollback restores the previous value,
+    # which is how Terraform notices that the update has failed.
     template["Parameters"] = {**template.get("Parameters", {}), "Revision": _REVISION}
     template["Outputs"]["Revision"] = {"Value": {"Ref": "Revision"}, "Description": _REVISION["Description"]}
     vpc_is_parameter = settings_file.settings.vpc_id == SOME_VPC
@@ -107,7 +109,9 @@ def _run_app(
     settings_file: SettingsFile, place: Place, context: Mapping[str, object], folder: Path
 ) -> "cdk.cx_api.CloudFormationStackArtifact":
     """Synthesize the cluster's stack into a folder, with additional CDK context."""
-    added_parameters = ["Revision"]  # synthesize() adds these to the template afterwards
+    # synthesize() adds these parameters to the template afterwards. The app needs their names already, because the
+    # stack update in a maintenance window has to list each parameter to keep its value.
+    added_parameters = ["Revision"]
     vpc_is_parameter = settings_file.settings.vpc_id == SOME_VPC
     if vpc_is_parameter:
         added_parameters.extend(_NETWORK_PARAMETERS)

@@ -81,7 +81,7 @@ def test_equivalent_files_yield_the_same_settings(content: bytes, tmp_path: Path
         (b"[]", "got [], expected a JSON object"),
         (b'{"size": 3, "etcd:size": 5}', "etcd:size: got 3 and 5, expected this key once"),
         (b'{"sizes": 3}', "did you mean etcd:size?"),
-        (b'{"etcd:size": 5, "context": {}}', 'got etcd:size beside "context"'),
+        (b'{"etcd:size": 5, "context": {}}', 'got etcd:size outside the "context" object'),
         (b'{"cluster_name": "users"}', "got 'users', expected orders"),
         (b'{"vpc_id": "Parameter", "subnet_ids": ["subnet-01234567"]}', "got 'subnet-01234567', expected nothing"),
     ],
@@ -117,7 +117,7 @@ def test_a_bucket_that_cannot_serve_the_cluster_is_refused(aws: Aws) -> None:
         aws["s3"].add_response("head_bucket", {"BucketRegion": region})
     rule = {"ID": "tidy", "Status": "Enabled", "Expiration": {"Days": 30}}
     aws["s3"].add_response("get_bucket_lifecycle_configuration", {"Rules": [rule]})
-    for message in ("aws s3 mb s3://files", "of account 111122223333", "not in us-east-2", "rule 'tidy', which"):
+    for message in ("aws s3 mb s3://files", "to account 111122223333", "not in us-east-2", "rule 'tidy', which"):
         with pytest.raises(CommandError, match=message):
             Bucket(aws, PLACE, "orders").check()
 
@@ -162,7 +162,7 @@ def test_a_stack_with_other_resources_is_not_taken_over(aws: Aws) -> None:
     stack = {"StackName": "Shop", "CreationTime": "2026-12-17", "StackStatus": "CREATE_COMPLETE"}
     aws["cloudformation"].add_response("describe_stacks", {"Stacks": [stack]})
     aws["cloudformation"].add_response("get_template", {"TemplateBody": '{"Resources": {}}'})
-    with pytest.raises(CommandError, match="Shop is not a cluster's own"):
+    with pytest.raises(CommandError, match="Shop already exists, and is not dedicated"):
         Deployed(aws, "Shop")
 
 
@@ -191,7 +191,7 @@ def test_the_preview_shows_whether_members_are_replaced_and_warns_of_losses() ->
         "add EC2::LaunchTemplate b",
         "change AutoScaling::AutoScalingGroup Group",
         "All members are replaced, one by one. Each new one copies the data.",
-        "CAREFUL: remove Bucket: that is the backups.",
+        "CAREFUL: this update will remove Bucket. At risk: the backups.",
     ]
     assert list(changes.describe(old, old, [])) == ["No member is replaced."]
 
