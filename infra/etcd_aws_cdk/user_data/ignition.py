@@ -17,7 +17,7 @@ _MASKED_UNITS = ("locksmithd.service", "update-engine.service")
 
 
 def render_ignition(files: Sequence[HostFile]) -> str:
-    """Return an Ignition config that writes the files and enables the units."""
+    """Return an Ignition config that writes the files, enables the units, and turns off Flatcar's own updates."""
     plain_files = [_file_entry(file) for file in files if not file.unit]
     units = [_unit_entry(file) for file in files if file.unit]
     masked_units = [{"name": name, "mask": True} for name in _MASKED_UNITS]

@@ -164,7 +164,7 @@ ALARMS: Mapping[str, Alarm] = {
     ),
     "ChangesRefused": Alarm(
         Condition(Metric.CHANGES_REFUSED, "Minimum", period_min=5, for_min=15),
-        "Data may be at risk: for 15 minutes the controller has refused to change the members, because that is unsafe.",
+        "Data may be at risk: for 15 minutes the controller has refused an unsafe change to the members.",
         "Terminate nothing. Find out why the controller refuses.",
         "the status no longer says `Refusing changes`",
         in_status=6,
@@ -256,13 +256,13 @@ ALARMS: Mapping[str, Alarm] = {
     "FunctionErrors": Alarm(
         # One timeout is harmless, because the next run continues the work. An idle function publishes no data.
         Condition(None, periods=5, needed=2, missing="NOT_BREACHING"),
-        "Data is safe, but the controller's function fails or times out, so it may not replace failed members.",
+        "Data is safe, but the controller's function fails or times out, so it might not replace failed members.",
         "Read the errors in the controller's log: `etcd-aws logs {cluster}`.",
         "the controller runs without errors again",
     ),
     "ReconcileErrors": Alarm(
         Condition(Metric.RECONCILE_ERRORS, "Sum", periods=5),
-        "Data is safe, but the controller's AWS calls fail, so it may not replace failed members.",
+        "Data is safe, but the controller's AWS calls fail, so it might not replace failed members.",
         "Read the warnings in the controller's log: `etcd-aws logs {cluster}`.",
         "the controller's AWS calls succeed again",
     ),
@@ -275,7 +275,7 @@ ALARMS: Mapping[str, Alarm] = {
     "DeadLetters": Alarm(
         # SQS publishes nothing for a queue that was empty for hours.
         Condition(None, missing="NOT_BREACHING"),
-        "Data is safe, but the controller repeatedly failed to process an event. Its next run did the work.",
+        "Data is safe, but the controller repeatedly failed to process an event. That only delayed its work.",
         "Read the errors in the controller's log: `etcd-aws logs {cluster}`.",
         "the dead-letter queue is empty",
     ),
@@ -283,7 +283,7 @@ ALARMS: Mapping[str, Alarm] = {
         Condition(Metric.RUNS_COMPLETED, below=True, missing="BREACHING"),
         "Data is safe, but the controller is not running. Failed members are not replaced, and new ones cannot join.",
         "Enable the controller: `etcd-aws enable {cluster}`.",
-        "the controller has run again, a minute later",
+        "the controller has run again. It runs every minute",
         is_urgent=True,
     ),
     "BackupOverdue": Alarm(
@@ -313,7 +313,7 @@ ALARMS: Mapping[str, Alarm] = {
     "BackupsInDoubt": Alarm(
         Condition(Metric.FAILED_VERIFICATIONS, period_min=30, missing="BREACHING"),
         "Data is safe, but the continuous backup failed verification, or could not be verified.",
-        "Take a new snapshot: `etcd-aws backup {cluster}`. The status names the objects that failed verification.",
+        "Take a new snapshot: `etcd-aws backup {cluster}`. The status lists the S3 objects that failed verification.",
         "no verification has failed for 90 minutes",
         needs=Feature.CONTINUOUS_BACKUP,
     ),
@@ -342,9 +342,9 @@ DASHBOARD_ONLY = frozenset(Metric) - {alarm.condition.metric for alarm in ALARMS
 
 REASONS: Mapping[str, str] = {
     "QUORUM_LOST": "QuorumLost",
-    "QUORUM_AT_RISK": "Start the unreachable voter. If its instance is in service, the controller replaces it.",
+    "QUORUM_AT_RISK": "Start the unreachable voter or, if its instance is `InService`, wait for its replacement.",
     "CHANGE_FAILED": "Start etcd on the voter that is down, or terminate its instance.",
-    "LAST_VOTER": "Let Auto Scaling launch an instance to replace the last voter.",
+    "LAST_VOTER": "Make sure that Auto Scaling can launch the last voter's replacement.",
     "RECORD_FULL": "Reduce the cluster's size.",
     "DATA_DIFFERS": "Corrupt",
     "DATA_NOT_SAVED": "DataNotSaved",

@@ -4,7 +4,7 @@ A caller sends ``operation.event()``, and the function reads the event with ``pa
 be from different releases, so a released event never changes.
 
 Functions up to 0.4.0 respond to an unknown event by taking a snapshot. If the event has ``"list": true``, they only
-list the snapshots, which is harmless. So build every new event with ``_or_list``.
+list the snapshots, which is harmless. So build every new event with ``_with_list_fallback``.
 """
 
 # ruff: noqa: D102 - each class describes its event
@@ -27,8 +27,11 @@ class UnknownOperationError(ValueError):
     """The event does not match any operation that this release supports."""
 
 
-def _or_list(**event: object) -> Event:
-    """Build an event that makes older functions list the snapshots if they do not support the operation."""
+def _with_list_fallback(**event: object) -> Event:
+    """Build an event that is harmless for an older backup function that does not support the operation.
+
+    Releases up to 0.4.0 take a snapshot on any unknown event. With ``"list": true``, they only list the snapshots.
+    """
     return {**event, "list": True}
 
 
@@ -65,7 +68,7 @@ class ListWithOrigins:
     """Return a list of ``ListedSnapshot``, the newest first. Functions up to 0.4.0 omit the origins."""
 
     def event(self) -> Event:
-        return _or_list(origins=True)
+        return _with_list_fallback(origins=True)
 
 
 @dataclass(frozen=True)
@@ -80,8 +83,8 @@ class InspectSnapshot:
     any_origin: bool = False
 
     def event(self) -> Event:
-        # Unlike other events, this has no "list" key as a fallback for older functions. All releases support "check",
-        # and those up to 0.2.0 would act on "list" instead.
+        # Do not add the fallback key "list" here: backup functions up to 0.2.0 would list the snapshots instead of
+        # checking this one. No fallback is needed, because all releases support "check".
         return {"check": self.snapshot, "any_origin": self.any_origin}
 
 
@@ -92,7 +95,7 @@ class SelectRestorePoint:
     selection: Selection
 
     def event(self) -> Event:
-        return _or_list(select=self.selection)
+        return _with_list_fallback(select=self.selection)
 
 
 @dataclass(frozen=True)
@@ -102,7 +105,7 @@ class FindRestorePoint:
     search: Search
 
     def event(self) -> Event:
-        return _or_list(find=self.search)
+        return _with_list_fallback(find=self.search)
 
 
 @dataclass(frozen=True)
@@ -112,7 +115,7 @@ class AssembleSnapshot:
     search: Search
 
     def event(self) -> Event:
-        return _or_list(assemble=self.search)
+        return _with_list_fallback(assemble=self.search)
 
 
 @dataclass(frozen=True)
@@ -120,7 +123,7 @@ class NameBucket:
     """Return the name of the snapshot bucket, under the key ``bucket``."""
 
     def event(self) -> Event:
-        return _or_list(where=True)
+        return _with_list_fallback(where=True)
 
 
 # Operations of the controller and of CloudFormation.
@@ -169,8 +172,10 @@ class TakeSnapshotIfDue:
     has_nat: bool = False
 
     def event(self) -> Event:
-        if self.is_quick:  # after a rollback, an older function must not take a snapshot every minute
-            return _or_list(every_min=1, has_nat=self.has_nat)
+        if self.is_quick:
+            # This run starts every minute. After a rollback, an older function would take a snapshot each time, so the
+            # event makes it only list the snapshots. For the hourly run, a snapshot is the right fallback.
+            return _with_list_fallback(every_min=1, has_nat=self.has_nat)
         return {"every_min": 60, "has_nat": self.has_nat}
 
 
@@ -181,7 +186,7 @@ class StoreChanges:
     has_nat: bool = False
 
     def event(self) -> Event:
-        return _or_list(changes=True, has_nat=self.has_nat)
+        return _with_list_fallback(changes=True, has_nat=self.has_nat)
 
 
 @dataclass(frozen=True)
@@ -189,7 +194,7 @@ class VerifyChanges:
     """Check that replaying the stored changes on a snapshot reproduces the next snapshot."""
 
     def event(self) -> Event:
-        return _or_list(prove=True)
+        return _with_list_fallback(prove=True)
 
 
 @dataclass(frozen=True)
@@ -197,7 +202,7 @@ class MeasureCopyLag:
     """Publish how far ``backup_copy`` is behind, and return that ``CopyLag``."""
 
     def event(self) -> Event:
-        return _or_list(copy=True)
+        return _with_list_fallback(copy=True)
 
 
 @dataclass(frozen=True)
@@ -230,6 +235,9 @@ Operation = (
 
 def parse(event: object) -> Operation:  # noqa: C901, PLR0911, PLR0912 - one case for each operation
     """Return the operation that an event requests.
+
+    Many events also have ``"list": true``, so that an older function that does not know them only lists the snapshots.
+    That is why the plain ``list`` case must come after them.
 
     Raises:
         UnknownOperationError: The event matches no operation.

@@ -43,14 +43,18 @@ class Client(NamedTuple):
 
     @property
     def has_password(self) -> bool:
-        """Whether this client's etcd user has a password, which is stored in a secret."""
+        """Whether this client's etcd user has a password.
+
+        The option ``password`` asks for one. The option ``secret`` asks for one together with a certificate.
+        """
         return self.password or self.secret
 
     @property
     def common_name(self) -> str:
         """The common name in this client's certificates.
 
-        It is empty for a password client, because etcd's JSON gateway rejects certificates that have a common name.
+        It is empty with the option ``password``. Such a client uses etcd's JSON gateway, which rejects certificates
+        that have a common name.
         """
         return "" if self.password else self.user
 
@@ -58,7 +62,7 @@ class Client(NamedTuple):
 def clients_path(cluster_name: str) -> str:
     """Return the path of the clients' SSM parameters.
 
-    Operators may write below the cluster's own path, so these parameters are kept outside it.
+    The parameters grant access to etcd, so they are kept outside the cluster's own path, where operators may write.
     """
     return f"/etcd-aws-clients/{cluster_name}"
 

@@ -35,11 +35,15 @@ class KeyPattern(NamedTuple):
         """Whether the key matches this pattern."""
         if self.is_exact:
             return key == self.start
+        # A pattern for a shortened name has only the start of the key, and a digest that identifies the whole key.
         return key.startswith(self.start) and (self.digest is None or self.digest == _digest(key))
 
 
 def show(key: bytes) -> str:
-    """Return a printable name for a key. Unprintable bytes are escaped, and a long key is shortened."""
+    """Return a printable name for a key. Unprintable bytes are escaped.
+
+    A long key is shortened to its start and a digest, which tells it apart from other keys with the same start.
+    """
     if len(key) > _MAX_SHOWN_BYTES:
         return f"{_escape(key[:_MAX_SHOWN_BYTES])}…{_digest(key)}"
     text = key.decode(errors="surrogateescape")
@@ -61,7 +65,8 @@ def name_of_argument(argument: str) -> str:
 def readings(name: str, *, is_exact: bool = False) -> Sequence[KeyPattern]:
     """Return the patterns that a name can stand for: the name as typed, and the name with its escapes decoded.
 
-    The literal reading comes first, because a key can contain real backslashes.
+    The literal pattern comes first, because a key can contain real backslashes. If ``show`` has shortened the name to
+    ``START…DIGEST``, the second pattern matches the one long key with that start and digest.
     """
     literal = KeyPattern(name.encode(), is_exact)
     if shortened := _SHORTENED.fullmatch(name):

@@ -33,7 +33,9 @@ def newest(minor: str) -> str:
     pattern = rf"etcd-v({re.escape(minor)}\.\d+)-linux-amd64\.tar\.gz"
     matches = (re.fullmatch(pattern, archive) for archive in _checksums_by_archive())
     versions = [match[1] for match in matches if match]
-    return max(versions, key=release, default=_FINAL_RELEASES.get(minor, ""))
+    if not versions:  # the list of checksums omits minor versions that get no more releases
+        return _FINAL_RELEASES.get(minor, "")
+    return max(versions, key=release)
 
 
 def _checksums_by_archive() -> Mapping[str, str]:

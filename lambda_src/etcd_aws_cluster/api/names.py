@@ -41,7 +41,8 @@ def member_log_group(cluster_name: str) -> str:
 def signer_name(cluster_name: str) -> str:
     """Name of the function that issues certificates.
 
-    CloudFormation cannot generate the name: resources that the function depends on must refer to it.
+    The name is fixed because resources that the function depends on refer to it. A name that CloudFormation generates
+    would cause a circular dependency.
     """
     return _function_name("signer", cluster_name)
 
@@ -52,15 +53,15 @@ def backup_name(cluster_name: str) -> str:
 
 
 def role_path(purpose: str, cluster_name: str) -> str:
-    """Path of the IAM roles that may read snapshots.
+    """IAM path of the roles that may read snapshots for a purpose: ``backup``, ``copy`` or ``members``.
 
-    The bucket policy refers to this path instead of the roles, because the bucket outlives the roles.
+    Bucket policies grant access by path, because a bucket outlives its stack and must admit a later stack's roles.
     """
     return f"{parameter_prefix(cluster_name)}/{purpose}/"
 
 
 def status_name(cluster_name: str) -> str:
-    """Name of the function that observes the cluster for the command ``etcd-aws``."""
+    """Name of the function that reports the cluster's status to the command ``etcd-aws``."""
     return _function_name("status", cluster_name)
 
 
@@ -83,7 +84,8 @@ def _function_name(purpose: str, cluster_name: str) -> str:
 
 def client_security_group_export(cluster_name: str) -> str:
     """CloudFormation export with the id of the security group for clients."""
-    # The names of existing groups may contain underscores and dots, which export names must not.
+    # A cluster that is attached to an existing Auto Scaling group may have underscores and dots in its name.
+    # CloudFormation allows neither in an export's name.
     name = cluster_name.replace("_", ":u:").replace(".", ":d:")
     return f"etcd-aws-cluster-{name}-client-security-group"
 

@@ -45,9 +45,10 @@ def overwrite(ssm: SSMClient, name: str, value: str) -> int:
     try:
         return ssm.put_parameter(Name=name, Value=value, Type="String", Tier="Standard", Overwrite=True)["Version"]
     except Exception as error:  # a ClientError, but this package must not import botocore
-        # Commands up to 0.3.0 use the account's default tier, and an advanced parameter cannot become a standard one.
         if "uses the advanced-parameter tier" not in str(error):
             raise
+
+    # etcd-aws 0.3.0 or older may have created the parameter in the advanced tier, and SSM cannot downgrade it.
     return ssm.put_parameter(Name=name, Value=value, Type="String", Tier="Advanced", Overwrite=True)["Version"]
 
 

@@ -552,7 +552,11 @@ class EtcdRepairSteps(Protocol):
     def lost(self, **selection: Unpack[KeySelection]) -> LostKeys: ...
     def bring_back(
         self, *, revision: int, after: str = "", by: str = "", **selection: Unpack[KeySelection]
-    ) -> RestoredKeys: ...
+    ) -> RestoredKeys:
+        """Restore the keys that the step ``lost`` found, except those that were written after ``revision``.
+
+        ``after`` is the key at which the previous call stopped, in hex. ``by`` names the caller for the log.
+        """
 
 
 class RepairSteps(EtcdRepairSteps, Protocol):

@@ -62,7 +62,7 @@ class RecordSummary:
             has_formed = record["cluster_id"] is not None
             formed_generation = generation if has_formed else int(record.get("last_formed", 0))
 
-            snapshot = record.get("snapshot")
+            snapshot = record.get("snapshot")  # the next cluster starts with this snapshot
             next_snapshot = (snapshot["key"], snapshot["version"]) if snapshot else None
             return cls(
                 state=str(record["state"]),
@@ -72,7 +72,7 @@ class RecordSummary:
                 instances=frozenset(member["instance"] for member in record["members"] if member["instance"]),
                 next_snapshot=next_snapshot,
                 restored_at=int(record.get("restored_at", 0)),
-                saving=int(record.get("saving", 0)),
+                saving=int(record.get("saving", 0)),  # the current attempt at a final snapshot, or 0
                 restore_progress=RestoreProgress.from_record(record),
                 previous_version=record.get("previous_version"),
             )

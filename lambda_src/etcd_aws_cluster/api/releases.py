@@ -114,7 +114,8 @@ def permissions_problem(version: str) -> str | None:
     """Return a message if a release does not enforce user permissions, or None if it does."""
     minor, patch = parse_release(version)
     oldest_fixed_minor = min(ENFORCES_PERMISSIONS_SINCE)
-    if minor >= oldest_fixed_minor and patch >= ENFORCES_PERMISSIONS_SINCE.get(minor, 0):
+    first_fixed_patch = ENFORCES_PERMISSIONS_SINCE.get(minor, 0)  # later minor versions count as fixed from the start
+    if minor >= oldest_fixed_minor and patch >= first_fixed_patch:
         return None
 
     fixed_in = ", ".join(_format_release(*fix) for fix in ENFORCES_PERMISSIONS_SINCE.items())
@@ -134,7 +135,7 @@ def permissions_warning(version: str) -> str | None:
     if patch >= LIMITS_READS_SINCE.get(minor, 0):
         return None
     fixed_in = _format_release(minor, LIMITS_READS_SINCE[minor])
-    return f"etcd {version} lets a malicious user read keys outside its permitted prefixes. That is fixed in {fixed_in}"
+    return f"etcd {version} lets a malicious user read keys outside the permitted prefixes. That is fixed in {fixed_in}"
 
 
 def remembers_checksums(version: str) -> bool:

@@ -16,7 +16,10 @@ _T = TypeVar("_T")
 
 
 def read_settings(environment: Mapping[str, str]) -> dict[str, Any]:
-    """Return the merged settings of both environment variables."""
+    """Return a function's settings, merged from the environment variables ``SETTINGS`` and ``MORE_SETTINGS``.
+
+    Newer settings are in ``MORE_SETTINGS``, because releases up to 0.3.0 fail on an unknown key in ``SETTINGS``.
+    """
     settings = json.loads(environment[SETTINGS])
     more_settings = json.loads(environment.get(MORE_SETTINGS, "{}"))
     return {**settings, **more_settings}

@@ -65,7 +65,8 @@ def hour_of(snapshot: Snapshot) -> str:
 def one_per_hour(snapshots: Sequence[ListedSnapshot]) -> list[ListedSnapshot]:
     """Thin out the ``hourly.db`` snapshots to the newest one per hour and origin. Keep all other kinds.
 
-    A snapshot's origin is where it came from. It is empty for the cluster's own snapshots, and None if it was not read.
+    A snapshot's origin is where it came from: empty for this cluster, and None if unknown. Once an hour has a snapshot
+    of this cluster, all older snapshots of that hour are dropped, because the listing does not read their origins.
 
     Args:
         snapshots: Sorted newest first.
@@ -75,9 +76,9 @@ def one_per_hour(snapshots: Sequence[ListedSnapshot]) -> list[ListedSnapshot]:
     for snapshot in snapshots:
         if snapshot["key"] == HOURLY:
             hour = hour_of(snapshot)
-            # After the hour's newest own snapshot, the origins were not read, so drop the rest of that hour.
-            has_own_snapshot = (hour, "") in seen
-            if (hour, snapshot["origin"]) in seen or has_own_snapshot:
+            is_duplicate = (hour, snapshot["origin"]) in seen
+            has_newer_own_snapshot = (hour, "") in seen
+            if is_duplicate or has_newer_own_snapshot:
                 continue
             seen.add((hour, snapshot["origin"]))
         kept.append(snapshot)
@@ -107,7 +108,7 @@ def choose(
         raise NoSuchSnapshotError(f"several snapshots have this time. Name one of them: {names}")
     if exact_matches:
         return exact_matches[0], True
-    if selection.get("key"):
+    if selection.get("key"):  # the operator gave a snapshot's name, so no other snapshot will do
         raise NoSuchSnapshotError("there is no such snapshot")
 
     until = selection.get("until", math.inf)
@@ -121,7 +122,7 @@ def choose(
         message += " from before that time"
     if candidates:
         message += (
-            ". To restore a snapshot that was imported or taken of another cluster, pass its name, such as "
+            ". To restore an imported snapshot or another cluster's snapshot, pass its name, such as "
             f"{name_of(candidates[0])}"
         )
     raise NoSuchSnapshotError(message)
@@ -136,15 +137,14 @@ def _is_exact_match(snapshot: Snapshot, selection: Selection, is_own: Callable[[
     if key is not None and key != snapshot["key"]:
         return False
 
-    selected_time = selection.get("until")
-    if snapshot["version"] != selection.get("version") and seconds_of(snapshot) != selected_time:
-        return False
-    return bool(key) or is_own(snapshot)
+    is_selected = snapshot["version"] == selection.get("version") or seconds_of(snapshot) == selection.get("until")
+    return is_selected and (bool(key) or is_own(snapshot))
 
 
 def _unique_names(snapshots: Sequence[Snapshot]) -> list[str]:
     """Return a distinct name for each of several snapshots that have the same time."""
     keys = {snapshot["key"] for snapshot in snapshots}
-    if len(keys) == len(snapshots):
+    keys_are_distinct = len(keys) == len(snapshots)
+    if keys_are_distinct:  # the usual name, KEY@TIME, is then unique
         return [name_of(snapshot) for snapshot in snapshots]
     return [f"{snapshot['key']}@{snapshot['version']}" for snapshot in snapshots]

@@ -15,7 +15,8 @@ _MAX_CHARACTERS = 100
 
 def read_seconds(text: str) -> float | None:
     """Parse a duration such as ``90m``, ``1h 30min`` or ``an hour`` into seconds. Return None for anything else."""
-    truncated = text[: 10 * _MAX_CHARACTERS]  # bounds the work on a huge input
+    # Bound the work on a huge input. The factor leaves room for extra whitespace, which the length limit ignores.
+    truncated = text[: 10 * _MAX_CHARACTERS]
     normalized = " ".join(truncated.lower().split())
     if len(normalized) > _MAX_CHARACTERS:
         return None

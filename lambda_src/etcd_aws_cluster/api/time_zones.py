@@ -53,8 +53,8 @@ def read_time_zone(text: str) -> TimeZone | None:
 
     if text.upper() in _ABBREVIATIONS:
         region, hours = _ABBREVIATIONS[text.upper()]
-        # Some abbreviations are IANA names too, and schedules keep such a name. The clock is always the region's,
-        # because IANA's EST and MST have no daylight saving time.
+        # Schedules use ``name``, which stays the abbreviation if IANA has a zone of that name. Times are converted
+        # with ``clock``, which is always the region's, because IANA's zones EST and MST have no daylight saving time.
         return TimeZone(name=iana_name or region, clock=ZoneInfo(region), stated_offset=timedelta(hours=hours))
     if iana_name:
         return TimeZone(name=iana_name, clock=ZoneInfo(iana_name))
@@ -71,7 +71,7 @@ def _read_offset(text: str) -> TimeZone | None:
     minutes = int(match["minutes"] or 0)
     offset = timedelta(hours=hours, minutes=minutes)
 
-    # IANA's Etc/GMT names have the opposite sign, and exist only for whole hours.
+    # IANA's Etc/GMT names have the opposite sign.
     if match["sign"] == "+":
         clock = timezone(offset)
         name = f"Etc/GMT-{hours}"
@@ -79,9 +79,10 @@ def _read_offset(text: str) -> TimeZone | None:
         clock = timezone(-offset)
         name = f"Etc/GMT+{hours}"
 
-    if minutes or name.lower() not in _iana_names():
-        return TimeZone(name=None, clock=clock)
-    return TimeZone(name=name, clock=clock)
+    has_iana_name = minutes == 0 and name.lower() in _iana_names()
+    if has_iana_name:
+        return TimeZone(name=name, clock=clock)
+    return TimeZone(name=None, clock=clock)
 
 
 @functools.cache

@@ -23,22 +23,23 @@ def restart_notice(status: Status) -> str | None:
         return None
 
     clients = status.get("password_clients")
-    if clients is None:  # the status does not name them
+    if clients is None:  # the clients are unknown, whereas an empty list means that none has a password
         return (
-            "Clients that log in with a password may need a restart, because etcd can leave requests with an old "
-            f"token unanswered ({_MANUAL})."
+            "Clients that log in with a password may need a restart, because their requests can hang while they use "
+            f"an old login token ({_MANUAL})."
         )
     if not clients:
         return None
     return (
-        f"These clients may need a restart: {', '.join(clients)}. If they log in with a password, etcd can leave "
-        f"requests with their old tokens unanswered ({_MANUAL})."
+        f"These clients may need a restart: {', '.join(clients)}. If they log in with a password, their requests can "
+        f"hang while they use an old login token ({_MANUAL})."
     )
 
 
 def _may_have_issued_tokens(status: Status) -> bool:
     """Whether etcd may have issued login tokens, because authentication is enabled in etcd or in the settings."""
     authentication = status.get("authentication", {"enabled": None, "setting": None})
-    if authentication["enabled"] is None and authentication["setting"] is None:
-        return status["users"]  # whether the cluster has users, which is the only remaining hint
+    is_unknown = authentication["enabled"] is None and authentication["setting"] is None
+    if is_unknown:
+        return status["users"]  # True if the Lambda functions have an etcd user, which suggests authentication
     return bool(authentication["enabled"] or authentication["setting"])

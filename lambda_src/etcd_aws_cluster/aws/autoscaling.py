@@ -52,10 +52,13 @@ class AutoScalingInstanceGroup:
         self._memory_bytes: dict[str, int] = {}  # a cache, by instance type
 
     def read(self, also: Collection[InstanceId]) -> Group:
-        """Return the group, and EC2's state of the instances in ``also`` that the group does not list.
+        """Return the group with its instances, and EC2's state of each instance.
 
         EC2 can take a moment to show a new instance. Until then, the instance is ABSENT. While a zone is disrupted,
         EC2 does not describe the instances in that zone, so they are UNKNOWN.
+
+        Args:
+            also: More instances to look up. The states of those outside the group are returned in ``elsewhere``.
 
         Raises:
             GroupGoneError: There is no such group.
@@ -63,8 +66,8 @@ class AutoScalingInstanceGroup:
         group = self._describe_group()
         listed = {entry["InstanceId"]: entry for entry in self._all_instances(group)}
 
-        # If necessary, EC2 is called once for each zone. The zone of an instance outside the group is unknown, so its
-        # ID stands in for the zone, which gives the instance a call of its own.
+        # If one call for all instances fails, EC2 is called once for each zone. The zone of an instance outside the
+        # group is unknown, so its ID serves as a made-up zone, which gives that instance a call of its own.
         zones: dict[str, str] = {instance_id: instance_id for instance_id in also}
         for instance_id, entry in listed.items():
             zones[instance_id] = entry["AvailabilityZone"]
@@ -92,7 +95,7 @@ class AutoScalingInstanceGroup:
         listed = self._describe_group()["Instances"]
         if listed and not any("AvailabilityZoneId" in entry for entry in listed):
             raise AwsError(
-                "DescribeAutoScalingGroups returned no zone IDs, which only botocore 1.42.90 and newer can read"
+                "DescribeAutoScalingGroups returned no zone IDs, probably because botocore is older than 1.42.90"
             )
         return {InstanceId(entry["InstanceId"]) for entry in listed if entry.get("AvailabilityZoneId") == zone_id}
 
@@ -141,7 +144,7 @@ class AutoScalingInstanceGroup:
         desired_configuration = refresh.get("DesiredConfiguration") or {}
         if "LaunchTemplate" in desired_configuration:
             return _template(desired_configuration)
-        return _template(self._describe_group())
+        return _template(self._describe_group())  # a refresh that names no template rolls out the group's own
 
     def is_older_template(self, template: str, other: str) -> bool:
         """Whether the launch template ``template`` was created no later than ``other``.
@@ -202,7 +205,10 @@ class AutoScalingInstanceGroup:
             )
 
     def terminate(self, instance_id: InstanceId) -> None:
-        """Make the group terminate an instance and launch a replacement. The lifecycle hook runs as usual."""
+        """Make the group terminate an instance and launch a replacement. The lifecycle hook runs as usual.
+
+        Do nothing if the instance has already left the group.
+        """
         with aws_call("TerminateInstanceInAutoScalingGroup", instance_id), expect(*_NOT_MANAGED):
             self._autoscaling.terminate_instance_in_auto_scaling_group(
                 InstanceId=instance_id, ShouldDecrementDesiredCapacity=False
@@ -236,20 +242,20 @@ class AutoScalingInstanceGroup:
             raise AwsError(f"{self._name}: a lifecycle hook is missing, or its default result is not ABANDON: {names}")
 
     def _cancel_failing_refresh(self, failed_instance: InstanceId) -> None:
-        """After an instance has failed to join, cancel the instance refresh unless its launch template works.
+        """Cancel the instance refresh if its launch template may be the reason why an instance has failed to join.
 
-        A template counts as working if an instance in service has it. Without the cancellation, AWS would keep retrying
-        for an hour. With it, CloudFormation rolls back (decision 0016).
+        Cancelling makes CloudFormation roll back. Otherwise AWS would keep retrying for an hour (decision 0016). A
+        launch template counts as working if an instance in service was launched from it.
         """
         instances = self._describe_group().get("Instances", [])
         working_templates = {_template(entry) for entry in instances if entry["LifecycleState"] == "InService"}
         for entry in instances:
             if entry["InstanceId"] == failed_instance and _template(entry) in working_templates:
-                return  # the launch template is not the cause
+                return  # the failed instance's template works for another instance, so it is not the cause
 
         new_template = self.refreshed_template()
         if not new_template or new_template in working_templates:
-            return  # there is no refresh, or the refresh is already the rollback
+            return  # there is no refresh, or it is already rolling back to a working template
         with aws_call("CancelInstanceRefresh", self._name), expect("ActiveInstanceRefreshNotFound"):
             self._autoscaling.cancel_instance_refresh(AutoScalingGroupName=self._name)
 
@@ -277,7 +283,7 @@ class AutoScalingInstanceGroup:
         """Return the results of EC2's status checks. The list is empty if the instance is not running."""
         with aws_call("DescribeInstanceStatus", instance_id), expect("InvalidInstanceID.NotFound"):
             return self._ec2.describe_instance_status(InstanceIds=[instance_id])["InstanceStatuses"]
-        return []
+        return []  # reached if ``expect`` has suppressed the error for an unknown instance
 
     def _describe_group(self) -> AutoScalingGroupTypeDef:
         with aws_call("DescribeAutoScalingGroups", self._name):
@@ -300,7 +306,8 @@ class AutoScalingInstanceGroup:
         """Return EC2's descriptions of the instances, and the errors for the zones that could not be described.
 
         While a zone is disrupted, EC2 rejects every call that names an instance in that zone, and every call that names
-        no instance. So if one call for all instances fails, each zone is described separately.
+        no instance. So if one call for all instances fails, each zone is described separately. While
+        some zones fail, later reads skip the call for all instances.
         https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_DescribeInstances.html
 
         Args:
@@ -310,6 +317,7 @@ class AutoScalingInstanceGroup:
             AwsError: The calls for all zones failed.
         """
         zone_names = sorted(set(zones.values()))
+        # With only one zone, the call for that zone below already covers all instances.
         if len(zone_names) > 1 and not self._is_zone_disrupted:
             with suppress(AwsError):
                 return self._describe(zones), ()
