@@ -35,6 +35,7 @@ def build(output: Path) -> Path:
     modules = (*_dependencies(), *_own_modules())
     files = dict(sorted((f"lib/{name}", content) for name, content in modules))
 
+    # The bundle's ID is a digest of its files. It names the folder into which a host unpacks this version.
     digest = hashlib.sha256()
     for name, content in files.items():
         digest.update(f"{name}\0{len(content)}\0".encode() + content)
@@ -75,12 +76,13 @@ def without_comments(source: str) -> str:
     # Copy the source to the result, up to each token that is to be dropped, and then skip that token.
     result = ""
     copied_until = 0
-    last_code_row = 0
-    begins_statement = True
+    last_line_with_code = 0
+    begins_statement = True  # whether the current token is the first of a statement
     for token, next_token in pairwise(tokens):
         start, end = (line_offsets[row] + column for row, column in (token.start, token.end))
+        line_number = token.start[0]
         # NL is a line break that ends no statement. NEWLINE is one that does.
-        is_empty_line = token.type == tokenize.NL and token.start[0] > last_code_row
+        is_empty_line = token.type == tokenize.NL and line_number > last_line_with_code
         ends_statement = next_token.type in {tokenize.NEWLINE, tokenize.COMMENT}
         is_docstring = token.type == tokenize.STRING and begins_statement and ends_statement
 
@@ -91,9 +93,10 @@ def without_comments(source: str) -> str:
             result += source[copied_until:start] + '""'  # dropping it could leave its block empty
             copied_until = end
 
-        if token.type not in {tokenize.COMMENT, tokenize.NL}:
+        is_code = token.type not in {tokenize.COMMENT, tokenize.NL}
+        if is_code:
             begins_statement = token.type in {tokenize.NEWLINE, tokenize.INDENT, tokenize.DEDENT}
-            last_code_row = token.end[0]
+            last_line_with_code = token.end[0]
     return result + source[copied_until:]
 
 

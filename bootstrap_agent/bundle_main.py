@@ -32,7 +32,7 @@ def unpack(archive: Path) -> Path:
         bundle.extractall(staging)
     os.umask(previous_umask)
 
-    if staging != folder:
+    if staging != folder:  # a temporary folder is used in place, without a rename
         staging.chmod(0o755)  # mkdtemp makes it private
         os.sync()  # a power cut must not leave empty files under the final name
         try:

@@ -105,7 +105,7 @@ def _parser() -> argparse.ArgumentParser:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument(
-        "command", nargs="?", choices=["certificate"], help="only renew the certificate of this member or client"
+        "command", nargs="?", choices=["certificate"], help="renew this host's certificate instead of configuring etcd"
     )
 
     modes = parser.add_mutually_exclusive_group()
@@ -116,7 +116,7 @@ def _parser() -> argparse.ArgumentParser:
         "--watch",
         type=float,
         metavar="SECONDS",
-        help="keep running: update a proxy's peers file or renew the certificate at this interval",
+        help="keep running, and every SECONDS update a proxy's peers file or renew the certificate",
     )
     modes.add_argument("--renew", action="store_true", help=argparse.SUPPRESS)  # an earlier name of "certificate"
 
@@ -132,7 +132,7 @@ def _read_settings(environ: Mapping[str, str], watch_s: float | None) -> Setting
     settings = Settings(environ)
     if watch_s is not None and not (settings.is_proxy and watch_s >= 1):
         raise SettingsError(
-            f"--watch {watch_s:g}; expected 1 second or more. Only a proxy (PROXY_ASG) can watch the record"
+            f"--watch {watch_s:g}; expected at least 1 second, and PROXY_ASG to be set: only a proxy watches the record"
         )
     for name in settings.ignored:
         log("warning", reason=f"{name} is ignored")

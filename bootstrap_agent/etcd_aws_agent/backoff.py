@@ -9,7 +9,7 @@ MAX_DELAY_S = 35.0
 
 
 def polling_delay(waited_s: float, jitter: float) -> float:
-    """Return a member's delay between reads of the record. It is short, as the cluster may be waiting for it.
+    """Return a member's delay between reads of the record. It is short, as the cluster may be waiting for the member.
 
     The delay grows from 0.2 s to 5 s with the time already waited. `jitter`, from 0 to 1, adds up to 50%.
     """

@@ -60,8 +60,8 @@ class Certificates:
             NoCertificateError: AWS calls failed or the signer refused, until the deadline.
             UnusableCertificatesError: the certificates in HOST_TLS_SOURCE are invalid.
         """
-        reason = self.problem()
-        if not reason:
+        previous_problem = self.problem()
+        if not previous_problem:
             return
 
         started_at = time.monotonic()
@@ -75,9 +75,9 @@ class Certificates:
                     return
                 if deadline_s is not None and time.monotonic() - started_at >= deadline_s:
                     raise
-                if str(error) != reason:  # do not repeat the same line in the log
-                    reason = str(error)
-                    self._log("waiting", reason=reason)
+                if str(error) != previous_problem:  # do not repeat the same line in the log
+                    self._log("waiting", reason=str(error))
+                    previous_problem = str(error)
             else:
                 return
             attempts += 1
@@ -191,7 +191,7 @@ class Certificates:
         except (OSError, ValueError) as error:
             return f"the key and certificate cannot be used together: {error}"
 
-        if self._identity:
+        if self._identity:  # a member or a proxy; a client has no instance identity
             purposes = ["sslserver", "sslclient"]  # members are clients of each other
             address_check = ["-verify_ip", self._identity.private_ip]
         else:
@@ -219,8 +219,9 @@ class Certificates:
             if owner:
                 os.chown(directory, *owner)
 
-        if owner is None and os.geteuid() == 0:
-            # On Flatcar, the container's /etc/passwd lacks the user etcd. That user owns the directory, though.
+        is_unknown_user = owner is None and os.geteuid() == 0  # without root, there is never an owner to set
+        if is_unknown_user:
+            # On Flatcar, the agent's container has no user etcd in /etc/passwd. That user owns the directory, though.
             owner = directory.stat().st_uid, directory.stat().st_gid
 
         mode = 0o600 if name == self._key_file else 0o644

@@ -28,7 +28,7 @@ def marker_path(data_dir: Path) -> Path:
 
 
 def inspect(data_dir: Path, peers_file: Path, identity: Identity) -> Local:
-    """Return whether the disk has etcd data, which member it belongs to, and if the peers file names this instance.
+    """Return whether the disk has etcd data, whose data it is, and whether the peers file names this instance.
 
     Raises:
         OSError: something exists but cannot be read.

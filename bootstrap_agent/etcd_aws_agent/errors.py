@@ -31,7 +31,7 @@ class ExitCode(enum.IntEnum):
     USAGE = 64, "wrong option or setting"
 
     def __new__(cls, value: int, meaning: str) -> ExitCode:  # noqa: PYI034 - Python 3.9 has no Self
-        """Create a member that knows its meaning."""
+        """Create an exit code from its number and its description for the help text."""
         code = int.__new__(cls, value)
         code._value_ = value
         code.meaning = meaning

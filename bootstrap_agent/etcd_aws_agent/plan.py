@@ -132,7 +132,8 @@ def plan_proxy(result: ReadResult, *, has_own_peers_file: bool) -> Decision:
 def _without_record(result: RecordError | Unreadable, *, may_keep: bool) -> Decision:
     """Decide what to do if the record is corrupt (RecordError), or reading it fails (Unreadable).
 
-    `may_keep` is whether etcd can start with the existing peers file. A failed read is first retried for a while.
+    `may_keep` is whether etcd can start with the existing peers file. If reading fails, that file is used only after
+    MAX_OUTAGE_WAIT_S of retries.
     """
     if isinstance(result, RecordError):
         if may_keep:
@@ -147,8 +148,8 @@ def _without_record(result: RecordError | Unreadable, *, may_keep: bool) -> Deci
 def _not_listed(local: Local) -> Decision:
     """Decide for an instance that the record does not list: it was removed if it has data, and is new otherwise."""
     if local.has_wal:
-        return _refuse(ExitCode.MEMBER_REMOVED, "the record does not list this instance, but it has etcd data")
-    return Decision(Action.WAIT, "not listed in the record yet", ExitCode.NOT_LISTED_IN_TIME)
+        return _refuse(ExitCode.MEMBER_REMOVED, "this instance has etcd data, but the record does not list it")
+    return Decision(Action.WAIT, "this instance is not listed in the record yet", ExitCode.NOT_LISTED_IN_TIME)
 
 
 def _listed(record: Record, own: Member, identity: Identity, local: Local) -> Decision:
@@ -181,8 +182,8 @@ def _listed_not_started(record: Record, own: Member, local: Local) -> Decision:
     """Decide for a member that has not started according to the record.
 
     The disk may hold data anyway: the member's own if it started a moment ago, or data from an earlier member or from
-    the AMI. To tell these apart, the agent writes a marker file before etcd's first start. It names the cluster and the
-    member's incarnation, an ID that changes whenever the instance is added to a cluster.
+    the AMI. To tell these apart, the agent writes a marker file before etcd's first start. The marker names the cluster
+    and the member's incarnation, an ID that changes whenever the instance is added to a cluster.
     """
     marker = Marker(initial_cluster_token=record.initial_cluster_token, incarnation=own.incarnation)
     # The initial members, whose incarnation is `g<generation>`, form a new cluster. All others join an existing one.
@@ -214,9 +215,10 @@ def _has_address(member: Member, private_ip: str) -> bool:
 
 
 def _host_may_be(host: str, private_ip: str) -> bool:
+    """Whether a URL's host is this IP address. A host name is not resolved, and counts as a match."""
     try:
         return ipaddress.ip_address(host) == ipaddress.ip_address(private_ip)
-    except ValueError:  # a host name, which may resolve to this address
+    except ValueError:  # not an IP address
         return True
 
 

@@ -95,8 +95,8 @@ def parse_record(text: str, *, parameter: str, version: int | None = None) -> Re
     previous_version = document.get("previous_version")
     if version is not None and previous_version not in (None, version - 1):
         raise ReadError(
-            f"{parameter}: version {version} is a stale write, and is ignored: its writer had read version "
-            f"{previous_version!r}, which was already outdated"
+            f"{parameter}: version {version} is a stale write, and is ignored: it was based on version "
+            f"{previous_version!r}, not on version {version - 1}"
         )
 
     fields = _Fields(document, f"{parameter}: ")

@@ -26,6 +26,7 @@ def initial_cluster(members: Iterable[Member], *, own: Member | None, own_name: 
 
     pairs = []
     for member, name in zip(members, names):
+        # own_name is reserved for this instance even on a proxy, where `own` is None.
         name_is_unique = name_counts[name] == 1 and name != own_name
         can_keep_name = member is own or name_is_unique
         unique_name = name if can_keep_name else (member.member_id or member.instance)

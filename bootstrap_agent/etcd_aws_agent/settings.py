@@ -47,7 +47,8 @@ SETTINGS = {
     "METRICS_PORT": Setting("the port that serves /metrics and /health over http", "", *_PORT),
     "ETCD_LISTEN_LOOPBACK": Setting("if on, serve clients on 127.0.0.1 too", "on", *_SWITCH),
     "ETCD_PEERS_KEYS": Setting(
-        "minimal: write only name, peers, state and proxy mode, for systemd units that pass URLs as flags",
+        "what the peers file sets: all, or minimal (ETCD_NAME, ETCD_PROXY, ETCD_INITIAL_CLUSTER, "
+        "ETCD_INITIAL_CLUSTER_STATE) if flags set etcd's URLs",
         "all",
         _KEYS_PATTERN,
         "all or minimal",
@@ -58,15 +59,15 @@ SETTINGS = {
         "S3 bucket with the cluster's snapshots", "", r"[a-z0-9.-]{3,63}", "the name of an S3 bucket"
     ),
     "AGENT_DEADLINE_S": Setting(
-        "how many seconds to wait; 0 means forever", "3600", r"\d{1,9}(\.\d+)?", "a number of seconds, 0 or more"
+        "seconds until the agent gives up; 0 means never", "3600", r"\d{1,9}(\.\d+)?", "a number of seconds, 0 or more"
     ),
     "CERTIFICATE_SIGNER": Setting("name of the Lambda function that issues this host's certificate"),
     "HOST_TLS_SOURCE": Setting(
-        "your own certificates, as JSON with ca, cert and key (PEM): a secret's ARN, or a SecureString's ssm:/name. "
-        "May contain the placeholders {instance_id} and {private_ip}",
+        "the secret (ARN) or SecureString parameter (ssm:/name) that holds your own certificates, as JSON with "
+        "ca, cert and key (PEM). Placeholders: {instance_id}, {private_ip}",
         pattern=rf"arn:[a-z-]+:secretsmanager:[a-z0-9-]+:\d{{12}}:secret:([\w/+=.@-]|{_PLACEHOLDER})+|ssm:/([\w/.-]|{_PLACEHOLDER})+",
-        expected="the ARN of a Secrets Manager secret, or ssm:/name of a SecureString parameter, with no other "
-        "placeholders than {instance_id} and {private_ip}",
+        expected="the ARN of a Secrets Manager secret, or ssm:/name for a SecureString parameter. The only "
+        "placeholders are {instance_id} and {private_ip}",
     ),
     # It is written to the peers file, which systemd and shells read.
     "ETCD_PKI_DIR": Setting(
@@ -142,8 +143,10 @@ class Settings:
                 "CERTIFICATE_SIGNER cannot be used with PROXY_ASG, because the signer issues host certificates "
                 "only to members; set HOST_TLS_SOURCE instead"
             )
-        if self.checks_peer_cn and not self.signer:
+        if self.checks_peer_cn and not self.signer:  # the check expects the common name that the signer gives members
             raise SettingsError("ETCD_PEER_CN_CHECK=on requires CERTIFICATE_SIGNER")
+
+        # These two features work through variables that a minimal peers file omits.
         if self.checks_peer_cn and self.has_minimal_keys:
             raise SettingsError("ETCD_PEER_CN_CHECK=on requires ETCD_PEERS_KEYS=all")
         if self.in_tls_transition and self.has_minimal_keys:
@@ -166,9 +169,11 @@ def _parse_value(name: str, raw_value: str) -> str:
     # ETCD_DATA_DIR keeps its quotes: etcd reads this variable too, and would treat them as part of the path.
     value = raw_value.strip() if name == "ETCD_DATA_DIR" else _unquote(raw_value)
 
-    if setting.pattern == _SWITCH.pattern:
+    is_switch = setting.pattern == _SWITCH.pattern
+    is_case_insensitive = setting.pattern in {_SCHEME.pattern, _KEYS_PATTERN}
+    if is_switch:
         value = _normalize_switch(value)
-    elif setting.pattern in {_SCHEME.pattern, _KEYS_PATTERN}:
+    elif is_case_insensitive:
         value = value.lower()
 
     if value and setting.pattern and not re.fullmatch(setting.pattern, value, re.ASCII):
