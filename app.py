@@ -59,20 +59,20 @@ def _make_stacks(app: cdk.App) -> None:
     stack_env = env if has_environment else None
     for settings in clusters:
         stack = EtcdClusterStack(app, stack_name(settings.cluster_name), settings=settings, env=stack_env)
-        if settings.attach:
+        if settings.attach:  # the stack is to manage an existing Auto Scaling group
             check_group(stack, settings, env)
-        if env.account and env.region:
+        if env.account and env.region:  # the same as has_environment, in a form that mypy can follow
             _advise_on_first_deployment(stack, settings, env.account, env.region)
 
 
 def _advise_on_first_deployment(stack: cdk.Stack, settings: Settings, account: str, region: str) -> None:
-    """Annotate a stack that has not been created successfully yet.
+    """Add advice for a stack's first deployment. Both checks return None once the stack has been created successfully.
 
-    It gets a notice about Lambda's memory limit. If its creation has failed, and deletion protection keeps CDK from
-    deleting it to try again, it gets an error.
+    A notice warns of Lambda's memory limit. An error says what to do if the stack's creation has failed, and deletion
+    protection keeps CDK from deleting the stack to try again.
     """
     session = Session(region_name=region)
-    if not settings.function_memory_mib:  # the notice recommends this setting
+    if not settings.function_memory_mib:  # the notice is needless once the setting that it recommends is set
         notice = memory_limit_notice(session, stack.stack_name)
         if notice:
             cdk.Annotations.of(stack).add_info(notice)
@@ -85,7 +85,7 @@ def _advise_on_first_deployment(stack: cdk.Stack, settings: Settings, account: s
 
 def _ignored_setting_warnings() -> list[str]:
     """Return a warning for each setting in cdk.json that CDK silently ignores."""
-    warnings = []
+    warnings: list[str] = []
 
     def note_repeated_keys(pairs: list[tuple[str, object]]) -> dict[str, object]:
         """Build a JSON object as the parser would, and warn of a setting that is repeated with another value."""
@@ -101,7 +101,8 @@ def _ignored_setting_warnings() -> list[str]:
         return []
 
     outside_context = [key for key in config if key.lower().startswith("etcd")]
-    return warnings + [f'{key} has no effect, because it is outside "context"' for key in outside_context]
+    warnings += [f'{key} has no effect, because it is outside "context" in cdk.json' for key in outside_context]
+    return warnings
 
 
 main()

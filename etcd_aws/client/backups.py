@@ -89,14 +89,17 @@ class RestorePoint(NamedTuple):
 
     @property
     def name(self) -> str:
-        """The name for messages: the source of an import that is not yet accepted, or else the snapshot's name."""
+        """The name for messages: the snapshot's name or, while an import is unfinished, where it is imported from."""
         return self.staged_from or self.snapshot.name
 
     @property
     def source(self) -> tuple[str, int]:
-        """Identifies the data: the snapshot's version, and the revision up to which changes are added (0 for none)."""
-        added_until = self.revision if self.needs_assembly else 0
-        return self.snapshot.version, added_until
+        """A value for comparing restore points: two restore points with the same source have the same data.
+
+        It consists of the snapshot's S3 version, and the revision up to which later changes are applied (0 for none).
+        """
+        last_applied_revision = self.revision if self.needs_assembly else 0
+        return self.snapshot.version, last_applied_revision
 
 
 class ReplacedData(NamedTuple):
@@ -222,19 +225,20 @@ class BackupClient:
 
         # These releases do not report which cluster a snapshot is from, so every snapshot counts as the cluster's own.
         try:
-            chosen, is_named = choose(snapshots, selection, is_own=lambda _: True)
+            chosen, is_exact_match = choose(snapshots, selection, is_own=lambda _: True)
         except NoSuchSnapshotError as error:
             raise CommandError(str(error)) from error
         snapshot = _snapshot(chosen)
 
-        if is_named and not selection.get("with_changes"):
-            # The operator wants only this snapshot. until=0 adds no changes, but the response still reports whether the
-            # snapshot has failed verification. That is optional, so an error must not prevent the restore.
+        wants_snapshot_only = is_exact_match and not selection.get("with_changes")
+        if wants_snapshot_only:
+            # until=0 adds no changes. The call only finds out whether the snapshot has failed verification. That
+            # information is optional, so an error must not prevent the restore.
             with suppress(CommandError):
                 return self._with_changes(snapshot, until=0)
             return RestorePoint(snapshot, snapshot.time, origin=None)
 
-        until = None if is_named else selection.get("until")  # None adds all later changes
+        until = None if is_exact_match else selection.get("until")  # None adds all later changes
         with _suggesting_snapshot_only(self._cluster, snapshot):
             return self._with_changes(snapshot, until)
 
@@ -248,7 +252,7 @@ class BackupClient:
     def is_copied(self, name: str) -> bool:
         """Whether S3 has replicated this snapshot, or a later one, to the bucket ``etcd:backup_copy``.
 
-        The result does not hold for per-minute snapshots, which are never replicated.
+        Per-minute snapshots are never replicated, so the result is meaningless for them.
         """
         lag: payloads.CopyLag = self._call(operations.MeasureCopyLag())
         if not lag["behind_s"]:  # the copy has the newest snapshot
@@ -258,7 +262,7 @@ class BackupClient:
             taken_at = datetime.fromisoformat(name.partition("@")[2]).timestamp()
         except ValueError:  # the name is KIND@VERSION, which has no time
             return False
-        oldest_uncopied_at = lag.get("missing_since", 0)  # release 0.4.0 omits it, which makes the result False
+        oldest_uncopied_at = lag.get("missing_since", 0)  # release 0.4.0 omits this time, so assume "not copied"
         return taken_at < oldest_uncopied_at
 
     def bucket(self) -> str:
@@ -275,6 +279,7 @@ class BackupClient:
         if not point.needs_assembly:
             return point.snapshot
         with _suggesting_snapshot_only(self._cluster, point.snapshot):
+            # The snapshot may already be past the revision. Roll it back only if the operator has named that revision.
             may_keep_later_revisions = not point.is_exact
             search = payloads.Search(
                 snapshot=point.snapshot.as_payload(), revision=point.revision, or_later=may_keep_later_revisions
@@ -303,9 +308,12 @@ class BackupClient:
 
         if problem := inspection["problem"]:
             raise CommandError(f"nothing was changed, because {point.name} cannot be restored: {problem}")
-        # Release 0.4.0 has no check for CORRUPT alarms, so add that check to its list of skipped checks.
-        if "skipped" in inspection and "has_corrupt_alarm" not in inspection:
-            inspection["skipped"] = [*inspection["skipped"], "This stack does not look for CORRUPT alarms."]
+
+        # The function of release 0.4.0 lists the checks that it has skipped, but has no check for CORRUPT alarms.
+        omits_alarm_check = "skipped" in inspection and "has_corrupt_alarm" not in inspection
+        if omits_alarm_check:
+            note = "The check for a CORRUPT alarm in the snapshot, because this stack's release is too old."
+            inspection["skipped"] = [*inspection["skipped"], note]
         return snapshot, inspection
 
 
@@ -319,8 +327,9 @@ def _without_inspection(point: RestorePoint, consent: Consent, error: FunctionFa
     remedy = "Try again, or raise etcd:function_memory_mib. To restore the snapshot unverified, add --force"
     consent.accept("restore it unverified", remedy, error)
 
-    # The new cluster must start above the snapshot's revision. Only the inspection reads that exactly, so estimate an
-    # upper bound. With None, the cluster starts at the time in microseconds, which is too large for some clients.
+    # The new cluster must start above the snapshot's revision. Without the inspection, only the revision from just
+    # before the snapshot is known, so add a margin for the writes in between. If even that revision is unknown, None
+    # makes the cluster use the current time in microseconds as its revision, which is too large for some clients.
     revision = point.revision + WRITTEN_MEANWHILE if point.revision else None
     return {"problem": "", "skipped": ["All checks, because the verification did not finish."], "revision": revision}
 
@@ -359,22 +368,23 @@ def _suggesting_snapshot_only(cluster: str, snapshot: Snapshot) -> Iterator[None
 def as_table(snapshots: Sequence[payloads.ListedSnapshot]) -> str:
     """Format snapshots as a table. There can be thousands, so ``hourly.db`` is shown only once per hour."""
     shown = one_per_hour(snapshots)
-    knows_origins = any(snapshot["origin"] is not None for snapshot in snapshots)
+    # An old backup function reports no origins at all. Do not mark every line as "origin unknown" then.
+    reports_origins = any(snapshot["origin"] is not None for snapshot in snapshots)
 
     lines = [f"{'TIME':<26}{'SIZE':>13}  KIND"]
     for snapshot in shown:
         kind = snapshot["key"]
-        # The origin names an import or another cluster. It is empty for this cluster, and None if it was not read.
+        # The origin is the import or other cluster that the snapshot is from: empty for this cluster, None if unknown.
         if snapshot["origin"]:
             kind += f"  (from {snapshot['origin']})"
-        elif snapshot["origin"] is None and knows_origins:
+        elif snapshot["origin"] is None and reports_origins:
             kind += "  (origin unknown)"
         lines.append(f"{snapshot['time']:<26}{decimal(snapshot['bytes']):>13}  {printable(kind)}")
 
     if hidden := len(snapshots) - len(shown):
         lines.append(
-            f"Snapshots that are not shown: {hidden}. To restore one of them, give a time: the last snapshot before "
-            "that time is used"
+            f"Snapshots not shown: {hidden}. To restore one of them, pass a time to etcd-aws restore, which selects "
+            "the last snapshot before that time"
         )
     if any(snapshot["origin"] for snapshot in shown):
         lines.append("A snapshot that is not from this cluster is restored only if you name it as KIND@TIME")

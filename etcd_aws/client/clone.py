@@ -4,5 +4,5 @@ from pathlib import Path
 
 
 def is_clone() -> bool:
-    """Whether the current folder is the top of a clone."""
+    """Whether the current folder is the root of a clone of this project's repository."""
     return Path("cdk.json").is_file() and Path("infra/etcd_aws_cdk").is_dir()

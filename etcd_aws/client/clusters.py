@@ -22,7 +22,8 @@ def find_clusters(session: Session) -> Mapping[str, Mapping[str, Any]]:
 
 
 def _names_with_records(session: Session) -> list[str]:
-    prefix = parameter_prefix("")
+    """Return the names of the clusters that have a record, the parameter /etcd-aws-cluster/NAME/record."""
+    prefix = parameter_prefix(cluster_name="")
     suffix = f"/{Parameter.RECORD}"
     paginator = session.client("ssm").get_paginator("describe_parameters")
     pages = paginator.paginate(ParameterFilters=[{"Key": "Name", "Option": "BeginsWith", "Values": [prefix]}])
@@ -37,11 +38,11 @@ def why_not_found(session: Session, cluster: str) -> str | None:
         groups = find_clusters(session)
     except (BotoCoreError, ClientError):
         return None
-    if groups.get(cluster):
+    if groups.get(cluster):  # the cluster exists
         return None
 
     not_found = f"there is no cluster {cluster} in {session.region_name}"
-    if cluster in groups:  # only its record is left
+    if cluster in groups:  # its record is left, but its Auto Scaling group has been deleted
         return f"{not_found} any more. To restore its backups: etcd-aws explain docs/migrate.md"
 
     names = [name for name, group in groups.items() if group]

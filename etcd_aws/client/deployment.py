@@ -56,7 +56,10 @@ def describe_rollback(session: Session, cluster: str) -> str | None:
 
 
 def _find_stack(session: Session, cloudformation: Any, cluster: str) -> Mapping[str, Any] | None:  # noqa: ANN401 - boto3's client
-    """Return the cluster's own stack, or else the stack that has created its group."""
+    """Return the stack that is named after the cluster, or else the stack that has created its Auto Scaling group.
+
+    The stack has another name if, for example, the cluster is a construct in the user's own stack.
+    """
     try:
         return dict(cloudformation.describe_stacks(StackName=stack_name(cluster))["Stacks"][0])
     except ClientError as error:
@@ -85,7 +88,7 @@ def _first_failure(newest_first: Iterable[Mapping[str, Any]], stack: str) -> str
 
 def _explain(resource: str, reason: str) -> str:
     """Turn CloudFormation's reason for a failed resource into a message for the operator."""
-    if _CUSTOM_RESOURCE.match(reason):
+    if _CUSTOM_RESOURCE.match(reason):  # keep only the custom resource's own message, without CloudFormation's prefix
         return _CUSTOM_RESOURCE.sub("", reason)
     if limit := _MEMORY_LIMIT.search(reason):
         return (

@@ -55,4 +55,5 @@ def test_a_corrupt_cluster_is_restored_from_an_earlier_backup_without_force(stac
 def test_restore_reports_if_the_stack_is_too_old_to_check_for_the_alarm(stack, verdict, is_said):
     stack.verdict = verdict
     stack.restore()
-    assert ("  Skipped:  This stack does not look for CORRUPT alarms." in stack.said) == is_said
+    note = "  Skipped:  The check for a CORRUPT alarm in the snapshot, because this stack's release is too old."
+    assert (note in stack.said) == is_said
