@@ -25,6 +25,7 @@ from ..subcommand import OUTPUT, command
 
 @command("list", "list the clusters of a region, with their health", OUTPUT, examples=["--region eu-west-1"])
 def list_command(session: Session, options: Namespace) -> None:
+    # find_clusters also returns deleted clusters, which have no group.
     groups = {name: group for name, group in find_clusters(session).items() if group}
     readers = [status_reader(session, name) for name in groups]  # created here, because a session is not thread-safe
     with ThreadPoolExecutor() as pool:

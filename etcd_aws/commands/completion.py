@@ -23,8 +23,8 @@ def completion(_session: Session, options: Namespace) -> None:
 
     # Complete only the names that the help lists: no aliases, and no hidden commands.
     groups = {}
-    for task, subcommands in options.groups.items():
-        groups[task] = [subcommand._replace(aliases=()) for subcommand in subcommands if subcommand.is_listed]
+    for heading, subcommands in options.groups.items():
+        groups[heading] = [subcommand._replace(aliases=()) for subcommand in subcommands if subcommand.is_listed]
 
     parser = Parser(groups, for_completion=True)
     script = shtab.complete(parser.root, options.shell)

@@ -68,7 +68,10 @@ def connect(session: Session, options: Namespace) -> int:
         with tunnel(session, options.profile, member["instance"] or "", port) as local_port:
             variables["ETCDCTL_ENDPOINTS"] = f"{scheme}://127.0.0.1:{local_port}"
             if not options.program:
-                say(f"In this shell, etcdctl uses {options.cluster}. Exit it to close the tunnel.", file=sys.stderr)
+                say(
+                    f"In this shell, etcdctl uses {options.cluster}. Exit the shell to close the tunnel.",
+                    file=sys.stderr,
+                )
             return _run(program, variables)
 
 

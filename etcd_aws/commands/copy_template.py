@@ -27,7 +27,7 @@ _PUBLIC_ACCESS = ("BlockPublicAcls", "BlockPublicPolicy", "IgnorePublicAcls", "R
 
 @command(
     "copy-template",
-    "print a CloudFormation template for a copy of the backups in another region or account",
+    "print a CloudFormation template for replicating the backups to another region or account",
     CLUSTER,
     option("--reader", required=True, metavar="ROLE", help="the IAM role in the copy's account that may read the copy"),
     option("--account", metavar="ID", help="the cluster's AWS account (default: your current account)"),
@@ -57,8 +57,14 @@ def copy_template(session: Session, options: Namespace) -> None:
 
 
 def make_template(cluster: str, account: str, reader: str, *, has_key: bool, lock_days: int) -> dict[str, Any]:
-    """Return the template. Its policies name roles in conditions, so neither role has to exist yet."""
-    # S3 replicates with a role in the cluster's account. The reader's role may have any path, or none.
+    """Return the template of a bucket that only S3's replication may write to, and only the role ``reader`` may read.
+
+    Nobody may delete its objects. The policies name the roles in conditions, so the roles need not exist yet.
+
+    Args:
+        account: The cluster's account. The template is deployed in ``_COPY_ACCOUNT``, which may be another one.
+    """
+    # S3 replicates with a role in the cluster's account. The reader's role may have any IAM path, or none.
     copiers = [_iam_arn(account, f"role{role_path('copy', cluster)}*")]
     readers = [_iam_arn(_COPY_ACCOUNT, f"role/{path}{reader}") for path in ("", "*/")]
 
@@ -102,6 +108,7 @@ def _bucket_properties(*, has_key: bool, lock_days: int) -> dict[str, Any]:
     if has_key:
         encryption = {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": {"Fn::GetAtt": ["Key", "Arn"]}}
 
+    # Each kind of snapshot is one S3 object, such as daily.db, and its earlier snapshots are the noncurrent versions.
     lifecycle_rules = [
         {"Status": "Enabled", "Prefix": kind, "NoncurrentVersionExpiration": {"NoncurrentDays": max(days, lock_days)}}
         for kind, days in KEPT_DAYS.items()

@@ -15,7 +15,7 @@ from ..console import Consent, say
 from ..subcommand import CLUSTER, YES, command
 
 
-@command("discard", "allow a cluster to lose its data, so that the next one starts empty", CLUSTER, YES)
+@command("discard", "allow a cluster to lose its data, so that it restarts empty", CLUSTER, YES)
 def discard(session: Session, options: Namespace) -> None:
     cluster = options.cluster
     size = describe_group(session.client("autoscaling"), cluster)["DesiredCapacity"]
@@ -29,6 +29,6 @@ def discard(session: Session, options: Namespace) -> None:
 
     stop_first = "set the group's size to 0, wait until its instances are gone, and " if size else ""
     say(
-        f"The data of {cluster} may be discarded until {until:%Y-%m-%d %H:%M} UTC. Its snapshots are kept.\n"
+        f"Until {until:%Y-%m-%d %H:%M} UTC, the data of {cluster} may be discarded. Its snapshots are kept.\n"
         f"To start with an empty cluster, {stop_first}scale the group up again before that time."
     )

@@ -18,6 +18,7 @@ from ..subcommand import OUTPUT, command, option
 
 _PACKAGE = Path(__file__).parents[1]
 _MANUAL = _PACKAGE / "docs" if (_PACKAGE / "docs").is_dir() else _PACKAGE.with_name("docs")  # installed, or a clone
+_MAX_COMPARED_CHARS = 100
 _RUNBOOK = "runbook.md"
 
 
@@ -65,15 +66,16 @@ def _find(topic: str, pages: list[str]) -> tuple[str, str]:
     index = _index(pages)
     if name in index:
         return index[name]
-    spellings = {_normalize(known_name): known_name for known_name in index}
-    if _normalize(name) in spellings:
-        return index[spellings[_normalize(name)]]
+    topics_by_normalized_name = {_normalize(known_name): known_name for known_name in index}
+    normalized_name = _normalize(name)
+    if normalized_name in topics_by_normalized_name:
+        return index[topics_by_normalized_name[normalized_name]]
 
-    # Suggest the sections whose heading begins with the name, or else the most similar topic.
+    # Suggest the sections of top-level pages whose heading begins with the name, or else the most similar topic.
     suggestions = [link for link in index if f"#{name.lower()}-" in link and "/" not in link]
     if not suggestions:
-        close_matches = difflib.get_close_matches(_normalize(name)[:100], spellings, n=1)
-        suggestions = [spellings[match] for match in close_matches]
+        close_matches = difflib.get_close_matches(normalized_name[:_MAX_COMPARED_CHARS], topics_by_normalized_name, n=1)
+        suggestions = [topics_by_normalized_name[match] for match in close_matches]
     hint = f"Did you mean {' or '.join(suggestions)}?" if suggestions else "etcd-aws explain lists all topics"
     raise CommandError(f"there is no alarm, reason or page {topic!r}. {hint}")
 

@@ -19,7 +19,7 @@ from ..client.repair import RepairClient
 from ..console import say
 from ..subcommand import CLUSTER, WITHOUT_SNAPSHOT, YES, command, switch
 
-_REASON = "etcd-aws free-space"
+_OWN_PAUSE_REASON = "etcd-aws free-space"
 _FULL_PERCENT = 100
 _MIN_MEMBERS_WITH_SPARE = 3
 """With fewer members, etcd has no quorum while one is defragmented."""
@@ -34,6 +34,7 @@ _MIN_MEMBERS_WITH_SPARE = 3
     switch("--force", "defragment a member even if its host may run out of memory"),
 )
 def free_space(session: Session, options: Namespace) -> int:
+    """Have the repair function compact etcd's history and defragment the members, one member in each call."""
     repair = RepairClient(session, options.cluster, ask=not options.yes, snapshot=not options.without_snapshot)
     database = repair.steps.look()
     _announce(repair, database)
@@ -41,16 +42,17 @@ def free_space(session: Session, options: Namespace) -> int:
     repair.store_snapshot()
 
     next_step = partial(repair.steps.free_space, revision=database["revision"])
-    if options.force and database.get("checks_memory"):  # the functions of 0.4.0 and earlier fail on this argument
+    function_accepts_force = database.get("checks_memory")  # stacks up to 0.4.0 omit the key, and fail on force
+    if options.force and function_accepts_force:
         next_step = partial(next_step, force=True)
 
-    completed_steps: Sequence[str] = []
+    defragmented_ids: Sequence[str] = []
     with _paused(repair):
         while True:
-            step = next_step(done=completed_steps)
+            step = next_step(done=defragmented_ids)
             if step.get("finished"):
                 break
-            completed_steps = step["done"]
+            defragmented_ids = step["done"]
             if member := step.get("defragmented"):
                 host = urlsplit(member["endpoint"]).hostname
                 say(f"{host} is defragmented: {decimal(member['before'])} before, {decimal(member['after'])} now")
@@ -59,7 +61,7 @@ def free_space(session: Session, options: Namespace) -> int:
     accepts_writes = usage.get("accepts_writes", usage["percent"] < _FULL_PERCENT)  # old stacks lack the key
     if not accepts_writes:
         say("etcd still accepts no writes: the database is larger than its quota.")
-    elif database["is_full"]:  # it was full when the command began
+    elif database["is_full"]:  # the database was full when the command began
         say("etcd accepts writes again.")
     _show_usage(usage)
     return 0 if accepts_writes else 1
@@ -105,14 +107,14 @@ def _paused(repair: RepairClient) -> Iterator[None]:
     """
     ssm = repair.session.client("ssm")
     existing_pause = current_pause(ssm, repair.cluster)
-    if existing_pause and existing_pause.reason != _REASON:
+    if existing_pause and existing_pause.reason != _OWN_PAUSE_REASON:
         yield
         return
 
-    pause(repair.session, repair.cluster, "1h", _REASON)
+    pause(repair.session, repair.cluster, "1h", _OWN_PAUSE_REASON)
     try:
         yield
     finally:
         remaining_pause = current_pause(ssm, repair.cluster)
-        if remaining_pause and remaining_pause.reason == _REASON:
+        if remaining_pause and remaining_pause.reason == _OWN_PAUSE_REASON:
             resume(repair.session, repair.cluster)

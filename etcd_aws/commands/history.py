@@ -46,8 +46,8 @@ def _at_least_one(text: str) -> int:
     examples=["orders /app/", 'orders /app/ --at "yesterday 17:00"'],
 )
 def history(session: Session, options: Namespace) -> None:
-    options.prefix = name_of_argument(options.prefix)
-    selection = read_selection(options.at) if options.at else {}
+    options.prefix = name_of_argument(options.prefix)  # escapes bytes that are not valid UTF-8
+    selection = read_selection(options.at) if options.at else {}  # the time, revision or snapshot to search back from
     result = _search(RepairClient(session, options.cluster), options.prefix, options.lines, selection)
 
     if options.output == "json":
@@ -60,11 +60,12 @@ def history(session: Session, options: Namespace) -> None:
     say("\n".join(lines))
 
 
-def _search(repair: RepairClient, prefix: str, lines: int, selection: Selection) -> History:
-    if not selection:  # functions up to 0.4.0 fail if they are passed "at"
-        return repair.steps.changes(prefix=prefix, most=lines)
+def _search(repair: RepairClient, prefix: str, max_changes: int, selection: Selection) -> History:
+    """Return the newest changes to keys with a prefix, up to the point that ``--at`` has selected, if any."""
+    if not selection:  # omit "at", because the repair function of a stack up to 0.4.0 fails on that argument
+        return repair.steps.changes(prefix=prefix, most=max_changes)
     try:
-        return repair.steps.changes(prefix=prefix, most=lines, at=selection)
+        return repair.steps.changes(prefix=prefix, most=max_changes, at=selection)
     except CommandError as error:
         if "unexpected keyword argument 'at'" not in str(error):
             raise
@@ -88,6 +89,7 @@ def _revisions(row: HistoryRow) -> str:
 
 def _search_extent(options: Namespace, result: History) -> Iterator[str]:
     """Yield how far back the search has looked, and how to continue it."""
+    # Show where the search has ended as a time if that is known, and otherwise as a revision.
     since = f"revision {result.get('searched_after')}"
     if time := result.get("searched_since"):
         since = show_time(time)
@@ -123,8 +125,8 @@ def _how_to_restore(options: Namespace, result: History) -> Iterator[str]:
         yield _command_line("restore-keys", options, ["--prefix", "--at", "TIME"])
     else:
         yield (
-            f"etcd's history begins with revision {result['oldest']}. To restore the values from before a change, "
-            "give that change's revision:"
+            f"The oldest revision that etcd still has is {result['oldest']}. To restore the values from before a "
+            "change, give that change's revision:"
         )
         yield _command_line("restore-keys", options, ["--prefix", "--before", "REVISION"])
 

@@ -48,7 +48,7 @@ _ANSWERS = {"y": True, "yes": True, "n": False, "no": False}
     )._replace(one_of="stage"),
     option("--alarm-email", metavar="ADDRESS", help="where alarms are sent"),
     option("--vpc-id", metavar="ID", help="the VPC of your applications; it cannot change later (default: create one)"),
-    option("--new-account", action=BooleanOptionalAction, help="fit into the limits of a new AWS account"),
+    option("--new-account", action=BooleanOptionalAction, help="choose settings within a new AWS account's limits"),
     option("--admin-role", metavar="ROLE", help="the IAM role that administers etcd and its backups (default: yours)"),
     option("-y", "--yes", action="store_true", help="use the defaults without asking"),
     switch("--force", "replace the settings that the file already has"),
@@ -56,6 +56,11 @@ _ANSWERS = {"y": True, "yes": True, "n": False, "no": False}
     needs_region=False,
 )
 def init(session: Session, options: Namespace) -> None:
+    """Write the settings to a file, and print the next step.
+
+    In a clone of this project, they go into the context of cdk.json, for ``cdk deploy``. Elsewhere they go into
+    etcd.json, for ``etcd-aws template``.
+    """
     in_clone = is_clone()
     path = Path("cdk.json" if in_clone else "etcd.json")
     is_interactive = not options.yes and sys.stdin.isatty()
@@ -138,7 +143,7 @@ def _choose_settings(session: Session, options: Namespace, *, is_interactive: bo
     if _yes_or_no(options.new_account, "Is the AWS account new, with low limits?", is_interactive=is_interactive):
         settings |= _NEW_ACCOUNT
         if not is_production:
-            settings |= _FREE_PLAN
+            settings |= _FREE_PLAN  # one small instance, which AWS's free plan allows
 
     own_role = _callers_role(session) if options.admin_role is None else None
     role_question = f"IAM role of the administrator [{own_role or 'none'}]"
@@ -146,7 +151,8 @@ def _choose_settings(session: Session, options: Namespace, *, is_interactive: bo
     has_administrator = "clients" in settings
     if has_administrator:  # replace the role's name with its ARN, which includes the role's path
         _validate(settings)
-        role_arn = _role_arn(session, settings["backup_operator_role"])
+        admin_role = settings["backup_operator_role"]  # for_administrator has stored the role there
+        role_arn = _role_arn(session, admin_role)
         settings |= for_administrator(role_arn)
     return settings
 

@@ -30,11 +30,11 @@ _MAX_MEMBERS = 9
 def stop(session: Session, options: Namespace) -> None:
     cluster = _Cluster(session, options.cluster)
     size = cluster.group["DesiredCapacity"]
-    is_discarded = bool(cluster.status.get("discarded_until"))
+    has_discard_request = bool(cluster.status.get("discarded_until"))  # somebody has run etcd-aws discard
 
     if size:  # at size 0, a stop is already done or in progress, and the command only waits for it
         _refuse_unsafe_stop(cluster)
-        if is_discarded:
+        if has_discard_request:
             say(
                 f"This terminates the instances of {cluster.name} WITHOUT a final snapshot, because somebody has "
                 "run etcd-aws discard."
@@ -48,19 +48,25 @@ def stop(session: Session, options: Namespace) -> None:
 
         cluster.status = cluster.read_status()  # the operator may have taken a long time to confirm
         _refuse_unsafe_stop(cluster)
-        if cluster.status.get("discarded_until") and not is_discarded:
+        if cluster.status.get("discarded_until") and not has_discard_request:
             raise CommandError(f"{cluster.name} was not stopped, because somebody has discarded its data meanwhile")
         cluster.resize(0)
 
     how_to_start = f"etcd-aws start {cluster.name}"
-    if size not in {0, cluster.status.get("size")}:  # by default, start would use etcd:size
+    configured_size = cluster.status.get("size")  # etcd:size, which start uses by default
+    if size not in {0, configured_size}:
         how_to_start += f" --size {size}"
     status = _wait_until_stopped(cluster, how_to_start)
+    had_cluster = cluster.status["voters"] is not None  # cluster.status is from before the wait
+    _report_stop(cluster, status, expects_snapshot=had_cluster and not has_discard_request)
+    say(f"To start it: {how_to_start}")
 
+
+def _report_stop(cluster: _Cluster, status: Status, *, expects_snapshot: bool) -> None:
+    """Print the outcome of a stop. Raise an error if a final snapshot was expected, and the status has none."""
     detail = status["plan"]["detail"]
     outcome = f"{cluster.name} is stopped: {detail}" if detail else f"{cluster.name} is stopped"
-    had_cluster = cluster.status["voters"] is not None  # cluster.status is from before the wait
-    if had_cluster and not is_discarded and not _has_final_snapshot(status):
+    if expects_snapshot and not _has_final_snapshot(status):
         # If the next cluster has a snapshot to start from, the detail names it.
         consequence = "" if detail else ", so it will be empty"
         raise CommandError(
@@ -73,18 +79,19 @@ def stop(session: Session, options: Namespace) -> None:
     final_snapshot = status.get("final_snapshot")
     if final_snapshot and final_snapshot["skipped"]:
         say(f"Skipped checks: {final_snapshot['skipped']}")
-    say(f"To start it: {how_to_start}")
 
 
 def _refuse_unsafe_stop(cluster: _Cluster) -> None:
     cluster.require_replaceable_instances()
 
     # size_zero is the reason not to scale the group to 0. It is empty if there is none, and old stacks omit it.
-    reason = cluster.status.get("size_zero", "its stack is too old to report whether its data would be kept")
+    reason = cluster.status.get(
+        "size_zero", "its stack is too old to confirm that a stop keeps the data. Deploy the current release"
+    )
     if reason:
         raise CommandError(f"{cluster.name} was not stopped, because {reason}")
 
-    tolerance = cluster.status["failure_tolerance"]
+    tolerance = cluster.status["failure_tolerance"]  # the healthy voters minus the quorum, or None if unknown
     if tolerance is None or tolerance < 0:
         raise CommandError(
             f"{cluster.name} was not stopped, because its data cannot be saved without a quorum. "
@@ -131,6 +138,7 @@ def _has_final_snapshot(status: Status) -> bool:
     option("--size", type=int, choices=range(1, _MAX_MEMBERS + 1), metavar="N", help="members (default: etcd:size)"),
 )
 def start(session: Session, options: Namespace) -> None:
+    """Scale a stopped cluster's group up, and wait until etcd is ready. If the cluster is not stopped, only wait."""
     cluster = _Cluster(session, options.cluster)
     size = cluster.group["DesiredCapacity"]
     was_stopped = size == 0
@@ -139,10 +147,10 @@ def start(session: Session, options: Namespace) -> None:
             f"{cluster.name} is already running with {size} members. To resize it, change etcd:size and deploy"
         )
     if not was_stopped and cluster.status["plan"]["reason"] == "QUORUM_LOST":
-        raise CommandError(f"{cluster.name} is not stopped, but it has no quorum. {status_hint(cluster.name)}")
+        raise CommandError(f"{cluster.name} is already started, but has no quorum. {status_hint(cluster.name)}")
 
     if was_stopped:
-        cluster.refuse_pause()
+        cluster.require_no_pause()
         size = options.size or cluster.status.get("size")
         if not size:
             raise CommandError(f"the stack of {cluster.name} does not report its size. Add --size, such as --size 3")
@@ -153,7 +161,7 @@ def start(session: Session, options: Namespace) -> None:
     status = cluster.wait_until_ready(size)
 
     if was_stopped or status.get("resumed_at"):  # resumed_at is set after a recent start or restore
-        notice = restart_notice(status)
+        notice = restart_notice(status)  # about clients that may need a restart
         if notice:
             say(notice)
 
@@ -165,7 +173,7 @@ def refresh(session: Session, options: Namespace) -> None:
 
     latest_refresh = cluster.latest_refresh()
     if latest_refresh.get("Status") in ACTIVE_REFRESH_STATES:
-        say("An instance refresh is already in progress.")
+        say("An instance refresh is already in progress. Waiting for it to finish.")
         refresh_id = latest_refresh["InstanceRefreshId"]
     else:
         _refuse_unsafe_refresh(cluster)
@@ -176,6 +184,7 @@ def refresh(session: Session, options: Namespace) -> None:
             Preferences={"MinHealthyPercentage": 100, "MaxHealthyPercentage": 100, "SkipMatching": False},
         )["InstanceRefreshId"]
 
+    # Instances are replaced one by one, so the timeout grows with their number.
     progress = Progress(cluster.read_status, say, timeout_factor=size or 1)
     progress.wait("Instances replaced", lambda: _refresh_progress(cluster, refresh_id), until="100 %")
     cluster.wait_until_ready(size)
@@ -217,12 +226,12 @@ class _Cluster:
         self.name = name
         self.autoscaling = session.client("autoscaling")
         self.read_status = status_reader(session, name)
-        self.status = self.read_status()
+        self.status = self.read_status()  # status and group do not update themselves
         self.group = self.read_group()
         self.progress = Progress(self.read_status, say)
         self.readiness = Readiness(self.progress, self.read_group, self.read_status)
 
-    def refuse_pause(self) -> None:
+    def require_no_pause(self) -> None:
         if pause := self.status.get("paused"):
             raise CommandError(
                 f"nothing was changed, because {self.name} is paused until {to_minute(pause['until'])}. To end the "
@@ -231,7 +240,7 @@ class _Cluster:
 
     def require_replaceable_instances(self) -> None:
         """Raise an error if the controller or Auto Scaling would be unable to terminate instances now."""
-        self.refuse_pause()
+        self.require_no_pause()
         if "ControllerNotRunning" in self.status["alarms"]:
             raise CommandError(
                 f"nothing was changed, because the controller is not running. To enable it: etcd-aws enable {self.name}"

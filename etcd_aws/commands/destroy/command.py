@@ -30,7 +30,7 @@ _MAX_RETRIES = 3
 
 AWS may need longer to release the functions' network interfaces than CloudFormation waits.
 """
-_CAN_BE_DELETED = frozenset({"CREATE_IN_PROGRESS", "REVIEW_IN_PROGRESS"})
+_DELETABLE_WHILE_BUSY = frozenset({"CREATE_IN_PROGRESS", "REVIEW_IN_PROGRESS"})
 """CloudFormation deletes a stack in these states. It refuses while any other operation is in progress."""
 _TERMINATING = "autoscaling:EC2_INSTANCE_TERMINATING"
 _COPY_ROLE = "BackupsBucketCopyRole"
@@ -72,7 +72,7 @@ class DestroyCommand:
     ) -> None:
         self._cluster = cluster
         self._stack_name = stack or stack_name(cluster)
-        self._has_other_resources = bool(stack)  # --stack names a stack of the operator's own
+        self._is_operators_stack = bool(stack)  # --stack names a stack that the operator has written
         self._consent = Consent(cluster, ask=ask, force=force)
         self._data = FinalData(session, cluster, self._consent, say)
         self._autoscaling = session.client("autoscaling")
@@ -117,8 +117,8 @@ class DestroyCommand:
             )
         self._refuse_importers(stack)
 
-        # The operator has named this stack. If it contains the cluster, its template names the status function.
-        if self._has_other_resources:
+        # --stack may be wrong. The right stack has the name of the cluster's status function in its template.
+        if self._is_operators_stack:
             template = str(self._cloudformation.get_template(StackName=self._stack_name)["TemplateBody"])
             if not re.search(rf"\b{re.escape(status_name(self._cluster))}(?![\w-])", template):
                 raise CommandError(f"the stack {self._stack_name} does not contain the cluster {self._cluster}")
@@ -147,7 +147,7 @@ class DestroyCommand:
     def _explain(self, stack: Mapping[str, Any], group: Mapping[str, Any]) -> None:
         """Print what will be deleted and what will be kept."""
         scope = (
-            " with all its resources, even those that do not belong to the cluster" if self._has_other_resources else ""
+            " with all its resources, even those that do not belong to the cluster" if self._is_operators_stack else ""
         )
         self._say(f"This deletes the stack {self._stack_name} ({stack['StackStatus']}){scope}.")
 
@@ -159,12 +159,12 @@ class DestroyCommand:
                 f"This stack did not create the Auto Scaling group {self._cluster}, so that group is not deleted."
             )
 
-        buckets = {
-            resource["LogicalResourceId"]: resource["PhysicalResourceId"]
+        buckets = [
+            resource["PhysicalResourceId"]
             for resource in self._resources(stack["StackId"])
             if "BackupsBucket" in resource["LogicalResourceId"] and resource["ResourceType"] == "AWS::S3::Bucket"
-        }
-        backups = f"the backups in {', '.join(buckets.values())}, and " if buckets else ""
+        ]
+        backups = f"the backups in {', '.join(buckets)}, and " if buckets else ""
         self._say(f"This command keeps {backups}the SSM parameters below {parameter_prefix(self._cluster)}")
 
     def _save_data(self, stack_id: str) -> None:
@@ -217,7 +217,7 @@ class DestroyCommand:
             elif status == "DELETE_FAILED":
                 resources = self._resources(stack_id)
                 failed = [resource for resource in resources if resource["ResourceStatus"] == "DELETE_FAILED"]
-                # The retry skips failed custom resources, so an attempt in which one has failed does not count.
+                # A failed custom resource does not use up a retry, because the next attempt skips that resource.
                 if not _custom_resources(failed):
                     failures += 1
                 if failures > _MAX_RETRIES:
@@ -225,7 +225,7 @@ class DestroyCommand:
                         f"AWS cannot delete some resources of {self._stack_name}:\n{_failure_reasons(failed)}"
                     )
                 self._retry_deletion(stack_id, failed)
-            elif status in _CAN_BE_DELETED or not is_busy:
+            elif not is_busy or status in _DELETABLE_WHILE_BUSY:
                 self._cloudformation.delete_stack(StackName=stack_id)
 
             step = "Waiting for an update of the stack to end" if is_busy and "UPDATE" in status else "Deleting"
@@ -252,13 +252,13 @@ class DestroyCommand:
             self._cloudformation.delete_stack(StackName=stack_id)
 
     def _delete_archives(self, bucket: str) -> None:
-        """Delete the copies of etcd's release archive that the stack has left in a bucket, named by checksum."""
+        """Delete the stack's copies of etcd's release archives from a bucket. Their keys contain their checksums."""
         try:
             for stored in self._s3.list_objects_v2(Bucket=bucket).get("Contents", ()):
                 if re.fullmatch(archive_key("[0-9a-f]{64}"), stored["Key"]):
                     self._s3.delete_object(Bucket=bucket, Key=stored["Key"])
         except ClientError as error:
-            self._say(f"etcd's archives in the bucket {bucket} were not deleted. Empty the bucket yourself: {error}")
+            self._say(f"Cannot delete the copies of etcd's releases in {bucket}. Empty that bucket yourself. {error}")
 
     def _delete_interfaces(self, security_group: str) -> None:
         """Delete the unused network interfaces that Lambda has left in a security group of the stack."""
@@ -269,7 +269,7 @@ class DestroyCommand:
                 if interface["Status"] == "available" and belongs_to_lambda:
                     interface_id = interface["NetworkInterfaceId"]
                     self._ec2.delete_network_interface(NetworkInterfaceId=interface_id)
-                    self._say(f"Deleted {interface_id}, a network interface that Lambda has left.")
+                    self._say(f"Deleted {interface_id}, an unused network interface that Lambda left behind.")
         except ClientError as error:  # Lambda may still delete them
             self._say(f"The network interfaces in {security_group} were not deleted: {error}")
 
@@ -308,7 +308,7 @@ class DestroyCommand:
             )
 
         for instance in group["Instances"]:
-            if has_served(instance):
+            if has_served(instance):  # it is neither launching nor terminating
                 self._autoscaling.terminate_instance_in_auto_scaling_group(
                     InstanceId=instance["InstanceId"], ShouldDecrementDesiredCapacity=False
                 )

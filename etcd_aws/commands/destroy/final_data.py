@@ -29,7 +29,7 @@ from ...client.record import read_record
 from ...client.unfenced_snapshot import UnfencedSnapshot
 from ...console import Consent
 from ...errors import CommandError
-from .stop_watch import ENDED, CannotFenceError, SnapshotFailedError, StopWatch, obstacle_to_fence
+from .stop_watch import STOPPED, CannotFenceError, SnapshotFailedError, StopWatch, obstacle_to_fence
 
 _MAX_COPY_S = 15 * 60
 """S3 replicates most objects within this time."""
@@ -55,14 +55,14 @@ class FinalData:
     """
 
     def __init__(self, session: Session, cluster: str, consent: Consent, say: Callable[[str], object]) -> None:
-        self.has_stopped = False
+        self.has_stopped = False  # set once the cluster is known to be stopped
         self._cluster = cluster
         self._consent = consent
         self._say = say
         self._autoscaling = session.client("autoscaling")
         self._ssm = session.client("ssm")
         self._backups = BackupClient(session, cluster)
-        self._unfenced = UnfencedSnapshot(session, cluster, consent, say)
+        self._unfenced_snapshots = UnfencedSnapshot(session, cluster, consent, say)
         self._read_status = status_reader(session, cluster)
         self._progress = Progress(self._read_status, say)
 
@@ -82,10 +82,13 @@ class FinalData:
         if is_same_group and record.has_cluster:
             return True
 
-        # The record shows no cluster in this group, but somebody may have overwritten it. So assume that every instance
-        # that has been in service has unsaved data, except the members of a cluster that the controller has ended.
-        ended = record.instances if is_same_group and record.is_retired else frozenset()
-        return any(has_served(instance) and instance["InstanceId"] not in ended for instance in group["Instances"])
+        # The record shows no cluster in this group, but somebody may have overwritten the record. So any instance that
+        # has been in service may have unsaved data, except the members of a cluster that the controller shut down.
+        is_shut_down = is_same_group and record.is_retired
+        former_members = record.instances if is_shut_down else frozenset()
+        return any(
+            has_served(instance) and instance["InstanceId"] not in former_members for instance in group["Instances"]
+        )
 
     def save(self, group: Mapping[str, Any]) -> str | None:
         """Save the cluster's data, and return the name of the snapshot with that data, or None if there is none.
@@ -106,16 +109,17 @@ class FinalData:
             obstacle = "the Auto Scaling group is being deleted"
         if obstacle:
             self._say(f"Writes cannot be stopped before the final snapshot, because {obstacle}.")
-            # size_zero is the reason, if any, why the group must not be scaled to 0.
+            # size_zero is the status's reason not to scale the group to 0, such as a running restore.
             is_blocked_by_restore = status and is_restoring(status) and obstacle == status.get("size_zero")
             if is_blocked_by_restore:  # a restore ends within minutes, so waiting may help
                 self._consent.accept("lose the newest writes", "Wait until the restore has ended, or add --force")
             return self._take_unfenced(group).name
 
-        # After etcd-aws discard, the controller takes no final snapshot. If in doubt, take one before the stop.
-        may_be_discarded = status is None or "discarded_until" not in status  # stacks up to 0.4.0 omit the key
+        # After etcd-aws discard, the controller takes no final snapshot. If the status does not show whether somebody
+        # has run that command, take a snapshot before the stop. Stacks up to 0.4.0 omit discarded_until.
+        cannot_rule_out_discard = status is None or "discarded_until" not in status
         fallback_snapshot = None
-        if may_be_discarded:
+        if cannot_rule_out_discard:
             fallback_snapshot, can_be_fenced = self._take_unfenced(group)
             if not can_be_fenced:
                 return fallback_snapshot
@@ -125,9 +129,9 @@ class FinalData:
         """Wait a limited time until S3 has replicated a snapshot to ``backup_copy``."""
         deadline = time.monotonic() + _MAX_COPY_S
 
-        def state() -> str:
-            if snapshot.startswith(REPLACED):
-                raise CommandError(f"S3 does not replicate snapshots named {REPLACED}")
+        def replication_state() -> str:
+            if snapshot.startswith(REPLACED):  # a snapshot's name begins with its kind, such as replaced.db
+                raise CommandError(f"snapshots of the kind {REPLACED} are never replicated")
             if self._backups.is_copied(snapshot):
                 return "complete"
             if time.monotonic() > deadline:
@@ -135,9 +139,9 @@ class FinalData:
             return "waiting for S3"
 
         try:
-            self._progress.wait("Copy of the final snapshot", state, until="complete")
+            self._progress.wait("Copy of the final snapshot", replication_state, until="complete")
         except CommandError as error:
-            self._say(f"Warning: the final snapshot may be only in the cluster's own bucket: {error}")
+            self._say(f"Warning: etcd:backup_copy may lack the final snapshot: {error}")
 
     def restore_instructions(self, snapshot: str) -> str:
         """Return the steps that bring the data back after the stack is deleted."""
@@ -173,14 +177,15 @@ class FinalData:
                 raise  # there is nothing to cancel: the size was 0 before, or somebody has raised it again
             self._resize(group["MinSize"], group["DesiredCapacity"])
             raise CommandError(
-                f"{error}\nThe stop is cancelled. The controller lets writes resume, and replaces the instances one by "
-                "one."
+                f"{error}\nThe stop is cancelled, and the controller lets writes resume. Instances that have begun to "
+                "terminate are replaced one by one."
             ) from error
 
     def _release_instances(self, group: Mapping[str, Any]) -> None:
         """Make sure that a group at size 0 terminates all its instances.
 
         Resume its suspended processes, and terminate the instances that scaling in skips, such as those on standby.
+        Instances that are still launching or already terminating are left to Auto Scaling.
         """
         if group["SuspendedProcesses"]:
             self._autoscaling.resume_processes(AutoScalingGroupName=self._cluster)
@@ -195,7 +200,7 @@ class FinalData:
         """Wait for the stop, and return its snapshot's name. If the controller fails, take a snapshot directly."""
         watch = StopWatch(self._record, self._group, self._status)
         try:
-            self._progress.wait("The cluster", watch.describe, until=ENDED)
+            self._progress.wait("The cluster", watch.describe, until=STOPPED)
         except SnapshotFailedError as error:
             self._say(f"The final snapshot failed: {error}")
             self._consent.accept(
@@ -219,18 +224,22 @@ class FinalData:
         """
         backup = None
         with suppress(CommandError):
-            backup = self._backups.find({})  # the newest restore point
-        if backup and not backup.has_quorum:  # has_quorum describes the live cluster, not the backup
+            backup = self._backups.find({})  # an empty selection finds the newest backup
+        if backup and not backup.has_quorum:  # the lookup also reports whether the live cluster has a quorum
             return _Unfenced(self._take_without_quorum(group, backup), can_be_fenced=False)
 
-        taken = self._unfenced.take(group, kind="manual")
-        if taken is None:  # it has failed, and the operator has accepted that
+        # "manual" is a kind of snapshot that a restore selects by default.
+        taken = self._unfenced_snapshots.take(group, kind="manual")
+        if taken is None:  # the snapshot has failed, and the operator has agreed to continue
             return _Unfenced(backup.name if backup else None, can_be_fenced=False)
         self._accept_missing_data(group, taken)
         return _Unfenced(taken.snapshot.name, can_be_fenced=taken.has_quorum and not taken.members_differ)
 
     def _take_without_quorum(self, group: Mapping[str, Any], backup: RestorePoint) -> str:
-        """Take a snapshot of a surviving member. Return its name, or the backup's if it fails or is older."""
+        """Take a snapshot of a surviving member, and return its name.
+
+        If that snapshot fails, or has older data than ``backup``, return the name of ``backup`` instead.
+        """
         has_changes_after_snapshot = backup.needs_assembly
         if has_changes_after_snapshot:
             self._say(
@@ -240,12 +249,14 @@ class FinalData:
             )
 
         # The member may have older data than the backups, so use the kind that a restore never selects by default.
-        survivor = self._unfenced.take(group, kind="replaced")
+        survivor = self._unfenced_snapshots.take(group, kind="replaced")
         if survivor is None:
             return backup.name
         self._accept_missing_data(group, survivor)
         if survivor.is_behind(backup):
-            self._say("The newest backup has newer data than the members that responded, so it is the one to restore.")
+            self._say(
+                "The members that responded are behind the newest backup. To get the newest data, restore that backup."
+            )
             return backup.name
 
         # The survivor is not behind, so take its snapshot again as the kind that a restore selects by default.
@@ -254,11 +265,11 @@ class FinalData:
         return survivor.snapshot.name
 
     def _accept_missing_data(self, group: Mapping[str, Any], snapshot: ReplacedData) -> None:
-        """Have the operator accept the loss of data that other members may have and the snapshot lacks."""
-        self._unfenced.accept_unread_members(group, snapshot)
+        """Have the operator accept that a snapshot lacks the data of members that did not respond, or that differ."""
+        self._unfenced_snapshots.accept_unread_members(group, snapshot)
         if snapshot.members_differ:
             remedy = "Repair the cluster first (etcd-aws explain Corrupt), or add --force"
-            self._consent.accept("lose any data that only the other members have", remedy)
+            self._consent.accept("lose any data that this snapshot lacks", remedy)
 
     def _snapshot_of_stopped_cluster(self, group: Mapping[str, Any]) -> str | None:
         """Return the name of the snapshot with the data of the group's stopped cluster, or None if there is none."""
@@ -267,22 +278,21 @@ class FinalData:
         except CommandError:
             return None
         if record is None or record.group_arn != group["AutoScalingGroupARN"] or record.has_cluster:
-            return None
+            return None  # the record shows no stopped cluster in this group
 
-        # next_snapshot is what the next cluster starts from: normally the final snapshot. During a restore it is the
-        # data being restored, and the final snapshot is in restore.replaced.
         restore = record.restore_progress
         if restore and restore.is_running:
-            return restore.replaced or None
+            return restore.replaced or None  # the final snapshot of the cluster that the restore replaces
+
+        # Without a restore, the snapshot that the next cluster would start from is the final snapshot.
         if record.next_snapshot is None:
             return None
-
         key, version = record.next_snapshot
         with suppress(CommandError):
             for snapshot in self._backups.list():
                 if snapshot.version == version:
                     return snapshot.name
-        return f"{key}@{version}"  # the list with the snapshots' usual names is unavailable, or lacks this one
+        return f"{key}@{version}"  # restore accepts this form too, if the snapshot's usual name is unknown
 
     def _resize(self, minimum: int, desired: int) -> None:
         self._autoscaling.update_auto_scaling_group(

@@ -14,7 +14,7 @@ from etcd_aws_cluster.api.record_summary import RecordSummary
 
 from ...errors import CommandError
 
-ENDED = "stopped"
+STOPPED = "stopped"
 _MAX_IDLE_S = 150
 """The controller runs at least once a minute. If it has not begun the final snapshot by then, it cannot."""
 _MAX_SAVING_S = 20 * 60
@@ -68,26 +68,26 @@ class StopWatch:
         self._read_group = read_group
         self._read_status = read_status
         self._began = time.monotonic()
-        self._last_seen_saving_at = self._began
+        self._idle_since = self._began  # moves forward while the controller works on the final snapshot
         self._snapshot_attempts: set[int] = set()
 
     def describe(self) -> str:
-        """Return the controller's current step, or ``ENDED`` once the cluster has stopped.
+        """Return the controller's current step, or ``STOPPED`` once the cluster has stopped.
 
         Raises:
             SnapshotFailedError, CannotFenceError: The cluster will not stop.
             CommandError: Somebody has cancelled the stop.
         """
-        # A cluster that has just stopped looks as if it had lost its quorum. Read the record after the status, so
-        # that the record already shows the stop in that case.
+        # The status of a cluster that has just stopped can report a lost quorum. Read the record second, so that it
+        # already shows the stop whenever the status has that misleading report.
         status = self._read_status()
         record = self._read_record()
         if self._read_group()["DesiredCapacity"]:
             raise CommandError("nothing was deleted, because somebody has started or restored the cluster meanwhile")
         if record is None:
             raise CannotFenceError("its record of the cluster is missing")
-        if record.is_retired:  # the controller has ended the cluster
-            return ENDED
+        if record.is_retired:  # the controller has completed the stop
+            return STOPPED
 
         if status and _has_failed(status):
             raise SnapshotFailedError(status["plan"]["detail"])
@@ -101,13 +101,14 @@ class StopWatch:
     def _check_attempts(self, record: RecordSummary) -> None:
         """Raise an error if the controller has had to retry the final snapshot, or takes too long."""
         now = time.monotonic()
-        if record.saving:  # the number of the current attempt, or 0
-            self._last_seen_saving_at = now
-            self._snapshot_attempts.add(record.saving)
+        attempt_number = record.saving  # 0 unless the controller is taking the final snapshot
+        if attempt_number:
+            self._idle_since = now
+            self._snapshot_attempts.add(attempt_number)
 
         if len(self._snapshot_attempts) > 1:
             raise SnapshotFailedError("the controller's first attempt to take the final snapshot has failed")
-        if now - self._last_seen_saving_at > _MAX_IDLE_S:
+        if now - self._idle_since > _MAX_IDLE_S:
             raise CannotFenceError(f"the controller has not begun to stop the cluster within {_MAX_IDLE_S} s")
         if now - self._began > _MAX_SAVING_S:
             raise CannotFenceError(f"the snapshot has not finished within {_MAX_SAVING_S // 60} minutes")

@@ -8,7 +8,7 @@ import pytest
 from etcd_aws.client.record import read_record
 from etcd_aws.commands.destroy.command import DestroyCommand
 from etcd_aws.commands.destroy.final_data import FinalData
-from etcd_aws.commands.destroy.stop_watch import ENDED, StopWatch
+from etcd_aws.commands.destroy.stop_watch import STOPPED, StopWatch
 from etcd_aws.console import Consent
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.snapshots import seconds_of
@@ -152,7 +152,7 @@ def test_destroy_does_not_mistake_a_stopped_cluster_for_a_lost_quorum(cluster):
     cluster.world.group.desired = 0
     watch = StopWatch(lambda: read_record(cluster, "etcd"), lambda: group_of(cluster), slow_status)
 
-    assert watch.describe() == ENDED
+    assert watch.describe() == STOPPED
 
 
 def test_destroy_fences_a_cluster_whose_instances_are_protected(cluster):
@@ -234,7 +234,7 @@ def test_destroy_waits_a_limited_time_for_the_copy(cluster, monkeypatch, capsys,
     command, delete = destroy(cluster, monkeypatch, [COPY_ROLE])
     command.run()
 
-    assert ("may be only in the cluster's own bucket" in capsys.readouterr().out) != arrives
+    assert ("may lack the final snapshot" in capsys.readouterr().out) != arrives
     assert running(cluster.world) == 0
     delete.assert_called_once()
 
@@ -251,7 +251,7 @@ def test_destroy_does_not_wait_for_later_snapshots_to_be_copied(cluster, monkeyp
 
 def test_destroy_does_not_claim_that_replaced_data_is_copied(cluster, capsys):
     FinalData(cluster, "etcd", Consent("etcd", ask=False), print).wait_for_copy("replaced.db@v1")
-    assert "may be only in the cluster's own bucket" in capsys.readouterr().out
+    assert "may lack the final snapshot" in capsys.readouterr().out
 
 
 def test_destroy_does_not_resize_a_group_that_is_being_deleted(cluster):
