@@ -26,15 +26,15 @@ def encode(*fields: int | bytes) -> bytes:
             continue
         if isinstance(value, bytes):
             message.append(field_number << 3 | BYTES)
-            _append_number(message, len(value))
+            _append_varint(message, len(value))
             message += value
         else:
             message.append(field_number << 3 | NUMBER)
-            _append_number(message, value % 2**64)  # two's complement for negative numbers
+            _append_varint(message, value % 2**64)  # two's complement for negative numbers
     return bytes(message)
 
 
-def _append_number(message: bytearray, number: int) -> None:
+def _append_varint(message: bytearray, number: int) -> None:
     while number > _VALUE_BITS:
         message.append((number & _VALUE_BITS) | _CONTINUATION_BIT)
         number >>= 7

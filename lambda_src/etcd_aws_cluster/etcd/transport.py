@@ -128,7 +128,7 @@ class Transport:
         return self._certificate_ends_at.get(endpoint)
 
     def close(self) -> None:
-        """Close all connections. The next request opens a new one."""
+        """Close all connections, and forget when their certificates expire. The next request connects again."""
         self._certificate_ends_at.clear()
         while self._adapters:
             _endpoint, adapter = self._adapters.popitem()
@@ -164,6 +164,7 @@ class Transport:
         return self._adapters[endpoint]
 
     def _record_certificate_expiry(self, endpoint: str, response: requests.Response) -> None:
+        """Remember when the server's certificate expires, if the response came over TLS."""
         sock = getattr(response.raw.connection, "sock", None)
         certificate = sock.getpeercert() if isinstance(sock, ssl.SSLSocket) else None
         if certificate:

@@ -40,7 +40,8 @@ class V2Api:
         )
 
         try:
-            # /v2/stats/self still names a leader that has failed. Without a leader the next request would time out.
+            # This request fails if there is no leader, which avoids waiting for the quorum read below to time out.
+            # /v2/stats/self cannot be used for that, because it still names a leader that has failed.
             leader = self._send("GET", endpoint, "/v2/members/leader").json()
             leader_id = MemberId(int(leader["id"], 16))
             # After a quorum read, the member's list is up to date. The keys that the read returns are ignored.
@@ -71,17 +72,18 @@ class V2Api:
         if response.body:
             return MemberId(int(response.json()["id"], 16))
 
-        # An etcd bug: for a second after a lone raft message, its message rate divides by zero, and no body is sent.
+        # The body is empty because of an etcd bug: if the last second had only one raft message, etcd divides by zero
+        # when it calculates the message rate.
         # https://github.com/etcd-io/etcd/blob/v3.4.23/etcdserver/api/v2stats/queue.go (Rate)
-        # In that case, find the member by its client URL, ignoring the scheme.
+        # Find the member by its client URL instead, ignoring the scheme.
         address = urlsplit(endpoint).netloc
         matches = [member for member in members if address in {urlsplit(url).netloc for url in member.client_urls}]
         if len(matches) != 1:
             raise EtcdError(
-                f"cannot find the member's ID: {response.request} returned nothing, and in the member list, "
-                f"{endpoint} is the client URL of {len(matches)} members instead of one"
+                f"cannot find the member's ID: {response.request} returned an empty response, and the member list has "
+                f"{len(matches)} members with the client URL {endpoint}, expected 1"
             )
         return matches[0].member_id
 
     def _send(self, method: str, endpoint: str, path: str, body: Mapping[str, object] | None = None) -> Answer:
-        return self._transport.send(method, endpoint, path, body, headers=self._login.password())
+        return self._transport.send(method, endpoint, path, body, headers=self._login.basic_auth_header())

@@ -23,13 +23,14 @@ def watch(etcd: EtcdClient, endpoint: str, request: Mapping[str, object]) -> Gen
     """Yield the responses of a watch. The caller must close the generator: etcd keeps even a canceled watch open.
 
     Args:
-        request: The ``key``, ``range_end`` and ``start_revision``. With ``fragment`` set to false, the member sends up
-            to 1,000 revisions in one message, so the caller must know that they are small. Even then, this function
-            may split a large message into fragments.
+        request: The ``key``, ``range_end`` and ``start_revision``. Add ``"fragment": False`` only if the revisions are
+            known to be small: it lets the member send up to 1,000 of them in one gRPC message. With or without it,
+            a large response may be yielded in several fragments.
     """
-    if not request.get("fragment", True):
-        # Try gRPC first. It returns, instead of raising, only if it delivered no event. The JSON gateway takes over.
+    allows_large_messages = not request.get("fragment", True)
+    if allows_large_messages:
         yield from _watch_over_grpc(etcd, endpoint, request)
+        # This point is reached only if gRPC has delivered no event. Fall back to the JSON gateway.
 
     with etcd.stream(endpoint, "/watch", {"create_request": {**request, "fragment": True}}) as chunks:
         for line in lines(chunks):

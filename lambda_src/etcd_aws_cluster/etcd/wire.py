@@ -74,7 +74,7 @@ def parse_status(response: Mapping[str, Any], known: MemberStatus) -> MemberStat
     3.6, the member's version stands in for the storage version.
     """
     version = minor_of(response["version"])
-    has_alarms = version is not None and version >= _ALARMS_SINCE
+    reports_alarms = version is not None and version >= _ALARMS_SINCE
     return replace(
         known,
         cluster_id=ClusterId(int(response["header"]["cluster_id"])),
@@ -89,7 +89,7 @@ def parse_status(response: Mapping[str, Any], known: MemberStatus) -> MemberStat
         database_bytes=int(response.get("dbSize", 0)) or None,
         used_bytes=int(response.get("dbSizeInUse", 0)) or None,
         quota_bytes=int(response.get("dbSizeQuota", 0)) or None,
-        alarms=_alarms(response.get("errors", ())) if has_alarms else None,
+        alarms=_alarms(response.get("errors", ())) if reports_alarms else None,
     )
 
 

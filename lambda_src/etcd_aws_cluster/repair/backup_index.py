@@ -40,32 +40,28 @@ class Position(NamedTuple):
 
 
 class BackupIndex:
-    """An index of the cluster's own snapshots and its segments.
-
-    Attributes:
-        problem: Why some backups are missing from the index.
-        snapshot_without_revision: An example of a snapshot that was left out because its revision is unknown.
-    """
+    """An index of the cluster's own snapshots and its segments."""
 
     def __init__(self, snapshots: SnapshotBucket | None, changes: ChangeBucket | None) -> None:
         self._snapshot_bucket = snapshots
         self._change_bucket = changes
         self._infos: dict[int, SnapshotInfo | None] = {}  # cached metadata, by index in ``_snapshots``
-        self.problem: str | None = None
-        self.snapshot_without_revision: Snapshot | None = None
+        self.problem: str | None = None  # why some backups are missing from the index
+        self.snapshot_without_revision: Snapshot | None = None  # an example of those that the search had to skip
 
     def start_of_search(self, selection: Selection, present: Position) -> Position:
         """Return where a backward search must start to find all changes up to a time, a revision or a snapshot."""
         if "revision" in selection:
             return self.position_of_revision(selection["revision"], present)
 
-        time = selection.get("until", math.inf)  # epoch seconds
+        time = selection.get("until", math.inf)  # epoch seconds; without a limit, the search starts at the present
         if "version" in selection:  # the S3 version ID of a snapshot
             time = self._time_of_version(selection["version"])
 
         # Only the backups link a time to a revision. Take the first backup at or after the time, or else the present.
         _, next_snapshot = self._bisect(lambda info: info.taken_at >= time)
-        later_positions = [_end_of(segment) for segment in self._segments if segment.read_ms / 1000 >= time]
+        segment_ends = [_end_of(segment) for segment in self._segments]  # of the continuous backup's files
+        later_positions = [end for end in segment_ends if end.time >= time]
         if next_snapshot:
             later_positions.append(_position_of(next_snapshot))
         return min(later_positions, key=lambda position: position.time, default=present)
@@ -74,13 +70,18 @@ class BackupIndex:
         """Return the position of a revision: in the running cluster, or in an earlier cluster that wrote it.
 
         A restored cluster numbers its revisions above those of the cluster before it. So this steps back from cluster
-        to cluster, for as long as the earlier cluster's backups reach the revision.
+        to cluster, for as long as the earlier cluster's backups reach the revision. For a revision that does not exist
+        yet, this returns the present revision.
         """
         cluster_end = present
-        while cluster_end.revision >= _MIN_RESTORED_REVISION:  # a cluster with lower revisions started empty
+        while cluster_end.revision >= _MIN_RESTORED_REVISION:  # otherwise the cluster started empty, not restored
             cluster_start = cluster_end._replace(revision=0)
             previous_end = self.last_backup_before(cluster_start)
-            if previous_end is None or not revision <= previous_end.revision < cluster_end.revision:
+            if previous_end is None:
+                break
+            reaches_revision = previous_end.revision >= revision
+            has_lower_revisions = previous_end.revision < cluster_end.revision
+            if not (reaches_revision and has_lower_revisions):
                 break
             cluster_end = previous_end
         return Position(cluster_end.cluster, min(revision, cluster_end.revision), cluster_end.time)
@@ -109,7 +110,7 @@ class BackupIndex:
     def snapshot_after(self, position: Position) -> Snapshot | None:
         """Return the first snapshot at or after a position, or None if the position's cluster has no such snapshot.
 
-        A snapshot includes etcd's history since the last compaction, so later snapshots reach no further back.
+        Each snapshot includes etcd's history since the last compaction. The first one reaches furthest back.
         """
         _, info = self._snapshots_around(position)
         return info.snapshot if info and info.cluster == position.cluster else None
@@ -133,9 +134,9 @@ class BackupIndex:
     def time_before(self, position: Position) -> float | None:
         """Return a lower bound for the time at which a position's revision was written, from the backups before it."""
         segment_end = self._segment_end_before(position)
-        # If the continuous backup has this revision, its time is precise enough, and no snapshot needs to be read.
-        if segment_end and self.segments_back_from(position):
-            return segment_end.time
+        is_in_continuous_backup = bool(self.segments_back_from(position))
+        if segment_end and is_in_continuous_backup:
+            return segment_end.time  # precise enough, so no snapshot needs to be read
 
         times: list[float] = []
         previous_snapshot, _ = self._snapshots_around(position)
@@ -152,7 +153,7 @@ class BackupIndex:
         times = [segment.read_ms / 1000 for segment in segments if segment.until >= position.revision]
 
         is_in_continuous_backup = bool(self.segments_back_from(position))
-        if not is_in_continuous_backup:
+        if not is_in_continuous_backup:  # otherwise those times are precise enough, so no snapshot needs to be read
             _, next_snapshot = self._snapshots_around(position)
             if next_snapshot:
                 times.append(next_snapshot.taken_at)
@@ -160,7 +161,7 @@ class BackupIndex:
 
     @cached_property
     def _segments(self) -> Sequence[Segment]:
-        """The continuous backup's segments, the newest first. If they cannot be listed, ``problem`` says why."""
+        """The continuous backup's files (segments), newest first. If they cannot be listed, ``problem`` says why."""
         try:
             return self._change_bucket.all_segments() if self._change_bucket else ()
         except AwsError as error:
@@ -177,8 +178,8 @@ class BackupIndex:
             return ()
 
     def _segment_end_before(self, position: Position) -> Position | None:
-        """Return the end of the continuous backup's newest segment that ends before a position."""
-        for segment in self._segments:
+        """Of the continuous backup's files (segments) that end before a position, return where the newest one ends."""
+        for segment in self._segments:  # newest first
             end = _end_of(segment)
             if not _is_at_or_after(end, position):
                 return end
@@ -189,6 +190,7 @@ class BackupIndex:
         for snapshot in self._snapshots:
             if snapshot["version"] == version:
                 return SnapshotInfo(snapshot, {}).taken_at
+        # If the snapshots could not be listed, report that problem, because the version may well exist.
         raise AwsError(self.problem or f"--at: there is no snapshot with the version {version!r}")
 
     def _snapshots_around(self, position: Position) -> tuple[SnapshotInfo | None, SnapshotInfo | None]:
@@ -227,7 +229,8 @@ class BackupIndex:
     def _usable_info(self, index: int) -> SnapshotInfo | None:
         """Return and cache a snapshot's metadata, or None if the search cannot use the snapshot.
 
-        An unreadable snapshot is noted in ``problem``, and one without a revision in ``snapshot_without_revision``.
+        The search needs a snapshot that this cluster took itself, and whose revision is known. An unreadable snapshot
+        is noted in ``problem``, and a snapshot with an unknown revision in ``snapshot_without_revision``.
         """
         bucket = self._snapshot_bucket
         if bucket and index not in self._infos:
@@ -241,7 +244,8 @@ class BackupIndex:
             is_from_elsewhere = bool(bucket.owner.origin_of(info))  # an import, an upload or another cluster's snapshot
             if is_from_elsewhere:
                 return None
-            if info.cluster:  # a revision only has a meaning together with the cluster's ID
+            is_revision_known = bool(info.cluster)  # a revision only has a meaning together with the cluster's ID
+            if is_revision_known:
                 self._infos[index] = info
             else:
                 self.snapshot_without_revision = info.snapshot
@@ -260,5 +264,5 @@ def _is_at_or_after(position: Position, other: Position) -> bool:
     if position.cluster == other.cluster:
         return position.revision >= other.revision
     # Different clusters are ordered by time, in whole seconds because S3 reports a snapshot's time like that.
-    # Within the same second, the higher revision is the later one.
+    # Within the same second, the higher revision is the later one, because a restore raises the revision.
     return (int(position.time), position.revision) > (int(other.time), other.revision)

@@ -143,7 +143,7 @@ def _buckets(
     """Return the buckets of the snapshots and of the continuous backup. Each is None if the cluster has none."""
     s3 = session.client("s3")
     name = owner_name(context.invoked_function_arn, settings.cluster_name)
-    # The owner tells this cluster's snapshots from others in the same bucket.
+    # A bucket can be shared. ``owner`` recognizes which snapshots in it belong to this cluster.
     owner = Owner(name, settings.has_own_bucket, cache(lambda: cluster.store.read().record))
     backups = SnapshotBucket(s3, settings.backup_bucket, owner) if settings.backup_bucket else None
     changes = ChangeBucket(s3, settings.changes_bucket) if settings.changes_bucket else None
@@ -151,8 +151,9 @@ def _buckets(
 
 
 def _host_memory(cluster: Connections, endpoint: str) -> int | None:
+    """Return the memory size of the host at an endpoint, in bytes, or None if it is unknown."""
     try:
-        group = cluster.group.read(())  # only the group's instances, and no others
+        group = cluster.group.read(())  # look up no instances outside the Auto Scaling group
     except AwsError as error:
         logger.warning("the host's memory is unknown", extra={"error": str(error)})
         return None
@@ -196,13 +197,13 @@ class Repair:
         plan_cache: PlanCache | None = None,
         host_memory: Callable[[str], int | None] = lambda _endpoint: None,
     ) -> None:
-        self._host_memory = host_memory
+        self._host_memory = host_memory  # returns the memory size of the host at an endpoint, in bytes
         self._plan_cache = plan_cache or PlanCache()
         self._buckets = buckets
         self._etcd = etcd
         self._endpoints = endpoints
-        self._deadline = deadline
-        self._quota_bytes = quota_bytes
+        self._deadline = deadline  # no new work is started after this time.monotonic()
+        self._configured_quota_bytes = quota_bytes
 
     def look(self) -> SpaceReport:
         """Return the current revision and the database sizes, or refuse if no member may be defragmented now."""
@@ -292,7 +293,7 @@ class Repair:
         return search.run(most, at)
 
     def lost(self, **selection: Unpack[KeySelection]) -> LostKeys:
-        """Preview a restore of keys: return the keys that it would write, and the revision that was compared."""
+        """Preview a restore of keys: return the keys that it would write, and the cluster's current revision."""
         return self._key_restore(selection).find()
 
     def bring_back(
@@ -314,20 +315,24 @@ class Repair:
         """Check that the source of the earlier values is available, and prepare the restore."""
         member = self._best_member()
         backups, _ = self._buckets
+        running_cluster = f"{member.cluster_id or 0:x}"
+        is_of_earlier_cluster = selection.get("cluster") not in {None, running_cluster}  # None: no cluster was named
+
         if "snapshot" in selection:
             if backups is None:
                 raise RefusedError("the cluster has no backups")
         elif selection["before"] <= 1:  # the restore would read revision 0, which to etcd means the current revision
             raise RefusedError(f"there is nothing before revision {selection['before']}: etcd begins at revision 1")
-        elif selection.get("cluster") not in {None, f"{member.cluster_id or 0:x}"}:
+        elif is_of_earlier_cluster:
             # This is reported like a compacted revision, because in both cases only a backup has the data.
             raise EtcdError(
-                "the requested revision belongs to an earlier cluster, from before a restore or a start", COMPACTED
+                "the requested revision belongs to an earlier cluster, from before etcd was restored or stopped",
+                COMPACTED,
             )
         return KeyRestore(self._keys_of(member), backups, selection, self._plan_cache)
 
     def _percent_full(self, status: MemberStatus) -> float:
-        quota_bytes = status.quota_bytes or self._quota_bytes
+        quota_bytes = status.quota_bytes or self._configured_quota_bytes  # older etcd does not report its quota
         return 100 * (status.database_bytes or 0) / quota_bytes
 
     def _keys_of(self, member: MemberStatus) -> Keys:
@@ -343,10 +348,10 @@ class Repair:
         member = with_metrics(member, self._etcd.read_metrics(member.endpoint))
         if shortage := memory_shortage(replace(member, host_memory_bytes=host_bytes)):
             raise RefusedError(
-                f"etcd's history is now compacted, but {member.endpoint} was not defragmented: that "
-                f"{shortage}. Deploy an etcd:instance_type with more memory, or delete unneeded keys, and run "
-                "the command again. To defragment anyway, add --force. The member may then run out of memory "
-                "and restart"
+                f"etcd's history is now compacted, but {member.endpoint} was not defragmented for lack of memory. "
+                f"Defragmenting it {shortage}. Deploy an etcd:instance_type with more memory, or delete unneeded "
+                "keys, and run the command again. To defragment anyway, add --force. The member may then run out of "
+                "memory and restart"
             )
 
     def _wait_until_idle(self) -> None:

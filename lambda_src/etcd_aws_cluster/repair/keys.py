@@ -50,16 +50,12 @@ class Watched(NamedTuple):
 
 
 class Keys:
-    """The keys of a cluster, as one member knows them.
-
-    Attributes:
-        database_bytes: The used part of the member's database; 0 if it is unknown.
-    """
+    """The keys of a cluster, as one member knows them."""
 
     def __init__(self, etcd: EtcdClient, endpoint: str, database_bytes: int = 0) -> None:
         self._etcd = etcd
         self._endpoint = endpoint
-        self.database_bytes = database_bytes
+        self.database_bytes = database_bytes  # the used part of the member's database; 0 if it is unknown
 
     @cached_property
     def mean_write_bytes(self) -> float:
@@ -102,7 +98,8 @@ class Keys:
             if len(listing) > MAX_KEYS:
                 raise EtcdError(f"more than {MAX_KEYS} keys match. Choose a longer prefix")
 
-        if pattern.digest:  # the pattern is a shortened name, and the range may have other keys that begin like it
+        # A very long key is named by its beginning and a digest. Leave out other keys with the same beginning.
+        if pattern.digest:
             return {key: mod_revision for key, mod_revision in listing.items() if pattern.matches(key)}
         return listing
 
@@ -130,8 +127,8 @@ class Keys:
     def events(self, patterns: Sequence[KeyPattern], start: int, end: int) -> Watched:
         """Return the matching events after the revision ``start`` up to ``end``, and the size of all events read.
 
-        ``end`` must already exist. The watch covers all keys, because only an event at ``end`` shows that the watch
-        has got there. The member sends many revisions in one message, so the caller must keep the range small.
+        ``end`` must already exist. Only an event at ``end`` shows that the watch has reached that revision, so the
+        watch covers all keys. The member sends many revisions in one message, so the caller must keep the range small.
         """
         matching: list[Event] = []
         total_count = 0
@@ -231,8 +228,9 @@ class Keys:
                 limit = _next_page_size(limit, max_value_bytes, _MAX_PAGE_KEYS)
             elif is_first_page:
                 # etcd may load a page's values even if only keys are requested, and their sizes are unknown. Assume
-                # the worst case, in which the ``count`` keys of this range fill the whole database.
-                fitting_keys = int(response["count"]) * _LISTING_PAGE_BYTES // max(1, self.database_bytes)
+                # the worst case, in which this range fills the whole database.
+                keys_in_range = int(response["count"])  # later pages count only the remaining keys
+                fitting_keys = keys_in_range * _LISTING_PAGE_BYTES // max(1, self.database_bytes)
                 limit = max(limit, min(_MAX_PAGE_KEYS, fitting_keys))
             is_first_page = False
 
@@ -244,7 +242,7 @@ class Keys:
 
 
 def _events_until(responses: Generator[Mapping[str, Any]], end: int) -> Iterator[Mapping[str, Any]]:
-    """Yield the events of a watch on all keys up to a revision."""
+    """Yield a watch's events up to the revision ``end``. The watch must cover all keys."""
     revision = 0
     with closing(responses):
         for response in responses:
@@ -261,8 +259,9 @@ def _events_until(responses: Generator[Mapping[str, Any]], end: int) -> Iterator
                     return
                 yield event
 
-            # Every revision has an event, so the watch reaches ``end``. A fragment may have only some of its events.
-            if revision == end and not response.get("fragment"):
+            # Every revision has an event, so the watch is sure to reach ``end``.
+            is_continued = response.get("fragment")  # the next response may have more events of the same revision
+            if revision == end and not is_continued:
                 return
 
 
@@ -285,15 +284,15 @@ def _conditional_write(change: Change) -> Mapping[str, object]:
     return {"request_txn": {"compare": [is_unchanged], "success": [{"request_put": put}]}}
 
 
-def _next_page_size(previous_size: int, max_value_bytes: int, max_size: int) -> int:
+def _next_page_size(previous_count: int, max_value_bytes: int, max_count: int) -> int:
     """Return how many values to request next: twice as many as before, unless that exceeds a limit.
 
     Args:
         max_value_bytes: The size of the largest value on the previous page. The next values may all be that large.
-        max_size: The most values that one request may read.
+        max_count: The most values that one request may read.
     """
     fitting_values = _PAGE_BYTES // (max_value_bytes + 1)
-    return max(1, min(max_size, 2 * previous_size, fitting_values))
+    return max(1, min(max_count, 2 * previous_count, fitting_values))
 
 
 def _halve_or_raise(page_size: int, error: EtcdError) -> int:

@@ -42,23 +42,25 @@ class MemberHistory:
         self.oldest_revision = keys.oldest_revision()
 
     def events_from_watch(self, stop_revision: int, end: int) -> Iterator[Step]:
-        """Yield lists of events from ``end`` back towards ``stop_revision``, each with the revision before its events.
+        """Yield the events after ``stop_revision`` up to the revision ``end`` in batches, the newest batch first.
 
-        A watch makes the member load all revisions from its start to the newest, and their size is unknown in advance.
-        So each watch covers a slightly larger window of the newest revisions than the previous one. This stops early
-        if the next watch would probably overload the member.
+        Each batch comes with the revision just before the range that it covers.
+
+        For a watch, the member loads everything from the watch's start to the newest revision, and the size of that is
+        unknown in advance. So the first watch covers a small window of the newest revisions, and each further watch a
+        larger window. This stops early at the maximum window, or if the next watch would probably overload the member.
         """
         is_small_database = self._keys.database_bytes < _SMALL_DATABASE_BYTES
         max_window = WATCHED_REVISIONS_OF_SMALL_DATABASE if is_small_database else WATCHED_REVISIONS
-        lowest = max(stop_revision, self.newest_revision - max_window)
+        lowest_start = max(stop_revision, self.newest_revision - max_window)
 
         window = _FIRST_WINDOW  # a number of revisions
-        while end > lowest:
-            start = max(lowest, self.newest_revision - window)
+        while end > lowest_start:
+            start = max(lowest_start, self.newest_revision - window)
             watched = self._keys.events(self._patterns, start, self.newest_revision)
             if start < end:  # otherwise the window does not reach back to ``end`` yet, and only measures the sizes
                 yield [event for event in watched.events if event.revision <= end], start
-                end = start
+                end = start  # the later events have now been yielded
 
             # With a small database and small writes, even the largest window is safe.
             if is_small_database and max(watched.mean_bytes, self._keys.mean_write_bytes) < _SMALL_WRITE_BYTES:
@@ -72,33 +74,35 @@ class MemberHistory:
             window = next_window
 
     def events_from_listings(self, stop_revision: int, end: int) -> Iterator[Step]:
-        """Yield one revision's events at a time, from ``end`` back to ``stop_revision``, with the revision before them.
+        """Yield the events after ``stop_revision`` up to the revision ``end``, one revision at a time, newest first.
+
+        Each list of events comes with the revision before it, from which the search continues. A list may be empty.
 
         The events come from comparing listings. A listing has the keys that exist at a revision, each with the revision
         of its last write. It does not show when a key was deleted, so a binary search finds that revision.
         """
-        after = self.list(end)
+        listing_at_high = self.list(end)
         while end > stop_revision:
             # Step back to just before the last write, but by at most ``_STRIDE`` revisions.
-            last_write = max(after.values(), default=0)
+            last_write = max(listing_at_high.values(), default=0)
             low = max(stop_revision, end - _STRIDE, last_write - 1)
             high = end
-            before = self.list(low)
+            listing_at_low = self.list(low)
 
             # Bisect until ``high`` is the last revision that changed the listing. That is usually the last write, so
             # the revision just after ``low`` is tried first.
             middle = low + 1
-            while before != after and high > low + 1:
+            while listing_at_low != listing_at_high and high > low + 1:
                 listing = self.list(middle)
-                if listing == after:
+                if listing == listing_at_high:
                     high = middle
                 else:
                     low = middle
-                    before = listing
+                    listing_at_low = listing
                 middle = (low + high) // 2
 
-            yield events_between(before, after, high), low
-            after = before
+            yield events_between(listing_at_low, listing_at_high, high), low
+            listing_at_high = listing_at_low
             end = low
 
     def list(self, revision: int) -> Listing:

@@ -34,7 +34,7 @@ def newest_good(outcomes: Iterable[Text], history: Iterable[Text]) -> ClusterRec
     """Return the newest valid record of a cluster that has formed. A later generation always counts as newer.
 
     Args:
-        outcomes: The record of each generation at the time when its attempt to form a cluster ended.
+        outcomes: Copies of the record, one stored at the end of each attempt to form a cluster.
         history: The versions of the record, the oldest first.
     """
     newest: ClusterRecord | None = None
@@ -48,7 +48,7 @@ def newest_good(outcomes: Iterable[Text], history: Iterable[Text]) -> ClusterRec
             continue
 
         # ``previous_version`` is the version that the writer had read. If that is not the version just before this
-        # one, the writer worked from outdated data.
+        # one, the writer worked from outdated data. An outcome has no version, so it is not checked.
         is_stale_write = text.version and record.previous_version not in {None, text.version - 1}
         if is_stale_write:
             continue
@@ -91,8 +91,7 @@ def look(ssm: SSMClient, prefix: str) -> RecordReport:
 
     Returns:
         ``wrong`` is the problem, and is empty if the record is valid. The other fields describe the replacement, and
-        are empty if none is needed or none was found. ``group`` lets the command accept a replacement whose instances
-        are all gone, so it is also empty if a later generation has begun.
+        are empty if none is needed or none was found.
     """
     history = _history(ssm, f"{prefix}/{Parameter.RECORD}")
     outcomes = [Text(None, value) for value in _outcomes(ssm, prefix)]
@@ -101,6 +100,8 @@ def look(ssm: SSMClient, prefix: str) -> RecordReport:
     if not problem or good is None:
         return {"wrong": problem or "", "record": "", "instances": [], "group": ""}
 
+    # If ``group`` is the ARN of the current Auto Scaling group, the command accepts the replacement even though all its
+    # instances are gone. That must not happen once a later generation has begun, so the ARN is then left out.
     is_superseded = _has_begun(ssm, prefix, good.generation + 1)
     return {
         "wrong": problem,

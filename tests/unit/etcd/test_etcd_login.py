@@ -152,7 +152,7 @@ def test_the_voters_token_is_renewed_if_a_learner_rejects_it() -> None:
     ):
         add(client, voter)
         assert "invalid auth token" in client.read(learner.endpoint).error
-        assert "but it has not received one yet" in client.read(learner.endpoint).error
+        assert "unavailable until a login token" in client.read(learner.endpoint).error
         add(client, voter)
         assert client.read(learner.endpoint).error == ""
 
@@ -169,7 +169,7 @@ def test_token_renewals_back_off_exponentially_while_a_learner_is_behind() -> No
         return f"token {logins}"
 
     for _ in range(100):  # observations of the cluster
-        if not login.token("voter"):
+        if not login.token_header("voter"):
             login.renew("voter", ask)
         with suppress(EtcdError):
             login.renew("learner", lambda _: None)

@@ -251,7 +251,7 @@ def test_etcd_2_is_identified_by_its_client_url_if_it_does_not_report_its_id(cli
         server.answers["/v2/members"] = http(200, listed.encode(), X_Etcd_Cluster_Id=r.V2_CLUSTER_ID)
         n1 = client.read(server.endpoint)
 
-    assert "the client URL of 0 members" in nobody.error
+    assert "0 members with the client URL" in nobody.error
     assert n1.member_id == r.N1
     assert n1.is_linearizable
 
