@@ -24,8 +24,9 @@ def recover_lost_cluster(view: View, policy: Policy, record: ClusterRecord) -> D
     controller notes it in the record.
     https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_DescribeInstances.html
     """
-    if not policy.oldest_recovery:
-        return None  # automatic restores are disabled
+    are_automatic_restores_enabled = bool(policy.oldest_recovery)
+    if not are_automatic_restores_enabled:
+        return None
     update = _record_terminations(view, record)
     if update:
         return update
@@ -59,6 +60,7 @@ def _record_terminations(view: View, record: ClusterRecord) -> Act | None:
         return None
 
     terminated_since = {**terminated, **record.terminated_since}  # a recorded time is kept
+    # The record's other timers are dropped, because only one timer per member is sure to fit into it.
     # saving=0 cancels any attempt at a final snapshot, since it began before these instances were known to be lost.
     updated = replace(without_timers(record), terminated_since=terminated_since, saving=0)
     detail = ", ".join(sorted(unrecorded))
@@ -68,8 +70,8 @@ def _record_terminations(view: View, record: ClusterRecord) -> Act | None:
 def _restore_newest(view: View, policy: Policy, record: ClusterRecord) -> Decision:
     """Have the backup function find the newest snapshot. Then make the next cluster start from that snapshot.
 
-    The search is requested and reported in the same way as a final snapshot. Refuse if the search fails, if the
-    snapshot is too old, or if the previous automatic restore is too recent.
+    The search is requested and reported in the same way as a final snapshot, and a failed search is retried once per
+    run. Refuse while the search fails, if the snapshot is too old, or if the previous automatic restore is too recent.
     """
     if is_recent_recovery(view, record):
         recovered_at = _format_time(record.recovered_at)
@@ -80,9 +82,10 @@ def _restore_newest(view: View, policy: Policy, record: ClusterRecord) -> Decisi
     if snapshot.key:
         taken_at = _format_time(snapshot.taken_at)
         lost_at = max(record.terminated_since.values())
-        is_too_old = lost_at - snapshot.taken_at > policy.oldest_recovery.total_seconds()
+        max_snapshot_age_s = policy.oldest_recovery.total_seconds()
+        is_too_old = lost_at - snapshot.taken_at > max_snapshot_age_s
         if is_too_old:
-            return _refuse(f"backups were overdue: the newest snapshot is from {taken_at}")
+            return _refuse(f"backups were overdue when the cluster was lost: the newest snapshot is from {taken_at}")
         restore = Restore(key=snapshot.key, version=snapshot.version, requested_at=attempt)
         action = retire(replace(record, recovered_at=attempt), restore)
         return Act(action=action, reason=Reason.CLUSTER_LOST, detail=f"{snapshot.key} of {taken_at}")

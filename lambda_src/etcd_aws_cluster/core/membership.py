@@ -44,7 +44,7 @@ def complete_finished_hooks(cluster: FormedCluster) -> Decision | None:
 
 
 def publish_members(cluster: FormedCluster) -> Decision | None:
-    """Publish the record if more than its timers has changed.
+    """Publish the up-to-date record (``current``) if it differs from the stored record in more than its timers.
 
     This comes before the next change of members, so that no host boots with a member list that is two changes old.
     """
@@ -206,7 +206,8 @@ def replace_unresponsive_instances(cluster: FormedCluster) -> Decision | None:
 
 def publish_remaining_changes(cluster: FormedCluster) -> Decision | None:
     """Publish the changes that no host is waiting for: the record's timers, and a plain-text copy of the members."""
-    if cluster.current != cluster.record:
+    is_stored_record_outdated = cluster.current != cluster.record
+    if is_stored_record_outdated:
         return Act(action=actions.PublishRecord(cluster.current), reason=Reason.TIMERS)
 
     member_list = cluster.current.initial_cluster()
@@ -314,14 +315,14 @@ def _promote_or_remove(cluster: FormedCluster, member: Member) -> Decision | Non
     """Return the next step for a joining member: a learner, or a voter that has not started."""
     is_overdue = _is_overdue(cluster, member)
     if member.member_id in cluster.membership.healthy:
-        # This voter already runs, but counts as started only when etcd lists its name and client URLs.
+        # Only voters count as healthy. This voter runs, and has joined as soon as etcd lists its name and client URLs.
         return _abandon_launch(cluster, member, Reason.LEARNER_OVERDUE) if is_overdue else None
 
     if cluster.is_leaving(member):
         return _remove(cluster, member, Reason.INSTANCE_LEAVING)
     if is_overdue or cluster.is_of_another_cluster(member):
         reason = Reason.LEARNER_OVERDUE if is_overdue else Reason.FOREIGN_CLUSTER
-        # The launch is abandoned first. The member is removed after a later observation.
+        # One step per call: first abandon the launch, so that the member is not added again. Then remove the member.
         return _abandon_launch(cluster, member, reason) or _remove(cluster, member, reason)
 
     if not member.is_learner:
@@ -361,7 +362,8 @@ def _abandon_launch(cluster: FormedCluster, member: Member, reason: Reason) -> D
     instance = cluster.view.group.find(cluster.owner(member))
     if instance and cluster.view.is_waiting(instance, Transition.LAUNCHING):
         return complete(instance, Transition.LAUNCHING, Result.ABANDON, reason)
-    if instance and instance.lifecycle is Lifecycle.PENDING_WAIT:  # the call to abandon it failed, and will be retried
+    # If this run has already tried to complete the hook, the call may have failed. Wait until AWS shows its effect.
+    if instance and instance.lifecycle is Lifecycle.PENDING_WAIT:
         return _wait_for(member, reason)
     return None
 

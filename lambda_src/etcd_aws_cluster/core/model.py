@@ -359,8 +359,8 @@ class MemberStatus:
     def is_busy(self) -> bool:
         """Whether etcd is running but its database is blocked, for example during a defragmentation.
 
-        Before etcd 3.6, a busy member reports no status. Since 3.6 it does, and unlike a partitioned member it knows
-        the leader.
+        Before etcd 3.6, a busy member reports no status. Since 3.6, it reports a status that names the leader, whereas
+        a partitioned member knows no leader.
         """
         if not self.is_running or self.is_linearizable or self.reports_no_leader:
             return False

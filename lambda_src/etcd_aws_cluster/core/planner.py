@@ -79,7 +79,7 @@ def plan(view: View, policy: Policy) -> Decision:
 
     record = view.stored.record
     if record is None or record.cluster_id is None:
-        raise AssertionError("the cluster has not formed, but none of the formation rules applied")
+        raise AssertionError("the controller has no rule for this state of a cluster that has not formed")
     refusal = formation.refuse_foreign_cluster(view, record)
     if refusal:
         return refusal
@@ -93,9 +93,9 @@ def plan(view: View, policy: Policy) -> Decision:
             or _refuse_without_quorum(view, record)
         )
 
-    current = current_record(view, record, members)
+    current = current_record(view, record, members)  # what the stored record should be by now
     if any(map(is_corruption, members.alarms())):
-        # current_record has dropped the running snapshot attempt, but the repair of the corruption may still need it.
+        # current_record resets the running snapshot attempt (saving), but the repair of the corruption may need it.
         current = replace(current, saving=record.saving)
     return _plan_in_cluster(FormedCluster(view=view, policy=policy, record=record, current=current, membership=members))
 

@@ -11,8 +11,8 @@ from .policy import Policy
 from .restoring import running_restore
 from .view import View
 
-_MIN_PAUSE = timedelta(milliseconds=20)
-_PAUSE_AS_SHARE_OF_WAIT = 1 / 16
+_MIN_DELAY = timedelta(milliseconds=20)
+_DELAY_AS_SHARE_OF_WAIT = 1 / 16
 _MAX_REFUSAL_S = 10
 """A run stops after refusing for this long. An election is faster, and etcd rejects changes for only 5 to 7 s
 after a member has connected."""
@@ -42,8 +42,8 @@ class PollIntervals(NamedTuple):
     """How often a run observes, and when it stops.
 
     Attributes:
-        etcd: The longest pause between two observations while the controller waits for etcd.
-        aws: How long a response from AWS is cached, and the pause after a failed AWS call.
+        etcd: The longest delay between two observations while the controller waits for etcd.
+        aws: How long a response from AWS is cached, and the delay after a failed AWS call.
         shutdown_margin: The time reserved at the end of a run for heartbeats, metrics and a call that hangs.
     """
 
@@ -52,9 +52,9 @@ class PollIntervals(NamedTuple):
     shutdown_margin: timedelta = timedelta(seconds=10)
 
     def after(self, view: View, policy: Policy, decision: Decision, lasted_s: float = 0) -> timedelta | None:
-        """Return the pause before the next observation, or None to end the run.
+        """Return the delay before the next observation, or None to end the run.
 
-        ``lasted_s`` is how long the planner has been returning the same reason. The pause grows with that time. After
+        ``lasted_s`` is how long the planner has been returning the same reason. The delay grows with that time. After
         several seconds of refusals the run ends, and the next run tries again.
         """
         if isinstance(decision, Act):
@@ -63,14 +63,16 @@ class PollIntervals(NamedTuple):
         is_stuck = isinstance(decision, Refuse) and lasted_s >= _MAX_REFUSAL_S
         if is_stuck or not _may_end_soon(view, policy, decision):
             # The run ends, unless it has to retry a failed call to complete a lifecycle action.
-            return self.aws if view.has_hooks_to_retry else None
+            retry_delay = self.aws
+            return retry_delay if view.has_hooks_to_retry else None
 
-        pause = max(timedelta(seconds=lasted_s) * _PAUSE_AS_SHARE_OF_WAIT, _MIN_PAUSE)
-        # These pauses have no upper limit. A member can be occupied with a snapshot for minutes, and meanwhile each
-        # observation reads every member's metrics.
+        delay = max(timedelta(seconds=lasted_s) * _DELAY_AS_SHARE_OF_WAIT, _MIN_DELAY)
+        # After a refusal, or while a member is occupied, the delay keeps growing. A snapshot can occupy a member for
+        # minutes, and meanwhile each observation reads every member's metrics.
         if isinstance(decision, Refuse) or decision.reason is Reason.MEMBER_OCCUPIED:
-            return pause
-        return min(pause, self.etcd)
+            return delay
+        max_delay = self.etcd
+        return min(delay, max_delay)
 
 
 def _may_end_soon(view: View, policy: Policy, decision: Decision) -> bool:

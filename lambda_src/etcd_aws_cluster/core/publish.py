@@ -34,7 +34,10 @@ def unfulfilled_request(view: View) -> Restore | None:
 
 
 def requested_restore(view: View) -> Restore | None:
-    """Return the open request of an ``etcd-aws restore`` up to 0.4.0, if it is valid and has not expired."""
+    """Return the snapshot of an open request to restore by resizing the group, unless it is invalid or has expired.
+
+    ``etcd-aws restore`` works that way up to release 0.4.0: it writes a request, and scales the group to zero and back.
+    """
     request = unfulfilled_request(view)
     if request is None or not request.key:  # an invalid request has an empty key
         return None
@@ -45,9 +48,11 @@ def requested_restore(view: View) -> Restore | None:
 def discards_data(view: View) -> bool:
     """Whether an operator, or the deletion of the stack, has asked to discard the cluster's data."""
     progress = view.stored.record.restore_progress if view.stored.record else None
-    if progress and progress.is_running and progress.requested_at >= view.stored.discarded_at:
+    discard_requested_at = view.stored.discarded_at
+    if progress and progress.is_running and progress.requested_at >= discard_requested_at:
         return False  # a running restore overrides an earlier request to discard the data
-    return view.observed_at < view.stored.discard_until
+    discard_request_expires_at = view.stored.discard_until
+    return view.observed_at < discard_request_expires_at
 
 
 def initial_record(view: View, policy: Policy, instances: Iterable[Instance]) -> ClusterRecord:
@@ -58,8 +63,8 @@ def initial_record(view: View, policy: Policy, instances: Iterable[Instance]) ->
     by_id = sorted(instances, key=lambda instance: instance.instance_id)
 
     restore = _snapshot_to_start_from(view)
-    # Restore requests up to the time restored_at are obsolete. A cluster that starts empty sets that time too, so that
-    # it does not carry out an old request later.
+    # Restore requests up to the time restored_at are obsolete. With a snapshot, that time advances once the cluster
+    # has formed. For an empty cluster it is set now, so that an obsolete request is not carried out later.
     restored_at = previous.restored_at if previous and restore else _request_cutoff(view)
     # How far the first revision is ahead of the number that revisions.py derives from the time.
     revision_lead = _restored_lead(view, restore) if restore else 0
@@ -124,8 +129,9 @@ def _progress_of_next_generation(view: View, restore: Restore | None) -> Restore
     if progress is None:
         return None
 
-    # view.stored.restore is a separate request, from an `etcd-aws restore` up to 0.4.0.
-    drops_restored_data = restore is None or restore == view.stored.restore
+    # A request to restore by resizing the group has no progress in the record, so it is not the restore in `progress`.
+    request_by_resizing = view.stored.restore
+    drops_restored_data = restore is None or restore == request_by_resizing
     if progress.phase is Phase.DONE and drops_restored_data:
         return None  # otherwise the command would report the restore as done, although its data is gone
     return _failed_if_superseded(replace(progress, strays=()), restore)
@@ -137,7 +143,7 @@ def _failed_if_superseded(progress: RestoreProgress | None, restore: Restore | N
         return progress
     if restore and restore.requested_at == progress.requested_at:  # the time identifies the request
         return progress
-    detail = "it was superseded by another restore, or the cluster's data was discarded or deleted"
+    detail = "a later restore has superseded this restore, or the cluster's data was discarded or deleted"
     return replace(progress, phase=Phase.FAILED, detail=detail)
 
 
@@ -148,13 +154,13 @@ def _restored_lead(view: View, restore: Restore) -> int:
     exceed the revisions of both the previous cluster and the snapshot.
     """
     previous = view.stored.record
-    request = view.stored.restore
+    request = view.stored.restore  # from a command that restores by resizing the group
     final = view.stored.final_snapshot
     previous_lead = previous.revision_lead if previous else None
 
     if restore.revision is not None:
         snapshot_revision: int | None = restore.revision
-    elif request and request == restore:  # this comparison ignores the revision
+    elif request and request == restore:  # the same snapshot: equality ignores the revision
         snapshot_revision = request.revision
     elif final and restore == Restore(key=final.key, version=final.version, requested_at=final.attempt):
         # This is the previous cluster's own snapshot. If its revision is unknown, previous_lead alone is enough.
@@ -189,7 +195,8 @@ def current_record(view: View, previous: ClusterRecord, membership: Membership) 
     caller that still needs them sets them again.
     """
     restored_at = previous.restore.requested_at if previous.restore else previous.restored_at
-    # Each member's lineage when all members last had the same data. A restart or a copied database changes a lineage.
+    # A lineage is an ID that changes when a member restarts or receives a copy of the database. These are the lineages
+    # from the last comparison in which all members had the same data.
     lineages = view.same_data or previous.same_data
     member_ids = [member.member_id for member in membership.members]
 
@@ -200,7 +207,7 @@ def current_record(view: View, previous: ClusterRecord, membership: Membership) 
         restore=None,
         restored_at=restored_at,
         restore_progress=_progress_of_formed_cluster(previous),
-        last_formed=0,
+        last_formed=0,  # only needed until this generation has formed
         ignored_at=_abandoned_request_time(view) or previous.ignored_at,
         saving=0,
         resuming=0,
@@ -225,8 +232,8 @@ def _progress_of_formed_cluster(previous: ClusterRecord) -> RestoreProgress | No
 def _abandoned_request_time(view: View) -> int | None:
     """Return the time of a restore request that its command has abandoned; None if there is none.
 
-    Up to release 0.4.0, ``etcd-aws restore`` scales the group to zero right after its request. If that did not happen,
-    the record keeps the request's time, so that the request is not carried out when the cluster is stopped later.
+    Up to release 0.4.0, ``etcd-aws restore`` scales the group to zero right after its request. So a group that keeps
+    its size shows that the command has given up. The caller records the time, so that a later stop ignores the request.
     """
     request = unfulfilled_request(view)
     if request is None or view.group.desired == 0:
@@ -236,7 +243,10 @@ def _abandoned_request_time(view: View) -> int | None:
 
 
 def retire(record: ClusterRecord, restore: Restore | None) -> actions.ConcludeFormation | actions.PublishRecord:
-    """Return the action that ends a generation for good. The next generation starts from ``restore``, or empty."""
+    """Return the action that ends a generation for good. The next generation starts from ``restore``, or empty.
+
+    The timers and the state of the final snapshot (``saving``, ``resuming``) are reset.
+    """
     retired = replace(
         without_timers(record),
         state=RecordState.RETIRED,
@@ -254,7 +264,8 @@ def retire(record: ClusterRecord, restore: Restore | None) -> actions.ConcludeFo
 def _request_cutoff(view: View) -> int:
     """Return the time up to which restore requests are obsolete.
 
-    That is when the data was last saved or restored, or the time of the last ignored request, whichever is later.
+    That is the latest of three times: of the last request that was carried out (``restored_at``), of the last request
+    that its command abandoned (``ignored_at``), and when a stop or a restore chose the next cluster's snapshot.
     """
     record = view.stored.record
     if record is None:
@@ -264,7 +275,7 @@ def _request_cutoff(view: View) -> int:
 
 
 def without_timers(record: ClusterRecord) -> ClusterRecord:
-    """Return the record without the fields that only the controller needs: its timers and ``same_data``."""
+    """Return the record without its timers and the last comparison of the members' data. No agent needs these."""
     empty: Mapping[InstanceId, int] = MappingProxyType({})
     return replace(record, unresponsive_since=empty, leaving_since=empty, terminated_since=empty, same_data={})
 
@@ -280,10 +291,9 @@ def _token(group_arn: str, generation: int) -> str:
 
 
 def _observed_lead(view: View, previous: ClusterRecord, membership: Membership) -> int | None:
-    """Return the recorded revision lead, raised if the members' revision has outgrown it.
+    """Return the lead to record: an upper bound on how far the revision is ahead of a number derived from the time.
 
-    A later restore starts at a number derived from the time, plus this lead (``revisions.py``). The sum has to exceed
-    every revision of this cluster.
+    A later restore starts at that number plus the lead (``revisions.py``), and so above every revision of this cluster.
     """
     revision = max((status.revision or 0 for status in membership.healthy_statuses()), default=0)
     if not revision:
@@ -297,7 +307,7 @@ def _storage_version(membership: Membership) -> str:
     known_versions = [version for version in versions if version]
     if not known_versions:
         return ""
-    major, minor = max(known_versions)
+    major, minor = max(known_versions)  # each voter's data needs at least its storage version
     return f"{major}.{minor}"
 
 

@@ -36,6 +36,7 @@ def carry_out_restore(view: View, _policy: Policy) -> Decision | None:
         return None
 
     request = pending_request(view)
+    # No restore begins in a group of size 0, so that a forgotten request cannot change a later start.
     if request and view.group.desired > 0 and not view.is_paused:
         first_step = _begin(view, record, request)
         if first_step:
@@ -67,7 +68,7 @@ def running_restore(view: View) -> RestoreProgress | None:
     """Return the progress of the running restore; None if no restore is running."""
     record = view.stored.record
     if record is None or record.group_arn != view.group.arn:
-        return None
+        return None  # there is no record, or it is from a deleted group with the same name
     progress = record.restore_progress
     return progress if progress and progress.is_running else None
 
@@ -132,6 +133,7 @@ def _begin_without_cluster(view: View, record: ClusterRecord, request: RestoreRe
         replaced=replaced,
         strays=strays,
     )
+    # The record may be from a deleted group with the same name. The restore runs only if it has this group's ARN.
     begun = replace(record, restore_progress=progress, group_arn=view.group.arn)
     return Act(action=retire(begun, _requested_snapshot(request)), reason=Reason.RESTORE_REQUESTED, detail=request.id)
 
@@ -159,7 +161,7 @@ def _save_old_data(view: View, record: ClusterRecord, request: RestoreRequest, p
     """Request the final snapshot and wait for it. Then end the old cluster, if the operator accepts what is lost."""
     snapshot = final_snapshot_result(view, record)
     if snapshot.key and _is_up_to_date(snapshot, _answering_voters(view, record)):
-        progress = replace(progress, replaced=_name_of(snapshot))
+        progress = replace(progress, replaced=_name_of(snapshot))  # tells the operator where the replaced data is
         loss, detail = _possible_loss(view, record, snapshot)
         return _retire_if_loss_accepted(view, record, request, progress, loss=loss, detail=detail)
 
@@ -170,8 +172,8 @@ def _save_old_data(view: View, record: ClusterRecord, request: RestoreRequest, p
         detail = f"The final snapshot failed: {error}"
         return _retire_if_loss_accepted(view, record, request, progress, loss=AcceptedLoss.UNSAVED_DATA, detail=detail)
 
-    # If a snapshot is stored, the first check above has found it outdated, so another attempt is needed.
-    retry_reason = "the cluster has changed since the final snapshot, so it is taken again" if snapshot.key else ""
+    is_outdated = bool(snapshot.key)  # an up-to-date snapshot was handled above
+    retry_reason = "the cluster has changed since the final snapshot, so a new snapshot is taken" if is_outdated else ""
     attempt = record.saving
     next_step = request_final_snapshot(view, record, attempt, retry_reason, Reason.RESTORE_SAVING)
     return next_step or Wait(reason=Reason.RESTORE_SAVING, detail=retry_reason)
@@ -199,7 +201,7 @@ def _is_up_to_date(snapshot: FinalSnapshot, voters: Sequence[MemberStatus]) -> b
     if _is_corrupt(voters):
         return True
 
-    # A quorum may have come and gone since the snapshot.
+    # Even if there is no quorum now, the cluster may have had one for a while since the snapshot.
     has_later_writes = any((status.revision or 0) > (snapshot.revision or 0) for status in voters)
     return not serving and not has_later_writes
 
@@ -220,7 +222,7 @@ def _unread_instances(view: View, record: ClusterRecord, snapshot: FinalSnapshot
         recorded = (member for member in record.members if member.is_started and not member.is_learner)
         unread |= {member.instance for member in recorded if member.instance and member.member_id not in answering}
 
-    return sorted(instance for instance in unread if not _has_ended(view, record, InstanceId(instance)))
+    return sorted(instance for instance in unread if not _is_gone(view, record, InstanceId(instance)))
 
 
 def _possible_loss(view: View, record: ClusterRecord, snapshot: FinalSnapshot) -> tuple[AcceptedLoss, str]:
@@ -297,15 +299,18 @@ def _terminate_old_instances(view: View, record: ClusterRecord) -> Decision | No
 
 
 def _termination_obstacle(view: View, record: ClusterRecord, *, has_quorum: bool) -> str | None:
-    """Return why the restore would be unable to terminate an old instance, which blocks the new cluster (INV-1)."""
+    """Return why the restore would be unable to terminate an old instance; None if it can terminate them all.
+
+    The new cluster forms only after EC2 has confirmed that every old instance is terminated (INV-1).
+    """
     for member in record.members:
         if member.instance is None:
             return f"the member at {member.peer_urls[0]} runs on an unknown instance, which cannot be terminated"
-        if _has_ended(view, record, member.instance):
+        if _is_gone(view, record, member.instance):
             continue
         if view.group.find(member.instance) is None:
-            return f"the member {member.instance} is not in the group, so it cannot be terminated"
-        # Without a quorum the cluster is down anyway, so an unknown state is no reason to hold up the restore.
+            return f"the instance {member.instance} has a member but is not in the group, so it cannot be terminated"
+        # Do not end a working cluster if the new one might be unable to form. Without a quorum, etcd is down anyway.
         if has_quorum and view.group.ec2_state(member.instance) is Ec2State.UNKNOWN:
             return f"EC2 does not report the state of {member.instance}, so its termination cannot be confirmed"
     return None
@@ -313,11 +318,11 @@ def _termination_obstacle(view: View, record: ClusterRecord, *, has_quorum: bool
 
 def _has_no_data_left(view: View, record: ClusterRecord) -> bool:
     """Whether all instances that could hold the old cluster's data are terminated."""
-    are_members_gone = all(member.instance and _has_ended(view, record, member.instance) for member in record.members)
+    are_members_gone = all(member.instance and _is_gone(view, record, member.instance) for member in record.members)
     return are_members_gone and not _unrecorded_instances_with_data(view, record) and not view.answering()
 
 
-def _has_ended(view: View, record: ClusterRecord, instance_id: InstanceId) -> bool:
+def _is_gone(view: View, record: ClusterRecord, instance_id: InstanceId) -> bool:
     """Whether EC2 reports the instance as terminated or shutting down, or the record has noted its termination."""
     return instance_id in record.terminated_since or view.group.ec2_state(instance_id).is_ending
 

@@ -38,19 +38,21 @@ def first_revision(created_at: int, lead: int | None) -> int:
     return _revision_clock(created_at) + lead
 
 
-def restored_lead(created_at: int, replaced_lead: int | None, snapshot_revision: int | None) -> int:
+def restored_lead(created_at: int, old_cluster_lead: int | None, snapshot_revision: int | None) -> int:
     """Return the lead with which a restored cluster starts above all revisions of the old cluster and the snapshot.
 
     A lead is how far a revision is ahead of a number derived from the time. An argument is None if it is unknown.
     """
-    revision = first_revision(created_at, replaced_lead)
+    revision = first_revision(created_at, old_cluster_lead)
     if snapshot_revision is not None and snapshot_revision >= revision:
         revision = snapshot_revision + _MARGIN
 
     # The time in microseconds is the safest start, but has more digits than some clients can handle. Use it only if the
     # snapshot's revision is unknown, or if the revision has too many digits anyway.
-    if snapshot_revision is None or revision >= SHORT_BELOW:
-        revision = max(revision, first_revision(created_at, lead=None))
+    has_too_many_digits = revision >= SHORT_BELOW
+    if snapshot_revision is None or has_too_many_digits:
+        time_in_microseconds = first_revision(created_at, lead=None)
+        revision = max(revision, time_in_microseconds)
     return lead_of(revision, created_at)
 
 

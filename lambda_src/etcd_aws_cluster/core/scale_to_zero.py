@@ -47,8 +47,8 @@ def release_empty_group(view: View, policy: Policy) -> Decision | None:
 def resume_writes(cluster: FormedCluster) -> Decision | None:
     """Disarm a write fence that is no longer needed, for example because the group was scaled up again.
 
-    This is first announced in the record. A concurrent controller may be about to shut the cluster down, trusting that
-    writes are still blocked. The announcement makes that controller's write of the record stale, so it is ignored.
+    First announce the disarming in the record (``resuming``). A concurrent controller may be about to shut the cluster
+    down, trusting that writes are still blocked. After the announcement, its update of the record is ignored as stale.
     """
     fences = [alarm for alarm in cluster.membership.alarms() if is_write_fence(alarm)]
     if not fences:
@@ -100,7 +100,7 @@ def request_final_snapshot(
     Each run makes at most one request. Return None if there is nothing more to do in this run.
 
     Args:
-        current: The record to which a new attempt is added.
+        current: The record as it should be now. A new attempt is stored in it.
         attempt: The current attempt; 0 if there is none.
         error: Why the current attempt has failed, if it has.
     """
@@ -161,7 +161,8 @@ def _retire_cluster(view: View, policy: Policy, record: ClusterRecord) -> Decisi
 
     request = requested_restore(view)
     if record.state is RecordState.NEW:
-        # A cluster that is still forming has no new data. If it has just formed, record that, so that it is saved.
+        # A cluster that is still forming has no new data, so it needs no final snapshot. But it may have just formed.
+        # Then it is recorded as formed instead, and a later call saves its data.
         retirement = Act(action=retire(record, request or record.restore), reason=Reason.GROUP_SHUTDOWN)
         return conclude_if_formed(view, record) or retirement
     if view.is_paused:
@@ -185,7 +186,8 @@ def _save_data(view: View, policy: Policy, record: ClusterRecord, membership: Me
     obstacle = _snapshot_obstacle(policy, membership)
     if attempt and snapshot.key and not obstacle and is_saved(membership, snapshot):
         restore = Restore(key=snapshot.key, version=snapshot.version, requested_at=attempt)
-        detail = f"{snapshot.key} {snapshot.version} {snapshot.skipped}".rstrip()
+        skipped_checks = snapshot.skipped
+        detail = f"{snapshot.key} {snapshot.version} {skipped_checks}".rstrip()
         return Act(action=retire(record, restore), reason=Reason.DATA_SAVED, detail=detail)
 
     if obstacle:
@@ -197,7 +199,7 @@ def _save_data(view: View, policy: Policy, record: ClusterRecord, membership: Me
     if error and is_unwritten(membership):
         return Act(action=retire(record, None), reason=Reason.NOTHING_TO_SAVE)
 
-    # With an obstacle no attempt can succeed, so only record the first one. Its time dates the wait below.
+    # With an obstacle no attempt can succeed. The first attempt is still recorded, to note when the waiting began.
     if not attempt or not obstacle:
         current = current_record(view, record, membership)
         next_step = request_final_snapshot(view, current, attempt, error, Reason.SAVING_DATA)
@@ -212,7 +214,7 @@ def _wait_for_snapshot(view: View, policy: Policy, record: ClusterRecord, error:
     waiting_since = min(record.leaving_since.values(), default=attempt_began_at)
     hook_deadline = datetime.fromtimestamp(waiting_since, UTC) + policy.longest_hook
     situation = error or "the snapshot is being taken"
-    detail = f"{situation}. AWS delays the termination until {hook_deadline:%Y-%m-%d %H:%M} UTC"
+    detail = f"{situation}. AWS delays the instances' termination until {hook_deadline:%Y-%m-%d %H:%M} UTC"
 
     if error or view.seconds_since(waiting_since) >= _SNAPSHOT_TIMEOUT.total_seconds():
         return Refuse(reason=Reason.DATA_NOT_SAVED, detail=detail)
@@ -223,8 +225,10 @@ def _may_have_unrecorded_data(view: View) -> bool:
     """Whether a cluster that the record does not describe may hold data, for example after the record was deleted."""
     record = view.stored.record
     if record is None:
-        return bool(view.stored.error or view.answering())
+        is_record_invalid = bool(view.stored.error)  # rather than missing, so it may describe a cluster
+        return is_record_invalid or bool(view.answering())
 
+    # A cluster that never formed has no ID in the record, so the recorded members are recognized by address too.
     recorded_hosts = {urlsplit(url).hostname for member in record.members for url in member.peer_urls}
     unrecorded = (status for status in view.answering() if urlsplit(status.endpoint).hostname not in recorded_hosts)
     # A cluster at revision 1 was never written to, so it has no data to lose.
@@ -236,7 +240,7 @@ def _snapshot_obstacle(policy: Policy, membership: Membership) -> str | None:
     if any(map(is_corruption, membership.alarms())):
         return "the members' data differs, so a snapshot may be corrupt"
     if not policy.has_backups:
-        return "the cluster has no backups"
+        return "backups are disabled, so no final snapshot can be taken"
     return None
 
 

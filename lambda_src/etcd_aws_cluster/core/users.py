@@ -141,6 +141,7 @@ def _plan_declared(current: Users, clients: Iterable[Client], *, auth: bool | No
     """Plan the calls that set up the declared users, delete obsolete users, and enable or disable authentication.
 
     A declared user that exists but was not created by the controller is foreign. It is reported and left unchanged.
+    ``auth`` says whether authentication should be enabled; None leaves it as it is.
     """
     should_enable = auth and not current.is_enabled
     should_disable = auth is False and current.is_enabled
@@ -161,7 +162,8 @@ def _plan_declared(current: Users, clients: Iterable[Client], *, auth: bool | No
     has_required_users = required.keys().isdisjoint(foreign)
     will_enable = should_enable and has_required_users
     if will_enable:
-        # Set the password first. A restored snapshot may have an old one, and no login can test it yet.
+        # Always set the Lambda functions' password first. A restored snapshot may have an outdated password, and etcd
+        # does not check passwords while authentication is disabled.
         calls.append(Call(Step.SET_PASSWORD, FUNCTIONS_USER, with_password=True))
         calls.append(Call(Step.ENABLE, FUNCTIONS_USER))
 
@@ -205,8 +207,8 @@ def _password_resets(clients: Iterable[Client], calls: Iterable[Call]) -> list[C
 def plan_recovery(current: Users, takes_over: Collection[str] = ()) -> UserPlan:
     """Plan the calls that let the Lambda functions log in again. This uses only the names of users and roles.
 
-    If the controller has not created their user, that is reported as a problem. But if ``takes_over`` lists the user,
-    it is deleted and created again.
+    If the functions' etcd user exists but was not created by the controller, the plan only reports a problem. But if
+    ``takes_over`` lists that user, the controller may replace it: the user is deleted and created again.
     """
     name = FUNCTIONS_USER
     calls = []

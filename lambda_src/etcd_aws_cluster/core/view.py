@@ -80,7 +80,7 @@ class View:
     def is_waiting(self, instance: Instance, transition: Transition) -> bool:
         """Whether the instance waits at this hook, and this run has not yet completed its lifecycle action.
 
-        False for a warm-pool instance, whose state does not identify the hook.
+        False for a waiting warm-pool instance, because its lifecycle state makes both hooks possible.
         """
         is_done = (instance.instance_id, transition) in self.completed
         possible_hooks = HELD_BY.get(instance.lifecycle)
@@ -100,9 +100,10 @@ class View:
         return tuple(status for status in self.statuses if status.cluster_id is not None)
 
     def established(self) -> tuple[MemberStatus, ...]:
-        """Return the statuses of the responding etcds, except on launching or terminating instances that never joined.
+        """Return the status of each etcd that responds on an established instance.
 
-        The image of such an instance may start an unrelated etcd, which says nothing about this group's cluster.
+        An instance is established unless it is launching or terminating and has never joined. The machine image of such
+        an instance may start an unrelated etcd, which says nothing about this group's cluster.
         """
         recorded = self.stored.record.members if self.stored.record else ()
         member_instances = {member.instance for member in recorded if member.is_started}

@@ -75,7 +75,8 @@ def test_no_instance_terminates_before_the_snapshot_is_stored() -> None:
         scale(world, 0, minutes=1)
         assert running(world) == 3
     assert (
-        "DATA_NOT_SAVED RuntimeError: S3 refuses. AWS delays the termination until 20" in world.telemetry.decisions[-1]
+        "DATA_NOT_SAVED RuntimeError: S3 refuses. AWS delays the instances' termination until 20"
+        in world.telemetry.decisions[-1]
     )
     scale(world, 0)
     assert running(world) == 0
@@ -97,7 +98,7 @@ def test_a_backup_function_that_cannot_be_called_is_reported() -> None:
     scale(world, 0)
     assert running(world) == 3
     assert (
-        "DATA_NOT_SAVED Invoke failed: AccessDenied. AWS delays the termination until 20"
+        "DATA_NOT_SAVED Invoke failed: AccessDenied. AWS delays the instances' termination until 20"
         in world.telemetry.decisions[-1]
     )
     world.backups.request_final = request  # type: ignore[method-assign]
@@ -247,7 +248,7 @@ def test_a_group_without_backups_keeps_its_hosts_unless_nothing_was_ever_written
     world = with_data(policy=Policy(has_backups=False))
     scale(world, 0)
     assert running(world) == 3
-    assert "the cluster has no backups" in world.telemetry.decisions[-1]
+    assert "backups are disabled" in world.telemetry.decisions[-1]
     assert world.write(), "writes must not be stopped if no snapshot can be taken"
     scale(world, 3, minutes=10)
     assert has_all_data(world)

@@ -1473,7 +1473,7 @@ TO_HTTPS: list[Row] = [
 
 GOING = a_view(terminating(1, 2, 3), desired=0)
 ASKED_FOR = Restore(key="daily.db", version="v7", requested_at=int(NOW) - 60)
-UNTIL = "AWS delays the termination until 1970-01-14 13:46 UTC"
+UNTIL = "AWS delays the instances' termination until 1970-01-14 13:46 UTC"
 
 SCALE_TO_ZERO: list[Row] = [
     (
@@ -1519,14 +1519,14 @@ SCALE_TO_ZERO: list[Row] = [
     (
         "an attempt that the function never finished has failed",
         saving(GOING, attempt=int(NOW) - 960, last=FinalSnapshot(attempt=int(NOW) - 960), asked=True),
-        "Refuse: DATA_NOT_SAVED the snapshot took too long. AWS delays the termination until 1970-01-14 13:30 UTC (soon)",
+        "Refuse: DATA_NOT_SAVED the snapshot took too long. AWS delays the instances' termination until 1970-01-14 13:30 UTC (soon)",
     ),
     (
         "a backup function that stays unresponsive is reported",
         saving(
             a_view(terminating(1, 2, 3), desired=0, record=a_record(VOTERS, leaving={1: 960})), last=None, asked=True
         ),
-        "Refuse: DATA_NOT_SAVED the snapshot is being taken. AWS delays the termination until 1970-01-14 13:30 UTC (soon)",
+        "Refuse: DATA_NOT_SAVED the snapshot is being taken. AWS delays the instances' termination until 1970-01-14 13:30 UTC (soon)",
     ),
     (
         "when the snapshot is stored, the record names it for the next cluster",
