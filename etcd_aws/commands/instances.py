@@ -49,7 +49,7 @@ def stop(session: Session, options: Namespace) -> None:
         cluster.status = cluster.read_status()  # the operator may have taken a long time to confirm
         _refuse_unsafe_stop(cluster)
         if cluster.status.get("discarded_until") and not has_discard_request:
-            raise CommandError(f"{cluster.name} was not stopped, because somebody has discarded its data meanwhile")
+            raise CommandError(f"{cluster.name} was not stopped, because somebody has run etcd-aws discard meanwhile")
         cluster.resize(0)
 
     how_to_start = f"etcd-aws start {cluster.name}"
