@@ -82,8 +82,8 @@ def make_parts(
 
     backups = Backups(scope, "Backups", **shared) if settings.backup_interval_min else None
     backup_bucket = backups.bucket if backups else None
-    log_group = controller.function.log_group.log_group_name
-    status = StatusFunction(scope, "StatusFunction", backups=backup_bucket, log_group=log_group, **shared)
+    controller_log = controller.function.log_group.log_group_name
+    status = StatusFunction(scope, "StatusFunction", backups=backup_bucket, controller_log=controller_log, **shared)
     repair = RepairFunction(scope, "RepairFunction", **shared)
     if backups:
         backups.allow_listing_changes(status.function)
@@ -108,7 +108,7 @@ def make_parts(
         )
         if archives:
             archives.allow_reading(members.role)
-        preflight.repeat_on_change_of(members.template_id)
+        preflight.repeat_on_change_of(members.template_logical_id)
         guard = Guard(scope, "Guard", members=members, **shared)
         if backups:
             backups.take_before_new_image(members)
@@ -144,7 +144,7 @@ def check_account_first(parts: Parts, *network: Construct) -> None:
     A NAT gateway takes minutes to create and to delete, and a function in a VPC takes up to half an hour to delete.
     Such functions wait too, because their security group is part of ``network``.
     """
-    account_check = parts.preflight.account
+    account_check = parts.preflight.account_step
     quick_steps: list[Construct] = [account_check]
     if parts.archives:
         quick_steps.append(parts.archives.copy)

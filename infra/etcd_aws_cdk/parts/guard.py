@@ -72,7 +72,7 @@ class Guard(Construct):
         if settings.maintenance_window:
             # These two let the guard recognize a maintenance window's update, which changes only the image.
             properties["Image"] = members.image.image_id
-            properties["Content"] = members.template_id  # contains a hash of the launch template's other content
+            properties["Content"] = members.template_logical_id  # has a hash of everything except the image
 
         guarded_settings = {name: _as_string(getattr(settings, name)) for name in sorted(marked(Guarded))}
         properties["Settings"] = {**member_settings(settings), **guarded_settings}

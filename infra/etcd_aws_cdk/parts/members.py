@@ -48,7 +48,7 @@ class Members(Construct):
     CloudFormation replaces the instances when the launch template changes (docs/contributing/decisions/0016).
 
     Attributes:
-        template_id: The launch template's logical id, which changes with its content.
+        template_logical_id: The launch template's logical id, which changes with its content.
     """
 
     def __init__(
@@ -197,7 +197,7 @@ class Members(Construct):
     def _launch_template(
         self, security_group: ec2.ISecurityGroup, subnets: Sequence[ec2.ISubnet]
     ) -> ec2.LaunchTemplate:
-        """Create the launch template, and set ``template_id`` to its logical id."""
+        """Create the launch template, and set ``template_logical_id`` to its logical id."""
         deploy_time_values = DeployTimeValues(
             region=Aws.REGION,
             url_suffix=Aws.URL_SUFFIX,
@@ -231,8 +231,8 @@ class Members(Construct):
         # https://github.com/aws-cloudformation/cloudformation-coverage-roadmap/issues/1912
         resource = cast("ec2.CfnLaunchTemplate", template.node.default_child)
         content_hash = self._content_hash(resource, subnets)
-        self.template_id = f"LaunchTemplate{content_hash}"
-        resource.override_logical_id(self.template_id)
+        self.template_logical_id = f"LaunchTemplate{content_hash}"
+        resource.override_logical_id(self.template_logical_id)
         if self.image.parameter:  # with a maintenance window, a new image must replace the launch template too
             # The image is then a stack parameter, which a logical id cannot contain. So the image goes into the launch
             # template's name, because a new name also makes CloudFormation replace the resource.

@@ -105,7 +105,7 @@ class Preflight(Construct):
     the order in which they are added.
 
     Attributes:
-        account: The step that checks the account. Everything that is slow to create or delete depends on it.
+        account_step: The step that checks the account. Everything that is slow to create or delete depends on it.
         egress_step: The step that checks the VPC's egress. Each custom resource whose function is in the VPC must
             depend on it. Such a function responds through S3, so without egress CloudFormation would wait and show no
             reason.
@@ -134,7 +134,7 @@ class Preflight(Construct):
         self._grant()
 
         checks = self._account_checks(functions) if settings.preflight else {}
-        self.account = self.add_step(self, "Account", ACCOUNT_CHECK, AccountId=Aws.ACCOUNT_ID, **checks)
+        self.account_step = self.add_step(self, "Account", ACCOUNT_CHECK, AccountId=Aws.ACCOUNT_ID, **checks)
         if settings.members_role_name and settings.has_signer:  # an attached group's role will get certificates
             self.require_role(role_arn(self, settings.members_role_name), settings.members_role_name)
 

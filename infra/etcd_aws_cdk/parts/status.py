@@ -18,7 +18,7 @@ class StatusFunction(Construct):
 
     Args:
         backups: The bucket with the snapshots; None if none are taken.
-        log_group: The name of the controller's log group.
+        controller_log: The name of the controller's log group.
     """
 
     def __init__(
@@ -28,7 +28,7 @@ class StatusFunction(Construct):
         *,
         settings: Settings,
         backups: s3.IBucket | None,
-        log_group: str,
+        controller_log: str,
         functions: Functions,
     ) -> None:
         super().__init__(scope, construct_id)
@@ -40,7 +40,7 @@ class StatusFunction(Construct):
             function_name=status_name(name),
             environment={
                 "BACKUP_BUCKET": backups.bucket_name if backups else "",
-                "CONTROLLER_LOG": log_group,
+                "CONTROLLER_LOG": controller_log,
                 "ENDPOINT": settings.endpoint,
                 "SIZE": "" if settings.attach else str(settings.size),
                 "STACK": Stack.of(self).stack_name,

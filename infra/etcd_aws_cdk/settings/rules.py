@@ -426,7 +426,7 @@ def _maintenance_conflicts(settings: Settings) -> Iterator[Conflict]:
         return
 
     working_hours = Hours.parse(settings.working_hours)
-    if not working_hours.leave_time_for(Window.parse(settings.maintenance_window)):
+    if not working_hours.allows_window(Window.parse(settings.maintenance_window)):
         yield Conflict(
             "maintenance_window",
             f"a time within {KEY_PREFIX}working_hours, because a stopped cluster is not patched. Use the same time "
