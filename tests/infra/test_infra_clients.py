@@ -146,7 +146,7 @@ def test_an_empty_list_inherits_no_permissions_in_any_order():
         (
             [SHOP | {"write": "/a/, /b/,"}],
             {},
-            'one prefix with a comma. For several, write a list such as ["/a/", "/b/"]',
+            'counts as one prefix. For several prefixes, write a list such as ["/a/", "/b/"]',
         ),
         ([SHOP | {"read": [" /a/"]}], {}, "the prefix ' /a/' of the user shop begins or ends with white space"),
         ([PATRONI], {"working_hours": "Mon-Fri 07:00-19:00 UTC"}, "With etcd:working_hours, the cluster is started"),

@@ -90,7 +90,7 @@ def test_each_entry_needs_its_own_name() -> None:
 
 def test_keys_in_entries_have_no_prefix() -> None:
     (line,) = refusal({"cluster_name": "orders", "etcd:size": 5})
-    assert line == "etcd:clusters, entry 1 (orders): got the key etcd:size, expected it without etcd:"
+    assert line == 'etcd:clusters, entry 1 (orders): got the key etcd:size, expected it without the prefix "etcd:"'
 
 
 NO_INTERNET = {"vpc_id": "vpc-01234567", "egress": "endpoints", "etcd_url": "s3://archives/etcd.tar.gz"}

@@ -90,7 +90,7 @@ def test_the_data_volumes_file_system_leaves_the_planned_space(tmp_path, gib):
         ("--max-request-bytes=10MB", "--max-request-bytes to be a whole number without a unit, not 10MB"),
         (
             "--heartbeat-interval=500",
-            "at least 5 times the --heartbeat-interval and at most 50000; the timeout is 1000 and the interval is 500",
+            "5 times the --heartbeat-interval and 50000 ms. The timeout is 1000 ms, and the interval is 500 ms",
         ),
         ("--experimental-warning-unary-request-duration=1s", "expected nothing, because etcd 3.5 has no flag"),
     ],

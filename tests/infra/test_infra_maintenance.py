@@ -108,7 +108,7 @@ def test_a_window_is_refused_in_a_stack_with_other_parameters():
     stack = own_stack()
     EtcdCluster(stack, "Orders", maintenance_window="Sun 3:00")
     cdk.CfnParameter(stack, "Release")
-    with pytest.raises(RuntimeError, match="other parameters: Shop/Release"):
+    with pytest.raises(RuntimeError, match="stack parameters: Shop/Release"):
         assertions.Template.from_stack(stack)
 
 

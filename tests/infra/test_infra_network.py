@@ -319,7 +319,8 @@ def test_changing_the_subnets_replaces_the_instances() -> None:
 @pytest.mark.parametrize("other", ["subnet-99999999", "subnet-aaaa0001"], ids=["unknown", "public"])
 def test_unknown_and_public_subnets_are_refused(other: str) -> None:
     expected = (
-        f"etcd:subnet_ids: got {other!r}, expected private or isolated subnets of vpc-12345678: subnet-bbbb0001, "
+        f"etcd:subnet_ids: got {other!r}, expected private or isolated subnets of vpc-12345678. "
+        "Choose from: subnet-bbbb0001, "
     )
     with pytest.raises(SettingsError) as refusal:
         in_given_vpc({**GIVEN, "etcd:subnet_ids": f"subnet-bbbb0001,{other}"})

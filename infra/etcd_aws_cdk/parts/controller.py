@@ -43,7 +43,7 @@ class Controller(Construct):
             self,
             Handler.CONTROLLER,
             description=f"Adds, promotes and removes members of the etcd cluster {settings.cluster_name}",
-            domain=dns.domain if dns else None,
+            domain=dns.domain_config if dns else None,
             timeout=Duration.seconds(settings.function_timeout_s),
             tracing=lambda_.Tracing.ACTIVE,
         )
@@ -82,6 +82,7 @@ class Controller(Construct):
         ]
         if settings.attach:
             describe.append("autoscaling:DescribeLifecycleHooks")
+        # The reason also covers the X-Ray permissions that CDK adds for tracing, because they have the same wildcard.
         reason = "AWS has no resource-level permissions for describe calls or for X-Ray tracing."
         allow_wildcard(self.function, describe, "*", reason)
 
@@ -91,7 +92,8 @@ class Controller(Construct):
             "autoscaling:RecordLifecycleActionHeartbeat",
             "autoscaling:SetInstanceHealth",
         ]
-        if settings.backup_interval_min:
+        has_backups = bool(settings.backup_interval_min)
+        if has_backups:
             change.append("autoscaling:TerminateInstanceInAutoScalingGroup")  # for a restore
         group_arn = stack.format_arn(
             service="autoscaling", resource="autoScalingGroup:*:autoScalingGroupName", resource_name=name
@@ -102,7 +104,7 @@ class Controller(Construct):
         allow_parameters(self.function, ["ssm:GetParameters", "ssm:PutParameter"], name)
         allow_parameters(self.function, ["ssm:DeleteParameters"], f"{name}/generations")
 
-        if settings.backup_interval_min:
+        if has_backups:
             # The ARN is built from the name, because the backup function is created later.
             backup = stack.format_arn(
                 service="lambda",
@@ -134,7 +136,7 @@ class Controller(Construct):
             schedule=events.Schedule.rate(_RUN_INTERVAL),
             targets=[target],
         )
-        if settings.backup_interval_min:
+        if settings.backup_interval_min:  # only a cluster with backups can be restored
             events.Rule(
                 self,
                 "RestoreRule",
@@ -147,7 +149,8 @@ class Controller(Construct):
                 targets=[target],
             )
         if settings.ec2_events:
-            # These events name no group and no tag. The function ignores the events of other groups' instances.
+            # The rule matches every termination in the region, because these events name no group and no tag. The
+            # controller ignores the events of other groups' instances.
             events.Rule(
                 self,
                 "TerminationRule",

@@ -25,14 +25,14 @@ class Dns(Construct):
 
     Attributes:
         name: The cluster's DNS name. All its records are at or below this name.
-        domain: What the functions must know to write records (``etcd_aws_cluster.aws.route53.Domain``).
+        domain_config: What the functions must know to write records (``etcd_aws_cluster.aws.route53.Domain``).
     """
 
     def __init__(self, scope: Construct, construct_id: str, *, settings: Settings, functions: Functions) -> None:
         super().__init__(scope, construct_id)
         self.name = domain(settings.cluster_name, settings.dns_zone_name)
         self._zone = self._hosted_zone(settings, functions.vpc)
-        self.domain = {
+        self.domain_config = {
             "zone_id": self._zone.hosted_zone_id,
             "name": self.name,
             # If clusters with the same name share a zone, the first to claim the DNS name keeps it.
@@ -50,8 +50,9 @@ class Dns(Construct):
         )
         self._allow_writes(function, _CLUSTER_RECORD_TYPES)
 
-        properties = {"ZoneId": self._zone.hosted_zone_id, "Domain": self.name, "Owner": self.domain["owner"]}
-        if not settings.dns_zone_id:
+        properties = {"ZoneId": self._zone.hosted_zone_id, "Domain": self.name, "Owner": self.domain_config["owner"]}
+        stack_creates_zone = not settings.dns_zone_id
+        if stack_creates_zone:
             # The function also lowers the SOA record's TTL, which applies to every name in the zone. A record in the
             # template could not do that: Route 53 creates the SOA record with the zone, and refuses to delete it.
             self._allow_writes(function, ["SOA"])
@@ -66,10 +67,10 @@ class Dns(Construct):
         )
 
     def grant_write(self, function: lambda_.Function) -> None:
-        """Allow a function to write the cluster's DNS records, and have them cleaned up only after its deletion."""
+        """Allow a function to write the cluster's DNS records."""
         self._allow_writes(function, _CLUSTER_RECORD_TYPES)
-        # With this dependency, CloudFormation deletes the function before the cleanup resource deletes the records.
-        # Otherwise the function could write them again.
+        # When the stack is deleted, this dependency makes CloudFormation delete the function first, and then the
+        # records. Otherwise the function could write the records again.
         cast("Construct", function.node.default_child).node.add_dependency(self._cleanup)
 
     def _hosted_zone(self, settings: Settings, vpc: ec2.IVpc) -> route53.IHostedZone:

@@ -17,8 +17,8 @@ _IMAGE_PARAMETERS = {
     # https://docs.aws.amazon.com/linux/al2023/ug/kernel-lifecycle.html
     "amazon-linux-2023-latest-kernel": "/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-{amazon}",
     # https://documentation.ubuntu.com/aws/aws-how-to/instances/find-ubuntu-images/
-    "ubuntu": "/aws/service/canonical/ubuntu/server/24.04/stable/current/{etcd}/hvm/ebs-gp3/ami-id",
-    "ubuntu-26.04": "/aws/service/canonical/ubuntu/server/26.04/stable/current/{etcd}/hvm/ebs-gp3/ami-id",
+    "ubuntu": "/aws/service/canonical/ubuntu/server/24.04/stable/current/{ubuntu}/hvm/ebs-gp3/ami-id",
+    "ubuntu-26.04": "/aws/service/canonical/ubuntu/server/26.04/stable/current/{ubuntu}/hvm/ebs-gp3/ami-id",
 }
 _PROCESSORS = {
     ec2.InstanceArchitecture.X86_64: ("amd64", "x86_64"),
@@ -72,17 +72,20 @@ class Image:
 
 
 def processor_names(settings: Settings) -> tuple[str, str]:
-    """Return two names of the instances' processor: etcd's and Ubuntu's (``amd64``), and Amazon's (``x86_64``)."""
+    """Return the instances' CPU architecture in two spellings, such as ``("amd64", "x86_64")``.
+
+    etcd and Ubuntu use the first spelling, and Amazon Linux uses the second.
+    """
     return _PROCESSORS[ec2.InstanceType(settings.instance_type).architecture]
 
 
 def newest_image_parameter(settings: Settings) -> str:
     """Return AWS's public SSM parameter that names the newest image. Empty for Flatcar and for an attached group."""
-    etcd_processor, amazon_processor = processor_names(settings)
+    ubuntu_spelling, amazon_spelling = processor_names(settings)  # such as amd64 and x86_64
     if settings.attach:
         return ""
     pattern = _IMAGE_PARAMETERS.get(settings.operating_system, "")
-    return pattern.format(amazon=amazon_processor, etcd=etcd_processor)
+    return pattern.format(amazon=amazon_spelling, ubuntu=ubuntu_spelling)
 
 
 def image_parameter_id(settings: Settings) -> str:

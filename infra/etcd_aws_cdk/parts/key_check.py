@@ -53,13 +53,16 @@ class KeyCheck(Construct):
 
 def _key_uses(settings: Settings) -> list[str]:
     """Return what the cluster encrypts with ``kms_key``."""
+    creates_backup_bucket = settings.backup_interval_min and not settings.backup_bucket
+    creates_secrets = settings.has_signer or settings.manages_users
+
     uses = []
-    if settings.backup_interval_min and not settings.backup_bucket:
+    if creates_backup_bucket:
         uses.append("snapshots")
-    if settings.has_signer or settings.manages_users:
+    if creates_secrets:
         uses.append("secrets")
-    if not settings.volume_kms_key:
+    if not settings.volume_kms_key:  # the volumes have no key of their own
         uses.append("volumes")
-    if settings.alarm_email:
+    if settings.alarm_email:  # the emails go through an encrypted SNS topic
         uses.append("alarms")
     return uses

@@ -52,7 +52,8 @@ class Maintenance(Construct):
         role.add_to_policy(iam.PolicyStatement(actions=["cloudformation:UpdateStack"], resources=[stack.stack_id]))
 
         # The update keeps the template and all parameters. It still makes CloudFormation look up the newest image.
-        parameter_names = [image.logical_id, *(self.node.try_get_context(MORE_PARAMETERS) or ())]
+        added_parameters = self.node.try_get_context(MORE_PARAMETERS) or ()  # `etcd-aws template` adds these later
+        parameter_names = [image.logical_id, *added_parameters]
         request = {
             "StackName": stack.stack_id,
             "UsePreviousTemplate": True,
@@ -92,14 +93,14 @@ class Maintenance(Construct):
         parameters = [child for child in stack.node.find_all() if isinstance(child, CfnParameter)]
         other_paths = [parameter.node.path for parameter in parameters if parameter.node.path != self._image.node.path]
         if stack.nested:
-            reason = "the window updates the stack, and a nested stack should be updated only through its root stack"
+            reason = "a maintenance window updates the stack directly, which AWS advises against for a nested stack"
         elif other_paths:
             reason = (
-                "each maintenance window would also apply new values of the stack's other parameters: "
+                "a maintenance window should update only the image, but could also change these stack parameters: "
                 f"{', '.join(other_paths)}"
             )
         else:
             return []
 
-        expectation = f"nothing, unless the cluster has a stack of its own, because {reason}"
+        expectation = f"nothing, because {reason}. To use a window, give the cluster a top-level stack of its own"
         return [problem("maintenance_window", self._settings.maintenance_window, expectation)]

@@ -197,7 +197,7 @@ class Members(Construct):
     def _launch_template(
         self, security_group: ec2.ISecurityGroup, subnets: Sequence[ec2.ISubnet]
     ) -> ec2.LaunchTemplate:
-        """Create the launch template, and set ``template_logical_id`` to its logical id."""
+        """Create the launch template, and set ``template_logical_id``."""
         deploy_time_values = DeployTimeValues(
             region=Aws.REGION,
             url_suffix=Aws.URL_SUFFIX,

@@ -26,7 +26,7 @@ from ..support.nag import acknowledge
 from .backup import has_restore_test, is_interval_set
 from .controller import Controller
 
-OWN_CERTIFICATE_ALARM_HOURS = 14 * 24
+_SUPPLIED_CERTIFICATE_ALARM_HOURS = 14 * 24
 _NEXT_LAUNCH_MIN = 5  # until a failed instance is gone and the next one launches
 _DAY_MIN = 24 * 60
 _WARM_UP = {"WarmUpPeriodDurationInMinutes": 120, "OnlyStartEvaluatingAfterWarmUpPeriodEnds": True}
@@ -43,12 +43,12 @@ class Metrics:
     """Creates the CloudWatch metric objects of one cluster.
 
     Attributes:
-        period_min: The default period in minutes.
+        default_period_min: The default period in minutes.
     """
 
     def __init__(self, settings: Settings) -> None:
         # The controller publishes its metrics at the end of a run, so a period must be as long as the longest run.
-        self.period_min = math.ceil(settings.function_timeout_s / 60)
+        self.default_period_min = math.ceil(settings.function_timeout_s / 60)  # in whole minutes
         self._cluster_name = settings.cluster_name
 
     def get(self, name: str, statistic: str = "Maximum", *, minutes: int = 0, label: str = "") -> cloudwatch.Metric:
@@ -58,15 +58,18 @@ class Metrics:
             metric_name=str(name),
             dimensions_map={"cluster": self._cluster_name},
             statistic=statistic,
-            period=Duration.minutes(minutes or self.period_min),
+            period=Duration.minutes(minutes or self.default_period_min),
             label=label or None,
         )
 
     def alarm_period_min(self, condition: Condition) -> int:
-        """Return an alarm's period in minutes. For the controller's metrics, it covers the controller's timeout."""
+        """Return an alarm's period in minutes: its condition's period, but at least the controller's longest run.
+
+        The controller publishes its metrics at the end of a run, so a shorter period could be without data.
+        """
         if condition.metric is Metric.BACKUP_SIZE:  # the backup function publishes this metric, not the controller
             return condition.period_min
-        return max(condition.period_min, self.period_min)
+        return max(condition.period_min, self.default_period_min)
 
     def for_alarm(self, condition: Condition) -> cloudwatch.IMetric:
         """Return the metric that an alarm evaluates.
@@ -175,25 +178,28 @@ def _alarm_description(name: str, cluster_name: str) -> str:
 
 
 def certificate_alarm_hours(settings: Settings) -> float:
-    """Return the remaining validity below which a certificate's renewal counts as overdue."""
-    return settings.certificate_hours / 4 if settings.pki == "automatic" else OWN_CERTIFICATE_ALARM_HOURS
+    """Return how many hours before a certificate expires the alarm CertificateExpiring fires."""
+    if settings.pki == "automatic":  # the stack issues the certificates, and certificate_hours is their lifetime
+        return settings.certificate_hours / 4
+    return _SUPPLIED_CERTIFICATE_ALARM_HOURS
 
 
 def _conditions(settings: Settings, metrics: Metrics) -> Mapping[str, Condition]:
     """Return the conditions of all alarms, with the values that depend on settings."""
     overrides: dict[str, dict[str, Any]] = {
         # An instance that exceeds the join timeout is replaced, so the metric breaches the threshold only briefly.
-        # "for_min" keeps the alarm on until the replacement could time out too, so repeated failures raise one alarm.
+        # The alarm looks back far enough ("for_min", in minutes) to stay on until the replacement could time out too.
+        # Repeated failures thus raise only one alarm.
         "JoinTimeout": {
             "threshold": settings.join_timeout_s,
             "for_min": settings.join_timeout_s / 60 + _NEXT_LAUNCH_MIN,
         },
         "CertificateExpiring": {"threshold": certificate_alarm_hours(settings) * 3600},
         "Outdated": {"threshold": settings.image_alarm_days},
-        "ControllerNotRunning": {"period_min": MISSED_RUNS * metrics.period_min},
+        "ControllerNotRunning": {"period_min": MISSED_RUNS * metrics.default_period_min},
     }
-    # With a fixed backup interval, the alarm expects one value in each interval. Otherwise it keeps its default period,
-    # because the backup function then publishes a value every minute while the newest snapshot is recent enough.
+    # If the user has set the backup interval, BackupOverdue expects one data point in each interval. Otherwise the
+    # default period fits: the backup function publishes a data point every minute while the newest snapshot is recent.
     if is_interval_set(settings):
         overrides["BackupOverdue"] = {"period_min": settings.backup_interval_min}
 
@@ -212,7 +218,7 @@ def _special_metrics(metrics: Metrics, controller: Controller) -> Mapping[str, c
         "LeaderChanges": cloudwatch.MathExpression(
             expression="newest - oldest", using_metrics=raft_terms, period=Duration.minutes(minutes)
         ),
-        "FunctionErrors": controller.function.metric_errors(period=Duration.minutes(metrics.period_min)),
+        "FunctionErrors": controller.function.metric_errors(period=Duration.minutes(metrics.default_period_min)),
         "DeadLetters": controller.dead_letter_queue.metric_approximate_number_of_messages_visible(
             statistic="Maximum", period=Duration.minutes(1)
         ),

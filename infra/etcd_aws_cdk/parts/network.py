@@ -178,7 +178,8 @@ class Network(Construct):
 
         unusable_ids = [subnet_id for subnet_id in subnet_ids if subnet_id not in usable]
         if unusable_ids:
-            expectation = f"private or isolated subnets of {self._settings.vpc_id}: {', '.join(sorted(usable))}"
+            usable_ids = ", ".join(sorted(usable))
+            expectation = f"private or isolated subnets of {self._settings.vpc_id}. Choose from: {usable_ids}"
             raise SettingsError(problem("subnet_ids", ",".join(unusable_ids), expectation))
         return [usable[subnet_id] for subnet_id in subnet_ids]
 
@@ -286,21 +287,21 @@ class SecurityGroups(Construct):
             return
 
         unsupported_zone_ids, supported_zone_count = _ZONES_WITHOUT_ROUTE_53[region]
-        key = "subnet_ids" if settings.vpc_id else "zones"
-        value = getattr(settings, key)
+        setting_name = "subnet_ids" if settings.vpc_id else "zones"  # the setting that selects the zones
+        user_choice = getattr(settings, setting_name)
         expectation = (
             f"only zones that have an endpoint for Route 53. In {region}, avoid {unsupported_zone_ids} "
             "(`aws ec2 describe-availability-zones` maps zone ids to names). To do without Route 53, set "
             f"{KEY_PREFIX}dns_zone_name to an empty string"
         )
 
-        # CDK knows the zones' names but not their ids. So it is certain that an unsupported zone is used only if there
-        # are more zones than supported ones.
+        # CDK knows the zones' names but not their ids, so it can only count them. If the cluster uses more zones than
+        # have an endpoint, at least one of its zones has none.
         zones = {subnet.availability_zone for subnet in self._network.subnets}
         if len(zones) > supported_zone_count:
-            raise SettingsError(problem(key, value, expectation))
-        if not value:  # the user has not chosen the zones, so an unsupported one may be among them
-            warning = f"{KEY_PREFIX}{key} should name {expectation}."
+            raise SettingsError(problem(setting_name, user_choice, expectation))
+        if not user_choice:  # the zones were chosen automatically, so one of them may lack an endpoint
+            warning = f"{KEY_PREFIX}{setting_name} should name {expectation}."
             Annotations.of(self).add_warning_v2("etcd-aws-cluster:route53", warning)
 
     def _group(self, name: str, description: str) -> ec2.SecurityGroup:

@@ -122,20 +122,23 @@ class Preflight(Construct):
 
         # No API returns the account's limit for Lambda's memory. To test that limit early, this function, which is
         # created first, requests as much memory as the largest function.
-        memory_mib = settings.backup_memory_mib if settings.backup_interval_min else settings.memory_mib
+        has_backup_function = bool(settings.backup_interval_min)
+        largest_memory_mib = settings.backup_memory_mib if has_backup_function else settings.memory_mib
         self._function = functions.add(
             self,
             Handler.PREFLIGHT,
             description=f"Tries whether the controller of the etcd cluster {settings.cluster_name} can work",
             timeout=Duration.minutes(10),
-            memory_size=memory_mib,
+            memory_size=largest_memory_mib,
         )
         self.role = cast("iam.IRole", self._function.role)
         self._grant()
 
         checks = self._account_checks(functions) if settings.preflight else {}
         self.account_step = self.add_step(self, "Account", ACCOUNT_CHECK, AccountId=Aws.ACCOUNT_ID, **checks)
-        if settings.members_role_name and settings.has_signer:  # an attached group's role will get certificates
+
+        # members_role_name is the existing IAM role of an attached group. The signer issues certificates to that role.
+        if settings.members_role_name and settings.has_signer:
             self.require_role(role_arn(self, settings.members_role_name), settings.members_role_name)
 
     def _grant(self) -> None:
@@ -205,9 +208,10 @@ class Preflight(Construct):
         checks: dict[str, object] = {}
         if settings.preflight:
             checks["Subnets"] = self._subnet_ids
+            # Backups go to S3, and the stack's own instances download the agent from there.
             needs_s3 = settings.backup_interval_min or not settings.attach
             if needs_s3:
-                checks["WayOut"] = egress_check.function.function_name  # the function that tests the egress
+                checks["WayOut"] = egress_check.function.function_name  # the step invokes this function to test S3
             if not settings.attach:  # on an update, a changed size tells the step that instances will launch
                 checks["Size"] = settings.size
         self.egress_step = self.add_step(self, "First", PREFLIGHT, **checks)
@@ -219,14 +223,14 @@ class Preflight(Construct):
         )
         self.egress_step.node.add_dependency(policy)
 
-    def repeat_on_change_of(self, launch_template: str) -> None:
+    def repeat_on_change_of(self, template_logical_id: str) -> None:
         """Run the steps that were added so far again whenever the launch template's logical id changes.
 
         This matters for a stopped cluster: it launches no instance, so only these steps can find a mistake in the
         instances' new settings.
         """
-        for step in self._steps:
-            cast("CfnResource", step.node.default_child).add_property_override("Template", launch_template)
+        for step in self._steps:  # CloudFormation runs a custom resource again when one of its properties changes
+            cast("CfnResource", step.node.default_child).add_property_override("Template", template_logical_id)
 
     def add_functions_step(self, *functions: lambda_.Function) -> CustomResource:
         """Add the step in which these functions test their AWS calls. It runs after the egress step."""
@@ -246,6 +250,7 @@ class Preflight(Construct):
         The resource does so when it is created, and whenever it is updated.
         """
         resource = self._custom_resource(scope, "Secrets", "Custom::EtcdClientSecrets", Signer=signer.function_name)
+        # The preflight function serves this resource by invoking the signer, so it needs that permission first.
         resource.node.add_dependency(self._invoke_policy, signer)
         return resource
 

@@ -26,7 +26,7 @@ class RepairFunction(Construct):
             ephemeral_storage_size=disk_for_snapshots(settings),
         )
 
-        # The function only reads the cluster's record and the record's history.
+        # The function reads the controller's record and its history. It writes no parameter.
         allow_parameters(self.function, ["ssm:GetParameters", "ssm:GetParameterHistory"], name)
         # Before a defragmentation, the function looks up the host's memory.
         describe = [

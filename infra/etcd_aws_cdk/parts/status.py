@@ -42,7 +42,7 @@ class StatusFunction(Construct):
                 "BACKUP_BUCKET": backups.bucket_name if backups else "",
                 "CONTROLLER_LOG": controller_log,
                 "ENDPOINT": settings.endpoint,
-                "SIZE": "" if settings.attach else str(settings.size),
+                "SIZE": "" if settings.attach else str(settings.size),  # the stack does not size an attached group
                 "STACK": Stack.of(self).stack_name,
             },
             timeout=Duration.minutes(1),

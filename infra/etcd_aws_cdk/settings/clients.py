@@ -80,10 +80,7 @@ def read_client(entry: Mapping[str, object]) -> Client:
 
     A client that declares permissions or a password is "managed": the controller sets up its etcd user.
     """
-    for key in entry.keys() - set(Client._fields):  # only one unknown key is reported
-        similar_keys = difflib.get_close_matches(str(key).lower(), Client._fields, n=1)
-        suggestion = similar_keys[0] if similar_keys else f"one of {_KEYS}"
-        raise ClientError(f"{key}: no such key; expected {suggestion}")
+    _refuse_unknown_keys(entry)
 
     values = _normalize_entry(entry)
     try:
@@ -105,10 +102,21 @@ def read_client(entry: Mapping[str, object]) -> Client:
 
     client = client._replace(read=tuple(client.read), write=tuple(client.write))
     # "read": [] declares that the client has no permissions. Omitting both keys leaves its permissions to the operator.
-    declares_prefixes = "read" in values or "write" in values
-    if declares_prefixes and not client.is_managed:
+    declares_no_permissions = ("read" in values or "write" in values) and not client.is_managed
+    if declares_no_permissions:
         return WithoutPermissions(*client)
     return client
+
+
+def _refuse_unknown_keys(entry: Mapping[str, object]) -> None:
+    """Raise ClientError if a client's entry has unknown keys. The error names one of them, and suggests a valid key."""
+    unknown_keys = entry.keys() - set(Client._fields)
+    if not unknown_keys:
+        return
+    key = next(iter(unknown_keys))
+    similar_keys = difflib.get_close_matches(str(key).lower(), Client._fields, n=1)
+    suggestion = similar_keys[0] if similar_keys else f"one of {_KEYS}"
+    raise ClientError(f"{key}: no such key; expected {suggestion}")
 
 
 def _normalize_entry(entry: Mapping[str, object]) -> dict[str, object]:
@@ -135,7 +143,8 @@ def _invalid_keys(client: Client, values: Mapping[str, object]) -> Iterator[str]
         yield "role"
     if (client.user or needs_user) and not re.fullmatch(ETCD_USER, client.user):
         yield "user"
-    if "certificate_hours" in values and not 1 <= client.certificate_hours <= MAX_CERTIFICATE_HOURS:
+    hours_are_declared = "certificate_hours" in values  # otherwise the field is 0, which selects the default
+    if hours_are_declared and not 1 <= client.certificate_hours <= MAX_CERTIFICATE_HOURS:
         yield "certificate_hours"
     # etcd has no wildcards, so a prefix that ends in * would grant almost nothing.
     for key in ("read", "write"):
@@ -156,7 +165,8 @@ def conflicts(client: Client, earlier: Sequence[Client]) -> Iterator[str]:
             "their role. To give a role other permissions, give it another user"
         )
 
-    limit_applies = any(other.is_managed for other in (client, *earlier))  # no limit if no etcd user is managed
+    # The number of clients is limited only if the controller sets up the etcd user of at least one of them.
+    limit_applies = any(other.is_managed for other in (client, *earlier))
     if limit_applies and len(earlier) >= MAX_CLIENTS:
         yield f"there are more than {MAX_CLIENTS} clients, expected at most {MAX_CLIENTS}"
 
@@ -173,7 +183,10 @@ def prefix_warnings(client: Client) -> Iterator[str]:
     for prefix in dict.fromkeys([*client.read, *client.write]):
         subject = f"the prefix {prefix!r} of the user {client.user}"
         if "," in prefix:
-            yield f"{subject} is one prefix with a comma. For several, write a list such as {_as_list(prefix)}."
+            yield (
+                f"{subject} contains a comma, but counts as one prefix. "
+                f"For several prefixes, write a list such as {_as_list(prefix)}."
+            )
         elif prefix != prefix.strip():
             yield f"{subject} begins or ends with white space, so it matches only keys that have the same white space."
 

@@ -66,7 +66,7 @@ def _name_problems(entries: Sequence[Mapping[str, Any]], shared: Mapping[str, An
             yield f"{_label(number, entry)}: no {_NAME}, expected one in each entry"
         for key in entry:
             if key.startswith(KEY_PREFIX):
-                yield f"{_label(number, entry)}: got the key {key}, expected it without {KEY_PREFIX}"
+                yield f'{_label(number, entry)}: got the key {key}, expected it without the prefix "{KEY_PREFIX}"'
 
     # Names must differ in more than case. Each is part of a template's file name, and some file systems ignore case.
     name_counts = Counter(str(entry[_NAME]).lower() for entry in entries if _NAME in entry)
@@ -76,7 +76,7 @@ def _name_problems(entries: Sequence[Mapping[str, Any]], shared: Mapping[str, An
             numbers = [str(number) for number, entry_name in enumerate(names, 1) if entry_name == name]
             yield (
                 f"{CLUSTERS_KEY}: got the {_NAME} {name!r} in the entries {', '.join(numbers)}, "
-                "expected names that differ, and not only in case"
+                "expected a different name in each entry (case is ignored)"
             )
 
 

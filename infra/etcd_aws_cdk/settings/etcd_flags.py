@@ -120,7 +120,7 @@ def with_hash_check(flags: Mapping[str, str], version: tuple[int, ...]) -> Mappi
         flags: The operator's flags by name, without ``--``. They take precedence.
         version: A release such as (3, 6, 17).
     """
-    if version < HASH_CHECK_SINCE:
+    if version < HASH_CHECK_SINCE:  # older releases lack the check, or raise false alarms with it
         return flags
     enable_flag = "experimental-compact-hash-check-enabled"
     interval_flag = "experimental-compact-hash-check-time"

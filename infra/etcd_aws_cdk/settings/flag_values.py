@@ -117,8 +117,8 @@ def _timeout_problems(flags: Mapping[str, str]) -> Iterator[str]:
         yield "a --heartbeat-interval above 0"
     elif not _MIN_HEARTBEATS_PER_ELECTION * heartbeat_ms <= election_ms <= _MAX_ELECTION_MS:
         yield (
-            f"an --election-timeout of at least {_MIN_HEARTBEATS_PER_ELECTION} times the --heartbeat-interval and at "
-            f"most {_MAX_ELECTION_MS}; the timeout is {election_ms} and the interval is {heartbeat_ms}"
+            f"an --election-timeout between {_MIN_HEARTBEATS_PER_ELECTION} times the --heartbeat-interval and "
+            f"{_MAX_ELECTION_MS} ms. The timeout is {election_ms} ms, and the interval is {heartbeat_ms} ms"
         )
 
 
@@ -129,9 +129,13 @@ def _combination_problems(flags: Mapping[str, str], minor: Minor) -> Iterator[st
     """
     enabled = _enabled_flags_and_gates(flags)
     persists_checkpoints = enabled & {"enable-lease-checkpoint-persist", "LeaseCheckpointPersist"}
+    # "AllAlpha" enables every alpha feature gate, including LeaseCheckpoint.
     takes_checkpoints = enabled & {"enable-lease-checkpoint", "LeaseCheckpoint", "AllAlpha"}
     if persists_checkpoints and not takes_checkpoints:
-        yield "a flag that enables lease checkpoints, because another flag tells etcd to persist them"
+        yield (
+            "the feature gate LeaseCheckpoint (before etcd 3.6, --experimental-enable-lease-checkpoint) as well, "
+            "because etcd can persist lease checkpoints only if they are enabled"
+        )
 
     negative_or_zero = r"-.*|[^1-9]+"  # a duration such as -5m or 0s
     if re.fullmatch(negative_or_zero, flags.get("compact-hash-check-time", "1m")):

@@ -46,7 +46,7 @@ def normalize(name: str, field: FieldInfo, raw: object) -> object:
 
     text = _strip_quotes(raw.strip())
     text = _normalize_flags(text) if name == _FLAGS_SETTING else _strip_items(text)
-    for marker in field.metadata:
+    for marker in field.metadata:  # the extras in the setting's Annotated[...] type, such as LowerCase()
         text = _apply_marker(marker, text)
 
     if _is_integer_field(field):
@@ -114,13 +114,13 @@ def _normalize_flags(text: str) -> str:
 
 
 def _apply_marker(marker: object, text: str) -> str:
-    """Apply one of a setting's annotations (markers.py) to its value. Most annotations leave the value unchanged."""
+    """Convert a setting's value as one marker in its ``Annotated[...]`` type requires. Most markers change nothing."""
     match marker:
         case LowerCase():
             return text.lower()
-        case Role():
+        case Role():  # each role's ARN becomes path/name
             return ROLE_ARN.sub(lambda arn: role_with_path(arn[0]), text)
-        case Spelled(pattern, replacement):
+        case Spelled(pattern, replacement):  # an alternative spelling becomes the standard one
             return re.sub(pattern, replacement, text)
     return text
 

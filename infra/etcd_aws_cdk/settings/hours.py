@@ -30,12 +30,12 @@ class Hours(NamedTuple):
 
     Attributes:
         starts: The start time on each day, in minutes since Sunday 0:00.
-        minutes: How long the cluster runs after each start.
+        duration_minutes: How long the cluster runs after each start.
         time_zone: The time zone's name in the IANA database.
     """
 
     starts: tuple[int, ...]
-    minutes: int
+    duration_minutes: int
     time_zone: str
 
     @classmethod
@@ -43,7 +43,7 @@ class Hours(NamedTuple):
         """Read hours such as ``Mon-Fri 7:00-19:00 Europe/Berlin``. Without days, the hours apply to every day.
 
         Raises:
-            HoursError: A part is wrong or ambiguous.
+            HoursError: The text is invalid or ambiguous. The message describes what was expected.
         """
         match = _HOURS.fullmatch(_normalize_ranges(text))
         if match is None:
@@ -57,17 +57,17 @@ class Hours(NamedTuple):
         end = _parse_clock(match["end"])
         if end < begin:  # the hours end on the next day
             end += _DAY
-        minutes = end - begin
+        duration_minutes = end - begin
         starts = tuple(day * _DAY + begin for day in _parse_days(match["days"]))
         time_zone = _parse_time_zone(match["zone"] or "UTC")
 
-        never_stops = minutes == _DAY and len(starts) == len(_DAYS)
-        if begin >= _DAY or minutes == 0 or never_stops:
+        never_stops = duration_minutes == _DAY and len(starts) == len(_DAYS)
+        if begin >= _DAY or duration_minutes == 0 or never_stops:
             raise HoursError(
-                "hours that begin before 24:00 and end at another time of day. "
-                "For a cluster that always runs, leave it empty"
+                "a start time before 24:00, and an end time that differs from it. "
+                "For a cluster that always runs, leave the setting empty"
             )
-        return cls(starts, minutes, time_zone)
+        return cls(starts, duration_minutes, time_zone)
 
     @property
     def start_cron(self) -> str:
@@ -89,18 +89,18 @@ class Hours(NamedTuple):
 
     @property
     def _stops(self) -> list[int]:
-        return [(start + self.minutes) % _WEEK for start in self.starts]
+        return [(start + self.duration_minutes) % _WEEK for start in self.starts]
 
     def allows_window(self, window: "Window") -> bool:
-        """Whether a maintenance window has the same time zone, and always begins well within the working hours."""
+        """Whether a maintenance window has this time zone, and the cluster runs long enough around each window."""
         has_time = all(self._has_time_for_maintenance(window_start) for window_start in window.starts)
         return has_time and window.time_zone == self.time_zone
 
     def _has_time_for_maintenance(self, window_start: int) -> bool:
         """Whether, at this minute of the week, the cluster has run for half an hour and will run for two more hours."""
-        for start in self.starts:
-            minutes_since_start = (window_start - start) % _WEEK
-            minutes_until_stop = self.minutes - minutes_since_start
+        for cluster_start in self.starts:
+            minutes_since_start = (window_start - cluster_start) % _WEEK
+            minutes_until_stop = self.duration_minutes - minutes_since_start
             if minutes_since_start >= _HOUR / 2 and minutes_until_stop >= 2 * _HOUR:
                 return True
         return False
@@ -117,14 +117,14 @@ class Window(NamedTuple):
         """Read a window such as ``Sun 03:00 Europe/Berlin``.
 
         Raises:
-            HoursError: A part is wrong.
+            HoursError: The text is invalid. The message describes what was expected.
         """
         match = _WINDOW.fullmatch(_normalize_ranges(text))
         if match is None or _parse_clock(match["begin"]) >= _DAY:
             raise HoursError("a day and a start time, without an end time, such as Sun 03:00 Europe/Berlin, or empty")
 
         begin = _parse_clock(match["begin"])
-        starts = tuple(day * _DAY + begin for day in _parse_days(match["days"]))
+        starts = tuple(day * _DAY + begin for day in _parse_days(match["days"]))  # in minutes since Sunday 0:00
         return cls(starts, _parse_time_zone(match["zone"] or "UTC"))
 
     @property
@@ -148,7 +148,7 @@ def is_canonical(time_zone: str) -> bool:
 
 def _normalize_ranges(text: str) -> str:
     """Write each range with a plain hyphen and no spaces: ``Mon to Fri 7 - 19`` becomes ``Mon-Fri 7-19``."""
-    words = " ".join(text[:_MAX_CHARACTERS].split())
+    words = " ".join(text[:_MAX_CHARACTERS].split())  # the cut limits the regular expressions' work on a huge input
     any_dash = r"[-\u2010-\u2015\u2212]"  # ASCII's hyphen, and Unicode's hyphens, dashes and minus sign
     return re.sub(rf"(?i) ?{any_dash} ?| (?:to|until|through) ", "-", words)
 

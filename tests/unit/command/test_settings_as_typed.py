@@ -88,7 +88,7 @@ def test_a_window_is_read_as_people_write_it(typed):
         ("working_hours", "Mon-Fry 7-19", "in place of 'fry'"),
         ("working_hours", "7:75-19", "in place of '7:75'"),
         ("working_hours", "7-19 CST", "in place of 'CST'"),
-        ("working_hours", "0-24", "leave it empty"),
+        ("working_hours", "0-24", "leave the setting empty"),
         ("maintenance_window", "sun:03:00-sun:04:00", "without an end"),
         ("maintenance_window", "03:00", "a day and"),
         ("backup_interval_min", "90s", "got '90s', expected a whole number"),
