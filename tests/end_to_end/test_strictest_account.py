@@ -162,7 +162,7 @@ def test_the_deployment_succeeds_with_the_remedies_and_warns_of_remaining_proble
 
     (warnings,) = (each["OutputValue"] for each in stack(lab)["Outputs"] if each["OutputKey"] == "PreflightWarnings")
     assert f"EC2 does not offer {FREE_TYPE} in {ZONES[0]}, so no member can run there" in warnings
-    assert "CompleteLifecycleAction returned AccessDenied before the group existed" in warnings
+    assert "CompleteLifecycleAction returned AccessDenied, which may be harmless" in warnings
     assert "could not be" not in warnings
     lab.etcdctl.run("put", "orders", "kept")
 

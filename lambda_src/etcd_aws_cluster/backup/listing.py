@@ -20,15 +20,15 @@ _READ_TIMEOUT_S = 60
 
 
 def list_with_origins(backups: SnapshotBucket) -> Sequence[ListedSnapshot]:
-    """Return the snapshots, the newest first. Of the old frequent snapshots, list one per hour and origin.
+    """Return the snapshots, the newest first, each with its *origin*: a description of where it comes from.
 
-    A snapshot's origin describes where it comes from. It is empty for the cluster's own snapshots, and None if it was
-    not read.
+    The origin is empty for the cluster's own snapshots, and None if it was not read. The key HOURLY can get a snapshot
+    every minute, so of its old snapshots, only one per hour and origin is listed.
     """
     snapshots = backups.list()
 
-    # Each origin costs a request, so in each group they are read only up to the newest of this cluster's snapshots.
-    # The snapshots under the key HOURLY form one group per hour. Any other snapshot is a group by itself.
+    # Reading an origin costs a request. To save requests, group the snapshots under the key HOURLY by hour, and stop
+    # reading a group at the first snapshot that is this cluster's own. Any other snapshot is a group by itself.
     groups: dict[tuple[str, str], list[Snapshot]] = defaultdict(list)
     for snapshot in snapshots:
         group_id = hour_of(snapshot) if snapshot["key"] == HOURLY else snapshot["version"]

@@ -50,12 +50,12 @@ class ReplacedCluster:
         An etcd error leads to a second attempt, because a member or the quorum may have been lost meanwhile.
         """
         try:
-            return self._attempt()
+            return self._take()
         except EtcdError as error:
             logger.warning("trying the final snapshot again", extra={"error": str(error)})
-            return self._attempt()
+            return self._take()
 
-    def _attempt(self) -> FinalSnapshot:
+    def _take(self) -> FinalSnapshot:
         """Stop writes and store a verified snapshot.
 
         If writes cannot be stopped, or if the verification fails, store an unverified snapshot instead.
@@ -64,11 +64,15 @@ class ReplacedCluster:
         if not _can_be_fenced(statuses):
             return self._take_unfenced(statuses)
 
-        attempt = self.record.saving
         try:
-            return take_final(attempt, self.etcd, list(self.voters), self.take_verified)
+            return take_final(self._attempt_number, self.etcd, list(self.voters), self.take_verified)
         except (UnusableSnapshotError, MembersDifferError) as error:
             return self._take_after_failed_verification(self._read(), failure=str(error))
+
+    @property
+    def _attempt_number(self) -> int:
+        """The number that identifies the controller's current request for a final snapshot."""
+        return self.record.saving
 
     def _read(self) -> Sequence[MemberStatus]:
         return read_members(self.etcd, self.voters)
@@ -83,12 +87,11 @@ class ReplacedCluster:
         had_quorum = snapshot.get("has_quorum", True)  # the key is only set without a quorum
         warning = _CORRUPT if had_quorum else _NO_QUORUM
         unresponsive_voters = tuple(snapshot.get("silent", ()))
-        attempt = self.record.saving
         return replace(
-            stored_as(attempt, snapshot),
+            stored_as(self._attempt_number, snapshot),
             revision=max(status.revision or 0 for status in sources),
             is_fenced=False,
-            unread=unresponsive_voters,
+            unread=unresponsive_voters,  # these may have newer data than the snapshot
             skipped=warning,  # this field tells the operator why the snapshot was not verified
         )
 
@@ -97,11 +100,15 @@ class ReplacedCluster:
 
         If the operator continues the restore, this snapshot is the only copy of the old cluster's latest data.
         """
-        attempt = self.record.saving
-        fence = write_fence(attempt)
-        member = best_member([status for status in statuses if fence in (status.alarms or ())])
+        fence = write_fence(self._attempt_number)
+        fenced_members = [status for status in statuses if fence in (status.alarms or ())]
+        member = best_member(fenced_members)
         snapshot = self.take_unverified(member)
-        return replace(stored_as(attempt, snapshot), revision=member.revision, doubt=failure[:_MAX_FAILURE_CHARS])
+        return replace(
+            stored_as(self._attempt_number, snapshot),
+            revision=member.revision,
+            doubt=failure[:_MAX_FAILURE_CHARS],  # this field tells the operator why the verification failed
+        )
 
 
 def _can_be_fenced(statuses: Sequence[MemberStatus]) -> bool:

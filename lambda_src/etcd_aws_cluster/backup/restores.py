@@ -30,7 +30,7 @@ class Restores:
     inspector: Inspector
 
     def list(self) -> Sequence[Snapshot]:
-        """Return the snapshots, the newest first. Of the old frequent snapshots, only one per hour is listed."""
+        """Return the snapshots, the newest first. Old snapshots under the key HOURLY are reduced to one per hour."""
         return thinned(self.backups.list())
 
     def select(self, selection: Selection) -> RestorePointReport:
@@ -38,7 +38,11 @@ class Restores:
         return self.points.describe(self.points.select(selection))
 
     def find(self, search: Search) -> RestorePointReport:
-        """Return the restore point of a revision, or the latest one that a snapshot and its later changes reach."""
+        """Return the restore point of ``search["revision"]``.
+
+        If the search has no revision, return the latest point that can be reached by applying the continuous backup's
+        changes to ``search["snapshot"]``, up to the time ``search["until"]``.
+        """
         if "revision" in search:
             return self.points.describe(self.points.of_revision(search["revision"]))
 
@@ -49,7 +53,8 @@ class Restores:
     def assemble(self, search: Search) -> Snapshot:
         """Apply the continuous backup's changes to a snapshot, up to a revision, and store the result as a snapshot."""
         base = self.backups.info(search["snapshot"])
-        point = self.points.up_to(base, search["revision"], is_exact=not search.get("or_later"))
+        accepts_later = search.get("or_later")  # if so, a snapshot that is past the revision is not rolled back
+        point = self.points.up_to(base, search["revision"], is_exact=not accepts_later)
         return self.points.store(point)
 
     def check(self, snapshot: Snapshot, *, is_running: bool, any_origin: bool) -> Inspection:
@@ -61,6 +66,7 @@ class Restores:
         """
         info = self.backups.info(snapshot)
         foreign_origin = self.backups.owner.origin_of(info)  # empty for this cluster's own snapshots
+        # A snapshot without either entry is an upload, or was stored by an earlier release. It is not refused here.
         names_its_origin = OWNER in info.metadata or IMPORTED_FROM in info.metadata
         # etcd-aws up to 0.3.0 never sends any_origin, and chooses the newest snapshot even if it is another cluster's.
         if foreign_origin and names_its_origin and not any_origin:
@@ -88,11 +94,11 @@ class Restores:
         Raises:
             SnapshotError: There is no usable snapshot, or the newest one has a problem that an operator has to judge.
         """
-        cluster_id = f"{record.cluster_id or 0:x}"  # each generation has its own
+        cluster_id = f"{record.cluster_id or 0:x}"
         first_problem = None
         for base in self.backups.own():
             if base.metadata.get("cluster-id") != cluster_id:
-                continue
+                continue  # the snapshot is of another generation, such as the cluster before a restore
 
             findings = self.inspector.stored(base.snapshot)
             if findings.problem:
@@ -101,7 +107,8 @@ class Restores:
             _require_restorable(base.snapshot, findings)  # raises if the functions would be unable to log in
 
             point = self.points.latest(base)
-            if failed_objects := self.points.suspects(point):
+            failed_objects = self.points.suspects(point)  # its S3 objects that failed the continuous backup's check
+            if failed_objects:
                 raise SnapshotError(f"{failed_objects[0]} failed verification")
             if not point.chain:  # no stored changes continue this snapshot
                 return base.snapshot, point.at
@@ -117,7 +124,8 @@ class Restores:
     def test(self) -> Mapping[str, Any]:
         """Test-restore the newest snapshot, and then a snapshot with its later changes. Return their key counts.
 
-        The second test is left out if the first had to skip a check, or if no recent snapshot has changes.
+        The second test is left out if the first had to skip a check, or if the continuous backup has no changes that
+        continue a recent snapshot.
 
         Raises:
             SnapshotError: The data of either test cannot be restored.
@@ -125,11 +133,11 @@ class Restores:
         """
         newest = next(self.backups.own(), None)
         if newest is None:
-            return {"keys": 0}
+            return {"keys": 0}  # there is no snapshot to test yet
 
         findings = self.inspector.stored(newest.snapshot)
         _require_restorable(newest.snapshot, findings)
-        if findings.trial_error:
+        if findings.trial_error:  # etcd was not started on the snapshot
             raise findings.trial_error
         result = {**newest.snapshot, "keys": findings.keys or 0, "skipped": findings.skipped}
         if findings.skipped:
@@ -149,6 +157,7 @@ def _require_restorable(snapshot: Snapshot, findings: Findings) -> None:
 
     A database above the quota is acceptable.
     """
-    problem = findings.problem or findings.login
+    login_problem = findings.login
+    problem = findings.problem or login_problem
     if problem:
         raise SnapshotError(f"{name_of(snapshot)} cannot be restored: {problem}")

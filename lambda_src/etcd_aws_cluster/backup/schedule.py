@@ -76,9 +76,10 @@ def take_if_due(
 def _take_if_due(
     run: TakeSnapshotIfDue, backups: SnapshotBucket, cluster: Connections, policy: Policy
 ) -> TakenSnapshot | None:
-    """Take a snapshot if the data has changed. Of a corrupt cluster, take one in every hourly run instead.
+    """Take a snapshot if the data has changed. If the cluster is corrupt, take one in every hourly run instead.
 
-    ``take_if_due`` describes the result.
+    Return the new snapshot, or only the size of a previous one that is still good enough. Return None if this run
+    cannot confirm that the backup is up to date.
     """
     record = existing_record(cluster.store)
     if record is None:
@@ -89,9 +90,11 @@ def _take_if_due(
     statuses = read_members(cluster.etcd, voters)
     best_member(statuses)  # raises without a quorum, because then no member is known to have the newest data
     if data_differs(statuses):
-        if run.is_quick:  # etcd accepts no writes, so once an hour is enough
-            return None
-        sources, key = choose_source(cluster.etcd, statuses, record, key="")  # an empty key means daily or hourly
+        if run.is_quick:  # one of the runs that start every minute
+            return None  # a corrupt cluster accepts no writes, so the hourly run is enough
+        # The S3 key stays empty, which means daily or hourly, unless it is unknown which members have the correct data.
+        # Then it becomes REPLACED, so that a restore does not choose this snapshot by default.
+        sources, key = choose_source(cluster.etcd, statuses, record, key="")
         return backups.take(cluster.etcd, best_member(sources), key)
 
     return _take_if_changed(run, backups, cluster, voters=voters, statuses=statuses, now=now)
@@ -108,8 +111,12 @@ def _take_if_changed(
 ) -> TakenSnapshot | None:
     """Take a snapshot if the data has changed since the previous one, and the cost allows another.
 
+    *Quick* runs start every minute, and take the snapshots that are small and cheap. The hourly run takes the others.
     If this run replicates hourly snapshots (``etcd:backup_copy``) and the previous snapshot has no copy, take one in
-    any case. ``take_if_due`` describes the result.
+    any case.
+
+    Return the new snapshot, or only the size of a previous one that is still good enough. Return None if this run
+    cannot confirm that the backup is up to date.
     """
     most_current = max(statuses, key=lambda status: (status.is_linearizable, status.revision or 0))
     metadata = metadata_of(cluster.etcd, most_current)
@@ -122,7 +129,7 @@ def _take_if_changed(
     if previous and not needs_copy and due_kind(metadata, newest_by_kind, now, min_interval_s=0) is None:
         logger.info("nothing has changed since the newest snapshot")
         if not run.is_quick:
-            cluster.store.write_unchanged(previous.taken_at, now)
+            cluster.store.write_unchanged(previous.taken_at, now)  # so that the old snapshot counts as current
         return {"bytes": previous.snapshot["bytes"]}
 
     in_own_zone = same_zone(cluster.group, voters)
@@ -132,9 +139,9 @@ def _take_if_changed(
     fits_quick_run = database_bytes <= _MAX_QUICK_BYTES
     every_s = interval_s(dollars) if fits_quick_run else HOUR_S
 
-    is_for_quick_runs = every_s != HOUR_S
+    is_more_often_than_hourly = every_s != HOUR_S
     is_first_after_restore = fits_quick_run and is_of_earlier_cluster(previous, metadata)
-    if is_for_quick_runs or is_first_after_restore:
+    if is_more_often_than_hourly or is_first_after_restore:
         kind = due_kind(metadata, newest_by_kind, now, min_interval_s=every_s)
     elif run.is_quick:
         kind = None  # left to the hourly run

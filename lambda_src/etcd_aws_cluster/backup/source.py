@@ -35,7 +35,8 @@ def existing_record(store: RecordStore) -> ClusterRecord | None:
         return record
     is_forming = record.state is not RecordState.RETIRED  # a retired cluster is stopped
     if is_forming and time.time() - record.created_at > _MAX_FORMATION_S:
-        # If somebody deletes a running cluster's record, the controller may try to form a new cluster beside it.
+        # The cluster may be running without backups: if somebody deletes its record, the controller may write a new
+        # record and try to form a second cluster.
         raise RecordError(
             "the record shows that the cluster has been forming for an hour. If the cluster is in fact running, run "
             "etcd-aws repair-record"
@@ -54,7 +55,7 @@ def same_zone(group: AutoScalingInstanceGroup, instances: Mapping[str, str | Non
         instances_in_zone = group.instances_in(zone) if zone else ()
     except (LambdaMetadataError, AwsError) as error:
         logger.warning(
-            "cannot find the members in this function's availability zone, so any member may be used",
+            "cannot tell which members are in the backup function's zone, so the snapshot may come from another zone",
             extra={"error": str(error)},
         )
         return frozenset()

@@ -160,8 +160,11 @@ def _process(command: list[Any], log: Path) -> Iterator[subprocess.Popen[bytes]]
 def _failure(summary: str, exit_code: int, log: Path) -> ClusterError:
     """Return the error for a failed process. It blames the snapshot, unless the function ran out of resources."""
     output = log.read_text(errors="replace")
-    if exit_code == -signal.SIGKILL or any(message in output for message in _RESOURCE_ERRORS):
-        return CannotRunError("the backup function has too little memory or disk space, or a port was in use")
+    was_killed = exit_code == -signal.SIGKILL  # as the kernel does when it runs out of memory
+    if was_killed or any(message in output for message in _RESOURCE_ERRORS):
+        return CannotRunError(
+            "the backup function ran out of memory or disk space, or a port that etcd needs was in use"
+        )
 
     lines = output.strip().splitlines() or [f"exit code {exit_code}"]
     error_lines = (line for line in lines if line.startswith(("panic:", "Error:")))

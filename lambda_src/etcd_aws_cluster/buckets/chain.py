@@ -49,7 +49,8 @@ class Segment(NamedTuple):
         if match is None:
             return None
         cluster, countdown, after, until = match.groups()
-        return cls(cluster, _MAX_MS - int(countdown), int(after), int(until))
+        read_ms = _MAX_MS - int(countdown)  # the key's time counts down, so that S3 lists the newest segment first
+        return cls(cluster, read_ms, int(after), int(until))
 
 
 def chain_of(base: SnapshotInfo, segments: Iterable[Segment]) -> list[Segment]:
@@ -61,10 +62,10 @@ def chain_of(base: SnapshotInfo, segments: Iterable[Segment]) -> list[Segment]:
     chain: list[Segment] = []
     segments_of_cluster = [segment for segment in segments if segment.cluster == base.cluster]
     for segment in sorted(segments_of_cluster):
-        if segment.is_start and segment.read_ms // 1000 > base.taken_at:  # a new chain starts after the snapshot
-            break
-        if segment.is_start:  # the segments so far belong to an earlier chain
-            chain.clear()
+        if segment.is_start and segment.read_ms // 1000 > base.taken_at:
+            break  # a fresh start after the snapshot: the later segments do not continue the snapshot
+        if segment.is_start:
+            chain.clear()  # a fresh start before the snapshot: the earlier segments do not belong to the snapshot
         elif segment.after <= end_of(base, chain) < segment.until:  # it leaves no gap, and adds revisions
             chain.append(segment)
     return chain

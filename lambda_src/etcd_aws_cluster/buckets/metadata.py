@@ -109,11 +109,11 @@ def auth_revision_of(metadata: Mapping[str, str]) -> str:
 
 
 def metadata_of(etcd: EtcdClient, member: MemberStatus) -> Mapping[str, str]:
-    """Return the metadata to store with a snapshot of this member. The snapshot itself may have later revisions.
+    """Return the metadata to store with a snapshot of this member.
 
-    With a quorum, the metadata includes the revisions of keys and users. If two such snapshots have the same metadata,
-    no key, user or role has changed between them. Leases without keys are ignored, because their owners need new ones
-    after any restore.
+    With a quorum, the metadata includes the revisions of keys and users. They are read before the snapshot is taken, so
+    they are lower bounds. If two such snapshots have the same metadata, no key, user or role has changed between them.
+    A change to a lease without keys is not detected, which is harmless: after any restore, its owner needs a new lease.
     """
     # Every release of this project reads these two entries.
     metadata = {"cluster-id": f"{member.cluster_id or 0:x}", "etcd-version": member.version}

@@ -61,9 +61,9 @@ class SnapshotBucket:
         self.s3 = s3
         self.name = bucket
         self.owner = owner
-        self.deadline = deadline
+        self.deadline = deadline  # the monotonic time at which taking a snapshot is aborted
         self.copies: Collection[str] = ()  # the S3 keys whose snapshots are tagged for replication
-        self._on_backup = on_backup
+        self._on_backup = on_backup  # called with each new snapshot, unless its data is replaced or corrupt
         self._began = int(time.time())  # a snapshot of a healthy member will have all writes up to this time
 
     # Writing
@@ -86,7 +86,7 @@ class SnapshotBucket:
     def take_via_file(
         self, file: IO[bytes], check: Callable[[], None], etcd: EtcdClient, member: MemberStatus, key: str
     ) -> TakenSnapshot:
-        """Write a member's snapshot to a file and call ``check``. Store the snapshot unless ``check`` raises."""
+        """Write a member's snapshot to a file and store it in S3 unless ``check``, which inspects the file, raises."""
         metadata = metadata_of(etcd, member)
         with etcd.snapshot(member.endpoint) as chunks:
             shutil.copyfileobj(SnapshotFile(self._until_deadline(chunks)), file, _MIB)
@@ -98,8 +98,8 @@ class SnapshotBucket:
     def assembled(self, source: SnapshotInfo, revision: str, write: Callable[[IO[bytes]], None]) -> Snapshot:
         """Store and return the snapshot that ``write`` assembles from ``source`` and the changes up to a revision.
 
-        If the previous call assembled the same snapshot, it is reused. Assembling takes minutes, and the command may
-        have lost its connection meanwhile.
+        If the previous call assembled the same snapshot, it is reused. Assembling takes minutes, so ``etcd-aws`` may
+        have lost its connection during that call, and be repeating its request.
         """
         made_of = f"{source.snapshot['version']}:{revision}"
         # Earlier releases of this project read etcd-version, so it is kept.
@@ -141,7 +141,7 @@ class SnapshotBucket:
         with aws_call("PutObject", f"{self.name}/{key}"):
             extra_args: dict[str, Any] = {"Metadata": {**metadata, OWNER: self.owner.name, UPLOAD: upload_id}}
             if key in self.copies:
-                extra_args["Tagging"] = "=".join(COPY_TAG)
+                extra_args["Tagging"] = "=".join(COPY_TAG)  # S3 replicates the snapshots that have this tag
             self.s3.upload_fileobj(file, self.name, key, ExtraArgs=extra_args, Config=_UPLOAD_CONFIG)
 
         uploaded = self._newest_where(key, lambda info: info.metadata.get(UPLOAD) == upload_id)
@@ -258,6 +258,7 @@ def thinned(snapshots: Sequence[Snapshot]) -> Sequence[Snapshot]:
     }
 
     def is_kept(snapshot: Snapshot) -> bool:
+        """Whether the snapshot stays in the list. Of the old ones under the key HOURLY, only each hour's last does."""
         is_recent = snapshot["time"] > cutoff
         if snapshot["key"] != HOURLY or is_recent:
             return True

@@ -85,7 +85,9 @@ class CaGeneration(NamedTuple):
         key = new_key()
         issued_at = _time(now)
         suffix = f" CA {number}"
-        name = _name(cluster[:_MAX_NAME_CHARS], cluster[: _MAX_NAME_CHARS - len(suffix)] + suffix)
+        organization = cluster[:_MAX_NAME_CHARS]
+        common_name = cluster[: _MAX_NAME_CHARS - len(suffix)] + suffix
+        name = _name(organization, common_name)  # both subject and issuer, because the CA signs itself
         certificate = (
             _builder(name, name, key.public_key(), issued_at)
             .not_valid_after(issued_at + _CA_VALIDITY)
@@ -129,7 +131,8 @@ class CaGeneration(NamedTuple):
 
         (cluster,) = self.certificate.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)
         names = subject.alternative_names()
-        usages = _SERVER_AND_CLIENT if names else (ExtendedKeyUsageOID.CLIENT_AUTH,)
+        is_server = bool(names)  # only a member's subject has host names or addresses
+        usages = _SERVER_AND_CLIENT if is_server else (ExtendedKeyUsageOID.CLIENT_AUTH,)
         subject_name = _name(str(cluster.value), subject.common_name)
 
         builder = (
@@ -140,7 +143,7 @@ class CaGeneration(NamedTuple):
             .add_extension(x509.ExtendedKeyUsage(usages), critical=False)
             .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(self.key.public_key()), critical=False)
         )
-        if names:
+        if is_server:
             builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
         return builder.sign(self.key, hashes.SHA256())
 
@@ -193,7 +196,7 @@ class CaSecret:
                 self._note(number)
 
     def _note(self, number: int) -> None:
-        """Record in Parameter Store that a CA generation exists. After an error, the next launch tries again."""
+        """Record in Parameter Store that a CA generation exists. Errors are ignored: each launch tries again."""
         name = self._note_name(number)
         with suppress(AwsError), aws_call("PutParameter", name), expect("ParameterAlreadyExists"):
             self._ssm().put_parameter(Name=name, Value=self._secret, Type="String", Tier="Standard")
@@ -250,7 +253,7 @@ class CaSecret:
                 SecretId=self._secret,
                 SecretString=generation.to_text(),
                 ClientRequestToken=_version_id(number),
-                # AWS can delete a version without a label. A secret can have 20 labels.
+                # The label keeps AWS from deleting this version. AWS allows 20 labels per secret.
                 VersionStages=[_label(number)],
             )
 

@@ -78,7 +78,9 @@ def _is_current(stored: Mapping[str, str], client: Client, signing_ca: CaGenerat
 
     valid_for = timedelta(hours=client.certificate_hours)
     current_time = datetime.fromtimestamp(now, UTC)
-    min_expiry = min(current_time + valid_for * (1 - _RENEW_AFTER), signing_ca.certificate.not_valid_after_utc)
+    min_remaining = valid_for * (1 - _RENEW_AFTER)  # with less time left, the certificate is due for renewal
+    ca_expiry = signing_ca.certificate.not_valid_after_utc  # a renewal cannot extend a certificate beyond this
+    min_expiry = min(current_time + min_remaining, ca_expiry)
     max_expiry = current_time + valid_for  # a later expiry means that the client's lifetime setting was lowered
     if not min_expiry <= certificate.not_valid_after_utc <= max_expiry:
         return False

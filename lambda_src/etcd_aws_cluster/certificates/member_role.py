@@ -51,7 +51,7 @@ class MemberRole:
         self._name = name
         self._iam = iam
         self._secrets_manager = secrets_manager
-        self._secret = secret
+        self._secret = secret  # the CA's secret, which also holds the cached trust policy
         self._now = now
 
     def is_only_for_ec2(self) -> bool:
@@ -65,7 +65,10 @@ class MemberRole:
             trust = self._cached_trust(_MAX_AGE_S)
             if trust is None:
                 raise
-            logger.warning("IAM is unavailable, so the cached trust policy is used", extra={"reason": str(error)})
+            logger.warning(
+                "IAM is unavailable, so the cached trust policy of the members' role is used",
+                extra={"reason": str(error)},
+            )
         else:
             with suppress(AwsError):
                 self._cache_trust(trust)
@@ -96,6 +99,7 @@ class MemberRole:
 def _is_refusal(error: BaseException | None) -> bool:
     """Whether IAM is available but refused the call.
 
-    Throttling counts as a refusal. Otherwise an attacker could cause it to make the signer use an outdated policy.
+    Throttling counts as a refusal. Otherwise an attacker could provoke throttling, so that the signer would use its
+    cached trust policy, which may be outdated.
     """
     return isinstance(error, ClientError) and error.response["ResponseMetadata"]["HTTPStatusCode"] < _SERVER_ERROR

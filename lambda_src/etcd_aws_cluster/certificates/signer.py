@@ -347,9 +347,9 @@ class Signer:
             )
 
     def _client(self, role: str) -> Client:
-        """Return the client that has this role."""
+        """Return the client that has this IAM role: one of the cluster's own Lambda functions, or a declared client."""
         settings = self._settings
-        if role in settings.client_roles:  # the cluster's own functions count as clients too
+        if role in settings.client_roles:  # despite its name, this lists the Lambda functions' roles
             return Client(role, settings.client_roles[role], certificate_hours=CERTIFICATE_HOURS)
 
         for client in self._clients():
@@ -360,7 +360,8 @@ class Signer:
     def _clients(self) -> Sequence[Client]:
         """Return the clients, cached for a minute.
 
-        The cache must expire: if CloudFormation replaces a role, only a parameter changes, and not this function.
+        The cache must expire: if CloudFormation replaces a client's role, it updates only Parameter Store, and the
+        signer keeps running.
         """
         if self._now() >= self._clients_read_at + _CLIENTS_CACHE_S:
             read_at = self._now()

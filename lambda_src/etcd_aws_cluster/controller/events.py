@@ -24,13 +24,13 @@ class EventFilter:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._instances: set[str] = set()
+        self._own_instances: set[str] = set()  # the cluster's instances, as last observed
         self._last_run_at = -math.inf
 
     def note_instances(self, view: View) -> None:
-        """Remember the group's instances, and the members' instances that are outside the group."""
+        """Remember the cluster's instances, including members outside the group, so that their events start a run."""
         in_group = [instance.instance_id for instance in view.group.instances]
-        self._instances = {*in_group, *view.group.elsewhere}
+        self._own_instances = {*in_group, *view.group.elsewhere}
 
     def admits(self, batch: object) -> bool:
         """Whether a batch of SQS messages should start a run. If so, remember the time of that run.
@@ -40,7 +40,7 @@ class EventFilter:
         changed_instances = _instances_in(batch)
         now = self._clock.now()
 
-        is_about_other_groups = bool(changed_instances) and changed_instances.isdisjoint(self._instances)
+        is_about_other_groups = bool(changed_instances) and changed_instances.isdisjoint(self._own_instances)
         has_run_recently = now - self._last_run_at < _REMEMBER_S  # otherwise our list of instances may be outdated
         if is_about_other_groups and has_run_recently:
             return False

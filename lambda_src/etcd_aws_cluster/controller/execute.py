@@ -78,6 +78,7 @@ class ActionExecutor:
 
     def _remember(self, record: ClusterRecord) -> None:
         """Pass the record that was just stored to the observer, so that the next observation has it."""
+        # has_stale_write means that the record has to be written again, which has just been done.
         self.observer.update_stored(lambda stored: replace(stored, record=record, has_stale_write=False))
 
     def _complete(self, action: actions.CompleteLifecycleAction) -> None:
@@ -90,9 +91,9 @@ class ActionExecutor:
             self.telemetry.warning("lifecycle action not completed", error, Metric.RECONCILE_ERRORS)
             memory.failures[key] += 1
             if memory.failures[key] < MAX_ATTEMPTS:
-                memory.failed.add(key)  # retried after AWS has been read again
+                memory.failed.add(key)  # this run tries again after its next read of AWS
             else:
-                memory.completed.add(key)  # this run treats it as completed, and so leaves it to the next run
+                memory.completed.add(key)  # give up: this run treats it as completed, and the next run tries again
             return
 
         memory.completed.add(key)
@@ -104,8 +105,8 @@ class ActionExecutor:
         memory = self.observer.memory
         endpoint = _endpoint_for_change(view, action, memory.refusals)
         if isinstance(action, actions.Defragment):
-            # A full member is defragmented only once per compaction, so remember its number of compactions. Do that
-            # before the call, so that a defragmentation that fails or times out counts too.
+            # A member whose database is full is not defragmented again before its next compaction, so remember its
+            # number of compactions. Do that before the call, so that a defragmentation that fails counts too.
             member_status = next(status for status in view.statuses if status.endpoint == endpoint)
             memory.defragmented[action.member_id] = member_status.compactions
 
@@ -148,8 +149,8 @@ def _endpoint_for_change(view: View, action: _EtcdAction, refusals: Mapping[str,
     """Return the client URL of the member that should receive a change.
 
     A member rejects a change if its own connections to its peers are poor. So choose the healthy voter that has
-    rejected the fewest changes. In a tie, prefer the leader for a promotion. Otherwise prefer the oldest voter, because
-    a new voter rejects changes for its first 5 s (docs/contributing/decisions/0021).
+    rejected the fewest changes. In a tie, prefer the oldest voter, because a new voter rejects changes for its first
+    5 s (docs/contributing/decisions/0021). For a promotion, prefer the leader, which tracks the learner's progress.
     https://github.com/etcd-io/etcd/blob/v3.5.1/server/etcdserver/server.go (mayRemoveMember)
     """
     record = view.stored.record

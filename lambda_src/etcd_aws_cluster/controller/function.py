@@ -56,7 +56,7 @@ def reconcile(controller: Controller, time_left: Callable[[], float]) -> None:
         telemetry.count(Metric.RUNS_COMPLETED)
     except GroupGoneError as error:
         telemetry.warning("the Auto Scaling group does not exist", error, Metric.RECONCILE_ERRORS)
-        telemetry.count(Metric.RUNS_COMPLETED)
+        telemetry.count(Metric.RUNS_COMPLETED)  # otherwise the alarm ControllerNotRunning would fire
     except (AwsError, RecordError) as error:
         telemetry.warning("run failed", error, Metric.RECONCILE_ERRORS)
     finally:

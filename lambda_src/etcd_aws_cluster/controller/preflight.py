@@ -39,7 +39,7 @@ def _calls(settings: FunctionSettings, session: boto3.session.Session) -> Iterat
             cluster.group.read(also=())
 
     def complete_hook() -> None:
-        """Complete the hook of an instance that does not exist. A ValidationError shows that the call is allowed."""
+        """Check the permission to complete hooks, on a made-up instance. A ValidationError means that it is granted."""
         with aws_call("CompleteLifecycleAction", settings.cluster_name):
             try:
                 autoscaling.complete_lifecycle_action(
@@ -53,15 +53,17 @@ def _calls(settings: FunctionSettings, session: boto3.session.Session) -> Iterat
                 if error.response["Error"]["Code"] != "ValidationError":
                     raise ClusterError(
                         f"{WARNING}A trial call of CompleteLifecycleAction returned "
-                        f"{error.response['Error']['Code']} before the group existed. If instances stay in "
+                        f"{error.response['Error']['Code']}, which may be harmless. If instances stay in "
                         "Pending:Wait, allow this action in your organization's service control policies"
                     ) from error
 
     def read_instances() -> None:
+        """Check that the controller can call EC2. The response does not matter."""
         with aws_call("DescribeInstances", "the region"):
             ec2.describe_instances(MaxResults=5)
 
     def read_zone(zone: str) -> None:
+        """Check that the controller can read the hosted zone. The response does not matter."""
         with aws_call("ListResourceRecordSets", zone):
             route53.list_resource_record_sets(HostedZoneId=zone, MaxItems="1")
 

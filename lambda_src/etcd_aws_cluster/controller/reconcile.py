@@ -89,7 +89,7 @@ class Reconciler:
         Raises:
             GroupGoneError: There is nothing to manage.
             AwsError: AWS calls have failed several times in a row. The next run tries again.
-            RecordError: An earlier record in Parameter Store is invalid.
+            RecordError: The record in Parameter Store, or an earlier version of it, is invalid or out of date.
             InvariantViolationError: An action would have broken a safety rule. It was not carried out.
         """
         with ThreadPoolExecutor(max_workers=_MAX_PARALLEL_READS) as pool:
@@ -120,7 +120,7 @@ class Reconciler:
                 return self._loop(observer, executor, time_left)
             finally:
                 if observer.may_have_active_hooks:
-                    self._send_heartbeats(time_left)
+                    self._send_heartbeats(time_left)  # even after an error, so that no hook times out
 
     def _loop(self, observer: Observer, executor: ActionExecutor, time_left: Callable[[], float]) -> RunReport:
         """Observe, plan and act repeatedly, until nothing is left to do or there is no time for another step.
@@ -154,14 +154,15 @@ class Reconciler:
                 if consecutive_failures == MAX_ATTEMPTS or not self._has_time_to_retry(step_began_at, time_left):
                     raise
                 self.telemetry.warning("AWS call failed, trying again", error, Metric.RECONCILE_ERRORS)
-                # This pause is long enough for the observer to read AWS again (INV-6).
+                # The failed call may have taken effect. Let the observer's cache expire, so that it reads AWS
+                # again before the next action (INV-6).
                 self.clock.sleep(self.poll_intervals.aws.total_seconds())
                 continue
             steps += 1
             consecutive_failures = 0
 
             pause = self.poll_intervals.after(view, self.policy, decision, self.clock.monotonic() - reason_since)
-            if pause is None:
+            if pause is None:  # the members need no further step in this run
                 pause = self._continue_setup(view, time_left)
             if pause is None or time_left() <= (self.poll_intervals.shutdown_margin + pause).total_seconds():
                 self._measure(view, decision, observer.memory.longest_wait_s)
@@ -188,7 +189,8 @@ class Reconciler:
     def _has_time_to_retry(self, attempt_began_at: float, time_left: Callable[[], float]) -> bool:
         """Whether a retry would finish before the shutdown margin if it took as long as the failed attempt."""
         attempt_s = self.clock.monotonic() - attempt_began_at
-        reserved = self.poll_intervals.shutdown_margin + self.poll_intervals.aws
+        pause_before_retry = self.poll_intervals.aws
+        reserved = self.poll_intervals.shutdown_margin + pause_before_retry
         return time_left() > reserved.total_seconds() + attempt_s
 
     def _run_background_tasks_if_time_allows(self, view: View, time_left: Callable[[], float]) -> None:
@@ -223,9 +225,15 @@ class Reconciler:
                     return  # another call as slow as this one would outlast the function
 
     def _measure(self, view: View, decision: Decision, waited_s: float) -> None:
-        """Record the cluster's health metrics at the end of a run, and log any outage."""
+        """Record the cluster's health metrics at the end of a run, and log any outage.
+
+        Args:
+            waited_s: The longest time that a launching instance or a learner had been waiting during this run.
+        """
         for error in view.group.errors:
-            self.telemetry.warning("the state of some instances is unknown", error, Metric.RECONCILE_ERRORS)
+            self.telemetry.warning(
+                "the EC2 state or status checks of some instances cannot be read", error, Metric.RECONCILE_ERRORS
+            )
 
         values = measure(
             view, decision, quota_bytes=self.quota_bytes, certificates=self.certificates(), waited_s=waited_s

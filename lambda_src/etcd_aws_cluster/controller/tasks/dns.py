@@ -45,7 +45,7 @@ class DnsSync:
         self._schemes = schemes
         self._port = port
         self._clock = clock
-        self._may_create_records = may_begin
+        self._may_create_records = may_begin  # whether a cluster without DNS records may get its first ones
         self._written: tuple[ResourceRecordSetTypeDef, ...] | None = None  # None after a failed call
         self._next_sync_at = float("-inf")
         self._error: ClusterError | None = None
@@ -74,7 +74,7 @@ class DnsSync:
         self._written = None
         self._next_sync_at = now + _RETRY_S
         try:
-            only_update = not self._may_create_records(view)
+            only_update = not self._may_create_records(view)  # a new cluster may have to enable authentication first
             is_written = write_records(self._route53, self._domain, records, only_update=only_update)
         except ClusterError as error:
             self._error = error
@@ -85,4 +85,4 @@ class DnsSync:
             self._written = records
             self._next_sync_at = now + _READ_AGAIN_S
         else:
-            self._next_sync_at = now  # creating the first records is not allowed yet, so try again without delay
+            self._next_sync_at = now  # creating the first records is not allowed yet, so check in the next call

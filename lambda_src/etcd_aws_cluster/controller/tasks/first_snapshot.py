@@ -45,6 +45,7 @@ def _has_replaced(previous: ClusterRecord, record: ClusterRecord) -> bool:
     if record.state is not RecordState.EXISTING or record.group_arn != previous.group_arn:
         return False
 
+    was_forming_from_snapshot = previous.state is RecordState.NEW and previous.restore is not None
     # A quick formation can begin and end between two observations. Then only the generation shows it.
-    was_restoring = previous.state is RecordState.NEW and previous.restore is not None
-    return was_restoring or record.generation > previous.generation
+    is_later_generation = record.generation > previous.generation
+    return was_forming_from_snapshot or is_later_generation

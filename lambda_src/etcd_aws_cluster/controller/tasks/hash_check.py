@@ -22,19 +22,20 @@ class HashCheck:
     def __init__(self, etcd: EtcdApi) -> None:
         self.same_data: dict[MemberId, str] = {}  # the result of compare(), which the planner copies into the record
         self._etcd = etcd
-        # Both are keyed by endpoint.
-        self._first_of_lineage: dict[str, MemberMetrics] = {}
-        self._latest: Mapping[str, MemberMetrics] = {}
+        # For each endpoint, the first metrics since the member last restarted or received a database copy.
+        self._first_metrics: dict[str, MemberMetrics] = {}
+        self._latest_metrics: Mapping[str, MemberMetrics] = {}
 
     def compare(self, view: View, metrics: Mapping[str, MemberMetrics]) -> None:
-        """Compare the voters' checksums. If they match, put each voter's lineage into ``same_data``, for the record.
+        """Compare the voters' checksums. If they match, put each voter's lineage into ``self.same_data``.
 
-        A lineage is an ID that changes when a member restarts or receives a copy of the leader's database. After a
-        match, the checksums are compared again only when a lineage has changed.
+        A lineage is an ID that changes when a member restarts or receives a copy of the leader's database. The
+        planner later copies ``self.same_data`` to ``record.same_data``. After a match, the checksums are compared again
+        only when a lineage has changed.
         """
-        previous = self._latest
-        self._latest = metrics
-        self._track_lineages(metrics)
+        previous = self._latest_metrics
+        self._latest_metrics = metrics
+        self._keep_first_metrics(metrics)
 
         lineages, voters = _lineages_and_voters(view, metrics)
         record = view.stored.record
@@ -49,15 +50,15 @@ class HashCheck:
         if has_all_voters and self._checksums_match(metrics, previous):
             self.same_data.update(lineages)
 
-    def _track_lineages(self, metrics: Mapping[str, MemberMetrics]) -> None:
+    def _keep_first_metrics(self, metrics: Mapping[str, MemberMetrics]) -> None:
         """Keep, for each endpoint, the first reading since the member last restarted or received a database copy."""
-        first_of_lineage = {}
+        first_metrics = {}
         for endpoint, current in metrics.items():
-            first = self._first_of_lineage.get(endpoint)
-            if first is None or first.lineage != current.lineage:
+            first = self._first_metrics.get(endpoint)
+            if first is None or first.lineage != current.lineage:  # a restart or a copy changes the lineage
                 first = current
-            first_of_lineage[endpoint] = first
-        self._first_of_lineage = first_of_lineage
+            first_metrics[endpoint] = first
+        self._first_metrics = first_metrics
 
     def _checksums_match(self, metrics: Mapping[str, MemberMetrics], previous: Mapping[str, MemberMetrics]) -> bool:
         """Whether all members have a checksum for the same compaction, and these checksums are equal."""
@@ -78,16 +79,17 @@ class HashCheck:
         The member must have finished a compaction since it last restarted or received a database copy, and must not
         have begun another since the previous reading of its metrics.
         """
-        first = self._first_of_lineage[endpoint]
+        first = self._first_metrics[endpoint]  # the first reading since that restart or copy
         has_compacted = current.compact_revision > first.compact_revision and current.compactions > first.compactions
         is_settled = previous is not None and previous.compact_revision == current.compact_revision
         return has_compacted and is_settled
 
 
 def _lineages_and_voters(view: View, metrics: Mapping[str, MemberMetrics]) -> tuple[dict[MemberId, str], set[MemberId]]:
-    """Return each member's lineage, and the voters that the members list. Skip etcd releases that keep no checksums.
+    """Return each member's lineage, and the IDs of the voters that any of these members knows.
 
-    A lineage is an ID that changes when a member restarts or receives a copy of the leader's database.
+    A lineage is an ID that changes when a member restarts or receives a copy of the leader's database. A member is
+    ignored if it has no metrics, or if its etcd release keeps no checksums.
     """
     statuses = {
         status.endpoint: status
