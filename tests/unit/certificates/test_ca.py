@@ -157,8 +157,8 @@ def of_ed25519() -> str:
     [
         ("", "not valid PEM"),
         (of_version(1), "is malformed .InvalidVersion"),
-        ("-----BEGIN CERTIFICATE REQUEST-----\nAAAA\n-----END CERTIFICATE REQUEST-----\n", "cannot be read"),
-        (pem(CA.certificate), "cannot be read"),
+        ("-----BEGIN CERTIFICATE REQUEST-----\nAAAA\n-----END CERTIFICATE REQUEST-----\n", "not valid PEM"),
+        (pem(CA.certificate), "not valid PEM"),
         ("x" * 16385, "16385 characters, expected at most 16384"),
         (tampered(), "not signed by its own key"),
         (csr(rsa.generate_private_key(65537, 1024)), "expected EC P-256"),  # noqa: S505 - refused

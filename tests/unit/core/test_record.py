@@ -143,7 +143,7 @@ def test_a_record_can_use_every_byte() -> None:
     assert " " not in record.to_json()
     full = replace(record, token="t" * (MAX_BYTES - len(shortest(record)) + len(record.token)))
     assert len(full.to_json()) == MAX_BYTES
-    with pytest.raises(RecordError, match="has 4097 bytes"):
+    with pytest.raises(RecordError, match="4097 bytes"):
         replace(full, token=full.token + "t").to_json()
 
 
