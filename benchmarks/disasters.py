@@ -247,7 +247,7 @@ def _restore(lab: Lab) -> int:
     """Restore the newest data, and return its revision."""
     said = lab.etcd_aws("restore", "--yes", "--force")
     found = re.search(r"the changes up to revision (\d+)", said)
-    if found is None or "its snapshot is restored" in said:
+    if found is None or "A surviving member has the newest data" in said:
         raise LabError(f"no changes were restored: {said}")
     return int(found[1])
 

@@ -79,7 +79,7 @@ class ControllerLog:
     def new_problems(self) -> list[str]:
         """Return the warnings and errors that no earlier call has returned, oldest first."""
         since = self._since
-        self._since = time.time() - _OVERLAP_S
+        self._since = time.time() - _OVERLAP_S  # entries can reach CloudWatch late, so the queries overlap
         pages = self._paginator.paginate(logGroupName=self.group, startTime=int(since) * 1000)
         lines = [event["message"] for page in pages for event in page["events"]]
 
@@ -88,18 +88,18 @@ class ControllerLog:
         return [problem for line in new_lines for problem in _problems(line)]
 
     def show(self, problems: Sequence[str]) -> str:
-        """Return a report of the most recent problems, and of the cluster's health if it is bad."""
+        """Return a report of the log's latest warnings and errors, and of the cluster's health if it is bad."""
         lines = list(problems[-_MAX_LINES:])
         if problems:
             lines.append(f"Warnings and errors within {_HOURS} h: {len(problems)}. The full log is in {self.group}")
 
-        # The controller may not have run since the outage began, and releases up to 0.4.0 log no outage.
-        if problem := _current_problem(self._status):
-            lines.append(problem)
+        # The log alone can miss an outage: the controller may not have run since, and releases up to 0.4.0 log none.
+        if warning := _health_warning(self._status):
+            lines.append(warning)
         return "\n".join(lines) or f"no warnings and no errors within {_HOURS} h"
 
 
-def _current_problem(status: Status) -> str | None:
+def _health_warning(status: Status) -> str | None:
     """Return what is wrong with the cluster now, and where to read more."""
     state = health(status)
     if state in {"healthy", "stopped"}:

@@ -57,13 +57,18 @@ def repair_record(repair: RepairClient) -> None:
     if unrecorded_instances := sorted(lifecycle_states.keys() - recorded_instances):
         say(f"The controller will discover the group's other instances: {', '.join(unrecorded_instances)}")
 
-    # An old version is usable even if all its members were replaced since, as long as it is from this same group.
-    is_same_group = bool(lifecycle_states) and report["group"] == group["AutoScalingGroupARN"]
+    # An old version is usable even if all its members were replaced since, if it is from this group and the group
+    # still has instances.
+    has_instances = bool(lifecycle_states)
+    is_same_running_group = has_instances and report["group"] == group["AutoScalingGroupARN"]
     shares_an_instance = bool(lifecycle_states.keys() & recorded_instances)
-    if not is_same_group and not shares_an_instance:
+    if not is_same_running_group and not shares_an_instance:
         raise CommandError("nothing was changed, because none of the record's members is in the group")
 
-    say("This restores that version. No member is changed, and the controller updates the record within a minute.")
+    say(
+        "That version will become the current record. No member will change, and the controller will bring the record "
+        "up to date within a minute."
+    )
     repair.consent.agree()
     if repair.steps.record()["record"] != report["record"]:
         raise CommandError("nothing was changed, because the record has changed meanwhile. Run this again")

@@ -46,6 +46,7 @@ def restore_keys(session: Session, options: Namespace) -> None:
         raise CommandError("give --at TIME, or --before REVISION as etcd-aws history shows it")
 
     repair = RepairClient(session, options.cluster, ask=not options.yes, snapshot=not options.without_snapshot)
+    # With --at, the revision 0 is a placeholder, which _find_lost_keys replaces.
     keys: KeySelection = {"prefix": name_of_argument(options.key), "before": options.before or 0}
     # Lambda functions up to release 0.3.0 reject these two arguments, so send them only if they are needed.
     if not options.prefix:
@@ -60,7 +61,7 @@ def restore_keys(session: Session, options: Namespace) -> None:
 
 @command(
     "bring-back",
-    "restore keys with a prefix from etcd's history",
+    "restore all keys under a prefix, using etcd's history",
     CLUSTER,
     option("prefix", help="the key prefix, such as /app/"),
     _BEFORE._replace(properties={**_BEFORE.properties, "required": True}),
@@ -70,6 +71,7 @@ def restore_keys(session: Session, options: Namespace) -> None:
     is_listed=False,
 )
 def bring_back(session: Session, options: Namespace) -> None:
+    """Run the older, unlisted form of ``restore-keys --prefix``, which reads only etcd's history and no backups."""
     repair = RepairClient(session, options.cluster, ask=not options.yes, snapshot=not options.without_snapshot)
     keys: KeySelection = {"prefix": name_of_argument(options.prefix), "before": options.before}
     lost = repair.steps.lost(**keys)
@@ -80,6 +82,10 @@ def _find_lost_keys(repair: RepairClient, keys: KeySelection, at: str | None) ->
     """Find the earlier values in etcd's history, or else in the backups.
 
     This modifies ``keys``: it adds where the values were found, so that the later writes use the same values.
+    ``keys["before"]`` is exclusive, so it is one more than the revision whose values are restored.
+
+    Args:
+        at: The argument of ``--at``: a time, a revision or a snapshot. Without it, ``keys["before"]`` is used.
 
     Returns:
         The keys that would be written, and a phrase for messages, such as "the values of revision 7".
@@ -124,11 +130,11 @@ def _require_known_key(selection: KeySelection, lost: LostKeys, description: str
 
     name = selection["prefix"]
     if "existed" not in lost:  # functions up to 0.4.0 do not distinguish an unknown key from an unchanged one
-        may_contain_escapes = len(readings(name)) > 1
+        may_contain_escapes = len(readings(name)) > 1  # decoding the name gives a second, different key
         if may_contain_escapes:
             raise CommandError(
-                f"nothing was changed: found nothing to restore for '{name}'. This stack's release is too old "
-                "to understand escape sequences in a key. Deploy the current release"
+                f"nothing was changed: found nothing to restore for '{name}'. That name has escape sequences, "
+                "which this stack's release is too old to understand. Deploy the current release"
             )
         say("This stack's release cannot tell an unchanged key from one that never existed, so check the spelling.")
         return
@@ -138,7 +144,9 @@ def _require_known_key(selection: KeySelection, lost: LostKeys, description: str
     if selection.get("exact"):
         problem = f"there is no key '{name}'"
         remedy += ". To restore all keys that begin with this name, add --prefix"
-    raise CommandError(f"nothing was changed: {problem}, neither now nor among {description}. {remedy}")
+    raise CommandError(
+        f"nothing was changed: {problem}, neither now nor in the data to restore ({description}). {remedy}"
+    )
 
 
 def _restore(
@@ -154,7 +162,7 @@ def _restore(
             f"{names(lost['leased'])}"
         )
     if lost["created"]["count"]:
-        say(f"These keys did not exist at that time, and are kept: {names(lost['created'])}")
+        say(f"These keys did not exist at the restore point, and are kept: {names(lost['created'])}")
 
     if not lost["writes"]["count"]:
         hint = " To restore all keys that begin with this name, add --prefix." if keys.get("exact") else ""
@@ -184,37 +192,39 @@ class _Writer:
         continue_after: The key after which the next call continues, in hex. Empty at the start and at the end.
     """
 
-    def __init__(self, repair: RepairClient, selection: KeySelection, lost: LostKeys) -> None:
+    def __init__(self, repair: RepairClient, selection: KeySelection, lost_keys: LostKeys) -> None:
         self._repair = repair
         self._selection = selection
-        self.lost = lost
+        self.lost_keys = lost_keys  # the Lambda function's report of the keys that have to be written
         self.stop = Event()
         self.written = 0
         self.continue_after = ""  # a key in hex
 
     def run(self) -> None:
         """Restore the keys in batches, and print the progress. Raise an error at the end if any key was too large."""
-        caller = {}
-        function_accepts_caller = "source" in self.lost  # older functions omit "source", and reject the argument "by"
+        caller = {}  # only for the Lambda function's log
+        # Older Lambda functions omit "source" from their report, and reject the argument "by".
+        function_accepts_caller = "source" in self.lost_keys
         if function_accepts_caller:
             caller["by"] = self._repair.session.client("sts").get_caller_identity()["Arn"]
 
+        preview_revision = self.lost_keys["revision"]  # keys that were written after the preview are left alone
         too_large_count = 0
         while not self.stop.is_set():
             step = self._repair.steps.bring_back(
-                **self._selection, **caller, revision=self.lost["revision"], after=self.continue_after
+                **self._selection, **caller, revision=preview_revision, after=self.continue_after
             )
             self.written += step["written"]
             self.continue_after = step["next"]
 
             if step["changed"]["count"]:
-                say(f"Not restored, because somebody has changed them meanwhile: {names(step['changed'])}")
+                say(f"These keys were skipped, because somebody has just changed them: {names(step['changed'])}")
             too_large = step.get("too_large")
             if too_large and too_large["count"]:
                 say(f"Too large for etcd's request size limit: {names(too_large)}")
                 too_large_count += too_large["count"]
 
-            say(f"{self.written} of {self.lost['writes']['count']} keys are back.")
+            say(f"{self.written} of {self.lost_keys['writes']['count']} keys are back.")
             if not self.continue_after:  # that was the last batch
                 break
 
@@ -247,9 +257,10 @@ def _write_until_interrupted(writer: _Writer) -> None:
 
 def _report_interruption(writer: _Writer, outcome: Future[None]) -> None:
     """After Ctrl-C, wait for the running call, and print how many keys were written. A second Ctrl-C ends the wait."""
-    is_old_stack = "existed" not in writer.lost  # functions up to 0.4.0 do not send this key
+    # Lambda functions up to release 0.4.0 do not send "existed", and each of their calls can write for much longer.
+    is_old_stack = "existed" not in writer.lost_keys
     duration = "up to 13 minutes" if is_old_stack else "a few seconds"
-    count = writer.lost["writes"]["count"]
+    count = writer.lost_keys["writes"]["count"]
 
     try:
         say(f"Stopping. Waiting for the writes in progress, which takes {duration}.")

@@ -54,7 +54,7 @@ _COLUMNS = ("INSTANCE", "ZONE", "ADDRESS", "LIFECYCLE", *_MEMBER_COLUMNS)
     "status",
     "show a cluster's health, its members, and what the controller is waiting for",
     CLUSTER,
-    switch("--watch", "show it until you press Ctrl-C")._replace(one_of="format"),
+    switch("--watch", "keep refreshing until you press Ctrl-C")._replace(one_of="format"),
     OUTPUT._replace(one_of="format"),
     examples=["orders", "orders --watch"],
 )
@@ -250,13 +250,13 @@ def _controller(status: Status) -> Iterator[Text]:
 
 
 def _recent_restart(status: Status) -> Iterator[Text]:
-    """Yield a notice of a recent automatic recovery, and of clients that a recent restore or start may affect."""
-    if recovered_at := status.get("recovered_at"):
+    """Yield notices if the cluster was recently restored automatically, or if its clients may need a restart."""
+    if recovered_at := status.get("recovered_at"):  # the time of an automatic restore
         text = f"All instances were lost. At {to_minute(recovered_at)}, the last backup was restored"
         yield Text(f"{text}. Writes after that backup are lost", style="yellow")
 
-    if resumed_at := status.get("resumed_at"):
-        notice = restart_notice(status)
+    if resumed_at := status.get("resumed_at"):  # the time of any restore, or of a start after a stop
+        notice = restart_notice(status)  # None if no client needs a restart
         if notice:
             yield Text(f"Restored or started at {to_minute(resumed_at)}. {notice}", style="yellow")
 
@@ -278,7 +278,7 @@ def _last_backup(status: Status) -> Iterator[Text]:
         age = between(backup["time"], status["observed_at"])
         line = f"Last backup: {to_minute(backup['time'])}, {decimal(backup['bytes'] or 0)}, {age} ago"
         if unchanged_until := backup.get("unchanged_until"):
-            line += f". The data was still the same at {to_minute(unchanged_until)}"
+            line += f". It was still up to date at {to_minute(unchanged_until)}"
         yield Text(line)
     else:
         yield Text("Last backup: none yet")
@@ -340,9 +340,10 @@ def _restore_range(status: Status) -> Iterator[Text]:
     if not oldest:
         return
 
+    # If nothing was written after the last snapshot, that snapshot also has the data of the time "unchanged_until".
     covered_times = [backup["time"], backup.get("unchanged_until")]
-    if changes := status.get("changes"):
-        covered_times.append(changes["stored_at"])
+    if continuous_backup := status.get("changes"):
+        covered_times.append(continuous_backup["stored_at"])
     newest = max(filter(None, covered_times))
     yield Text(f"Restore points: from {to_minute(oldest)} to {to_minute(newest)}")
 
@@ -386,6 +387,7 @@ def _alarms(status: Status) -> Iterator[Text]:
             continue  # the quorum is already lost
 
         if advice := ALARMS.get(name):
+            # Some notices begin with "Data is safe", which an outage or another alarm can make untrue.
             notice = advice.notice_without_reassurance if is_data_at_risk else advice.notice
             style = "yellow" if advice.is_advisory else "red"
             yield Text(f"{name}: {notice}", style=style)
@@ -411,8 +413,11 @@ def _outage(status: Status) -> Iterator[Text]:
     for names, cause in unhealthy_members(status):
         yield Text(f"{names} unhealthy: {cause}", style="red")
     members = status["members"] or ()
+    # On an unreadable member, etcd responds but does not report its status.
     if health(status) == "unavailable" and any(map(is_unreadable, members)):
-        yield Text("A member that is running may hold writes that no backup has. Do not terminate it.", style="bold")
+        yield Text(
+            "Do not terminate a member that is still running: it may hold writes that no backup has.", style="bold"
+        )
         yield Text(f"  {SAVE_BY_HAND}")
 
     if status.get("alarms_error"):
@@ -466,7 +471,8 @@ def _warnings(status: Status) -> Iterator[Text]:
             if warning := permissions_warning(version):
                 yield Text(f"{warning} (docs/users.md)", style="red")
 
-    if _is_authentication_disabled(status) and "AuthenticationDisabled" not in status["alarms"]:
+    is_shown_as_alarm = "AuthenticationDisabled" in status["alarms"]
+    if _is_authentication_disabled(status) and not is_shown_as_alarm:
         despite_user = ", although the controller has an etcd user" if status["users"] else ""
         text = f"Authentication is disabled{despite_user}. Every client can read and write everything (docs/users.md)"
         yield Text(text, style="yellow")

@@ -47,7 +47,7 @@ class Negotiation:
     """Obtains the operator's confirmations for one restore.
 
     Attributes:
-        typed: The restore point as the operator typed it.
+        typed_point: The restore point as the operator typed it.
         can_recreate_users: Whether the snapshot's users are recreated as declared. False for a restore by resizing.
     """
 
@@ -57,11 +57,11 @@ class Negotiation:
         target: Target,
         consent: Consent,
         *,
-        typed: str,
+        typed_point: str,
         restart_notice: str | None,
         can_recreate_users: bool,
     ) -> None:
-        self.typed = typed
+        self.typed_point = typed_point
         self.can_recreate_users = can_recreate_users
         self._target = target
         self._consent = consent
@@ -111,7 +111,7 @@ class Negotiation:
         if self._consent.is_forced:
             return AcceptedLoss.UNSAVED_DATA
         accepted = self._final_snapshot.accepted_loss
-        wants_earlier_data = self.typed != LATEST
+        wants_earlier_data = self.typed_point != LATEST
         if wants_earlier_data and not accepted.includes(AcceptedLoss.UNREAD_MEMBERS):
             # Choosing earlier data gives up the newest writes, including any that only unresponsive members have.
             return AcceptedLoss.UNREAD_MEMBERS
@@ -207,19 +207,19 @@ class Negotiation:
         """
         if replaced is None or replaced.has_quorum:
             return point
-        wants_earlier_data = self.typed != LATEST
-        if wants_earlier_data:
+        wants_earlier_data = self.typed_point != LATEST
+        if wants_earlier_data:  # that choice already gives up the newest writes, so a warning is enough
             self._final_snapshot.report_unsaved(self._target.group(), replaced.unresponsive)
             return point
 
         if replaced.is_behind(point):
             self._say(
-                "There is no quorum. The backup is restored, because it is newer than the data of the members "
-                "that responded."
+                "There is no quorum. The restore will use the backup, because it is newer than the data of the "
+                "members that responded."
             )
             newest = point
         else:
-            self._say("There is no quorum. A surviving member has the newest data, so its snapshot is restored.")
+            self._say("There is no quorum. A surviving member has the newest data, so its snapshot will be restored.")
             newest = RestorePoint(replaced.snapshot, replaced.snapshot.time, has_quorum=False, is_survivor=True)
         self._final_snapshot.accept_unread_members(self._target.group(), replaced)
         return newest
@@ -275,8 +275,8 @@ def _describe(cluster: str, point: RestorePoint, snapshot: Snapshot, inspection:
 
     # The data has no write after point.time, and certainly has all writes up to complete_until (empty if unknown).
     may_lack_earlier_writes = point.complete_until not in {"", point.time}
-    if may_lack_earlier_writes and not point.is_exact:
-        time_of_day = point.complete_until[11:19]
+    if may_lack_earlier_writes and not point.is_exact:  # a named revision lacks none of the writes before it
+        time_of_day = point.complete_until[11:19]  # HH:MM:SS of an ISO time
         yield f"All later writes will be lost. Writes after {time_of_day} UTC may be missing too."
     else:
         yield "All later writes will be lost."

@@ -21,7 +21,7 @@ from .choice import PreviousRestore
 from .target import Size, Target, on_interruption
 
 _ID_BYTES = 6
-_LATE_WRITE_S = 90
+_RECORD_WRITE_DELAY_S = 90
 """The controller can decide to begin just before a request expires, and write that into the record later."""
 _FORMED = "formed"
 _CONSENT_TO = {
@@ -55,7 +55,10 @@ class ControllerRestore:
         """Return the restore that is running, or that has completed recently."""
         request = self._request
         report = self._status.get("restore")
-        if request is None or report is None or report["id"] != request.id or report["phase"] == Phase.FAILED:
+        if request is None or report is None:
+            return None
+        reports_other_request = report["id"] != request.id
+        if reports_other_request or report["phase"] == Phase.FAILED:
             return None
 
         is_running = report["phase"] != Phase.DONE
@@ -90,7 +93,7 @@ class ControllerRestore:
             replaces_generation=record.formed_generation if record else 0,
             accepted_loss=agreement.accepted_loss,
             takes_over=agreement.takes_over,
-            typed=negotiation.typed,
+            typed=negotiation.typed_point,
             source=agreement.point.source,
             data_time=agreement.point.time,
         )
@@ -100,8 +103,8 @@ class ControllerRestore:
     def _submit(self, request: RestoreRequest, record: RecordSummary | None) -> None:
         """Store the request. Raise an error if the controller is paused, or the cluster in ``record`` was replaced."""
         # The verification and the prompts may have taken a long time.
-        self._target.refuse_pause()
-        self._target.refuse_other_cluster(record)
+        self._target.require_not_paused()
+        self._target.require_same_cluster(record)
         if not self._target.group()["DesiredCapacity"]:
             # A stopped group has to be scaled up later. This resize changes nothing, but if AWS refuses it for any
             # reason, the command fails before a request is stored.
@@ -133,20 +136,16 @@ class ControllerRestore:
 
 
 class _Watch:
-    """Watches one request until its cluster is ready.
-
-    Attributes:
-        _progress_after_stop: The restore's progress when the old cluster was first seen to have ended, or None.
-        _forming_generations: The attempts to form the new cluster that were seen. Each is a new generation.
-    """
+    """Watches one request until its cluster is ready."""
 
     def __init__(self, target: Target, status: Status, request: RestoreRequest) -> None:
         self._target = target
         self._status = status
         self._request = request
         self._began = time.monotonic()
-        self._progress_after_stop: RestoreProgress | None = None
-        self._forming_generations: set[int] = set()
+        # None until a poll shows that the restore has ended the old cluster.
+        self._progress_at_old_cluster_end: RestoreProgress | None = None
+        self._forming_generations: set[int] = set()  # one for each observed attempt to form the new cluster
 
     def run(self) -> Status:
         """Wait until the restore is done and its cluster is usable. Return that cluster's status.
@@ -158,9 +157,9 @@ class _Watch:
             self._target.progress.wait("Restore", self._describe_step, until=_FORMED)
             return self._target.wait_until_usable(self._target.group()["DesiredCapacity"], self._require_own_restore)
         except CommandError as error:
-            if self._progress_after_stop is None:  # as far as is known, the old cluster still exists
+            if self._progress_at_old_cluster_end is None:  # as far as is known, the old cluster still exists
                 raise
-            undo = self._target.undo_instructions(self._progress_after_stop.replaced)
+            undo = self._target.undo_instructions(self._progress_at_old_cluster_end.replaced)
             raise CommandError(f"the restore has not succeeded: {error}\n{undo}") from error
 
     def _describe_step(self) -> str:
@@ -178,11 +177,11 @@ class _Watch:
         if progress.phase is Phase.SAVING:
             return "taking the final snapshot"
 
-        self._report_final_snapshot(progress)
+        self._note_end_of_old_cluster(progress)
         if progress.phase is Phase.DONE:
             return _FORMED
 
-        self._require_progress(record)
+        self._check_formation(record)
         return "forming the new cluster" if record.is_forming else "replacing the instances"
 
     def _step_before_begin(self, record: RecordSummary | None) -> str:
@@ -193,18 +192,20 @@ class _Watch:
         stored = _stored_request(self._target)
         if stored is None or stored.id != self._request.id:
             raise CommandError(f"another request has replaced this restore. {status_hint(self._target.name)}")
-        if self._progress_after_stop:  # an earlier poll has seen this restore in the record
+        if self._progress_at_old_cluster_end:  # an earlier poll has seen this restore in the record
             raise CommandError(
                 "the outcome of this restore is unknown, because the controller no longer reports on it. "
                 f"{status_hint(self._target.name)}"
             )
-        if record is None or record.formed_generation != self._request.replaces_generation:
+        is_same_cluster = record is not None and record.formed_generation == self._request.replaces_generation
+        if not is_same_cluster:
             raise CommandError(
-                "this restore changed nothing, because another restore or a start replaced the cluster first. "
-                "To replace the new cluster, run this command again"
+                "this restore changed nothing, because another restore, or a stop and start, replaced the cluster "
+                "first. To replace the new cluster, run this command again"
             )
 
-        if time.monotonic() - self._began > MAX_WAIT_TO_BEGIN.total_seconds() + _LATE_WRITE_S:
+        # The controller may begin at the last moment, and write that into the record a little later.
+        if time.monotonic() - self._began > MAX_WAIT_TO_BEGIN.total_seconds() + _RECORD_WRITE_DELAY_S:
             raise CommandError(
                 f"nothing was changed, because the controller did not begin the restore within "
                 f"{MAX_WAIT_TO_BEGIN.seconds // 60} minutes. {status_hint(self._target.name)}"
@@ -225,18 +226,18 @@ class _Watch:
             return _NeedsConsentError(reason, progress.needs)
         return CommandError(f"nothing was changed, because {reason}")
 
-    def _report_final_snapshot(self, progress: RestoreProgress) -> None:
+    def _note_end_of_old_cluster(self, progress: RestoreProgress) -> None:
         """Remember that the old cluster has ended, and print where its data is. Later calls do nothing."""
-        if self._progress_after_stop:
+        if self._progress_at_old_cluster_end:
             return
-        self._progress_after_stop = progress
+        self._progress_at_old_cluster_end = progress
         if progress.replaced:
             self._target.say(f"The replaced data is in {progress.replaced}")
         if progress.detail:
             self._target.say(progress.detail)
 
-    def _require_progress(self, record: RecordSummary) -> None:
-        """Raise an error if the new cluster will not form without the operator."""
+    def _check_formation(self, record: RecordSummary) -> None:
+        """Raise an error if the group was stopped, or if an attempt to form the new cluster has failed."""
         name = self._target.name
         if not self._target.group()["DesiredCapacity"]:
             raise CommandError(
@@ -245,8 +246,10 @@ class _Watch:
 
         if record.is_forming:
             self._forming_generations.add(record.generation)
-        # The first attempt has failed if a second one has begun, or if it has ended without a cluster.
-        if len(self._forming_generations) > 1 or (self._forming_generations and record.is_retired):
+        # Each attempt to form the cluster is a new generation. Between two generations, the record is "retired".
+        second_attempt_has_begun = len(self._forming_generations) > 1
+        attempt_was_abandoned = bool(self._forming_generations) and record.is_retired
+        if second_attempt_has_begun or attempt_was_abandoned:
             raise CommandError("the new cluster did not form. The controller will keep trying with the same snapshot")
 
     def _require_own_restore(self, status: Status) -> None:

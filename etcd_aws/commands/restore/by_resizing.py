@@ -65,7 +65,7 @@ class ResizingRestore:
         if record and record.restored_at > request.written_at:
             return None  # a later stop or restore has superseded the request
         if record and record.restored_at == request.written_at:
-            is_same_group = record.group_arn == request.group_arn
+            is_same_group = record.group_arn == request.group_arn  # False if the group was deleted and created again
             return _as_previous(request, is_running=False) if is_same_group else None
 
         has_old_cluster = bool(record and record.has_cluster) or bool(unrecorded)
@@ -92,17 +92,17 @@ class ResizingRestore:
         agreement = negotiation.take_final_snapshot(negotiation.agree(point))
 
         # The verification, the prompts and the snapshot may have taken a long time.
-        self._target.refuse_pause()
-        self._target.refuse_other_cluster(record)
+        self._target.require_not_paused()
+        self._target.require_same_cluster(record)
         group = self._target.group()
         # This resize changes nothing, but if AWS refuses it for any reason, the command fails before the request is
         # stored. A leftover request would apply at the next stop.
         self._target.resize(Size(group["MinSize"], group["DesiredCapacity"]))
 
-        old_record = self._target.record()
-        self._write_request(agreement, size, negotiation.typed, group["AutoScalingGroupARN"])
+        record_before_stop = self._target.record()
+        self._write_request(agreement, size, negotiation.typed_point, group["AutoScalingGroupARN"])
         self._target.resize(Size(0, 0))
-        return self._finish(self._require_request(), old_record, old_cluster_has_ended=False)
+        return self._finish(self._require_request(), record_before_stop, old_cluster_has_ended=False)
 
     def _write_request(self, agreement: Agreement, size: Size, typed: str, group_arn: str) -> None:
         """Store the request, so that the group's next cluster starts from the agreed snapshot."""
@@ -111,20 +111,24 @@ class ResizingRestore:
             "key": agreement.snapshot.key,
             "version": agreement.snapshot.version,
             "revision": agreement.max_revision,
-            "source": point.source,
+            "source": point.source,  # lets a later command recognize the same data
             "size": size,
-            "when": typed,
+            "when": typed,  # the restore point as the operator typed it
             "group": group_arn,
             "time": point.time,
-            "replaced": agreement.replaced,
+            "replaced": agreement.replaced,  # the name of the old cluster's final snapshot
             "complete_until": point.complete_until or point.time,
         }
         overwrite(self._target.ssm, Parameter.RESTORE.of(self._target.name), json.dumps(document))
 
-    def _finish(
-        self, request: _Request, old_record: RecordSummary | None, *, old_cluster_has_ended: bool
-    ) -> Status | None:
-        """Wait until the old cluster has stopped, scale the group back up, and wait for the new cluster."""
+    def _finish(self, request: _Request, record: RecordSummary | None, *, old_cluster_has_ended: bool) -> Status | None:
+        """Wait until the old cluster has stopped, scale the group back up, and wait for the new cluster.
+
+        Args:
+            record: The record as the caller has just read it.
+            old_cluster_has_ended: Whether ``record`` already describes the new cluster instead of the old one.
+        """
+        old_record = None if old_cluster_has_ended else record
         undo = self._target.undo_instructions(request.replaced)
         try:
             if not old_cluster_has_ended:
@@ -137,11 +141,8 @@ class ResizingRestore:
             if not self._target.group()["DesiredCapacity"]:
                 self._target.resize(request.size)
 
-            # The wait has to ignore the old cluster's generation. If that cluster had ended before old_record was read,
-            # old_record already describes the new cluster, and there is nothing to ignore.
-            record_to_ignore = None if old_cluster_has_ended else old_record
             with on_interruption(f"The restore continues without this command.\n{undo}"):
-                return self._wait_for_new_cluster(request, record_to_ignore)
+                return self._wait_for_new_cluster(request, old_record)
         except CommandError as error:
             raise CommandError(f"the restore has not succeeded: {error}\n{undo}") from error
 
@@ -150,17 +151,18 @@ class ResizingRestore:
         if old_record is None or not old_record.has_cluster:
             # Scaling up too early would keep the instances that have been in service, with their old data.
             instances = self._target.group()["Instances"]
-            served = {
+            old_ids = {
                 instance["InstanceId"] for instance in instances if not instance["LifecycleState"].startswith("Pending")
             }
-            self._target.progress.wait("Old instances", lambda: len(served & self._instance_ids()), until=0)
+            self._target.progress.wait("Old instances", lambda: len(old_ids & self._instance_ids()), until=0)
 
         def state() -> str:
             record = self._target.record()
             if old_record is None or record is None:
                 return "stopped"  # without a record, there is no cluster to wait for
+            old_cluster_has_ended = record.is_retired
             next_cluster_has_begun = record.generation != old_record.generation
-            if record.is_retired or next_cluster_has_begun:
+            if old_cluster_has_ended or next_cluster_has_begun:
                 return "stopped"
             if self._target.group()["DesiredCapacity"]:
                 raise CommandError(
@@ -178,7 +180,7 @@ class ResizingRestore:
         Args:
             old_record: The record from before the restore, whose generation is not an attempt to form the new cluster.
         """
-        attempts: set[int] = set()  # each attempt to form a cluster is a new generation
+        attempts: set[int] = set()
 
         def state() -> str:
             record = self._target.record()
@@ -186,6 +188,7 @@ class ResizingRestore:
                 self._require_own_restore(request)
                 return "formed"
 
+            # Each attempt to form the cluster is a new generation. Between two generations, the record is "retired".
             old_generation = old_record.generation if old_record else None
             if record and record.is_forming and record.generation != old_generation:
                 attempts.add(record.generation)
@@ -208,6 +211,7 @@ class ResizingRestore:
     def _require_own_restore(self, request: _Request) -> None:
         """Raise an error unless the record shows that the cluster was restored by this request."""
         record = self._target.record()
+        # The controller copies a request's time to restored_at when it carries out that request.
         if record is None or record.restored_at != request.written_at:
             raise CommandError(
                 f"the cluster has not formed from the requested snapshot. {status_hint(self._target.name)}"

@@ -38,12 +38,12 @@ _MAX_TYPED_CHARS = 500
     option("when", nargs="*", default=[], metavar="TIME", help="the same as --at"),
     AT,
     option(
-        "--from", dest="source", metavar="SOURCE", help="a backup file, s3://BUCKET/KEY, s3://BUCKET or cluster:NAME"
+        "--from", dest="source", metavar="SOURCE", help="import from FILE, s3://BUCKET/KEY, s3://BUCKET or cluster:NAME"
     ),
     YES,
     FORCE,
-    switch("--with-changes", "apply later changes from continuous backup to a named snapshot"),
-    switch("--again", "with --yes: repeat a restore that is done"),
+    switch("--with-changes", "restore a named snapshot plus continuous backup's later changes"),
+    switch("--again", "let --yes repeat a recently completed restore"),
     examples=[
         "orders",
         'orders --at "2 hours ago"',
@@ -54,7 +54,7 @@ _MAX_TYPED_CHARS = 500
 )
 def restore(session: Session, options: Namespace) -> None:
     if options.when and options.at:
-        raise CommandError(f"got two times, {' '.join(options.when)!r} and --at {options.at!r}. Give only one")
+        raise CommandError(f"got both the time {' '.join(options.when)!r} and --at {options.at!r}. Give only one")
 
     when = options.at or " ".join(options.when) or LATEST
     restorer = RestoreCommand(session, options.cluster, ask=not options.yes, force=options.force, again=options.again)
@@ -96,8 +96,8 @@ class RestoreCommand:
             CommandError: The message says whether anything was changed.
         """
         began = time.monotonic()
-        selection, typed = self._read_arguments(when, with_changes=with_changes, source=source)
-        self._target.refuse_pause()
+        selection, typed_point = self._read_arguments(when, with_changes=with_changes, source=source)
+        self._target.require_not_paused()
 
         status = self._status()
         procedure, record = self._choose_procedure(status)
@@ -106,12 +106,12 @@ class RestoreCommand:
 
         if previous and previous.is_running:
             data_time = previous.data_time or "the chosen snapshot"
-            if is_same_restore(previous, typed, find_point):
-                self._say(f"Continuing the restore of the data of {data_time}.")
+            if is_same_restore(previous, typed_point, find_point):
+                self._say(f"Continuing the restore, with the data of {data_time}.")
                 self._report_success(procedure.attach(), began)
                 return
             self._say(f"Another restore is running, with the data of {data_time}. Your restore would replace it.")
-        elif previous and is_repetition(previous, typed, find_point()):
+        elif previous and is_repetition(previous, typed_point, find_point()):
             requested_at = time.strftime("%H:%M", time.gmtime(previous.at))
             self._say(f"This restore is done already. It was requested at {requested_at} UTC.")
             if not self._may_repeat:
@@ -129,7 +129,7 @@ class RestoreCommand:
             self._session,
             self._target,
             self._consent,
-            typed=typed,
+            typed_point=typed_point,
             restart_notice=notice,
             can_recreate_users=isinstance(procedure, ControllerRestore),
         )
@@ -160,7 +160,7 @@ class RestoreCommand:
         """Return the status, or None if it cannot be read and the operator agrees to restore by resizing the group."""
         try:
             return self._target.read_status()
-        except NotFoundError:
+        except NotFoundError:  # the status function does not exist, most often because the name or region is wrong
             raise
         except CommandError as error:
             self._say(f"The status cannot be read, so it is unknown whether the controller supports restores: {error}")

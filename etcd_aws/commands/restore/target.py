@@ -63,8 +63,8 @@ class Target:
         }
         restore = record.restore_progress if record else None
         if record and record.is_retired and restore and restore.phase is Phase.REPLACING:
-            # A restore has ended the old cluster, so the controller knows its instances and is about to terminate them.
-            # The strays are the old instances that had no member.
+            # A restore has ended the old cluster, and the controller is about to terminate the old instances. The
+            # record lists those with a member in ``instances``, and those without a member in ``strays``.
             serving -= {*record.instances, *restore.strays}
         return record, sorted(serving)
 
@@ -84,7 +84,7 @@ class Target:
             )
         return Size(size, size)
 
-    def refuse_pause(self) -> None:
+    def require_not_paused(self) -> None:
         """Raise an error if the controller is paused."""
         if pause := current_pause(self.ssm, self.name):
             raise CommandError(f"{self.name} is {pause}. To restore, first end the pause: etcd-aws resume {self.name}")
@@ -98,17 +98,20 @@ class Target:
                 "An instance may have newer data than the snapshots, so read docs/restore.md before you terminate it"
             )
 
-    def refuse_other_cluster(self, agreed: RecordSummary | None) -> None:
-        """Raise an error if another cluster has formed since the operator was asked."""
+    def require_same_cluster(self, earlier_record: RecordSummary | None) -> None:
+        """Raise an error if another cluster has formed since ``earlier_record`` was read."""
         record = self.record()
-        if _formed_generation(record) != _formed_generation(agreed):
+        if _formed_generation(record) != _formed_generation(earlier_record):
             raise CommandError(
-                "nothing was changed, because another restore or a start has replaced the cluster meanwhile. "
-                "To replace the new cluster, run this command again"
+                "nothing was changed, because another restore, or a stop and start, has replaced the cluster "
+                "meanwhile. To replace the new cluster, run this command again"
             )
 
     def wait_until_usable(self, size: int, check: Callable[[Status], None]) -> Status:
         """Wait until the restored cluster accepts writes and has its users and DNS records. Return its status.
+
+        Args:
+            check: Is called with each status that is read, and raises an error to end the wait.
 
         Raises:
             CommandError: The cluster has not become usable. The message names what is missing.

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 _ENDS_A_CLUSTER: Final = frozenset({"restore", "stop"})
 _BEGINS_A_CLUSTER: Final = frozenset({"restore", "start"})
 _CLAIMS_WRITES: Final = frozenset({"restore", "start", "refresh", "status"})
-_CONTINUED: Final = re.compile(r"Continuing the restore of the data of ([\d:T-]+)")
+_CONTINUED: Final = re.compile(r"Continuing the restore, with the data of ([\d:T-]+)")
 _TIME_PRECISION_S: Final = 1.0
 _DISCOVERY_S: Final = 5.0  # the clients find a new cluster some time after it has formed
 

@@ -107,7 +107,7 @@ def test_announced_changes_must_be_restored(evidence):
 
 
 def test_a_continued_restore_must_have_the_data_that_its_first_command_announced(evidence):
-    evidence.runs[1].output = "Continuing the restore of the data of 2026-12-26T10:00:00+00:00."
+    evidence.runs[1].output = "Continuing the restore, with the data of 2026-12-26T10:00:00+00:00."
     assert has_problem(evidence, "no command has announced")
 
     evidence.runs.append(replace(killed(f"restore {MANUAL} --yes", 18, RESTORE_OUTPUT), acts_until=26))

@@ -226,8 +226,8 @@ def test_bring_back_takes_its_argument_as_a_prefix(stack):
     ("step", "field", "message"),
     [
         ("lost", "leased", "only their owners can keep alive"),
-        ("lost", "created", "did not exist at that time, and are kept"),
-        ("bring_back", "changed", "Not restored, because somebody has changed them meanwhile"),
+        ("lost", "created", "did not exist at the restore point, and are kept"),
+        ("bring_back", "changed", "These keys were skipped, because somebody has just changed them"),
     ],
 )
 def test_skipped_keys_are_listed_with_the_reason(stack, step, field, message):
@@ -298,7 +298,7 @@ def test_an_earlier_stack_restores_keys_and_does_not_claim_to_know_a_name_with_e
     stack.is_old_release = True
     assert "1 of 1 keys are back" in stack.run("/app/1", "--before", "71", "--yes")
     assert "check the spelling" in stack.run("/typo", "--before", "71", "--yes")
-    assert "too old to understand escape sequences" in stack.run("/jfs\udcfd", "--before", "71", "--yes", exit_code=2)
+    assert "release is too old to understand" in stack.run("/jfs\udcfd", "--before", "71", "--yes", exit_code=2)
 
 
 # Ctrl-C
