@@ -98,7 +98,7 @@ def project(tmp_path_factory):
 
 
 def test_a_vpc_with_the_providers_defaults_is_refused_with_the_remedy(project):
-    assert "has enableDnsHostnames disabled" in project.tofu("apply", "-auto-approve", code=1)
+    assert "enableDnsHostnames is false in" in project.tofu("apply", "-auto-approve", code=1)
     assert not project.lab.hosts()
 
 

@@ -42,9 +42,9 @@ class Account:
     """
 
     def __init__(self, client: Callable[[str], Any], properties: Mapping[str, Any], *, launches_now: bool) -> None:
-        self._client = client
+        self._client = client  # creates boto3's client for a service
         self._properties = properties
-        self._launches_now = launches_now
+        self._launches_now = launches_now  # whether this deployment launches the cluster's instances
         self._ec2 = client("ec2")
         self._instance_type = properties.get("InstanceType", "")
         self._retry_until = time.monotonic() + _DENIAL_RETRY_S
@@ -126,7 +126,8 @@ class Account:
         offered_names = ", ".join(sorted(offered)) or "none in this region"
         yield (
             f"{prefix}EC2 does not offer {self._instance_type} in {missing_names}, so no member can run there. Choose "
-            f"another etcd:instance_type, or use zones that offer it (etcd:zones, etcd:subnet_ids): {offered_names}"
+            "another etcd:instance_type, or choose other zones with etcd:zones or etcd:subnet_ids. "
+            f"Zones that offer it: {offered_names}"
         )
 
     def _check_free_plan(self) -> Iterator[str]:
@@ -155,6 +156,7 @@ class Account:
 
         quotas = self._client("service-quotas")
         quota = int(quotas.get_service_quota(ServiceCode="ec2", QuotaCode=_VCPU_QUOTA_CODE)["Quota"]["Value"])
+        # Other instances count only for a launch now: their usage at a stopped cluster's next start is unknown.
         used = _vcpus_used_by_others(self._ec2, self._properties["Group"]) if self._launches_now else 0
 
         needed_to_run = used + cluster_vcpus
@@ -207,7 +209,8 @@ class Account:
                 return
         except kms.exceptions.ClientError:
             yield (
-                f"{WARNING}The account's default key for EBS cannot be read: {key_id}. If no instance starts: {remedy}"
+                f"{WARNING}The account's default key for EBS, {key_id}, cannot be read. If no instance starts, Auto "
+                f"Scaling may not be allowed to use this key. {remedy}"
             )
             return
 
@@ -233,7 +236,7 @@ class Account:
             response = self._ec2.describe_vpc_attribute(VpcId=vpc, Attribute=f"enable{name}")
             if not response[f"Enable{name}"]["Value"]:
                 yield (
-                    f"{prefix}{vpc} has enable{name} disabled, so clients cannot resolve the cluster's name. Run "
+                    f"{prefix}enable{name} is false in {vpc}, so clients cannot resolve the cluster's name. Run "
                     f"`aws ec2 modify-vpc-attribute --vpc-id {vpc} --enable-{option}`, or set etcd:dns_zone_name to "
                     "an empty string"
                 )
@@ -274,6 +277,7 @@ def _vcpus_used_by_others(ec2: Any, group: str) -> int:  # noqa: ANN401 - boto3'
 
 
 def _counts_against_quota(instance: Mapping[str, Any]) -> bool:
+    """Whether an instance certainly counts against the vCPU quota for On-Demand instances of the standard families."""
     is_standard = _STANDARD_FAMILY.match(instance["InstanceType"]) is not None
     is_on_demand = "InstanceLifecycle" not in instance  # only Spot instances and the like have this field
     return is_standard and is_on_demand and instance["Placement"]["Tenancy"] == "default"

@@ -98,7 +98,10 @@ def check_web_archive(url: str, sha256: str) -> str | None:
         # The instances may trust other CAs, and a private host may admit only their security group.
         is_inconclusive = isinstance(error, requests.exceptions.SSLError) or _is_private(host)
         if not is_inconclusive:
-            return f"{host} cannot be reached for etcd's archive {safe_url} (etcd:etcd_url): {type(error).__name__}"
+            return (
+                f"{host} cannot be reached ({type(error).__name__}), so etcd's archive cannot be downloaded from "
+                f"{safe_url} (etcd:etcd_url)"
+            )
         _log_inconclusive(safe_url, type(error).__name__)
     except (requests.RequestException, urllib3.exceptions.HTTPError) as error:
         _log_inconclusive(safe_url, type(error).__name__)

@@ -35,7 +35,7 @@ class _Use(NamedTuple):
 _ACCOUNT = ("{account}", "arn:*:iam::{account}:root")
 _USES = {
     "snapshots": _Use((*_ACCOUNT, "*:role/etcd-aws-cluster/*/members/*"), "kms:Decrypt", "hosts to read snapshots"),
-    "secrets": _Use((*_ACCOUNT, "*:role/*"), "kms:GenerateDataKey", "the functions to write secrets"),
+    "secrets": _Use((*_ACCOUNT, "*:role/*"), "kms:GenerateDataKey", "the Lambda functions to write secrets"),
     "volumes": _Use(("*/AWSServiceRoleForAutoScaling",), "kms:CreateGrant", "Auto Scaling to create volumes"),
     "alarms": _Use(("cloudwatch.amazonaws.com",), "kms:GenerateDataKey", "CloudWatch to publish alarms"),
 }
@@ -80,7 +80,7 @@ def problems(kms: Any, properties: Mapping[str, Any]) -> Iterator[str]:  # noqa:
     for page in kms.get_paginator("list_grants").paginate(KeyId=key):
         statements += [_grant_as_statement(grant) for grant in page["Grants"]]
 
-    uses = [_USES[name] for name in properties["Uses"] if name in _USES]
+    uses = [_USES[name] for name in properties["Uses"] if name in _USES]  # another release may name other uses
     for use in uses:
         if not any(_may_allow(statement, use, properties["Account"]) for statement in statements):
             yield f"its policy does not allow {use.description} ({use.action})"

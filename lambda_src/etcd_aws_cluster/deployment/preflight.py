@@ -137,16 +137,16 @@ def _findings(event: Mapping[str, Any]) -> Sequence[str]:
     if _is_account_check(event):
         return _check_account(event)
     if event["RequestType"] == "Create":
-        return _check_first_deployment(event)
-    return _check_update(event)
+        return _check_functions_on_creation(event)
+    return _check_functions_on_update(event)
 
 
 def _check_account(event: Mapping[str, Any]) -> Sequence[str]:
     """Check the AWS account, and return the problems and warnings.
 
     A creation runs all checks. An update checks the added IAM roles, and runs the other checks only if it changes the
-    instances of a stopped cluster. Problems become warnings if the request may be a rollback, or may only add this
-    resource to an existing cluster.
+    launch template of a stopped cluster. Problems are reduced to warnings where the deployment must not fail: if it
+    may be a rollback, or if it may only add this custom resource to an existing cluster.
     """
     session = boto3.session.Session()
     new = event["ResourceProperties"]
@@ -155,8 +155,10 @@ def _check_account(event: Mapping[str, Any]) -> Sequence[str]:
 
     if is_creation:
         findings = [*account.role_findings(new.get("Roles", ())), *account.findings()]
+        if not findings:
+            return []
         # An existing cluster gets this resource too, when it is upgraded from a release without it.
-        if findings and _is_new_cluster(session, event):
+        if _is_new_cluster(session, event):
             return findings
         return _as_warnings(findings)
 
@@ -165,7 +167,9 @@ def _check_account(event: Mapping[str, Any]) -> Sequence[str]:
     findings = list(account.role_findings(added_roles))
     if _changes_stopped_cluster(session, event):
         findings += account.findings()
-    if findings and _is_forward_update(session, event):
+    if not findings:
+        return []
+    if _is_forward_update(session, event):
         return findings
     return _as_warnings(findings)
 
@@ -182,7 +186,7 @@ def _manage_archives(event: Mapping[str, Any]) -> Sequence[str]:
         try:
             empty_bucket(s3, properties["Bucket"])
         except (ClientError, BotoCoreError):  # CloudFormation reports the bucket that it cannot delete
-            logger.exception("could not empty the bucket with etcd's archives")
+            logger.exception("could not delete etcd's archives from their bucket")
         return ()
 
     findings = list(copy_archives(s3, properties))
@@ -232,10 +236,10 @@ def _changes_stopped_cluster(session: boto3.session.Session, event: Mapping[str,
     """Whether the update gives a stopped cluster a different launch template. False if it may be a rollback."""
     new = event["ResourceProperties"]
     old = event["OldResourceProperties"]
-    template = new.get("Template")
+    template = new.get("Template")  # only the steps that run again for a new launch template have this property
     if template is None or template == old.get("Template"):
         return False
-    return is_stopped(session, new["Group"], event["StackId"])
+    return is_forward_update_while_stopped(session, new["Group"], event["StackId"])
 
 
 def _fill_secrets(event: Mapping[str, Any]) -> str | None:
@@ -249,7 +253,7 @@ def _fill_secrets(event: Mapping[str, Any]) -> str | None:
 
     functions = boto3.client("lambda", config=_ONE_LONG_CALL)
     signer = event["ResourceProperties"]["Signer"]
-    problems = final_problems(lambda: invoke_function(functions, signer, RENEW_SECRETS_REQUEST))
+    problems = retry_check(lambda: invoke_function(functions, signer, RENEW_SECRETS_REQUEST))
     if problems and event["RequestType"] == "Create":
         return " ".join(problems)
     return None
@@ -271,7 +275,7 @@ def _require_role(event: Mapping[str, Any]) -> str | None:
     )
 
 
-def final_problems(check: Callable[[], Sequence[str]]) -> Sequence[str]:
+def retry_check(check: Callable[[], Sequence[str]]) -> Sequence[str]:
     """Repeat a check until it finds no problems, or until waiting will not help.
 
     Returns:
@@ -292,7 +296,7 @@ def final_problems(check: Callable[[], Sequence[str]]) -> Sequence[str]:
 
 def _with_remedies(problems: Sequence[str]) -> list[str]:
     """Return the first few problems, followed by their remedies. CloudFormation limits the length of a message."""
-    # Only transient problems have a remedy here, so permanent problems sort first.
+    # Show permanent problems first: _remedy returns None for them, and the empty string sorts before any remedy.
     ordered = sorted(problems, key=lambda problem: (_remedy(problem) or "", problem))
     shown = ordered[:_MAX_PROBLEMS]
 
@@ -349,7 +353,7 @@ def create_auto_scaling_role(iam: Any) -> bool:  # noqa: ANN401 - a client of bo
     return True
 
 
-def _check_first_deployment(event: Mapping[str, Any]) -> Sequence[str]:
+def _check_functions_on_creation(event: Mapping[str, Any]) -> Sequence[str]:
     """Have the Lambda functions test their access to AWS, unless the cluster already exists. Return their findings.
 
     This also creates Auto Scaling's service-linked role if the account has none, and waits until launches can use it.
@@ -365,19 +369,23 @@ def _check_first_deployment(event: Mapping[str, Any]) -> Sequence[str]:
         return ()
 
     is_role_new = create_auto_scaling_role(session.client("iam"))
-    findings = final_problems(lambda: list(_findings_of_functions(event, session)))
-    will_launch = all(finding.startswith(WARNING) for finding in findings)
-    if is_role_new and will_launch:
+    findings = retry_check(lambda: list(_findings_of_functions(event, session)))
+    has_passed = all(finding.startswith(WARNING) for finding in findings)
+    if is_role_new and has_passed:  # the group launches its first instances next
         time.sleep(max(0, started_at + _MIN_ROLE_AGE_S - time.monotonic()))
 
-    # Look for a controller again: the first attempt may have been denied, because this function's role was too new.
+    # Look for a controller again: AWS may have denied the lookup above, because this function's role was too new.
     if findings and not has_controller():
         return findings
     return ()
 
 
-def _check_update(event: Mapping[str, Any]) -> Sequence[str]:
-    """Check an update that changes a stopped cluster's instances. A problem that may be transient is only a warning."""
+def _check_functions_on_update(event: Mapping[str, Any]) -> Sequence[str]:
+    """Have the Lambda functions test their access to AWS, if an update changes a stopped cluster's launch template.
+
+    Returns:
+        The permanent problems if there are any, otherwise the warnings. A problem that may be transient is a warning.
+    """
     new = event["ResourceProperties"]
     old = event["OldResourceProperties"]
     session = boto3.session.Session()
@@ -400,8 +408,8 @@ def _check_update(event: Mapping[str, Any]) -> Sequence[str]:
     return findings
 
 
-def is_stopped(session: boto3.session.Session, group_name: str, stack_id: str) -> bool:
-    """Whether the group's size is certainly 0, and the stack is certainly not rolling back."""
+def is_forward_update_while_stopped(session: boto3.session.Session, group_name: str, stack_id: str) -> bool:
+    """Whether the stack's update is not a rollback, and the group's size is 0. False if either cannot be read."""
     try:
         (stack,) = session.client("cloudformation").describe_stacks(StackName=stack_id)["Stacks"]
         response = session.client("autoscaling").describe_auto_scaling_groups(AutoScalingGroupNames=[group_name])

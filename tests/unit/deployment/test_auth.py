@@ -6,7 +6,7 @@ from etcd_aws_cluster.core.users import Users
 from etcd_aws_cluster.deployment.guard.auth import UserSettings, auth_problems
 
 NOTHING = UserSettings()
-DECLARED = UserSettings(is_managed=True, clients="a", users=(("shop-role", "shop"),))
+DECLARED = UserSettings(manages_users=True, clients_fingerprint="a", client_users=(("shop-role", "shop"),))
 OFF, ON = DECLARED._replace(auth="false"), DECLARED._replace(auth="true")
 DISABLED = Users(is_enabled=False, users={"shop": frozenset()}, roles={})
 ENABLED = DISABLED._replace(is_enabled=True)
@@ -21,18 +21,20 @@ def refusal(deployed, asked, found, *, changes_more=False, is_rollback=False):
 def test_enabling_takes_a_deployment_of_its_own(found):
     assert not refusal(DECLARED, ON, found)
     assert not refusal(OFF, ON, found)
-    assert "of its own" in refusal(NOTHING._replace(clients="a"), ON, found)
-    assert "of its own" in refusal(OFF, ON._replace(clients="b"), found)
+    assert "of its own" in refusal(NOTHING._replace(clients_fingerprint="a"), ON, found)
+    assert "of its own" in refusal(OFF, ON._replace(clients_fingerprint="b"), found)
     assert "of its own" in refusal(OFF, ON, found, changes_more=True)
 
 
 def test_enabling_is_refused_while_a_client_has_no_user():
     users = (("patroni", ""), ("app", "missing"), ("shop-role", "shop"))
-    assert "would lose access: patroni, app." in refusal(OFF, ON._replace(users=users), DISABLED)
+    assert "would lose access: patroni, app." in refusal(OFF, ON._replace(client_users=users), DISABLED)
 
 
 def test_authentication_that_was_enabled_by_hand_can_be_declared_at_once():
-    assert not refusal(UserSettings(has_secret=True), ON._replace(users=(("patroni", ""),)), ENABLED, changes_more=True)
+    assert not refusal(
+        UserSettings(has_operator_secret=True), ON._replace(client_users=(("patroni", ""),)), ENABLED, changes_more=True
+    )
 
 
 def test_the_auth_setting_must_be_false_before_it_is_removed():
@@ -49,7 +51,7 @@ def test_the_functions_keep_a_user_while_authentication_is_enabled(deployed, is_
 
 
 def test_the_operators_own_user_is_enough_for_the_functions():
-    assert not refusal(DECLARED, UserSettings(has_secret=True), ENABLED)
+    assert not refusal(DECLARED, UserSettings(has_operator_secret=True), ENABLED)
 
 
 @pytest.mark.parametrize("is_rollback", [True, None], ids=["known", "CloudFormation cannot be reached"])

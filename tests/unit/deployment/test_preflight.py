@@ -13,7 +13,7 @@ from botocore.exceptions import ClientError, ConnectTimeoutError
 from etcd_aws_cluster.controller.preflight import run_preflight
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.deployment import preflight
-from etcd_aws_cluster.deployment.preflight import create_auto_scaling_role, final_problems, has_hook, invoke_function
+from etcd_aws_cluster.deployment.preflight import create_auto_scaling_role, has_hook, invoke_function, retry_check
 from tests.unit.aws.stubs import SESSION, asg, scripted
 from tests.unit.runtime.test_settings import read
 
@@ -32,10 +32,10 @@ def slept(monkeypatch: pytest.MonkeyPatch) -> list[float]:
 
 def test_new_permissions_and_routes_get_three_minutes(slept: list[float]) -> None:
     answers = iter([[DENIED], [DENIED, NO_WAY], []])
-    assert final_problems(lambda: next(answers)) == []
+    assert retry_check(lambda: next(answers)) == []
     assert len(slept) == 2
     slept.clear()
-    *problems, permissions, routes = final_problems(lambda: [DENIED, NO_WAY, NO_WAY])
+    *problems, permissions, routes = retry_check(lambda: [DENIED, NO_WAY, NO_WAY])
     assert sum(slept) == 180
     assert problems == [f"{DENIED}.", f"{NO_WAY}.", f"{NO_WAY}."]
     assert permissions.startswith("Allow the call in your organization's service control policies")
@@ -47,7 +47,7 @@ def test_new_permissions_and_routes_get_three_minutes(slept: list[float]) -> Non
 )
 def test_a_short_disruption_fails_no_deployment(slept: list[float], error: str) -> None:
     answers = iter([[error], []])
-    assert final_problems(lambda: next(answers)) == []
+    assert retry_check(lambda: next(answers)) == []
     assert len(slept) == 1
 
 
@@ -89,7 +89,7 @@ def answer(monkeypatch: pytest.MonkeyPatch) -> Any:
         fixed = {
             "has_hook": False,
             "create_auto_scaling_role": False,
-            "is_stopped": is_stopped,
+            "is_forward_update_while_stopped": is_stopped,
             "_findings_of_functions": found,
         }
         for name, value in fixed.items():
@@ -128,9 +128,9 @@ def test_other_updates_are_not_checked(answer: Any) -> None:
 def test_a_rollback_and_an_unknown_state_do_not_count_as_stopped(status: str, size: int, *, expected: bool) -> None:
     client = Mock(**{"describe_stacks.return_value": {"Stacks": [{"StackStatus": status}]}})
     client.describe_auto_scaling_groups.return_value = asg(DesiredCapacity=size)
-    assert preflight.is_stopped(Mock(client=lambda _: client), "etcd", "stack") is expected
+    assert preflight.is_forward_update_while_stopped(Mock(client=lambda _: client), "etcd", "stack") is expected
     client.describe_stacks.side_effect = ClientError({}, "DescribeStacks")
-    assert not preflight.is_stopped(Mock(client=lambda _: client), "etcd", "stack")
+    assert not preflight.is_forward_update_while_stopped(Mock(client=lambda _: client), "etcd", "stack")
 
 
 @pytest.mark.parametrize(
@@ -155,7 +155,7 @@ def test_errors_about_a_group_that_does_not_exist_yet_do_not_fail_the_check(
 
 def test_a_permanent_problem_fails_at_once(slept: list[float]) -> None:
     missing = "GetSecretValue for arn failed: ResourceNotFoundException: Secrets Manager can't find it"
-    assert final_problems(lambda: [DENIED] * 9 + [missing])[0] == f"{missing}."
+    assert retry_check(lambda: [DENIED] * 9 + [missing])[0] == f"{missing}."
     assert not slept
 
 

@@ -11,36 +11,36 @@ class UserSettings(NamedTuple):
 
     Attributes:
         auth: "true", "false", or empty if it is not set.
-        is_managed: Whether the functions log in as a user that the stack manages.
-        has_secret: Whether the functions log in as a user from the operator's secret.
-        clients: A fingerprint that changes whenever a declared client does.
-        users: The IAM role and the etcd user of each client.
+        manages_users: Whether the functions log in as a user that the stack manages.
+        has_operator_secret: Whether the functions log in as a user from the operator's secret.
+        clients_fingerprint: Changes whenever a declared client does.
+        client_users: The IAM role and the etcd user of each client.
         token_type: "simple" or "jwt". None in deployments up to 0.4.0, and if the functions have no user.
     """
 
     auth: str = ""
-    is_managed: bool = False
-    has_secret: bool = False
-    clients: str = ""
-    users: tuple[tuple[str, str], ...] = ()
+    manages_users: bool = False
+    has_operator_secret: bool = False
+    clients_fingerprint: str = ""
+    client_users: tuple[tuple[str, str], ...] = ()
     token_type: str | None = None
 
     @classmethod
     def from_properties(cls, properties: Mapping[str, Any]) -> "UserSettings":
-        """Read the guard's property ``Users``. It exists only if the stack manages users or has a secret."""
+        """Read the property ``Users``. It exists only if the stack manages users or has etcd:etcd_user_secret_arn."""
         values = properties.get("Users", {})
 
-        users = []
+        client_users = []
         for entry in values.get("Users", ()):
             role, _, user = entry.partition(":")
-            users.append((role, user))
+            client_users.append((role, user))
 
         return cls(
             auth=values.get("Auth", ""),
-            is_managed=values.get("Managed") == "true",
-            has_secret=values.get("Secret") == "true",
-            clients=values.get("Clients", ""),
-            users=tuple(users),
+            manages_users=values.get("Managed") == "true",
+            has_operator_secret=values.get("Secret") == "true",
+            clients_fingerprint=values.get("Clients", ""),
+            client_users=tuple(client_users),
             token_type=values.get("TokenType"),
         )
 
@@ -77,7 +77,9 @@ def auth_problems(
     read_users: Callable[[], Users | None],
     is_rollback: Callable[[], bool | None],
 ) -> Iterator[str]:
-    """Yield the reasons to refuse a deployment. Nothing is read unless it changes how the functions log in.
+    """Check a deployment that enables authentication, unsets etcd:auth, or removes the Lambda functions' etcd user.
+
+    Yield the reasons to refuse it. Any other deployment passes without a call to etcd or AWS.
 
     Args:
         changes_more: Whether the deployment also changes the instances, their number or the release.
@@ -86,31 +88,32 @@ def auth_problems(
     """
     enables_auth = proposed.auth == "true" and deployed.auth != "true"
     unsets_auth = deployed.auth == "true" and not proposed.auth
-    removes_functions_user = deployed.is_managed and not (proposed.is_managed or proposed.has_secret)
+    removes_functions_user = deployed.manages_users and not (proposed.manages_users or proposed.has_operator_secret)
     if not (enables_auth or unsets_auth or removes_functions_user):
         return
 
     rolls_back = is_rollback()
     if rolls_back:
         return
-    is_certainly_forward = rolls_back is False  # None means unknown
+    may_be_rollback = rolls_back is None
 
     etcd_users = read_users()
     is_enabled = etcd_users is not None and etcd_users.is_enabled
     if enables_auth and not is_enabled:
         yield from _enabling_problems(proposed, deployed, etcd_users, changes_more=changes_more)
 
-    # Rolling back a deployment that set etcd:auth=true also unsets it, and must pass. Such a rollback never removes the
-    # functions' user, which an earlier deployment has created.
-    is_not_a_rollback = is_certainly_forward or removes_functions_user
-    if unsets_auth and is_not_a_rollback:
+    # The rollback of a deployment that added etcd:auth=true unsets the setting too, and must pass. Such a rollback
+    # keeps the functions' user, because an earlier deployment created that user.
+    may_roll_back_enabling = may_be_rollback and not removes_functions_user
+    if unsets_auth and not may_roll_back_enabling:
         yield (
             "etcd:auth is true, and removing the setting would leave authentication enabled. Keep the setting, or "
             "first deploy etcd:auth=false."
         )
 
-    may_be_enabled = etcd_users is None and deployed.auth != "false" and is_certainly_forward
-    if removes_functions_user and (is_enabled or may_be_enabled):
+    # If etcd cannot be read, go by the setting, but do not risk refusing a rollback on a guess.
+    is_presumed_enabled = etcd_users is None and deployed.auth != "false" and not may_be_rollback
+    if removes_functions_user and (is_enabled or is_presumed_enabled):
         yield (
             "This deployment would remove the etcd user of the Lambda functions, although authentication may still be "
             "enabled. Set etcd:auth=true to keep the user, or first deploy etcd:auth=false."
@@ -126,7 +129,7 @@ def _enabling_problems(
     """
     # An earlier deployment has to create all users. Then clients have their credentials before they need them, and the
     # Lambda functions can still log in if this deployment is rolled back.
-    changes_users = not deployed.is_managed or proposed.clients != deployed.clients
+    changes_users = not deployed.manages_users or proposed.clients_fingerprint != deployed.clients_fingerprint
     if changes_more or changes_users:
         yield (
             "Enabling authentication takes a deployment of its own. First deploy everything else, including the "
@@ -134,7 +137,7 @@ def _enabling_problems(
         )
 
     locked_out = []
-    for role, user in proposed.users:
+    for role, user in proposed.client_users:
         is_missing_in_etcd = etcd_users is not None and user not in etcd_users.users
         if not user or is_missing_in_etcd:
             locked_out.append(role or user)  # a client without an IAM role is named by its user

@@ -71,7 +71,7 @@ def problems(
                 f"The cluster's name cannot change from {deployed.cluster} to {proposed.cluster}: CloudFormation would "
                 f"delete {deployed.cluster} with its data. Deploy {proposed.cluster} as a second cluster."
             )
-        return
+        return  # without a group, there are no members to check
 
     members = {instance.instance_id: instance for instance in group.instances if instance.lifecycle in _MEMBER_STATES}
     if not members:  # no instance is in service or on standby, for example in a stopped cluster
@@ -83,7 +83,8 @@ def problems(
 
     yield from _pause_problems(group, stored)
     yield from _size_problems(group, deployed)
-    if autoscaling.refreshed_template():
+    is_refresh_running = bool(autoscaling.refreshed_template())
+    if is_refresh_running:
         yield (
             "An instance refresh is in progress, and a group can have only one. Wait for it to finish, or cancel it "
             f"with `aws autoscaling cancel-instance-refresh --auto-scaling-group-name {group.name}`."
@@ -92,7 +93,7 @@ def problems(
     yield from connection_problems(proposed.settings, deployed.settings)
     yield from volume_problems(proposed.settings, deployed.settings)
 
-    # Test the signer only if https is already deployed. In a migration to https, it is created after this check.
+    # Test the signer only if https is already deployed. A migration to https creates the signer after this check.
     error = signer_error() if deployed.settings.etcd_client_scheme == "https" else None
     if error:
         yield from _signer_problems(proposed, deployed, error)
@@ -110,7 +111,11 @@ def _pause_problems(group: Group, stored: Stored) -> Iterator[str]:
 
 
 def _outdated_instance_problems(members: Mapping[InstanceId, Instance], deployed: Deployment) -> Iterator[str]:
-    """Yield a problem if instances use a launch template other than the deployed one. Versions are not compared."""
+    """Yield a problem if instances use a launch template other than the deployed one.
+
+    Any version of that template is accepted: after a rollback, the deployed version can have a new number although
+    its content is what the instances run.
+    """
     deployed_id = _template_id(deployed.launch_template)
     outdated = [
         instance_id for instance_id, member in members.items() if _template_id(member.launch_template) != deployed_id
@@ -134,8 +139,8 @@ def _signer_problems(proposed: Deployment, deployed: Deployment, error: str) -> 
     if not (is_new_release and has_same_settings):
         yield (
             f"The members cannot be checked, because the signer issues no certificate: {error}. Fix that first. If "
-            "another release of etcd-aws-cluster repairs the signer, deploy that release with unchanged settings and "
-            f"etcd:etcd_version={deployed.settings.etcd_version}."
+            "another release of etcd-aws-cluster repairs the signer, deploy that release with unchanged settings, and "
+            f"keep the current etcd by setting etcd:etcd_version={deployed.settings.etcd_version}."
         )
 
 
@@ -182,7 +187,7 @@ def _problems_for_leaving_members(
     """
     record = stored.record
     if record is None or record.state is not RecordState.EXISTING:
-        return
+        return  # the record shows no existing cluster, so there are no old members to be compatible with
 
     running_templates = set()
     for member in record.members:
@@ -213,13 +218,14 @@ def _data_version_problems(group: Group, stored: Stored, proposed_version: str, 
 
     # Either the record names the snapshot for the next cluster, or the current cluster has yet to be saved.
     is_data_needed = record.restore or record.state is RecordState.EXISTING
+    if not is_data_needed:
+        return
+    is_downgrade = is_older_minor(proposed_version, deployed_version)
+
+    # The rollback of an upgrade is a downgrade too. It normally passes, because the data's version rises only after
+    # all members have been upgraded.
     data_version = record.storage_version
-    # A rollback normally passes, because the data's version rises only after all members have been upgraded.
-    if (
-        is_data_needed
-        and is_older_minor(proposed_version, deployed_version)
-        and is_older_minor(proposed_version, data_version)
-    ):
+    if is_downgrade and is_older_minor(proposed_version, data_version):
         yield (
             f"The cluster's data is in the format of etcd {data_version}, and {proposed_version} cannot read it. Start "
             f"the cluster with {data_version}, and then downgrade as in docs/versions.md#go-back-to-an-older-etcd."
@@ -239,8 +245,8 @@ def _size_problems(group: Group, deployed: Deployment) -> Iterator[str]:
     if group.desired % 2 == 1:  # etcd:size must be odd
         alternative = f", or set etcd:size={group.desired} in a deployment of its own"
     yield (
-        f"The group has {group.desired} instances, but the template has {deployed.size}. If this deployment failed, "
-        f"its rollback would resize the group to {deployed.size}. First resize it yourself with "
+        f"The group has {group.desired} instances, but the template has {deployed.size}. If this deployment were to "
+        f"fail, its rollback would resize the group to {deployed.size}. First resize the group yourself with "
         f"`{resize_command}`{alternative}."
     )
 
@@ -261,14 +267,14 @@ def _health_problems(group: Group, failed: Mapping[Instance, EtcdError], member_
     if not survives(voters=member_count, unresponsive=len(failed)):
         errors = "; ".join(f"{member.instance_id}: {error}" for member, error in failed.items())
         yield (
-            "Most members do not respond, and without a quorum no instance can be replaced. To recover, on larger "
-            f"instances if necessary, see docs/runbook.md#quorumlost. {errors}"
+            "Most members do not respond, and without a quorum no instance can be replaced. To recover the cluster, "
+            f"even if it needs larger instances, see docs/runbook.md#quorumlost. The members' errors: {errors}"
         )
 
     for member, error in failed.items():
         if member.lifecycle is Lifecycle.STANDBY:
             remedy = (
-                "It is not replaced while on standby. Start its etcd, then end the maintenance with `aws autoscaling "
+                "It is not replaced while on standby. Start its etcd, then return it to service with `aws autoscaling "
                 f"exit-standby --auto-scaling-group-name {group.name} --instance-ids {member.instance_id}`."
             )
         else:
@@ -279,15 +285,16 @@ def _health_problems(group: Group, failed: Mapping[Instance, EtcdError], member_
 def _has_proposed_template(member: Instance, proposed: Deployment, deployed: Deployment) -> bool:
     """Whether a member already runs the proposed launch template, as it does in a rollback.
 
-    When AWS rolls back a change of the image, it may propose the old content under a new version number. So a member
-    also counts if its version is older than the version that failed. A member on standby does not count that way: an
-    instance refresh skips it, so its version can be older without a rollback.
+    When AWS rolls back a change of the image, it may propose the old content under a new version number. So the result
+    is also True if the member runs a version of that template which is older than the version that failed.
     https://github.com/aws-cloudformation/cloudformation-coverage-roadmap/issues/1912
     """
     running = member.launch_template
     failed = deployed.launch_template  # if this is a rollback, the previous deployment is the one that failed
     is_same_template = _template_id(running) == _template_id(proposed.launch_template) == _template_id(failed)
-    predates_failed = member.lifecycle is Lifecycle.IN_SERVICE and _version(running) < _version(failed)
+    # An instance refresh skips a member on standby, so such a member can have an older version without a rollback.
+    is_in_service = member.lifecycle is Lifecycle.IN_SERVICE
+    predates_failed = is_in_service and _version(running) < _version(failed)
     return running == proposed.launch_template or (is_same_template and predates_failed)
 
 

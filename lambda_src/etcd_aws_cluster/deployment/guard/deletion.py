@@ -18,23 +18,27 @@ _DISCARD_PERIOD = timedelta(minutes=30)
 
 
 def allow_deletion(event: Mapping[str, Any], store: SsmRecordStore) -> None:
-    """Mark the data as discardable when the stack is deleted, and clear that mark on any other request.
+    """On a deletion, permit the controller to skip the final snapshot for a while. Any other request revokes that.
 
-    CloudFormation sets the group's size to 0 before it deletes the group. Without the mark, the instances would wait
-    until their data is saved, and a cluster that has lost its quorum could not be deleted. If the mark cannot be
-    written, the request still succeeds.
+    CloudFormation sets the group's size to 0 before it deletes the group. Without this permission, the instances would
+    wait until their data is saved, and a cluster that has lost its quorum would be impossible to delete. If the
+    permission cannot be stored, the request still succeeds.
     """
-    until = datetime.fromtimestamp(time.time(), UTC)
+    now = datetime.fromtimestamp(time.time(), UTC)
     if event["RequestType"] == "Delete":
-        until += _DISCARD_PERIOD
+        expires_at = now + _DISCARD_PERIOD
         reason = "the stack is being deleted"
     else:
-        reason = "the stack is in use"  # a mark that expires now replaces, and so clears, an earlier one
+        expires_at = now  # overwriting an earlier permission with an expired one revokes it
+        reason = "the stack is in use"
 
-    def write_mark() -> None:
+    def store_permission_to_discard() -> None:
         try:
-            store.discard_data(until, reason)
+            store.discard_data(expires_at, reason)
         except AwsError:
-            logger.exception("could not store whether to discard the data, so a deletion may wait for a final snapshot")
+            logger.exception(
+                "could not update the parameter that lets a stack deletion skip the final snapshot, so a deletion may "
+                "wait for that snapshot"
+            )
 
-    respond_to(event, write_mark)
+    respond_to(event, store_permission_to_discard)

@@ -51,11 +51,15 @@ def saved_snapshot_bytes(store: SsmRecordStore, stored: Stored) -> int:
     """Return the size of the snapshot from which the next cluster starts, or 0 if there is none or it is unknown."""
     restore = stored.record.restore if stored.record else None
     last_backup = store.last_backup()
-    if not restore or not last_backup or last_backup["version"] != restore.version:
-        return 0  # the size is known only if the snapshot to restore is the last backup
+    if not restore or not last_backup:
+        return 0
 
-    is_discarded = time.time() < stored.discard_until  # then the next cluster starts empty
-    return 0 if is_discarded else last_backup["bytes"]
+    is_same_snapshot = last_backup["version"] == restore.version  # these are S3 version IDs
+    if not is_same_snapshot:
+        return 0  # only the last backup's size is stored
+
+    will_start_empty = time.time() < stored.discard_until
+    return 0 if will_start_empty else last_backup["bytes"]
 
 
 def persistent_signer_error(get_certificate: Callable[[], object]) -> str | None:

@@ -97,8 +97,10 @@ def _problems(event: Mapping[str, Any], proposed: Deployment, deployed: Deployme
         return cluster.etcd.versions(endpoint)
 
     def signer_error() -> str | None:
-        if settings.signer and cluster.tls:  # calling cluster.tls gets this function's client certificate
-            return persistent_signer_error(cluster.tls)
+        """Test the signer, if the cluster has one, by requesting this function's own client certificate."""
+        get_certificate = cluster.tls
+        if settings.signer and get_certificate:
+            return persistent_signer_error(get_certificate)
         return None
 
     with cluster.etcd:

@@ -39,13 +39,14 @@ class Deployment:
         setting that only one of the two has counts as unchanged.
         """
         settings = from_known(GuardedSettings, {**other["Settings"], **properties["Settings"]})
+        # Do not use settings.quota_mib: if this template has no quota, that field holds the other deployment's quota.
+        own_quota_mib = int(properties["Settings"].get("quota_mib") or 0)
         return cls(
             cluster=properties.get("Cluster", other.get("Cluster", "")),
             size=int(properties["Size"]),
             launch_template=properties["LaunchTemplate"],
             settings=settings,
             code=properties.get("Code", ""),
-            # None if this template has no quota. settings.quota_mib would then hold the other deployment's quota.
-            quota_mib=int(properties["Settings"].get("quota_mib") or 0) or None,
+            quota_mib=own_quota_mib or None,
             users=UserSettings.from_properties(properties),
         )

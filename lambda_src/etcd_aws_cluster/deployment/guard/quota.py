@@ -31,10 +31,12 @@ def quota_problems(
     is_full = any(alarm.kind == "NOSPACE" for alarm in alarms_of(statuses))
     is_stopped = not statuses
     if deployed_mib is None and (is_full or is_stopped):
-        return  # the old quota is unknown and may be the same, so do not block other changes to such a cluster
+        # The current quota is unknown, so this deployment may not lower it at all. A refusal could then block
+        # unrelated changes, because the data of a full or stopped cluster may exceed even the current quota.
+        return
 
     largest_database = max((status.database_bytes or 0 for status in statuses), default=0)
-    size = largest_database or saved_bytes()
+    size = largest_database or saved_bytes()  # in a stopped cluster, no member reports a size
     if size > proposed_mib * _MIB and not is_rollback():
         yield (
             f"The database has {size // _MIB} MiB, so with etcd:quota_mib={proposed_mib} etcd would accept no writes. "

@@ -42,8 +42,8 @@ def key_problems(
     proposed: GuardedSettings, deployed: GuardedSettings, is_rollback: Callable[[], bool]
 ) -> Iterator[str]:
     """Refuse to change or remove the KMS key: the stored CA and the snapshots stay encrypted with the old one."""
-    loses_old_key = deployed.kms_key not in {"", proposed.kms_key}
-    if loses_old_key and not is_rollback():
+    has_key = deployed.kms_key != ""
+    if has_key and proposed.kms_key != deployed.kms_key and not is_rollback():
         yield (
             f"etcd:kms_key is {deployed.kms_key}, and cannot be changed or removed: the CA and the snapshots would "
             "become unreadable. For another key, clone the cluster (docs/migrate.md)."
@@ -64,10 +64,10 @@ def connection_problems(proposed: GuardedSettings, deployed: GuardedSettings) ->
     # The schemes may change only if both the old and the new members are set up for http and https.
     is_in_transition = deployed.tls_transition == "true" and proposed.tls_transition == "true"
     if deployed.schemes != proposed.schemes and not is_in_transition:
-        old_schemes = " and ".join(deployed.schemes)
-        new_schemes = " and ".join(proposed.schemes)
+        old_schemes = f"{deployed.etcd_client_scheme} for clients and {deployed.etcd_peer_scheme} for peers"
+        new_schemes = f"{proposed.etcd_client_scheme} for clients and {proposed.etcd_peer_scheme} for peers"
         yield (
-            f"The schemes for clients and peers are {old_schemes}. With {new_schemes}, new members would not reach the "
+            f"The cluster uses {old_schemes}. With {new_schemes}, new members would not reach the "
             "old ones. Deploy etcd:tls_transition=true first, then the new schemes, and then remove "
             "etcd:tls_transition."
         )
@@ -101,8 +101,8 @@ def volume_problems(proposed: GuardedSettings, deployed: GuardedSettings) -> Ite
     """Yield a problem if the automatic restore of a lost cluster would ignore newer data on volumes that are kept."""
     if proposed.restore_lost_cluster == "true" and deployed.data_volume_on_termination == "keep":
         yield (
-            "The current members' volumes are kept when their instances are terminated, and could have newer data "
-            "than the snapshot that etcd:restore_lost_cluster restores. Deploy "
+            "etcd:restore_lost_cluster cannot be enabled yet. The current members' volumes are kept when their "
+            "instances are terminated, and could have newer data than the restored snapshot. Deploy "
             "etcd:data_volume_on_termination=delete first, and etcd:restore_lost_cluster after that."
         )
 

@@ -7,7 +7,7 @@ from ...core.model import MemberStatus
 
 
 def is_image_update(new: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
-    """Whether the guard's properties differ in nothing but the image, as in an update that the window starts."""
+    """Whether the update changes nothing but the machine image, as the maintenance window's updates do."""
     changed = {name for name in {*new, *old} if new.get(name) != old.get(name)}
     return changed == {"Image", "LaunchTemplate"}  # each image has its own launch template
 
