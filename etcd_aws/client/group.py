@@ -30,7 +30,7 @@ def in_service(group: Mapping[str, Any]) -> int:
     return sum(instance["LifecycleState"] == "InService" for instance in group["Instances"])
 
 
-def has_served(instance: Mapping[str, Any]) -> bool:
+def is_launched_and_staying(instance: Mapping[str, Any]) -> bool:
     """Whether an instance has finished launching, and is not about to terminate."""
     state = instance["LifecycleState"]
     # Despite its state's name, a retained instance keeps running until somebody terminates it.

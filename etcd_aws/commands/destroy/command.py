@@ -18,7 +18,7 @@ from botocore.exceptions import ClientError
 from etcd_aws_cluster.api.names import archive_key, parameter_prefix, stack_name, status_name
 
 from ...client.deployment import STACK_TAG
-from ...client.group import has_served
+from ...client.group import is_launched_and_staying
 from ...console import Consent, say
 from ...errors import CommandError, NotFoundError
 from ...subcommand import CLUSTER, FORCE, YES, command, option
@@ -308,7 +308,7 @@ class DestroyCommand:
             )
 
         for instance in group["Instances"]:
-            if has_served(instance):  # it is neither launching nor terminating
+            if is_launched_and_staying(instance):
                 self._autoscaling.terminate_instance_in_auto_scaling_group(
                     InstanceId=instance["InstanceId"], ShouldDecrementDesiredCapacity=False
                 )

@@ -22,7 +22,7 @@ from etcd_aws_cluster.api.snapshots import REPLACED
 
 from ...client.backups import BackupClient, ReplacedData, RestorePoint
 from ...client.functions import status_reader
-from ...client.group import describe_group, has_served
+from ...client.group import describe_group, is_launched_and_staying
 from ...client.health import is_restoring
 from ...client.progress import Progress
 from ...client.record import read_record
@@ -87,7 +87,8 @@ class FinalData:
         is_shut_down = is_same_group and record.is_retired
         former_members = record.instances if is_shut_down else frozenset()
         return any(
-            has_served(instance) and instance["InstanceId"] not in former_members for instance in group["Instances"]
+            is_launched_and_staying(instance) and instance["InstanceId"] not in former_members
+            for instance in group["Instances"]
         )
 
     def save(self, group: Mapping[str, Any]) -> str | None:
@@ -191,7 +192,7 @@ class FinalData:
             self._autoscaling.resume_processes(AutoScalingGroupName=self._cluster)
         for instance in group["Instances"]:
             survives_scale_in = instance.get("ProtectedFromScaleIn") or instance["LifecycleState"] != "InService"
-            if has_served(instance) and survives_scale_in:
+            if is_launched_and_staying(instance) and survives_scale_in:
                 self._autoscaling.terminate_instance_in_auto_scaling_group(
                     InstanceId=instance["InstanceId"], ShouldDecrementDesiredCapacity=False
                 )
