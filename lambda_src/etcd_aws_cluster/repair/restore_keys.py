@@ -134,12 +134,16 @@ class KeyRestore:
         last_key = b""  # set only if the time runs out
 
         def changes_to_undo() -> Iterator[Change]:
-            """Yield the changes whose earlier value must be restored. If time runs out, set ``last_key`` and stop."""
+            """Yield the changes whose earlier value must be restored.
+
+            The caller checks the deadline only after writing a batch. So if time runs out while other keys are being
+            skipped, set ``last_key`` to the key to continue after, and stop.
+            """
             nonlocal last_key
             for change in self._changes(plan, after):
                 if change.needs_restore:
                     yield change
-                elif time.monotonic() > deadline:  # comparing many unchanged keys takes time too
+                elif time.monotonic() > deadline:
                     last_key = change.key
                     return
 
@@ -210,6 +214,7 @@ class KeyRestore:
         if plan.snapshot_keys:
             earlier_values = map(plan.snapshot_keys.value, keys)
         else:
-            earlier_values = self._keys.values(keys, plan.selection["before"] - 1)
-        current_values = self._keys.values(keys, plan.revision)
+            revision_to_restore = plan.selection["before"] - 1
+            earlier_values = self._keys.values(keys, revision_to_restore)
+        current_values = self._keys.values(keys, plan.revision)  # etcd's revision when the restore was planned
         return map(Change, keys, earlier_values, current_values)

@@ -78,7 +78,8 @@ class HistorySearch:
         end_time = self._index.time_after(end)
 
         continue_at = None
-        if has_more or self._index.problem:
+        are_backups_unreadable = bool(self._index.problem)  # they may hold earlier changes
+        if has_more or are_backups_unreadable:
             # The revisions of discarded data were reused, so only a time identifies them.
             continue_at = as_time(end_time) if is_discarded and end_time else f"revision={end.revision}"
         elif discarded := self._timeline.end_of_discarded_data:
@@ -133,7 +134,7 @@ class HistorySearch:
 
     def _position_of(self, revision: int) -> Position:
         """Return a revision's position in the cluster that wrote it, since a search can span several restores."""
-        # That is the oldest cluster that reached the revision. The search goes backwards, so it was added last.
+        # The writer is the oldest cluster that reached the revision. ``_cluster_ends`` has the oldest cluster last.
         ends = [end for end in self._cluster_ends.values() if end.revision >= revision]
         return ends[-1]._replace(revision=revision)
 

@@ -39,7 +39,7 @@ def read_history(
     compacted = max(1, database.compacted)
     last_revision = max(compacted, min(until, database.revision))
 
-    first_revision = compacted
+    first_revision = compacted  # the returned events begin just after this revision
     events: deque[Event] = deque()
     keys: dict[bytes, int] = {}  # the keys that exist so far, each with the revision of its last write
     first_keys: Listing | None = None

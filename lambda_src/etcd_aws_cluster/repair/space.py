@@ -63,7 +63,10 @@ def _problems(statuses: Sequence[MemberStatus]) -> Iterator[str]:
 
     for status in statuses:
         if can_corrupt_data(status.version):
-            yield f"etcd {status.version} can corrupt its data when it is defragmented. Deploy a newer patch release"
+            yield (
+                f"etcd {status.version} can corrupt its data when it is defragmented. Upgrade etcd to a newer "
+                "patch release"
+            )
 
 
 def next_step(statuses: Sequence[MemberStatus], done: Collection[MemberId]) -> DefragmentStep | DisarmStep | None:
@@ -79,6 +82,7 @@ def next_step(statuses: Sequence[MemberStatus], done: Collection[MemberId]) -> D
         others = [status for status in statuses if status is not member]
         if not _is_leader(member) or not others:
             return DefragmentStep(member, successor=None)
+        # The leader first hands over its leadership to the most up-to-date follower.
         successor = max(others, key=lambda status: status.raft_index)
         return DefragmentStep(member, successor.member_id)
 

@@ -61,10 +61,10 @@ class Timeline:
         self._snapshot_bucket, self._change_bucket = buckets
         self._cached_snapshot: tuple[Snapshot, SnapshotHistory] | None = None
         self._gap_count = 0
-        self.position = present
+        self.position = present  # how far back the search has got
         self.notes: list[str] = []
-        self.is_listing = False
-        self.end_of_discarded_data: Position | None = None
+        self.is_listing = False  # whether changes are being found by listing a member's keys
+        self.end_of_discarded_data: Position | None = None  # the last backup before the cluster started empty
 
     def back_from(self, start: Position) -> Generator[Sequence[Event]]:
         """Yield lists of events, going back in time until there is no earlier backup, or the cluster started empty.
@@ -112,7 +112,10 @@ class Timeline:
     # The continuous backup
 
     def _from_continuous_backup(self, segments: Sequence[Segment]) -> Iterator[Sequence[Event]]:
-        """Yield the events of each segment, and move the position back past it. The next few download meanwhile."""
+        """Yield the events in each file (segment) of the continuous backup, and move the position back past them.
+
+        While one file is processed, the next few files are downloaded.
+        """
         with ThreadPoolExecutor(_PARALLEL_SEGMENTS) as pool:
             # This generator is lazy: taking an item from it starts that download.
             submissions = (pool.submit(self._read_segment, segment) for segment in segments)
@@ -124,10 +127,10 @@ class Timeline:
                 except ClusterError as error:
                     self._note_gap(f"Some changes cannot be read from the continuous backup: {error}")
                     events = []
-                yield self._move_to(segment.after, events)
+                yield self._move_to(segment.after, events)  # the revision before the file's first change
 
     def _read_segment(self, segment: Segment) -> Sequence[Event]:
-        """Download one segment of the continuous backup, and return its events for the matching keys."""
+        """Download one file (segment) of the continuous backup, and return its events for the matching keys."""
         prefixes = [pattern.start for pattern in self._patterns]
         raw_events = self._change_bucket.search(segment, prefixes) if self._change_bucket else ()
         return [event for event in map(event_of, raw_events) if self._matches(event.key)]
@@ -155,15 +158,19 @@ class Timeline:
                 for events, revision in self._member.events_from_listings(stop_revision, end):
                     yield self._move_to(revision, events)
         except EtcdError as error:
-            # If etcd has compacted its history meanwhile, the search continues with the next source.
-            if error.message != COMPACTED or not self._member.refresh_oldest_revision():
+            # If etcd has compacted its history meanwhile, the search continues with the new ``oldest_revision``.
+            has_compacted_meanwhile = error.message == COMPACTED and self._member.refresh_oldest_revision()
+            if not has_compacted_meanwhile:
                 raise
         self.is_listing = False
 
     # Snapshots
 
     def _snapshot_at_position(self) -> SnapshotHistory | None:
-        """Return the history in the first snapshot at or after the position, from the cache if possible."""
+        """Return the history in the first snapshot at or after the position, or None if there is no such history.
+
+        The cached history is used if it covers the position, or if reading its snapshot again would add nothing.
+        """
         revision = self.position.revision
         if revision <= 1:  # a new cluster begins with revision 1, so there is no earlier change
             return None
@@ -173,7 +180,7 @@ class Timeline:
             return cached_history
 
         snapshot = self._index.snapshot_after(self.position)
-        # ``first_keys`` is None if early events were left out. Only then would a second read reach further back.
+        # ``first_keys`` is None if the oldest events were dropped to stay within MAX_EVENTS.
         is_cache_complete = cached_history is not None and cached_history.first_keys is not None
         if snapshot == cached_snapshot and is_cache_complete:
             return cached_history
@@ -201,12 +208,12 @@ class Timeline:
     def _keys_after_gap(self, history: SnapshotHistory | None) -> Listing | None:
         """Return the keys that existed just after a gap in the history, or None if they are unknown.
 
-        They are the oldest keys that a snapshot's ``history`` or the running member knows. The position is usually at
-        the gap's end, but a search can also start inside a gap.
+        The keys are listed at the oldest revision of a snapshot's ``history``, or else of the running member.
         """
         revision = self.position.revision
-        # If the continuous backup has the next revision, the gap ends exactly here, and keys from any other revision
-        # would be wrong. Otherwise the gap extends to where the snapshot's or the member's history begins.
+        # If the continuous backup has the next revision, the gap ends at the position, and only the keys of exactly
+        # this revision are right. Otherwise the gap ends where the snapshot's or the member's history
+        # begins. That is later than the position if the search started inside the gap.
         next_position = self.position._replace(revision=revision + 1)
         must_match_revision = bool(self._index.segments_back_from(next_position))
         if history and (history.first_revision == revision or not must_match_revision):
@@ -240,11 +247,12 @@ class Timeline:
             return ()
 
         events: list[Event] = []
-        is_compared = False
+        were_keys_compared = False
         if history and later_keys is not None:
             differences = events_across_gap(history.last_keys, later_keys, history.last_revision + 1)
+            # If the search started inside the gap, some differences are newer than its start.
             events = [event for event in differences if event.revision <= later.revision]
-            is_compared = True
+            were_keys_compared = True
 
         gap = f"revisions {self.position.revision + 1} to {later.revision}"
         when = f"after {as_time(earlier.time)}"
@@ -253,11 +261,11 @@ class Timeline:
                 self._note_gap(
                     f"The cluster was restored or started {when}, which may have caused the changes listed for {gap}."
                 )
-            elif not is_compared:
+            elif not were_keys_compared:
                 self._note_gap(
                     f"The cluster was restored or started {when}. No backup shows whether that changed any keys."
                 )
-        elif is_compared:
+        elif were_keys_compared:
             self._note_gap(
                 f"Some changes in {gap} ({when}) may be missing: no backup has those revisions, so only the "
                 "keys before and after them could be compared."

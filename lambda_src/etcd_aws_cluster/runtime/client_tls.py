@@ -137,11 +137,11 @@ def given_credentials(source: str, text: str, now: float) -> TlsCredentials:
         raise CertificateError(message) from None
 
     if public_key != leaf.public_key():
-        raise CertificateError(f"{source}: key does not match the first certificate in cert")
+        raise CertificateError(f"{source}: the private key does not match the first certificate in the field cert")
     _check_validity_period(source, leaf, now)
     if not usages & {ExtendedKeyUsageOID.CLIENT_AUTH, ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE}:
         raise CertificateError(
-            f"{source}: cert is not a client certificate, expected the extended key usage clientAuth"
+            f"{source}: the field cert is not a client certificate, expected the extended key usage clientAuth"
         )
 
     # Encoding the CAs again removes any comments between them, which OpenSSL accepts only in ASCII.
@@ -194,8 +194,8 @@ class ClientTls:
         self._warn = warn
         self._lock = threading.Lock()
         self._context: ssl.SSLContext | None = None
-        self._expires_at = 0.0
-        self._expiry_times = CertificateEnds()
+        self._expires_at = 0.0  # when the client certificate in ``_context`` expires
+        self._monitored_expiry_times = CertificateEnds()  # of the CAs, and of a certificate from the operator
         self._next_renewal_at = 0.0
         self._problem: ClusterError | None = None  # why the last renewal failed
 
@@ -221,7 +221,7 @@ class ClientTls:
 
     def ends(self) -> CertificateEnds:
         """Return when the current credentials expire, without renewing them."""
-        return self._expiry_times
+        return self._monitored_expiry_times
 
     def _renew(self, now: float) -> None:
         """Fetch new credentials and schedule the next renewal. After a failure, keep the old credentials."""
@@ -237,7 +237,7 @@ class ClientTls:
 
         self._credentials = credentials
         self._expires_at = credentials.leaf_certificate().not_valid_after_utc.timestamp()
-        self._expiry_times = credentials.ends()
+        self._monitored_expiry_times = credentials.ends()
         self._problem = None
         self._next_renewal_at = min(now + self._renew_every.total_seconds(), self._expires_at)
 

@@ -26,10 +26,11 @@ def with_metrics(status: MemberStatus, metrics: MemberMetrics) -> MemberStatus:
 
 
 def needs_recount(status: MemberStatus) -> bool:
-    """Whether to make a full member recount its used size, which may still include pages that a compaction freed."""
+    """Whether a full database's used size should be recounted, as it may include pages that a compaction freed."""
     is_out_of_space = is_full(status) and not has_room(status)  # it has a NOSPACE alarm, and its file is too large
     has_compacted = status.compact_revision > 0
-    return is_out_of_space and has_compacted and not status.is_occupied
+    is_busy = status.is_occupied  # with a snapshot or a defragmentation
+    return is_out_of_space and has_compacted and not is_busy
 
 
 def with_recounted_size(members: EtcdApi, status: MemberStatus) -> MemberStatus:
@@ -46,7 +47,7 @@ def with_recounted_size(members: EtcdApi, status: MemberStatus) -> MemberStatus:
     members.recount_free_pages(status.endpoint)
     recounted = members.read(status.endpoint)
     if recounted.used_bytes is None and recounted.error:
-        # Returning None would make the caller defragment without checking the host's memory.
+        # A failed read must not count as an unknown size, for which the memory check of a defragmentation is skipped.
         raise EtcdError(recounted.error)
     return replace(status, used_bytes=recounted.used_bytes)
 

@@ -67,7 +67,7 @@ class NoQuorumError(EtcdError):
             detail = "; ".join(causes) or "no member is healthy"
             message = f"the cluster has no quorum ({detail}). For the remedy: etcd-aws explain QuorumLost"
         else:
-            message = "the cluster has no voter that has started"
+            message = "no voter is known to be running. Check the cluster with: etcd-aws status"
         super().__init__(message)
         self.statuses = statuses
 

@@ -43,7 +43,7 @@ class Memory:
         longest_wait_s: The longest wait of a launching instance or a learner in this run.
         asked_for: The attempt for which this run has requested a final snapshot.
         defragmented: Members that were defragmented, also by earlier runs, and have not become smaller.
-        same_data: See ``View``.
+        same_data: The new value for the record's ``same_data``; empty if nothing new is known.
     """
 
     completed: set[LifecycleAction] = field(default_factory=set)
@@ -64,14 +64,14 @@ class Memory:
         return replace(
             view,
             group=replace(view.group, instances=instances),
-            # A lifecycle action whose completion failed counts as completed, until AWS has been read again.
+            # A lifecycle action whose completion failed counts as completed, so its retry waits for the next AWS read.
             completed=frozenset(self.completed | self.failed),
             has_hooks_to_retry=bool(self.failed),
             abandoned=frozenset(self.abandoned),
-            transfer_failed=self.transfer_failed,
+            transfer_failed=self.transfer_failed,  # a transfer of leadership
             defragmented=dict(self.defragmented),
-            asked_for=self.asked_for,
-            same_data=dict(self.same_data),
+            asked_for=self.asked_for,  # the attempt for which a final snapshot was requested
+            same_data=dict(self.same_data),  # the result of comparing the members' checksums
         )
 
     def _with_marked_health(self, instance: Instance) -> Instance:
@@ -116,11 +116,11 @@ class Observer:
         self._aws_max_age = aws_max_age
         self._began = clock.monotonic()
         self._executor = executor
-        self._may_recount = may_recount
+        self._may_recount = may_recount  # whether full members may be made to recount their free pages
         self._aws_cache: tuple[Group, Stored] | None = None
         self._aws_read_at = 0.0
-        self._hosts_up: frozenset[InstanceId] = frozenset()
-        self._failed_hosts: frozenset[InstanceId] = frozenset()
+        self._launching_hosts_up: frozenset[InstanceId] = frozenset()  # these pass both of EC2's status checks
+        self._failed_hosts: frozenset[InstanceId] = frozenset()  # unresponsive, and fail the system status check
         self._status_check_errors: list[AwsError] = []
         self._recounted_bytes: dict[tuple[str, int], int | None] = {}  # by endpoint and compacted revision
         self._member_instances: set[InstanceId] = set()  # according to etcd; the record may not list them yet
@@ -165,6 +165,7 @@ class Observer:
 
     def _remember(self, view: View) -> None:
         """Keep the parts of this view that later observations need."""
+        # The next read of AWS looks up these instances too, even if they have left the group.
         members = {member for status in view.statuses for member in status.members or ()}
         instance_ids = (owner_of(member, view) for member in members)
         self._member_instances |= {instance_id for instance_id in instance_ids if instance_id}
@@ -184,7 +185,7 @@ class Observer:
     def _read_aws(self) -> tuple[Group, Stored]:
         """Return the Auto Scaling group and the SSM parameters, from the cache if it is recent enough.
 
-        This also sets ``is_fresh``, and a fresh read updates which hosts have failed.
+        This also sets ``is_fresh``. A fresh read also finds the unresponsive members whose hosts have failed.
         """
         if self._aws_cache and self._clock.monotonic() - self._aws_read_at < self._aws_max_age.total_seconds():
             self.is_fresh = False
@@ -199,7 +200,7 @@ class Observer:
 
         self._aws_cache = (add_recorded_addresses(group, stored.record), stored)
         self._aws_read_at = self._clock.monotonic()
-        self._hosts_up = frozenset()  # EC2's status checks are read again when they are needed
+        self._launching_hosts_up = frozenset()  # a separate cache, which ``_with_hosts_up`` refills on demand
         self.memory.failed.clear()  # lifecycle actions whose completion failed may now be retried
         self.is_fresh = True
         return self._aws_cache
@@ -229,7 +230,7 @@ class Observer:
             group=group,
             stored=stored,
             statuses=tuple(future.result() for future in requests.values()),
-            hosts_up=self._hosts_up,
+            hosts_up=self._launching_hosts_up,
             failed_hosts=self._failed_hosts,
             dns_name=self._policy.dns_name,
         )
@@ -237,10 +238,10 @@ class Observer:
 
     def _with_hosts_up(self, view: View) -> View:
         """Return the view with ``hosts_up`` set to the launching instances that pass EC2's status checks."""
-        if not self._hosts_up:  # once any host has passed, the result is cached until AWS is read again
+        if not self._launching_hosts_up:  # once any host has passed, the result is cached until AWS is read again
             launching = (instance.instance_id for instance in view.waiting(Transition.LAUNCHING) if can_host(instance))
-            self._hosts_up = frozenset(filter(self._group.passes_status_checks, launching))
-        return replace(view, hosts_up=self._hosts_up)
+            self._launching_hosts_up = frozenset(filter(self._group.passes_status_checks, launching))
+        return replace(view, hosts_up=self._launching_hosts_up)
 
     def _with_defragmentation_facts(self, view: View, status: MemberStatus) -> MemberStatus:
         """Return the status, extended with the member's metrics, its recounted size and its host's memory.
@@ -257,15 +258,18 @@ class Observer:
         except EtcdError:
             return replace(status, is_occupied=True)
 
-        # The planner checks that a defragmentation fits into memory only if the host's memory is set. That check needs
-        # the used size, which can be far too high for a full database that cannot be recounted.
+        # Without the host's memory, the planner skips its check that the defragmentation fits into memory. That is
+        # intended if a full database cannot be recounted: its used size can be far too high, and fail the check.
         is_size_reliable = not is_full(status) or can_recount_free_pages(status.version)
         if not is_size_reliable or not is_due(status, view.defragmented):
             return status
         return replace(status, host_memory_bytes=host_memory(self._group, view.group, status.endpoint))
 
     def _with_recounted_size(self, status: MemberStatus) -> MemberStatus:
-        """Make etcd recount its used size, but only once per compaction, because this can run ten times a second."""
+        """Return the status with the used size that etcd reports after recounting its free pages.
+
+        The size is cached until the next compaction, because the cluster may be observed ten times a second.
+        """
         key = (status.endpoint, status.compact_revision)
         if key in self._recounted_bytes:
             return replace(status, used_bytes=self._recounted_bytes[key])

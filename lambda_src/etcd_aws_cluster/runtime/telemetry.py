@@ -59,7 +59,7 @@ class Telemetry:
         self._values[name] += 1
 
     def publish(self) -> None:
-        """Publish the metrics that are enabled, only log the values of the others, and reset all values."""
+        """Publish the enabled metrics, and reset all values. The values of disabled metrics appear only in the log."""
         for metric, value in self._values.items():
             if metric in self._published:
                 publish(metric, value)

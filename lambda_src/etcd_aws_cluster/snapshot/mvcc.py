@@ -101,7 +101,10 @@ class Database:
         return {message: alarm for message, alarm in alarms.items() if is_corruption(alarm)}
 
     def read_all(self) -> Size:
-        """Count the entries and keys. This reads every page in use, so any corrupt page raises an error."""
+        """Count the entries and keys. This reads every page in use, so any corrupt page raises an error.
+
+        The number of keys is None if there are too many to count in memory.
+        """
         for bucket in set(self._reader.buckets) - {_KEYS}:
             deque(self._reader.pairs(bucket), maxlen=0)  # reads the bucket and keeps nothing
 
@@ -150,8 +153,8 @@ class Database:
         """Write a new snapshot of the data at the revision ``until``, from this snapshot and the events after it.
 
         The new snapshot has no history. It omits leases without keys: such a lease may have expired, and if it came
-        back, its owner could believe that it still holds a lock. It keeps only CORRUPT alarms, and only if it adds no
-        events, because etcd accepts writes only after such an alarm is disarmed.
+        back, its owner could believe that it still holds a lock. Of etcd's alarms, only those that report corruption
+        can be kept.
 
         Args:
             file: An empty file that is also readable, because the result is read back and verified.
@@ -186,6 +189,7 @@ class Database:
         # Mark the new snapshot as compacted up to ``until``, since it has no history.
         compaction = dict.fromkeys(_COMPACTION_KEYS, _ENTRY_ID.pack(until, b"_", 0))
         buckets: dict[bytes, Iterable[Pair]] = {name: self._reader.pairs(name) for name in self._reader.buckets}
+        # A corruption alarm blocks writes, so later writes show that the alarm was disarmed.
         has_later_writes = until > self.revision
         kept_alarms = {} if has_later_writes else self.corruption_alarms()
         buckets[_ALARMS] = [(message, b"") for message in kept_alarms]
@@ -344,7 +348,7 @@ def _key_of(message: bytes) -> bytes:
     except ProtobufError as error:
         raise DamagedError(_INVALID_NUMBER) from error
     if start + length > len(message):
-        raise DamagedError("a key is longer than its entry")
+        raise DamagedError("a stored key-value entry ends in the middle of its key")
     return message[start : start + length]
 
 

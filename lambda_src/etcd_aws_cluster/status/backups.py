@@ -25,8 +25,9 @@ def oldest_and_newest(
 ) -> tuple[Snapshot | None, Snapshot | None]:
     """Return the cluster's oldest and newest snapshot. In a bucket that may be shared, the oldest is unknown.
 
-    This function may not read the metadata that shows which cluster a snapshot belongs to. So only two snapshots can
-    count as the newest: the one that the backup function reported last, and the one that the record names to restore.
+    The status function has no permission to read the metadata that shows which cluster a snapshot belongs to. So it
+    chooses the newer of two snapshots that are known to be this cluster's: the one that the backup function reported
+    last, and the one that the record names to restore.
     """
     reported = store.last_backup()  # read before the listing, so that the listing includes this snapshot
     # The listing has the newest first. REPLACED is the key of the data that a restore has replaced.
@@ -89,7 +90,7 @@ def report_changes(changes: ChangeBucket, record: ClusterRecord | None) -> Conti
     In the report, ``proven_until`` is how far the changes are verified, and ``doubts`` are the failed verifications.
     """
     try:
-        # A segment is one file of stored changes. The listing always has the newest, and infinity excludes the rest.
+        # A segment is one file of stored changes. Listing from the time ``math.inf`` returns only the newest one.
         segments = changes.segments(f"{record.cluster_id or 0:x}", math.inf) if record else ()
         verification = changes.read_state(VERIFICATION)
     except AwsError as error:

@@ -76,7 +76,7 @@ _DETECTABLE_ALARMS = sorted(
 """The position, name and metric of each alarm that a single observation can detect."""
 _FAIL_FAST = Config(connect_timeout=1, read_timeout=3, retries={"total_max_attempts": 1})
 """For optional calls. The status must be quick even if the VPC has no route to a service such as CloudWatch."""
-_RESUMPTION_SHOWN = timedelta(days=1)
+_RESTORE_OR_START_SHOWN_FOR = timedelta(days=1)
 """How long the status mentions a restore or a start."""
 _T = TypeVar("_T")
 _UNRESPONSIVE = MemberStatus(endpoint="")
@@ -120,13 +120,14 @@ def handle(_event: object, _context: LambdaContext) -> Status:
         "alarms_error": alarms_error,
         "last_run_at": _time(last_run),
         "log_group": settings.controller_log,
-        "group": _read(cluster.group.interventions),
+        "group": _read(cluster.group.interventions),  # such as suspended processes and protected instances
         # Why the group must not be scaled to 0 now; empty if that is safe.
         "size_zero": problem_of_size_zero(settings, cluster.group) or obstacle_to_final_snapshot(view) or "",
         "backup": backup,
         "changes": report_changes(changes, view.stored.record) if changes else None,
         "stack_version": VERSION,
         "endpoint": settings.endpoint,
+        # The controller measures these metrics, so they are outdated if it is not running.
         "metrics": _read_metrics(cluster.store) if is_controller_running else {},
         "size": int(settings.size) if settings.size else None,
         "client_scheme": settings.policy.client_scheme,
@@ -189,20 +190,23 @@ def has_authentication(etcd: EtcdClient, view: View) -> bool | None:
 
 def read_password_clients(ssm: SSMClient, settings: FunctionSettings) -> Sequence[str] | None:
     """Return the declared clients that may log in with a password, or None if they are unknown."""
-    if not settings.own_user_secret:  # the operator manages all users
+    stack_manages_users = bool(settings.own_user_secret)
+    if not stack_manages_users:
         return None
     return _read(lambda: password_clients(read_clients(ssm, settings.cluster_name, settings.clients)))
 
 
-def _recent_resumption(view: View) -> float | None:
+def _recent_restore_or_start(view: View) -> float | None:
     """Return when a restore or a start created the running cluster, or None if none did so recently."""
     record = view.stored.record
     if record is None or record.state is not RecordState.EXISTING:
         return None
-    if not record.restored_at:  # this group has never formed a cluster from a snapshot
+    # ``restored_at`` is 0 until the group's first stop or restore request. It dates a request or a snapshot, whereas
+    # ``created_at`` is when the running cluster began to form.
+    if not record.restored_at:
         return None
 
-    is_recent = view.observed_at - record.created_at < _RESUMPTION_SHOWN.total_seconds()
+    is_recent = view.observed_at - record.created_at < _RESTORE_OR_START_SHOWN_FOR.total_seconds()
     return record.created_at if is_recent else None
 
 
@@ -298,7 +302,7 @@ def describe(view: View, settings: FunctionSettings) -> Status:
         "plan": _describe_plan(decision),
         "paused": _report_pause(view),
         "recovered_at": _time(_recent_recovery(view)),
-        "resumed_at": _time(_recent_resumption(view)),
+        "resumed_at": _time(_recent_restore_or_start(view)),
         "accepts_writes": accepts_writes(view),
         "restore": report_restore(view),
         "final_snapshot": report_final_snapshot(view),
@@ -359,8 +363,8 @@ def problem_of_size_zero(settings: FunctionSettings, group: AutoScalingInstanceG
     # ``retains`` is whether AWS keeps an instance whose data was not saved. None means that this is unknown.
     if settings.group_is_attached and _read(group.retains) is False:
         return (
-            "the group has no retain policy, so AWS would terminate the instances even if the final snapshot "
-            "failed (docs/attach.md#size-0)"
+            "the Auto Scaling group has no policy to retain instances, so AWS would terminate the instances even if "
+            "the final snapshot failed (docs/attach.md#size-0)"
         )
     return None
 
@@ -411,6 +415,7 @@ def _members(view: View) -> Sequence[MemberRow] | None:
         leader_id = None
 
     errors = {urlsplit(status.endpoint).hostname: status.error for status in view.statuses if status.error}
+    # A running etcd may report only its version. ``statuses`` has the members of this cluster that reported more.
     running_hosts = {urlsplit(status.endpoint).hostname for status in view.statuses if status.is_running}
     statuses = {status.member_id: status for status in view.answering() if status.cluster_id == record.cluster_id}
     newest_index = max((status.raft_index for status in statuses.values()), default=0)

@@ -21,7 +21,9 @@ def accepts_writes(view: View) -> bool:
         return False
 
     membership = recorded_membership(view)
-    return membership is not None and not membership.alarms()
+    if membership is None:  # there is no quorum, or its members disagree about the member list
+        return False
+    return not membership.alarms()
 
 
 def report_restore(view: View) -> RestoreReport | None:
@@ -56,6 +58,7 @@ def report_final_snapshot(view: View) -> FinalSnapshotReport | None:
         return None
 
     snapshot = view.stored.final_snapshot
+    # If the cluster was lost or its members had different data, the stop may have used another S3 key.
     if snapshot is None or snapshot.key != FINAL:
         return None
 
@@ -68,10 +71,10 @@ def report_final_snapshot(view: View) -> FinalSnapshotReport | None:
 
 def obstacle_to_final_snapshot(view: View) -> str | None:
     """Return why stopping the cluster now would not preserve its data, or None if nothing stands in the way."""
-    # A command either requests the restore from the controller, or names a snapshot and scales the group to 0 itself.
-    is_requested_from_controller = pending_request(view)
-    is_about_to_scale_to_zero = requested_restore(view) and view.group.desired > 0
-    if is_requested_from_controller or is_about_to_scale_to_zero or running_restore(view):
+    # `etcd-aws restore` sends a request to the controller. Up to release 0.4.0, it scales the group to 0 itself.
+    is_restore_requested = pending_request(view)
+    is_old_style_restore_starting = requested_restore(view) and view.group.desired > 0
+    if is_restore_requested or is_old_style_restore_starting or running_restore(view):
         return "a restore is replacing the data"
     if discards_data(view):
         return None  # an operator has chosen not to keep the data

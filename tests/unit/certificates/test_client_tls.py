@@ -54,7 +54,7 @@ def test_an_operators_certificate_for_clients_is_used(text: str) -> None:
         (given(cert="x"), "cannot read cert, expected PEM"),
         (given(cert=BUNDLE.replace("M", "N")), "cannot read cert"),
         (given(key="-----BEGIN EC PRIVATE KEY-----\nx"), "cannot read key, expected PEM without a password"),
-        (given(key=key_pem(new_key())), "key does not match the first certificate in cert"),
+        (given(key=key_pem(new_key())), "key does not match the first certificate in the field cert"),
         (given(at=NOW - 3600), "cert is valid from .* to .*, but the current time is "),
         (given(at=NOW + 3600), "cert is valid from .* to .*, but the current time is "),
     ],
