@@ -55,7 +55,8 @@ def current_meta(head: bytes) -> Meta | None:
         meta = read_meta(head[offset : offset + META_BYTES])
         if meta is None or (meta.magic, meta.version) != (MAGIC, VERSION):
             continue
-        if meta.page_bytes in _PAGE_SIZES and offset in {0, meta.page_bytes}:
+        is_first_or_second_page = offset in {0, meta.page_bytes}
+        if meta.page_bytes in _PAGE_SIZES and is_first_or_second_page:
             candidates.append(meta)
     return max(candidates, key=lambda meta: meta.transaction, default=None)
 

@@ -53,10 +53,11 @@ def termination_blockers(group: Mapping[str, Any], processes: Collection[str] = 
             )
         if state == "Terminating:Retained":
             yield (
-                f"{instance_id} is retained: aws autoscaling terminate-instance-in-auto-scaling-group --instance-id "
-                f"{instance_id} --no-should-decrement-desired-capacity"
+                f"{instance_id} is retained after an abandoned termination: aws autoscaling "
+                f"terminate-instance-in-auto-scaling-group --instance-id {instance_id} "
+                "--no-should-decrement-desired-capacity"
             )
-        elif instance.get("ProtectedFromScaleIn"):
+        elif instance.get("ProtectedFromScaleIn"):  # the command for a retained instance works despite protection
             yield (
                 f"{instance_id} is protected from scale-in: aws autoscaling set-instance-protection {group_option} "
                 f"--instance-ids {instance_id} --no-protected-from-scale-in"

@@ -16,18 +16,19 @@ SAVE_BY_HAND = "To save a member's data by hand: etcd-aws explain docs/restore.m
 
 def health(status: Status) -> str:
     """Return ``healthy``, ``degraded``, ``unavailable``, ``stopped`` or ``unknown``."""
-    tolerance = status["failure_tolerance"]
+    tolerance = status["failure_tolerance"]  # how many more voters can fail before the quorum is lost
     plan = status["plan"]
-    # A stopped cluster has no voters to count, and the controller has finished shutting it down.
-    if status["voters"] is None and (plan["decision"], plan["reason"]) == ("Settled", "GROUP_SHUTDOWN"):
+    shutdown_is_complete = (plan["decision"], plan["reason"]) == ("Settled", "GROUP_SHUTDOWN")
+    if status["voters"] is None and shutdown_is_complete:
         return "stopped"
     if status["well"]:  # the status function's verdict, which also considers alarms and a running restore
         return "healthy"
-    if tolerance is None:  # it is unknown how many voters may still fail
+    if tolerance is None:  # the voters could not be counted
         members = status["members"]
         all_unhealthy = members is not None and not any(member["healthy"] for member in members)
         return "unavailable" if all_unhealthy else "unknown"
-    return "unavailable" if tolerance < 0 else "degraded"
+    has_lost_quorum = tolerance < 0
+    return "unavailable" if has_lost_quorum else "degraded"
 
 
 def is_restoring(status: Status) -> bool:
@@ -50,8 +51,8 @@ def is_running(member: MemberRow) -> bool:
     """Whether etcd responds on a member's instance, even if it has no quorum or accepts no login."""
     if "running" in member:
         return member["running"]
-    # Stacks up to 0.4.0 lack this key. There, a version shows that etcd has responded. So does an error from the v3
-    # API, because they call that API only after etcd has reported its version.
+    # Stacks up to 0.4.0 do not report "running". They ask etcd for its version first, and call the v3 API only if that
+    # has worked. So either a version or an error from the v3 API shows that etcd has responded.
     return bool(member["version"]) or "/v3/" in member.get("error", "")
 
 
@@ -82,7 +83,7 @@ def _cause(member: MemberRow, error: str) -> str:
     """Shorten a member's error to its cause, without the request that failed."""
     detail = _REQUEST_PREFIX.sub("", error)
     if is_unreadable(member):
-        return f"etcd is running, but cannot be read: {detail}"
+        return f"etcd is running, but its status cannot be read: {detail}"
     for error_name, short_cause in _SHORT_CAUSES.items():
         if error_name in error:
             return short_cause

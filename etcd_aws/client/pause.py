@@ -51,7 +51,9 @@ def pause(session: boto3.session.Session, cluster: str, duration: str, reason: s
         f"To end the pause earlier: etcd-aws resume {cluster}",
     ]
     if waiting:
-        lines.append(f"Instances that are not in service, and may have to wait: {', '.join(waiting)}")
+        lines.append(
+            f"These instances are not in service, and may have to wait for the pause to end: {', '.join(waiting)}"
+        )
     if previous_pause:
         lines.append(f"The cluster was already {previous_pause}")
     return "\n".join(lines)

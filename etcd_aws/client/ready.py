@@ -23,7 +23,7 @@ class Readiness:
     """Watches one cluster until it has its size and accepts writes.
 
     Args:
-        check: Is called with each status, and raises an error if the command can no longer succeed.
+        abort_if_failed: Is called with each status, and raises an error if the command can no longer succeed.
     """
 
     def __init__(
@@ -31,12 +31,12 @@ class Readiness:
         progress: Progress,
         read_group: Callable[[], Mapping[str, Any]],
         read_status: Callable[[], Status],
-        check: Callable[[Status], None] = lambda _: None,
+        abort_if_failed: Callable[[Status], None] = lambda _: None,
     ) -> None:
         self._progress = progress
         self._read_group = read_group
         self._read_status = read_status
-        self._abort_if_failed = check
+        self._abort_if_failed = abort_if_failed
         self._first_seen: dict[str, float] = {}  # for each condition with a time limit, when it was first observed
 
     def wait_for_instances(self, size: int) -> None:
@@ -60,26 +60,28 @@ class Readiness:
         Raises:
             CommandError: The cluster cannot accept writes without the operator's help, or it took too long.
         """
-        latest: list[Status] = []
+        last_status: Status
 
         def describe_members() -> str:
             """Read the status, and return a progress text such as "2 of 3". Raise an error if waiting is pointless."""
+            nonlocal last_status
             self._require_size(size)
             status = self._read_status()
-            latest[:] = [status]  # the enclosing function returns it
+            last_status = status
             self._abort_if_failed(status)
             require_writable(status)
             self.require_quorum(status)
 
-            healthy_voters = status["healthy_voters"] or 0
-            voters = status["voters"] or size
-            members = f"{healthy_voters:.0f} of {voters:.0f}"
-            all_are_healthy = members == f"{size} of {size}"
+            # The counts are None if the voters could not be counted, as when no cluster has formed yet.
+            healthy_voters = round(status["healthy_voters"] or 0)
+            voters = round(status["voters"] or size)
+            text = f"{healthy_voters} of {voters}"
+            all_are_healthy = healthy_voters == voters == size
             step = self._remaining_step(status) if all_are_healthy else None
-            return f"{members}, {step}" if step else members
+            return f"{text}, {step}" if step else text  # the wait continues while the text names a step
 
         self._progress.wait("Healthy members", describe_members, until=f"{size} of {size}")
-        return latest[0]
+        return last_status
 
     def _require_size(self, size: int) -> Mapping[str, Any]:
         """Return the group, or raise an error if its desired capacity has changed."""
@@ -104,8 +106,8 @@ class Readiness:
         The wait for users and DNS also ends if their setup needs the operator, or has taken too long.
         """
         if is_restoring(status):
-            return "a restore is replacing them"
-        if not status.get("accepts_writes", True):
+            return "a restore is replacing the members"
+        if not status.get("accepts_writes", True):  # old stacks do not report this
             return "resuming writes"
 
         setup = status.get("setup")
@@ -124,8 +126,8 @@ class Readiness:
 def require_writable(status: Status) -> None:
     """Raise an error if an alarm of etcd blocks all writes.
 
-    Alarms are ignored while all instances are launching: they then come from the restored snapshot, and the controller
-    disarms them.
+    Alarms are ignored while all instances are still launching. Such a new cluster has inherited its alarms from the
+    snapshot that it was restored from, and the controller will disarm them.
     """
     name = status["cluster"]
     for alarm in status.get("etcd_alarms", ()):
@@ -140,17 +142,18 @@ def _is_launching(status: Status) -> bool:
 
 
 def setup_gaps(status: Status) -> list[str]:
-    """Return what is not set up yet: authentication, clients or DNS. Stacks up to 0.4.0 report only authentication."""
-    if "setup" not in status:  # an old stack
+    """Return a message for each part of the cluster that is not set up yet: authentication, users or DNS."""
+    if "setup" not in status:  # stacks up to 0.4.0 report only authentication, which is checked below
         gaps = []
     elif status["setup"] is None:
         gaps = ["the controller has not set up the users and DNS yet"]
     else:
         gaps = [*status["setup"]["problems"], *status["setup"]["pending"]]
 
-    if not gaps and lacks_authentication(status):
-        return ["authentication is not enabled yet"]
-    return gaps
+    if gaps:
+        return gaps
+    # Even if the controller reports nothing left to do, etcd itself has to confirm that authentication is enabled.
+    return ["authentication is not enabled yet"] if lacks_authentication(status) else []
 
 
 def lacks_authentication(status: Status) -> bool:

@@ -43,8 +43,9 @@ def read_record(ssm: Any, cluster: str) -> RecordSummary | None:  # noqa: ANN401
                 f"the parameter {name} is damaged. Repair it first: etcd-aws repair-record {cluster}"
             ) from error
 
-        # A version that is not based on its predecessor has lost a race with another writer, so it is skipped
-        # (docs/contributing/decisions/0022).
+        # previous_version is the version that the writer had read. If that is not the version just before this one, the
+        # writer has lost a race, so its record is skipped (docs/contributing/decisions/0022). A record that was written
+        # by hand has no previous_version, and is never stale.
         is_stale = record.previous_version not in {None, stored.version - 1}
         if not is_stale or stored.version == 1:  # the first version has no predecessor to fall back to
             return record

@@ -44,12 +44,12 @@ from .progress_bar import progress_bar
 from .unpack import LocalSnapshot, as_snapshot, checksum_of, is_snapshot, refuse_early, require_space, temporary_file
 from .write_fence import UnreadableDatabaseError, remove_write_fence
 
-_STAGED = ASSEMBLED
+_TEMPORARY_KEY = ASSEMBLED
 """The key that holds an import until it is accepted.
 
 A rejected import cannot be deleted from the bucket, so it needs a key that no release lists as a snapshot.
 """
-_OWNED_KINDS = frozenset({HOURLY, DAILY, MANUAL, FINAL})
+_REGULAR_BACKUP_KINDS = frozenset({HOURLY, DAILY, MANUAL, FINAL})
 _MAX_COMPARED_VERSIONS = 10
 """How many versions of each kind are read to find out whether several clusters share a bucket."""
 _SNAPSHOT_CONTENTS = (
@@ -119,16 +119,17 @@ class Transfers:
             with _bucket_errors(self._cluster):
                 snapshot = self._earlier_copy(bucket, source.identity) or self._stage(bucket, source)
 
+        is_temporary_copy = snapshot.key == _TEMPORARY_KEY
         return RestorePoint(
             snapshot,
             source.point.time,
             revision=source.point.revision,
             notes=[*source.point.notes, _SNAPSHOT_CONTENTS],
-            suspects=source.point.suspects,
+            suspects=source.point.suspects,  # the source's backups that have failed verification
             origin=f"an import of {source.name!r}",
-            has_quorum=self._backups.has_quorum(),
+            has_quorum=self._backups.has_quorum(),  # describes the cluster to be replaced, not the source
             complete_until=source.point.complete_until,
-            staged_from=source.name if snapshot.key == _STAGED else None,
+            staged_from=source.name if is_temporary_copy else None,
         )
 
     def keep(self, staged: Snapshot) -> Snapshot:
@@ -143,10 +144,12 @@ class Transfers:
                 source["VersionId"] = staged.version
                 head = self._s3.head_object(**source)
 
+            # The copy must fail if another command overwrites the temporary key in the meantime.
             extra = _copy_arguments(head["Metadata"]) | {"CopySourceIfMatch": head["ETag"]}
             with progress_bar("Storing", staged.bytes) as advance:
                 self._s3.copy(source, bucket, IMPORTED, ExtraArgs=extra, Callback=advance)
-            return self._just_stored(bucket, IMPORTED, head["Metadata"][UPLOAD])
+            source_identity = head["Metadata"][UPLOAD]
+            return self._just_stored(bucket, IMPORTED, source_identity)
 
     def _stage(self, bucket: str, source: _Source) -> Snapshot:
         """Copy an import's source to a temporary key in the cluster's bucket, where it can be verified."""
@@ -156,12 +159,12 @@ class Transfers:
         if source.point.revision:
             metadata["revision"] = f"{source.point.revision}"
         with progress_bar("Copying", source.size) as advance:
-            source.send(bucket, _STAGED, metadata=metadata, Callback=advance)
-        return self._just_stored(bucket, _STAGED, source.identity)
+            source.send(bucket, _TEMPORARY_KEY, metadata=metadata, Callback=advance)
+        return self._just_stored(bucket, _TEMPORARY_KEY, source.identity)
 
     def _earlier_copy(self, bucket: str, identity: str) -> Snapshot | None:
         """Return the copy that an earlier import has made of the same source, if any."""
-        for key in (IMPORTED, _STAGED):
+        for key in (IMPORTED, _TEMPORARY_KEY):
             try:
                 if snapshot := self._newest_copy(bucket, key, identity):
                     return snapshot
@@ -184,7 +187,10 @@ class Transfers:
         return snapshot
 
     def _newest_copy(self, bucket: str, key: str, identity: str) -> Snapshot | None:
-        """Return the newest version of a key if it is a copy of the source with this identity, and otherwise None."""
+        """Return the newest version of a key if it is a copy of a certain import source, and otherwise None.
+
+        ``identity`` is a hash that identifies the source. Each copy stores that hash in its metadata, under ``UPLOAD``.
+        """
         head = self._s3.head_object(Bucket=bucket, Key=key)
         return _snapshot(key, head) if head["Metadata"].get(UPLOAD) == identity else None
 
@@ -195,7 +201,7 @@ class Transfers:
         with _local_errors(path):
             stat = path.stat()
             if path.is_dir():
-                raise CommandError(f"{path}: Is a directory. Name a snapshot, or member/snap/db in a data directory")
+                raise CommandError(f"{path}: Is a directory. Import a snapshot file, or a member's file member/snap/db")
             if not path.is_file():
                 raise CommandError(f"{path} is a pipe or a device. Save its content in a file first")
             file = open_files.enter_context(path.open("rb"))
@@ -224,18 +230,19 @@ class Transfers:
         """
         bucket, _, key = url[len("s3://") :].partition("/")
         with _source_errors(url):
-            needs_choice = selection or not key
-            chosen = self._choose(bucket, key, selection) if needs_choice else {"Key": key}
+            wants_newest_version_of_key = key and not selection
+            chosen = {"Key": key} if wants_newest_version_of_key else self._choose(bucket, key, selection)
             response = self._s3.head_object(Bucket=bucket, **chosen)
             snapshot = _snapshot(chosen["Key"], response)
             first_bytes = self._first_bytes(bucket, snapshot)
 
         metadata = response["Metadata"]
         stored_revision = metadata.get("revision", "")
-        revision = int(stored_revision) if stored_revision.isdecimal() else 0
+        revision = int(stored_revision) if stored_revision.isdecimal() else 0  # 0 means unknown
         point = RestorePoint(snapshot, snapshot.time, revision=revision)
         address = f"s3://{bucket}/{snapshot.key}"
-        name = f"{address} of {metadata[OWNER]}" if OWNER in metadata else address  # OWNER names a cluster
+        source_cluster = metadata.get(OWNER)
+        name = address if source_cluster is None else f"{address} of {source_cluster}"
         if is_snapshot(first_bytes, snapshot.bytes):  # it needs no conversion, so S3 can copy it directly
             return self._copy_of(name, bucket, snapshot, point)
 
@@ -267,7 +274,7 @@ class Transfers:
         if key:
             versions = [version for version in versions if version["Key"] == key]
         else:  # leave out temporary copies, such as imports that nobody has accepted
-            versions = [version for version in versions if version["Key"] != _STAGED]
+            versions = [version for version in versions if version["Key"] != _TEMPORARY_KEY]
         versions.sort(key=lambda version: version["LastModified"], reverse=True)
         snapshots = [
             Snapshot(
@@ -276,9 +283,14 @@ class Transfers:
             for version in versions
         ]
 
-        # An earlier import is chosen only if the operator names it, in the URL or in the selection.
-        chosen, _ = choose(snapshots, selection, is_own=lambda snapshot: bool(key) or snapshot["key"] != IMPORTED)
-        if "key" not in selection:  # the operator has not named the snapshot
+        def may_be_chosen_by_time(snapshot: payloads.Snapshot) -> bool:
+            """Whether a time can select a snapshot. An earlier import has to be named, in the URL or the selection."""
+            is_named_in_url = bool(key)
+            return is_named_in_url or snapshot["key"] != IMPORTED
+
+        chosen, _ = choose(snapshots, selection, is_own=may_be_chosen_by_time)
+        is_selected_by_name = "key" in selection  # the operator gave KIND@TIME, not only a time
+        if not is_selected_by_name:
             chosen_and_older = snapshots[snapshots.index(chosen) :]
             self._refuse_several_owners(bucket, chosen_and_older)
         return {"Key": chosen["key"], "VersionId": chosen["version"]}
@@ -293,10 +305,10 @@ class Transfers:
         newest_by_owner: dict[str, payloads.Snapshot] = {}
         versions_seen = Counter[str]()
         for snapshot in snapshots:
-            kind = snapshot["key"]
+            kind = snapshot["key"]  # such as hourly.db. All snapshots of one kind are versions of one S3 object
             versions_seen[kind] += 1
-            # Each owner costs a request to S3, so read only the newest few versions of each kind.
-            if kind not in _OWNED_KINDS or versions_seen[kind] > _MAX_COMPARED_VERSIONS:
+            # Reading a snapshot's owner takes a request to S3, so check only the newest few versions of each kind.
+            if kind not in _REGULAR_BACKUP_KINDS or versions_seen[kind] > _MAX_COMPARED_VERSIONS:
                 continue
             with suppress(ClientError):  # an unreadable older snapshot must not stop the restore
                 head = self._s3.head_object(Bucket=bucket, Key=kind, VersionId=snapshot["version"])
@@ -317,6 +329,7 @@ class Transfers:
         def send(*bucket_and_key: str, metadata: Mapping[str, str], **options: Any) -> None:
             self._s3.copy(source, *bucket_and_key, ExtraArgs=_copy_arguments(metadata), **options)
 
+        # By this hash, a later import of the same object version recognizes the copy, and reuses it.
         identity = hashlib.sha256(f"{bucket} {snapshot}".encode()).hexdigest()
         return _Source(name, identity, snapshot.bytes, point, send)
 

@@ -46,18 +46,25 @@ class UnfencedSnapshot:
         self._read_status = status_reader(session, cluster)
         self._consent = consent
         self._say = say
-        self.accepted_loss = AcceptedLoss.LATER_WRITES  # the smallest loss; it grows as the operator accepts more
+        # Every restore loses the writes after its restore point. A larger loss needs the operator's separate consent.
+        self.accepted_loss = AcceptedLoss.LATER_WRITES
 
     def take(self, group: Mapping[str, Any], kind: Literal["manual", "replaced"] = "replaced") -> ReplacedData | None:
         """Take a final snapshot. If that fails and the operator agrees to continue without it, return None.
+
+        The operator's agreement is recorded in ``accepted_loss``.
+
+        Args:
+            kind: How the snapshot is stored. A later restore of the latest data may select a ``manual`` snapshot, but
+                uses a ``replaced`` snapshot only if the operator asks for it.
 
         Raises:
             CommandError: The operator did not agree. Nothing was changed.
         """
         try:
-            replaced = self._backups.take_final(kind)
+            final = self._backups.take_final(kind)
         except CommandError as error:
-            self._say(f"There is no final snapshot of the cluster's data: {str(error)[:_MAX_ERROR_CHARS]}")
+            self._say(f"The final snapshot of the cluster's data failed: {str(error)[:_MAX_ERROR_CHARS]}")
             members = self._members()
             # Members count too, because a new member receives the data before its instance is in service.
             instances_with_data = _in_group(group, [*_instances_that_served(group), *members])
@@ -66,30 +73,30 @@ class UnfencedSnapshot:
             self.accepted_loss = AcceptedLoss.UNSAVED_DATA
             return None
 
-        self._say(f"Took a final snapshot of the cluster's data: {replaced.snapshot.name}")
-        if replaced.members_differ:
+        self._say(f"Took a final snapshot of the cluster's data: {final.snapshot.name}")
+        if final.members_differ:
             self._say("The members have different data. This snapshot is from only one member, and may be corrupt.")
-        return replaced
+        return final
 
-    def accept_unread_members(self, group: Mapping[str, Any], replaced: ReplacedData) -> None:
-        """Have the operator agree to lose the data of the voters that did not respond when the snapshot was taken.
+    def accept_unread_members(self, group: Mapping[str, Any], final: ReplacedData) -> None:
+        """Have the operator agree to lose the data of the voters that did not respond during the final snapshot.
 
-        They may have newer data than the member that has sent the snapshot.
+        Those voters may have newer data than the snapshot. The operator's agreement is recorded in ``accepted_loss``.
 
         Raises:
             CommandError: The operator did not agree. Nothing was changed.
         """
-        unsaved = self.report_unsaved(group, replaced.unresponsive)
+        unsaved = self.report_unsaved(group, final.unresponsive)
         if unsaved.running or unsaved.others:
             self._consent.accept("lose the data of these instances", _remedy(unsaved))
             self.accepted_loss = AcceptedLoss.UNREAD_MEMBERS
 
-    def report_unsaved(self, group: Mapping[str, Any], unread: Collection[str]) -> Unsaved:
-        """Warn that the ``unread`` instances may hold unsaved writes, and return them.
+    def report_unsaved(self, group: Mapping[str, Any], unresponsive: Collection[str]) -> Unsaved:
+        """Warn that the ``unresponsive`` instances may hold writes that no backup has, and return these instances.
 
         Instances that are terminated or have left the group are omitted.
         """
-        instances = _in_group(group, unread)
+        instances = _in_group(group, unresponsive)
         members = self._members() if instances else {}
         return self._report(instances, members)
 

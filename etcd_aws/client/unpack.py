@@ -31,7 +31,7 @@ _ZIP_METHODS = {zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED}
 """Python unpacks the other methods without a limit on memory."""
 _DIGEST_BYTES = 32
 _CHUNK_BYTES = 1024**2
-_EXPECTED = "Expected an etcd snapshot or a copy of member/snap/db, as it is or in a zip or gzip file"
+_EXPECTED = "Expected an etcd snapshot or a copy of member/snap/db, either uncompressed or in a zip or gzip file"
 _NO_CHECKSUM = (
     "This is a copy of a member's database. It has no checksum, so corruption can go unnoticed. It may lack the last "
     "writes, and also older writes if etcd accepted writes while the file was copied."
@@ -167,12 +167,12 @@ def _database_in(name: str, archive: zipfile.ZipFile) -> zipfile.ZipInfo:
     if not entries:
         raise CommandError(f"{name} is a zip archive without files")
     if len(entries) > _MAX_ZIP_ENTRIES:
-        raise CommandError(f"{name} is a zip archive with {len(entries):,} files. Unpack the snapshot first")
+        raise CommandError(f"{name} is a zip archive with {len(entries):,} files, too many to search. Unpack it first")
     if any(entry.flag_bits & _ZIP_IS_ENCRYPTED or entry.compress_type not in _ZIP_METHODS for entry in entries):
         raise CommandError(f"{name} is a zip archive with a password or with unusual compression. Unpack it first")
     if any(entry.header_offset < 0 for entry in entries):  # zipfile would raise a misleading OSError
         raise zipfile.BadZipFile("an entry has a negative offset")
-    if len(entries) == 1:
+    if len(entries) == 1:  # if this file is not a database, a later error says what it seems to be
         return entries[0]
 
     databases = []
@@ -205,8 +205,9 @@ def _write_snapshot(name: str, content: IO[bytes], output: IO[bytes]) -> LocalSn
     _require_within_size_limit(name, meta.database_bytes)
     require_space(meta.database_bytes + _DIGEST_BYTES)
 
-    # A database begins with two meta pages, and in a live file either can be the current one. Write the current one to
-    # both, as etcd does in a snapshot, because our verification reads only the first.
+    # A database begins with two meta pages, and the one with the higher transaction number is current. In a live file
+    # that can be either page, but our verification reads only the first. So do as etcd does in a snapshot: write the
+    # current meta page first, and then a copy of it with a lower transaction number.
     older_meta = meta._replace(transaction=max(0, meta.transaction - 1))
     meta_pages = meta.as_page(0) + older_meta.as_page(1)
     output.write(meta_pages)

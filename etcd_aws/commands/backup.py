@@ -41,7 +41,7 @@ def backup(session: Session, options: Namespace) -> None:
         return
 
     snapshot = _export(session, options) if options.out else _take(backups)
-    row = ListedSnapshot(**snapshot.as_payload(), origin=None)
+    row = ListedSnapshot(**snapshot.as_payload(), origin=None)  # None: the table does not say where the data came from
     say(json.dumps([snapshot.as_payload()]) if options.output == "json" else as_table([row]))
 
 
@@ -50,7 +50,8 @@ def _take(backups: BackupClient) -> Snapshot:
     snapshot = backups.take()
     if snapshot.key == REPLACED:  # the backup function uses this key instead of manual.db if the members' data differs
         say(
-            "The members have different data, so this snapshot may be corrupt. It is restored only if you name it.\n"
+            "The members have different data, so this snapshot may be corrupt. "
+            "A restore uses it only if you select it by its name or its exact time.\n"
             "For the remedy: etcd-aws explain Corrupt",
             file=sys.stderr,
         )
@@ -89,7 +90,8 @@ def _snapshot_at(backups: BackupClient, when: str) -> Snapshot:
     if point.origin:  # an import or another cluster
         lines.append(f"It comes from {point.origin}, NOT this cluster.")
     if point.suspects:
-        lines.append(f"These failed verification: {', '.join(point.suspects)}")
+        lines.append(f"These backups failed verification: {', '.join(point.suspects)}")
     say("\n".join(lines), file=sys.stderr)
 
-    return backups.assembled(point)._replace(time=point.time)
+    snapshot = backups.assembled(point)  # includes the point's changes from continuous backup, if it has any
+    return snapshot._replace(time=point.time)

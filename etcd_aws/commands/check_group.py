@@ -20,7 +20,7 @@ from ..subcommand import OUTPUT, command, option
         "--members-security-group-id",
         default="",
         metavar="ID",
-        help="the value for etcd:members_security_group_id (default: the security group that all instances share)",
+        help="the instances' security group, for etcd:members_security_group_id (default: the one they all share)",
     ),
     OUTPUT,
     examples=["legacy-etcd"],

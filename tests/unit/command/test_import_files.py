@@ -192,7 +192,7 @@ def test_a_changed_snapshot_file_is_not_uploaded(stack, tmp_path):
 def test_a_source_that_is_not_a_file_is_refused(stack, tmp_path):
     os.mkfifo(tmp_path / "pipe")
     assert stack.refuses("is a pipe or a device", source=str(tmp_path / "pipe"))
-    assert stack.refuses("Name a snapshot, or member/snap/db", source=str(tmp_path))
+    assert stack.refuses("Import a snapshot file, or a member's file member/snap/db", source=str(tmp_path))
     assert stack.refuses("No such file", source=str(tmp_path / "missing.db"))
     assert stack.refuses("s3://elsewhere/missing.db cannot be read", source="s3://elsewhere/missing.db")
 

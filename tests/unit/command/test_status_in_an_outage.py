@@ -43,7 +43,7 @@ def test_a_member_that_accepts_no_login_is_reported_as_running(capsys):
     assert [member["instance"] for member in report["members"] if member["running"]] == ["i-0001"]
 
     output = printed(capsys, report)
-    assert f"i-0001 is unhealthy: etcd is running, but cannot be read: {NO_LOGIN}" in output
+    assert f"i-0001 is unhealthy: etcd is running, but its status cannot be read: {NO_LOGIN}" in output
     assert "restore.md#save-a-members-data-by-hand" in output
 
 
@@ -54,7 +54,7 @@ def test_the_same_member_is_recognized_in_the_status_of_an_earlier_stack(capsys)
             member["error"] = "POST https://10.0.0.4:2379/v3/auth/authenticate: TimeoutError: timed out"
 
     output = printed(capsys, report)
-    assert "i-0001 is unhealthy: etcd is running, but cannot be read" in output
+    assert "i-0001 is unhealthy: etcd is running, but its status cannot be read" in output
     assert output.count("is running, but") == 1
 
 
