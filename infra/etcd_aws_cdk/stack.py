@@ -71,7 +71,7 @@ class EtcdCluster(Construct):
             settings = read_arguments(self, {"cluster_name": construct_id, **arguments}, vpc)
         elif arguments:
             raise SettingsError(
-                f"the argument settings cannot be combined with these arguments: {', '.join(arguments)}"
+                f"settings: this argument cannot be combined with individual settings. Remove {', '.join(arguments)}"
             )
         elif vpc:
             # A non-empty vpc_id means "use an existing VPC". The real id may be unknown yet, so the construct's path
@@ -90,22 +90,22 @@ class EtcdCluster(Construct):
         network = Network(self, "Network", settings=settings, vpc=vpc, subnets=subnets)
         self.vpc = network.vpc
 
-        groups_type = AttachedSecurityGroups if settings.attach else SecurityGroups
-        groups = groups_type(self, "Access", settings=settings, network=network)
-        self.members_security_group = groups.members
-        self.client_security_group = groups.clients
-        self.metrics_security_group = groups.metrics
+        security_groups_type = AttachedSecurityGroups if settings.attach else SecurityGroups
+        security_groups = security_groups_type(self, "Access", settings=settings, network=network)
+        self.members_security_group = security_groups.members
+        self.client_security_group = security_groups.clients
+        self.metrics_security_group = security_groups.metrics
         self._connections = ec2.Connections(
-            security_groups=[groups.members], default_port=ec2.Port.tcp(settings.etcd_client_port)
+            security_groups=[security_groups.members], default_port=ec2.Port.tcp(settings.etcd_client_port)
         )
 
-        functions = Functions(settings, network.vpc, network.subnets, groups.controller)
-        parts = make_parts(self, functions, network, groups, has_own_stack=has_own_stack)
-        if parts.members:
+        functions = Functions(settings, network.vpc, network.subnets, security_groups.controller)
+        parts = make_parts(self, functions, network, security_groups, has_own_stack=has_own_stack)
+        if parts.members:  # the stack creates the Auto Scaling group
             function_roles = [function.role for function in functions.etcd_clients if function.role]
             allow_keys(arguments, function_roles, parts.members.role)  # KMS keys that were passed as constructs
             self.auto_scaling_group: autoscaling.IAutoScalingGroup = parts.members.group
-        else:  # the group exists already (attach)
+        else:  # with attach, the Auto Scaling group exists already
             self.auto_scaling_group = autoscaling.AutoScalingGroup.from_auto_scaling_group_name(
                 self, "Group", settings.cluster_name
             )
@@ -114,8 +114,8 @@ class EtcdCluster(Construct):
         self.alarms = parts.monitoring.alarms
 
         # These two calls set the order in which CloudFormation creates and deletes the parts.
-        check_account_first(parts, network, groups)
-        order_parts(parts, network, groups)
+        check_account_first(parts, network, security_groups)
+        order_parts(parts, network, security_groups)
         _add_tags_and_protection(self, settings)
 
         backup_function = parts.backups.function if parts.backups else None

@@ -184,7 +184,7 @@ def test_settings_for_instances_are_refused(key: str, value: object) -> None:
 
 def test_the_stack_creates_no_endpoints_for_an_existing_group() -> None:
     refused = refusal(**GIVEN, egress="endpoints", create_vpc_endpoints="ssm")
-    assert any("expected nothing, because with etcd:attach you create them yourself" in line for line in refused)
+    assert any("expected nothing, because with etcd:attach you create the endpoints" in line for line in refused)
 
 
 @pytest.mark.parametrize("name", ["a/b", "my group", "gr\u00fcn", "-etcd", ".etcd", "x" * 101])

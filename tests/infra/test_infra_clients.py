@@ -112,7 +112,7 @@ def test_the_error_for_an_invalid_client_names_the_field(typed, message):
         ([SHOP, SHOP | {"role": "other", "admin": True}], {}, "declared twice with different values"),
         ([SHOP | {"role": f"r{n}"} for n in range(MAX_CLIENTS + 1)], {}, "more than 35 clients"),
         ([SHOP], {"etcd_client_scheme": "http"}, "expected password"),
-        ([], {"etcd_version": "3.5"}, "a newer release with etcd:auth=true, because etcd 3.5.33 lets users exceed"),
+        ([], {"etcd_version": "3.5"}, "a newer release, because etcd:auth is true and etcd 3.5.33 lets users exceed"),
         ([], {"etcd_version": "3.7.0", "etcd_sha256": "0" * 64}, "fixed in 3.5.36, 3.6.14, 3.7.1"),
     ],
 )

@@ -30,13 +30,15 @@ def test_keys_of_other_tools_are_ignored() -> None:
 
 @pytest.mark.parametrize(("key", "meant"), [("size", "size"), ("cluster-name", "cluster_name"), ("vpcid", "vpc_id")])
 def test_a_key_without_its_prefix_is_refused_with_the_correct_key(key: str, meant: str) -> None:
-    with pytest.raises(SettingsError, match=f"^{key}: got '5', expected the key etcd:{meant}[.] "):
+    with pytest.raises(SettingsError, match=f"^{key}: this key has no effect, expected the key etcd:{meant}[.] .*'5'"):
         read_settings({key: "5"})
 
 
 @pytest.mark.parametrize("key", ["etcd_size", "etcd-size", "etcd.size", "Etcd:size", " etcd:size", "Size"])
 def test_a_misspelled_prefix_is_refused_with_the_correct_key(key: str) -> None:
-    with pytest.raises(SettingsError, match=f"^{re.escape(key)}: got 5, expected the key etcd:size[.] "):
+    with pytest.raises(
+        SettingsError, match=f"^{re.escape(key)}: this key has no effect, expected the key etcd:size[.] "
+    ):
         read_settings({key: 5})
 
 
@@ -192,7 +194,7 @@ OWN = {"pki": "own", "controller_tls_source": "ssm:/tls/controller"}
         (
             {**OWN, "host_tls_source": f"{SECRET}-{{instance_id}}", "etcd_user_secret_arn": f"{SECRET}-root-AbCdEf"},
             "etcd_user_secret_arn",
-            "hosts may not read",
+            "the hosts can read",
         ),
         ({"ca_trusted": "2,3"}, "ca_trusted", "ca_signing"),
         ({"dns_zone_id": "Z0123456789ABC"}, "dns_zone_id", "dns_zone_name"),

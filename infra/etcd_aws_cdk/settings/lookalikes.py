@@ -15,10 +15,12 @@ from .forms import squashed
 from .model import KEY_PREFIX, Settings
 
 _SETTINGS_BY_SQUASHED_NAME = {squashed(name): name for name in (*Settings.model_fields, "clusters")}
-_PLAIN_KEY = re.compile(r"\s*(etcd[.:/_ -])?[a-z0-9_-]+\s*", re.IGNORECASE)
-"""CDK's own keys contain other characters, such as ``@aws-cdk/aws-iam:minimizePolicies``."""
+_SETTING_LIKE_KEY = re.compile(r"\s*(etcd[.:/_ -])?[a-z0-9_-]+\s*", re.IGNORECASE)
+"""Matches a key that could be a setting. It excludes CDK's own keys, such as ``@aws-cdk/aws-iam:minimizePolicies``."""
 _MAX_CHARACTERS = 200
-_RESERVED = frozenset(map(squashed, ("attach", "cluster_name", "size", "subnet_ids", "vpc_cidr", "vpc_id")))
+_REFUSED_WITHOUT_PREFIX = frozenset(
+    map(squashed, ("attach", "cluster_name", "size", "subnet_ids", "vpc_cidr", "vpc_id"))
+)
 """Every release has refused these keys without the prefix. Add none: the key may already belong to a user's code."""
 
 
@@ -39,8 +41,8 @@ class Lookalike(NamedTuple):
         if not self.is_certain:
             return f"{key} is not a setting of the cluster. If you meant {KEY_PREFIX}{self.setting}, rename it"
         return (
-            f"{key}: got {self.value!r:.{_MAX_CHARACTERS}}, expected the key {KEY_PREFIX}{self.setting}. "
-            "As written, the key has no effect. Rename it to apply the value, or delete it to keep a deployed cluster "
+            f"{key}: this key has no effect, expected the key {KEY_PREFIX}{self.setting}. "
+            f"Rename it to apply the value {self.value!r:.{_MAX_CHARACTERS}}, or delete it to keep a deployed cluster "
             "as it is"
         )
 
@@ -50,7 +52,7 @@ def lookalikes(context: Mapping[str, Any]) -> Iterator[Lookalike]:
     for key, value in context.items():
         if squashed(key) == "etcd" and isinstance(value, Mapping):
             yield from _nested_lookalikes(key, value)
-        elif not key.startswith(KEY_PREFIX) and _PLAIN_KEY.fullmatch(key[:_MAX_CHARACTERS]):
+        elif not key.startswith(KEY_PREFIX) and _SETTING_LIKE_KEY.fullmatch(key[:_MAX_CHARACTERS]):
             setting = closest_setting(key, cutoff=0.8)
             if setting:
                 yield Lookalike(key, value, setting, is_certain=_is_certainly_a_setting(key))
@@ -67,12 +69,13 @@ def _nested_lookalikes(outer_key: str, nested: Mapping[Any, Any]) -> Iterator[Lo
 def _is_certainly_a_setting(key: str) -> bool:
     """Whether a context key without the prefix ``etcd:`` is surely a mistyped setting, and not the user's own key.
 
-    That is true of a setting with a mistyped prefix (``etcd.size``), and of a few reserved names (``vpc_id``).
+    That is true of a setting with a mistyped prefix (``etcd.size``), and of a few settings even without any prefix
+    (``vpc_id``).
     """
     if squashed(key).startswith("etcd"):
         return _matches_a_setting(key)
     is_camel_case = re.search("[a-z][A-Z]", key) is not None  # a key such as vpcId probably belongs to other code
-    return squashed(key) in _RESERVED and not is_camel_case
+    return squashed(key) in _REFUSED_WITHOUT_PREFIX and not is_camel_case
 
 
 def _matches_a_setting(key: str) -> bool:
@@ -86,7 +89,8 @@ def closest_setting(key: str, *, cutoff: float) -> str | None:
     Args:
         cutoff: The minimum similarity, from 0 to 1.
     """
-    name = squashed(key[:_MAX_CHARACTERS])
+    name = squashed(key[:_MAX_CHARACTERS])  # in lower case, without punctuation
+    # A leading "etcd" is either part of the setting's name (etcd_version) or a mistyped prefix (etcd.size).
     spellings = (name, name.removeprefix("etcd"))
     for spelling in spellings:
         if spelling in _SETTINGS_BY_SQUASHED_NAME:

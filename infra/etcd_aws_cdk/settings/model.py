@@ -184,8 +184,8 @@ class MemberSettings(_Group):
     agent_image: str = _string(
         "",
         r"|(s3://[A-Za-z0-9._~/-]+|[a-z0-9]([A-Za-z0-9._/:-]*[A-Za-z0-9])?)@sha256:[0-9a-f]{64}",
-        "an image with its digest, such as registry.example.com/etcd-aws-agent@sha256:…, or the s3:// URL of a "
-        "file from docker save, followed by @sha256: and the file's SHA-256",
+        "an image with its digest, such as registry.example.com/etcd-aws-agent@sha256:…, or a file from "
+        "`docker save` with its SHA-256, such as s3://bucket/agent.tar@sha256:…",
     )
     """For `flatcar`: OCI image of the agent, pulled without credentials or loaded from S3."""
     root_device_name: str = _string("", "|/dev/[a-z0-9]+", "a device such as /dev/xvda")
@@ -270,7 +270,7 @@ class TlsSettings(_Group):
     client_roles: Annotated[str, Role(), Spelled(r" ?: ?", ":")] = _string(
         "",
         f"|{_CLIENT_ROLE}(,{_CLIENT_ROLE})*",
-        "IAM roles of this account with their paths, each optionally followed by `:` and an etcd user, such as "
+        "this account's IAM roles as `role` or `role:etcd-user`, including any IAM path, such as "
         "orders-app:orders,patroni",
     )
     """IAM roles that may get client certificates, each for the etcd user after the colon. You create these users."""
@@ -328,7 +328,7 @@ class NetworkSettings(_Group):
     """How instances and controller reach AWS: through NAT gateways, or only through VPC endpoints."""
     nat_gateways: Annotated[int, OnlyForNewVpc()] = Field(1, ge=1, le=6)
     """Number of NAT gateways of the new VPC."""
-    create_vpc_endpoints: Annotated[str, NotForAttached("you create them yourself, before the first deployment")] = (
+    create_vpc_endpoints: Annotated[str, NotForAttached("you create the endpoints yourself, before you deploy")] = (
         _string("", f"|all|{_ENDPOINT}(,{_ENDPOINT})*", f"some of {', '.join(ENDPOINTS)} separated by commas, or all")
     )
     """For `egress=endpoints`: VPC endpoints to create in the existing VPC. A new VPC gets all that are needed."""
@@ -351,7 +351,9 @@ class BackupSettings(_Group):
     """Also store [the changes of each minute](backups.md#continuous-backup), for point-in-time recovery."""
     restore_lost_cluster: Annotated[
         bool,
-        NotForAttached("the stack cannot know whether terminated instances leave newer data on their volumes"),
+        NotForAttached(
+            "the stack cannot know whether your volumes outlive their instances, with newer data than the snapshots"
+        ),
         NeedsBackups(),
         Guarded(),
     ] = False
@@ -377,7 +379,7 @@ class ProtectionSettings(_Group):
         str,
         MayBeConstruct("IKey", "key_arn"),
         Guarded(),
-        NotForAttached("the stack would be unable to prevent a later change of the key"),
+        NotForAttached("the stack cannot stop a later change of the KMS key, which would make snapshots unreadable"),
     ] = _string("", _KMS_KEY, "the ARN of a KMS key")
     """[Your own KMS key](encryption.md) for volumes, buckets, secrets, logs and the alarm topic. It cannot change."""
     deletion_protection: bool = False
@@ -523,7 +525,7 @@ class Settings(
         """The memory of the backup function, which starts etcd on snapshots to verify them."""
         if self.function_memory_mib:
             return self.function_memory_mib
-        preferred_mib = max(self.quota_mib // 2, _MEMORY_MIB)
+        preferred_mib = max(self.quota_mib // 2, _MEMORY_MIB)  # etcd needs more memory for a larger database
         return min(preferred_mib, _MAX_DEFAULT_MEMORY_MIB)
 
     @property
@@ -544,7 +546,7 @@ class Settings(
     @property
     def manages_users(self) -> bool:
         """Whether the settings make the controller manage etcd's users. ``grant_client`` calls are not counted."""
-        is_auth_set = self.auth is not None  # to true or to false
+        is_auth_set = self.auth is not None  # with auth=false the controller still creates users
         return is_auth_set or any(client.is_managed for client in self.clients)
 
     @property

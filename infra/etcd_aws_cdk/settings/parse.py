@@ -63,9 +63,9 @@ def _validation_problems(error: ValidationError, raw_values: Mapping[str, Any]) 
         causes[key] = details.get("ctx", {}).get("error")  # the exception of one of our validators, if any
 
     for key, cause in causes.items():
-        if isinstance(cause, ClientError):
+        if isinstance(cause, ClientError):  # an invalid entry of etcd:clients; the error has the value and the remedy
             yield f"{KEY_PREFIX}{key}: {cause}"
-        elif isinstance(cause, HoursError):
+        elif isinstance(cause, HoursError):  # an invalid schedule; the error says what was expected
             yield problem(key, raw_values[key], str(cause))
         else:
             yield problem(key, raw_values[key], expected(Settings.model_fields[key]))
@@ -107,8 +107,8 @@ def _children(value: object) -> Iterable[object]:
         try:
             return [json.loads(value)]
         except RecursionError:
-            # The JSON is nested too deeply to parse. Returning the string itself makes the caller descend into it again
-            # and again, until the caller's own limit is exceeded.
+            # The JSON is nested too deeply to parse. As its own child, the string counts as endlessly nested, so
+            # _is_oversized refuses it.
             return [value]
         except ValueError:
             return ()

@@ -104,11 +104,12 @@ def needed_endpoints(settings: Settings) -> tuple[str, ...]:
     # Each of these settings is empty, names an SSM parameter ("ssm:/..."), or is the ARN of a secret.
     sources = (settings.controller_tls_source, settings.host_tls_source, settings.etcd_user_secret_arn)
     reads_a_secret = any(source and not source.startswith("ssm:") for source in sources)
+    invokes_signer_or_backup = settings.has_signer or settings.backup_interval_min > 0
     needed = {
         "ssm": True,
         "autoscaling": True,
         "ec2": True,
-        "lambda": settings.has_signer or not settings.attach or settings.backup_interval_min > 0,
+        "lambda": invokes_signer_or_backup or not settings.attach,  # only an attached group may do without it
         "s3": True,
         "secretsmanager": settings.manages_users or reads_a_secret,
         "route53": bool(settings.dns_zone_name),
@@ -177,8 +178,9 @@ def _attached_group_conflicts(settings: Settings) -> Iterator[Conflict]:
     if settings.has_signer and not settings.members_role_name:
         yield Conflict(
             "members_role_name",
-            "the IAM role of the group's instances, because they need permission to get certificates. Or set "
-            f"{KEY_PREFIX}pki=own, or set {KEY_PREFIX}etcd_client_scheme and {KEY_PREFIX}etcd_peer_scheme to http",
+            "the IAM role of the group's instances, because they need permission to get certificates from the stack. "
+            f"If you issue the certificates yourself, set {KEY_PREFIX}pki=own. If the cluster has no TLS, set "
+            f"{KEY_PREFIX}etcd_client_scheme and {KEY_PREFIX}etcd_peer_scheme to http",
         )
 
     # Refuse each setting that configures instances (MemberSettings), and each that is marked NotForAttached.
@@ -210,7 +212,8 @@ def _timeout_conflicts(settings: Settings) -> Iterator[Conflict]:
     if settings.gather_window_s + settings.formation_timeout_s >= settings.launch_hook_timeout_s:
         yield Conflict(
             "gather_window_s",
-            f"its sum with {KEY_PREFIX}formation_timeout_s ({settings.formation_timeout_s}) to be {below_launch_hook}",
+            f"a smaller value: {KEY_PREFIX}gather_window_s plus {KEY_PREFIX}formation_timeout_s "
+            f"({settings.formation_timeout_s}) must be {below_launch_hook}",
         )
 
 
@@ -220,7 +223,7 @@ def _network_conflicts(settings: Settings) -> Iterator[Conflict]:
             yield Conflict(key, f"nothing, because the VPC {settings.vpc_id} exists, and the stack does not change it")
     else:
         for key in _explicitly_set(settings, ("subnet_ids", "create_vpc_endpoints")):
-            yield Conflict(key, f"{KEY_PREFIX}vpc_id too")
+            yield Conflict(key, f"{KEY_PREFIX}vpc_id to be set too, because this setting is for an existing VPC")
     if settings.zones and "az_count" in settings.model_fields_set:
         yield Conflict("az_count", f"nothing, because {KEY_PREFIX}zones names the zones")
 
@@ -231,10 +234,10 @@ def _network_conflicts(settings: Settings) -> Iterator[Conflict]:
 
     zone_count = len(settings.zones.split(",")) if settings.zones else settings.az_count
     if settings.nat_gateways > zone_count:
-        yield Conflict("nat_gateways", f"at most one in each of the {zone_count} zones")
+        yield Conflict("nat_gateways", f"at most one NAT gateway for each of the {zone_count} zones")
 
     if settings.create_vpc_endpoints and settings.egress != "endpoints":
-        yield Conflict("create_vpc_endpoints", f"{KEY_PREFIX}egress=endpoints too")
+        yield Conflict("create_vpc_endpoints", f"{KEY_PREFIX}egress=endpoints to be set too")
     needed = needed_endpoints(settings)
     unneeded = set(settings.create_vpc_endpoints.split(",")) - {"", "all", *needed}  # an empty setting splits into ""
     if unneeded:
@@ -250,7 +253,8 @@ def _dns_conflicts(settings: Settings) -> Iterator[Conflict]:
     # because other cluster names have at most 63 characters and no dots.
     has_invalid_label = settings.attach and not all(1 <= len(label) <= _MAX_LABEL_LENGTH for label in name.split("."))
     if settings.dns_zone_name and (len(name) > _MAX_DOMAIN_LENGTH or has_invalid_label):
-        yield Conflict("dns_zone_name", f"an empty string, because {name} cannot be a DNS name")
+        fault = "a part between its dots is empty or too long" if has_invalid_label else "it is too long"
+        yield Conflict("dns_zone_name", f"an empty string, because {name} cannot be a DNS name: {fault}")
 
 
 def _port_conflicts(settings: Settings) -> Iterator[Conflict]:
@@ -268,7 +272,8 @@ def _port_conflicts(settings: Settings) -> Iterator[Conflict]:
 def _release_conflicts(settings: Settings) -> Iterator[Conflict]:
     """The etcd release must be downloadable, tested, safe and verifiable, and support ``tls_transition`` if set."""
     is_in_s3 = settings.copies_etcd or settings.etcd_url.startswith("s3://")
-    if settings.egress == "endpoints" and not settings.attach and not is_in_s3:
+    installs_etcd = not settings.attach  # an attached group's instances bring their own etcd
+    if settings.egress == "endpoints" and installs_etcd and not is_in_s3:
         yield Conflict("etcd_url", f"the default or an s3:// URL, because {_NO_INTERNET}")
 
     version = settings.etcd_version
@@ -288,7 +293,7 @@ def _release_conflicts(settings: Settings) -> Iterator[Conflict]:
         )
 
     major, minor, patch = release(version)
-    # etcd 3.4 and 3.5 serve http and https on one port only since a certain patch release. Later versions always do.
+    # Serving http and https on one port: never before etcd 3.4, from a certain patch in 3.4 and 3.5, and always later.
     serves_both_schemes = (major, minor) >= (3, 4) and patch >= SERVES_BOTH_SINCE.get((major, minor), 0)
     if settings.tls_transition and not serves_both_schemes:
         yield Conflict(
@@ -314,11 +319,11 @@ def _flag_conflicts(settings: Settings) -> Iterator[Conflict]:
                 yield Conflict("etcd_flags", f"{remedy}, because the stack controls this flag")
 
     major, minor, _ = release(settings.etcd_version)
-    expectations = list(flag_problems(unreserved_flags, (major, minor)))
-    if not expectations:  # values can be checked only for flags that this version has
-        expectations = value_problems(unreserved_flags, (major, minor))
-    for expectation in expectations:
-        yield Conflict("etcd_flags", expectation)
+    messages = list(flag_problems(unreserved_flags, (major, minor)))
+    if not messages:  # values can be checked only for flags that this version has
+        messages = value_problems(unreserved_flags, (major, minor))
+    for message in messages:
+        yield Conflict("etcd_flags", message)
 
 
 def _operating_system_conflicts(settings: Settings) -> Iterator[Conflict]:
@@ -326,7 +331,9 @@ def _operating_system_conflicts(settings: Settings) -> Iterator[Conflict]:
     if settings.member_logs and settings.operating_system == "flatcar":
         yield Conflict("member_logs", f"false, because AWS has no package of the CloudWatch agent for {system}")
     if settings.member_logs and settings.operating_system.startswith("ubuntu") and settings.egress == "endpoints":
-        yield Conflict("member_logs", f"false, because {system} downloads the CloudWatch agent, and {_NO_INTERNET}")
+        yield Conflict(
+            "member_logs", f"false, because {system} requires a download of the CloudWatch agent, but {_NO_INTERNET}"
+        )
 
     if settings.operating_system == "flatcar":
         if not settings.ami_id:
@@ -405,8 +412,9 @@ def _backup_conflicts(settings: Settings) -> Iterator[Conflict]:
     version = settings.etcd_version
     major, minor, patch = release(version)
     is_already_refused = version in LOSE_WRITES or not _is_tested(version)  # by _release_conflicts
-    unreachable_patch = 1000  # for a minor version in which no release restores safely
-    restores_safely = patch >= RESTORABLE_SINCE.get((major, minor), unreachable_patch)
+    # A minor version that is not listed has no safe release. Its default, 1000, is higher than any real patch number.
+    first_safe_patch = RESTORABLE_SINCE.get((major, minor), 1000)
+    restores_safely = patch >= first_safe_patch
     if not restores_safely and not is_already_refused:
         yield Conflict(
             "backup_interval_min",
@@ -473,7 +481,7 @@ def _auth_conflicts(settings: Settings) -> Iterator[Conflict]:
     if not settings.auth or settings.attach:  # _attached_group_conflicts refuses auth for an attached group
         return
     if reason := permissions_problem(settings.etcd_version):
-        yield Conflict("etcd_version", f"a newer release with {KEY_PREFIX}auth=true, because {reason}")
+        yield Conflict("etcd_version", f"a newer release, because {KEY_PREFIX}auth is true and {reason}")
 
 
 def _certificate_conflicts(settings: Settings) -> Iterator[Conflict]:
@@ -499,10 +507,11 @@ def _own_pki_conflicts(settings: Settings) -> Iterator[Conflict]:
     # The hosts' IAM policy allows reading host_tls_source, with a wildcard in place of each placeholder. That pattern
     # must not match the controller's secrets.
     readable_by_hosts = settings.host_tls_source.replace("{instance_id}", "*").replace("{private_ip}", "*")
+    has_placeholder = "*" in readable_by_hosts
     for key in ("controller_tls_source", "etcd_user_secret_arn"):
-        if "*" in readable_by_hosts and fnmatchcase(getattr(settings, key), readable_by_hosts):
+        if has_placeholder and fnmatchcase(getattr(settings, key), readable_by_hosts):
             yield Conflict(
                 key,
-                "a name that hosts may not read. Rename it, because hosts may read every name that matches "
-                f"{KEY_PREFIX}host_tls_source={settings.host_tls_source}",
+                "another name, because this secret is only for the controller, but the hosts can read every secret "
+                f"that matches {KEY_PREFIX}host_tls_source={settings.host_tls_source}",
             )

@@ -51,10 +51,13 @@ def min_accepted_volume_gib(settings: Settings) -> int:
 def volume_warning(settings: Settings) -> str | None:
     """Return a warning if the volume is accepted, but is too small after the file system's overhead."""
     key = data_volume_setting(settings)
-    if not key or getattr(settings, key) >= min_safe_volume_gib(settings):
+    if key is None:  # the volume's size is unknown
+        return None
+    size_gib = getattr(settings, key)
+    if size_gib >= min_safe_volume_gib(settings):
         return None
     return (
-        f"{KEY_PREFIX}{key}={getattr(settings, key)} leaves too little space for etcd's log and two copies of "
+        f"{KEY_PREFIX}{key}={size_gib} leaves too little space for etcd's log and two copies of "
         f"a full database ({KEY_PREFIX}quota_mib={settings.quota_mib}). Defragmentation copies the database, "
         f"so it could fill the volume. Set {KEY_PREFIX}{key} to at least {min_safe_volume_gib(settings)}."
     )
@@ -88,7 +91,9 @@ def log_warning(settings: Settings) -> str | None:
     """Return a warning if the user's own ``--snapshot-count`` lets etcd's write-ahead log fill the volume."""
     count = whole_number(settings.etcd_flag_values.get("snapshot-count", ""))
     max_count = _entries_that_fit(settings)
-    if not count or not max_count or count <= max_count:
+    if not count or max_count is None:  # the flag is not set, or the volume's size is unknown
+        return None
+    if count <= max_count:
         return None
     return (
         f"{KEY_PREFIX}etcd_flags has --snapshot-count={count}, so etcd keeps that many requests in its "

@@ -48,10 +48,10 @@ class AgentFile(s3_assets.Asset):
         self.sha256 = hashlib.sha256(file.read_bytes()).hexdigest()
 
 
-def function_code(source: Path, lock: str, settings: Settings) -> lambda_.Code:
-    """Return a function's code: the folder ``source``, plus the packages in its requirements file named ``lock``.
+def function_code(source: Path, lock_file: str, settings: Settings) -> lambda_.Code:
+    """Return a function's code: the folder ``source``, plus the packages in its requirements file named ``lock_file``.
 
-    CDK builds the code again only when the folder, the runtime or the processor has changed.
+    CDK builds the code again only when the folder, the runtime or the architecture has changed.
     """
     return lambda_.Code.from_asset(
         str(source),
@@ -60,31 +60,31 @@ def function_code(source: Path, lock: str, settings: Settings) -> lambda_.Code:
         ignore_mode=IgnoreMode.GIT,
         bundling=BundlingOptions(
             image=DockerImage.from_registry("none"),  # required, and never used
-            local=_Bundling(source, lock, settings),
-            command=[*_pip_options(settings), lock],  # never run, but part of the asset's hash
+            local=_Bundling(source, lock_file, settings),
+            command=[*_pip_options(settings), lock_file],  # never run, but part of the asset's hash
         ),
     )
 
 
 @jsii.implements(ILocalBundling)
 class _Bundling:
-    def __init__(self, source: Path, lock: str, settings: Settings) -> None:
+    def __init__(self, source: Path, lock_file: str, settings: Settings) -> None:
         self._source = source
-        self._lock = lock
+        self._lock_file = lock_file
         self._settings = settings
 
     def try_bundle(self, output_dir: str, *_: object, **__: object) -> bool:
         """Build the code in ``output_dir``. A failure raises, because False would make CDK fall back to Docker."""
-        build_code(Path(output_dir), self._source, self._lock, self._settings)
+        build_code(Path(output_dir), self._source, self._lock_file, self._settings)
         return True
 
 
-def build_code(output: Path, source: Path, lock: str, settings: Settings) -> None:
+def build_code(output: Path, source: Path, lock_file: str, settings: Settings) -> None:
     """Build a function's code in ``output``: install its packages, copy the folder ``source``, and compile both.
 
-    ``lock`` is the name of the requirements file in ``source``.
+    ``lock_file`` is the name of the requirements file in ``source``.
     """
-    options = (*_pip_options(settings), f"--requirement={source / lock}", f"--target={output}")
+    options = (*_pip_options(settings), f"--requirement={source / lock_file}", f"--target={output}")
     _run([sys.executable, "-m", "pip", "install", *options])
     shutil.copytree(source, output, dirs_exist_ok=True, ignore=shutil.ignore_patterns("requirements*", *_CACHES))
     compile_for(settings.function_runtime, output)

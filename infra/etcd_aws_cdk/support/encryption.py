@@ -18,10 +18,10 @@ _LOG_ACTIONS = [
 
 
 def encrypt(construct: Construct, settings: Settings, key_property: str = "kms_key_id") -> None:
-    """Encrypt a secret, a log group or a topic with ``etcd:kms_key``, if that is set. The resource is not replaced.
+    """Encrypt a secret, a log group or a topic with ``etcd:kms_key``, if that setting is not empty.
 
     This sets the CloudFormation property directly. If the key were passed to the construct, CDK would try to add roles
-    to the key's policy, which the stack does not own.
+    to the key's policy, which the stack does not own. Adding the key to a deployed resource updates it in place.
     """
     resource = construct.node.default_child
     if settings.kms_key and isinstance(resource, CfnResource):
@@ -29,11 +29,15 @@ def encrypt(construct: Construct, settings: Settings, key_property: str = "kms_k
 
 
 def key_statement(settings: Settings, *, writes: bool = False) -> iam.PolicyStatement:
-    """Return the statement that allows using ``etcd:kms_key``, but only through S3 and Secrets Manager."""
+    """Return the statement that allows using ``etcd:kms_key``, but only through S3 and Secrets Manager.
+
+    It allows decrypting. With ``writes``, it also allows encrypting new objects and secrets.
+    """
     actions = ["kms:Decrypt"]
     if writes:
         actions.append("kms:GenerateDataKey")
 
+    # The wildcard also matches amazonaws.com.cn, the domain of the regions in China.
     services = [f"{service}.{Aws.REGION}.amazonaws.com*" for service in ("s3", "secretsmanager")]
     return iam.PolicyStatement(
         actions=actions, resources=[settings.kms_key], conditions={"StringLike": {"kms:ViaService": services}}
@@ -52,6 +56,7 @@ def allow_key_for_logs(role: iam.IRole, settings: Settings) -> None:
     https://docs.aws.amazon.com/AmazonCloudWatch/latest/logs/encrypt-log-data-kms.html#cmk-permissions-readwrite
     """
     if settings.kms_key:
+        # The wildcard also matches amazonaws.com.cn, the domain of the regions in China.
         through_logs = {"StringLike": {"kms:ViaService": f"logs.{Aws.REGION}.amazonaws.com*"}}
         statement = iam.PolicyStatement(actions=_LOG_ACTIONS, resources=[settings.kms_key], conditions=through_logs)
         role.add_to_principal_policy(statement)

@@ -41,12 +41,14 @@ def function_environment(settings: Settings, domain: dict[str, str] | None = Non
         "group_is_attached": settings.attach,
         "has_dashboard": settings.dashboard,
         "signer": signer,
-        # No function reads this key. Changing it restarts the functions, which then trust the new CA.
+        # No function reads this key. It makes a change of CA alter the environment, so that Lambda restarts the
+        # functions and they trust the new CA.
         "ca_generations": settings.ca_generations if settings.has_signer else (),
         "tls_source": settings.controller_tls_source if settings.uses_tls else "",
         "backup_function": backup_function,
         # An attached group's hosts can be given access to snapshots only if their IAM role is known.
         "hosts_can_restore": not settings.attach or bool(settings.members_role_name),
+        # After these times without a controller run or a snapshot, the status reports an alarm.
         "run_overdue_s": MISSED_RUNS * function_timeout_min * 60,
         "backup_overdue_s": MISSED_BACKUPS * settings.backup_interval_min * 60,
         "etcd_user_secret": settings.etcd_user_secret_arn,
@@ -69,7 +71,7 @@ def function_environment(settings: Settings, domain: dict[str, str] | None = Non
 
 def _policy(settings: Settings) -> dict[str, Any]:
     """Return the fields of the controller's ``Policy``."""
-    # A lost cluster is restored automatically only if its newest snapshot was at most this old when it was lost.
+    # The controller restores a lost cluster only if, at the time of the loss, the newest snapshot was at most this old.
     max_snapshot_age_s = 0  # 0 disables the automatic restore
     if settings.restore_lost_cluster:
         max_snapshot_age_s = (settings.backup_interval_min + _MAX_SNAPSHOT_DURATION_MIN) * 60

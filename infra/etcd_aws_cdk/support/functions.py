@@ -52,7 +52,7 @@ def make_function(scope: Construct, settings: Settings, **properties: Any) -> la
 
     role = cast("iam.Role", function.role)
     allow_key_for_logs(role, settings)
-    if "vpc" in properties:
+    if "vpc" in properties:  # CDK gives the role two of AWS's managed policies, which cdk-nag would report
         for policy in ("AWSLambdaBasicExecutionRole", "AWSLambdaVPCAccessExecutionRole"):
             acknowledge(
                 role,
@@ -60,12 +60,13 @@ def make_function(scope: Construct, settings: Settings, **properties: Any) -> la
                 "This managed policy is acceptable, because AWS keeps it up to date.",
             )
     else:
-        # AWS's managed policy allows writing to every log group, so a narrower grant replaces it.
+        # Outside a VPC, the role's only managed policy is for logs. It covers every log group, so a narrower grant
+        # replaces it.
         cast("iam.CfnRole", role.node.default_child).managed_policy_arns = None
         log_group.grant_write(role)
 
     newest_runtime = get_args(Settings.model_fields["function_runtime"].annotation)[-1]
-    if settings.function_runtime != newest_runtime:
+    if settings.function_runtime != newest_runtime:  # cdk-nag's rule L1 requires the newest runtime
         acknowledge(function, "L1", "The user has chosen an older runtime with etcd:function_runtime.")
     return function
 
@@ -94,7 +95,7 @@ class Functions:
         return [self._etcd_clients[handler] for handler in Handler if handler in self._etcd_clients]
 
     def add(self, scope: Construct, handler: Handler, **properties: Any) -> lambda_.Function:
-        """Create a function outside the VPC."""
+        """Create a function. It runs outside the VPC, unless ``properties`` include ``vpc``."""
         code = self._signer_code if handler is Handler.SIGNER else self._code
         return make_function(scope, self.settings, code=code, handler=handler.value, **properties)
 

@@ -23,7 +23,7 @@ __all__ = ["MAX_BYTES", "DeployTimeValues", "HostFile", "etcd_sha256", "etcd_url
 
 
 def render_user_data(settings: Settings, *, architecture: str, unknown: DeployTimeValues) -> str:
-    """Return the user data for a processor (amd64, arm64).
+    """Return the user data for instances of a CPU architecture (amd64, arm64).
 
     Args:
         unknown: The values that only the deployment knows, usually as CDK tokens.
@@ -35,7 +35,7 @@ def render_user_data(settings: Settings, *, architecture: str, unknown: DeployTi
     files = host_files(settings, architecture=architecture)
     text = render_ignition(files) if settings.operating_system == "flatcar" else render_cloud_config(files)
 
-    # The real values are not known yet, so measure the user data with the longest values that are possible.
+    # A CDK token's final length is not known yet, so measure the user data with the longest possible values.
     size = len(_MAX_LENGTH_VALUES.fill_in(text).encode())
     if size > MAX_BYTES:
         expected = f"shorter flags, because the user data has {size} bytes, and EC2 allows only 16 KiB"

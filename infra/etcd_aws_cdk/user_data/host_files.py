@@ -90,26 +90,26 @@ class _FileTemplate(Template):
 
 
 def etcd_url(settings: Settings, architecture: str) -> str:
-    """Return the URL of etcd's archive for a processor (amd64, arm64)."""
+    """Return the URL of etcd's archive for a CPU architecture (amd64, arm64)."""
     return settings.etcd_url.format(version=settings.etcd_version, architecture=architecture)
 
 
 def etcd_sha256(settings: Settings, architecture: str) -> str:
-    """Return the SHA-256 of etcd's archive for a processor (amd64, arm64)."""
+    """Return the SHA-256 of etcd's archive for a CPU architecture (amd64, arm64)."""
     return settings.etcd_sha256 or known_sha256(settings.etcd_version)[architecture]
 
 
 def host_files(settings: Settings, *, architecture: str) -> tuple[HostFile, ...]:
     """Return the files that user data writes on an instance, with placeholders for :class:`DeployTimeValues`."""
-    library, programs = _directories(settings)
-    extra_wants = " docker.service" if _runs_in_container(settings) else ""  # for the units' Wants= and After=
+    project_dir, bin_dir = _directories(settings)
+    docker_dependency = " docker.service" if _runs_in_container(settings) else ""  # for Wants= and After=
     data_volume_gib = settings.data_volume_gib if settings.data_volume == "ebs" else 0  # 0: a disk of any size
     template_fields = {
         "agent": _agent_command(settings),
         "cluster_name": settings.cluster_name,
-        "library": library,
-        "programs": programs,
-        "wants": extra_wants,
+        "library": project_dir,
+        "programs": bin_dir,
+        "wants": docker_dependency,
         # First the agent may restore a snapshot. Then etcd waits for a quorum, or until the member has caught up.
         "start_timeout_s": _RESTORE_TIMEOUT_S + max(settings.formation_timeout_s, settings.join_timeout_s),
         "kind": settings.data_volume,  # "kind" and "gib" tell data-volume.sh which disk to look for
@@ -129,13 +129,13 @@ def host_files(settings: Settings, *, architecture: str) -> tuple[HostFile, ...]
     files = [
         HostFile(path=f"{_SETTINGS_DIR}/agent.env", text=agent_env),
         HostFile(path=f"{_SETTINGS_DIR}/setup.env", text=setup_env),
-        HostFile(path=f"{library}/setup", text=_read_minified("setup.sh"), is_program=True),
+        HostFile(path=f"{project_dir}/setup", text=_read_minified("setup.sh"), is_program=True),
         unit("etcd-user.service"),
         unit("etcd.service", is_started=True),
     ]
     if settings.data_volume != "root":
         files += [
-            HostFile(path=f"{library}/data-volume", text=_read_minified("data-volume.sh"), is_program=True),
+            HostFile(path=f"{project_dir}/data-volume", text=_read_minified("data-volume.sh"), is_program=True),
             unit("etcd-data-volume.service"),
             unit("var-lib-etcd.mount"),
         ]
@@ -146,7 +146,7 @@ def host_files(settings: Settings, *, architecture: str) -> tuple[HostFile, ...]
     if settings.member_logs:
         files += [
             HostFile(path=f"{_SETTINGS_DIR}/etcd-logs.json", text=_cloudwatch_agent_settings(settings)),
-            HostFile(path=f"{library}/logs", text=_read_minified("logs.sh"), is_program=True),
+            HostFile(path=f"{project_dir}/logs", text=_read_minified("logs.sh"), is_program=True),
             unit("etcd-logs.service", is_started=True),
         ]
     return tuple(files)
@@ -154,7 +154,6 @@ def host_files(settings: Settings, *, architecture: str) -> tuple[HostFile, ...]
 
 def agent_environment(settings: Settings, architecture: str) -> dict[str, str | int]:
     """Return the environment variables that the agent and etcd read (docs/agent.md)."""
-    flags = with_hash_check(settings.etcd_flag_values, release(settings.etcd_version))
     variables: dict[str, str | int] = {
         "CLUSTER_NAME": settings.cluster_name,
         "ETCD_CLIENT_SCHEME": settings.etcd_client_scheme,
@@ -172,6 +171,8 @@ def agent_environment(settings: Settings, architecture: str) -> dict[str, str | 
         "ETCD_SNAPSHOT_COUNT": snapshot_count(settings),
     }
 
+    # These are the user's flags, plus those that make etcd check for corruption by comparing the members' hashes.
+    flags = with_hash_check(settings.etcd_flag_values, release(settings.etcd_version))
     # etcd reads each flag from a variable too: https://etcd.io/docs/v3.5/op-guide/configuration/
     for flag, value in flags.items():
         variables["ETCD_" + flag.upper().replace("-", "_")] = value
@@ -212,10 +213,10 @@ def _setup_environment(settings: Settings, architecture: str) -> dict[str, str |
         agent_source = _placeholder("agent_url")
         agent_sha256 = _placeholder("agent_sha256")
 
-    library, programs = _directories(settings)
+    project_dir, bin_dir = _directories(settings)
     return {
-        "LIBRARY": library,
-        "PROGRAMS": programs,
+        "LIBRARY": project_dir,
+        "PROGRAMS": bin_dir,
         "PKI_DIRECTORY": _PKI_DIR if settings.uses_tls else "",
         "ETCD_URL": f"'{etcd_url(settings, architecture)}'",
         "ETCD_COPY": _placeholder("etcd_copy"),
@@ -257,8 +258,8 @@ def _directories(settings: Settings) -> tuple[str, str]:
 def _agent_command(settings: Settings) -> str:
     """Return the command line with which systemd runs the agent."""
     if not _runs_in_container(settings):
-        library, _ = _directories(settings)
-        return f"/usr/bin/python3 {library}/{AGENT_FILE}"
+        project_dir, _ = _directories(settings)
+        return f"/usr/bin/python3 {project_dir}/{AGENT_FILE}"
 
     # The agent inspects etcd's data directory, and needs the user database to make etcd the owner of the certificates.
     volumes = (
