@@ -330,7 +330,7 @@ def test_nothing_is_stored_while_nothing_changes_and_verification_waits_for_the_
             b64encode(b"right"),
             b64encode(b"wrong"),
             (
-                "keys that differ: 1, comparing the snapshot with the previous snapshot plus the stored changes. "
+                "the snapshot does not equal the previous snapshot plus the stored changes. Keys that differ: 1. "
                 "The newest of these keys was written in revision 2"
             ),
         ),

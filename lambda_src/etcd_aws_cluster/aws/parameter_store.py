@@ -44,7 +44,8 @@ class SsmRecordStore:
         """Return the newest valid record, the plain member list, the final snapshot, and the operators' requests.
 
         ``restore`` is a restore request in the format of releases up to 0.4.0, and ``restore_request`` is one in the
-        current format. ``discard`` is an operator's temporary permission to lose the cluster's data.
+        current format. ``discard`` is an operator's permission to lose the cluster's data: it was given at
+        ``discarded_at``, and expires at ``discard_until``. An invalid record is reported in the field ``error``.
         """
         newest_record, initial_cluster, restore, pause, final_snapshot, discard, restore_request = self._read(
             Parameter.RECORD,
@@ -93,10 +94,10 @@ class SsmRecordStore:
             RecordError: The earlier claim or the stored record is invalid, or this generation ended long ago.
         """
         # Old claims are deleted in batches of ten generations, except for batch 0. Without its claim, an old generation
-        # could begin a second time, so refuse it once a later batch exists.
+        # could begin a second time. So refuse this generation if a generation of the next batch has an outcome.
         batch = _batch_of(record.generation)
-        may_be_deleted = batch != 0 and self._get(self._first_outcome_of(batch + 1))
-        if may_be_deleted:
+        claim_may_be_deleted = batch != 0 and self._get(self._first_outcome_of(batch + 1))
+        if claim_may_be_deleted:
             raise RecordError(
                 f"the controller's record is out of date: it would begin generation {record.generation} of "
                 "the cluster, which ended long ago. If this error repeats, run etcd-aws repair-record"
@@ -140,17 +141,18 @@ class SsmRecordStore:
         """
         if record is None or record.state is not RecordState.EXISTING:
             return
-        batch = _batch_of(record.generation) - 2
+        batch = _batch_of(record.generation) - 2  # the newest batch that is old enough to delete
         if batch <= self._deleted_batch:
             return  # no batch after batch 0 is old enough, or this process has already handled the batch
 
-        # Afterwards, only these two parameters show that the batch has existed and has ended. So both must exist.
+        # After the deletion, only the batch's first outcome shows that it has existed, and only the next batch's first
+        # outcome shows that it has ended. So delete nothing unless both parameters exist.
         first_outcomes = self._first_outcome_of(batch), self._first_outcome_of(batch + 1)
         if len(self._get(*first_outcomes)) == len(first_outcomes):
             first_generation = batch * _BATCH + 1
             generations = range(first_generation, first_generation + _BATCH)
             claims = [f"{self._prefix}/generations/{generation}" for generation in generations]
-            outcomes = [f"{claim}/outcome" for claim in claims[1:]]
+            outcomes = [f"{claim}/outcome" for claim in claims[1:]]  # keep the first outcome
             for names in (claims, outcomes):
                 with aws_call("DeleteParameters", names[0]):
                     self._ssm.delete_parameters(Names=names)
@@ -164,7 +166,7 @@ class SsmRecordStore:
             RecordError: The record is too long.
         """
         version = self._overwrite(Parameter.RECORD, record.to_json())
-        if _is_stale(record, version):
+        if _is_stale(record, version):  # Parameter Store has accepted the write, but readers skip this version
             raise AwsError(
                 f"PutParameter for {self._record_name} came too late and has no effect: another writer had "
                 "changed the record since it was read"
@@ -190,7 +192,7 @@ class SsmRecordStore:
         self._overwrite(Parameter.UNCHANGED, json.dumps({"since": int(since), "until": int(until)}))
 
     def unchanged(self) -> tuple[int, int]:
-        """Return the two times that ``write_unchanged`` stored last, or zeros if it has stored none."""
+        """Return the start and end of the last stored period in which the data did not change, or zeros if none."""
         (parameter,) = self._read(Parameter.UNCHANGED)
         if parameter is None:
             return 0, 0
@@ -237,7 +239,7 @@ class SsmRecordStore:
         self._overwrite(Parameter.SETUP, json.dumps({"generation": generation, **report}))
 
     def setup(self, generation: int) -> SetupReport | None:
-        """Return the report that ``write_setup`` stored for this generation, or None if there is none yet."""
+        """Return this generation's report on users, authentication and DNS records. None if missing or invalid."""
         (parameter,) = self._read(Parameter.SETUP)
         if parameter is None:
             return None
@@ -267,6 +269,7 @@ class SsmRecordStore:
 
     def _write_over(self, stored: ClusterRecord, record: ClusterRecord) -> ClusterRecord:
         """Replace ``stored`` with ``record``. This fails if the parameter has changed since ``stored`` was read."""
+        # In a record that was just read, ``previous_version`` is the parameter's version at the time of that read.
         return self.write(replace(record, previous_version=stored.previous_version))
 
     def _newest_valid(self, newest: ParameterTypeDef) -> tuple[ClusterRecord, bool]:

@@ -76,14 +76,15 @@ def _voter_addresses(view: View) -> dict[InstanceId, str]:
     if membership is None:
         return {}
 
-    voter_instances = {membership.owners[voter.member_id] for voter in membership.voters}
+    voter_instance_ids = {membership.owners[voter.member_id] for voter in membership.voters}
     all_addresses = {}
     staying_addresses = {}
     for instance in view.group.instances:
-        if instance.instance_id not in voter_instances or instance.ec2_state.is_ending or not instance.private_ip:
+        is_shutting_down_or_gone = instance.ec2_state.is_ending
+        if instance.instance_id not in voter_instance_ids or is_shutting_down_or_gone or not instance.private_ip:
             continue
         all_addresses[instance.instance_id] = instance.private_ip
-        if not view.is_leaving(instance):
+        if not view.is_leaving(instance):  # a leaving instance still runs, but its member is about to be removed
             staying_addresses[instance.instance_id] = instance.private_ip
     return staying_addresses or all_addresses
 
@@ -183,6 +184,7 @@ def _existing_records(route53: Route53Client, domain: Domain) -> Iterator[Resour
         kind = record["Type"]
         is_cluster_record = kind in types_by_name.get(name, ())
         is_instance_record = kind == "A" and INSTANCE_ID.fullmatch(name.removesuffix(suffix))
+        # An alias record has no ``ResourceRecords``. The controller never creates aliases.
         if "ResourceRecords" in record and (is_cluster_record or is_instance_record):
             values = (value["Value"] for value in record["ResourceRecords"])
             yield _record(name.removesuffix("."), kind, values, record["TTL"])

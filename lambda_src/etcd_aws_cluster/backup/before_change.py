@@ -44,11 +44,14 @@ class BeforeChange:
 
     def answer(self, event: Mapping[str, Any]) -> None:
         """Take a snapshot if this type of request needs one, and report success or failure to CloudFormation."""
+        failure = (
+            "No snapshot could be taken before the upgrade of etcd or the machine image, so no member is upgraded."
+        )
         remedy = f"Deploy again when `etcd-aws backup {self.settings.cluster_name}` works."
         respond_to(
             event,
             lambda: self._problem(event),
-            on_error=f"No snapshot could be taken before the upgrade, so no member is upgraded. {remedy}",
+            on_error=f"{failure} {remedy}",
             attributes=lambda: {"UpgradeTest": self.upgrade_test},
         )
 
@@ -78,7 +81,8 @@ class BeforeChange:
 
     def _is_patch(self, new: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
         """Whether the update gives a new machine image to a cluster with a maintenance window, and is no rollback."""
-        has_window = "template" in new and "template" in old  # the stack sets this property only with a window
+        # The property "template" names the launch template. The stack sets it only if there is a maintenance window.
+        has_window = "template" in new and "template" in old
         if not has_window or new["image"] == old["image"]:
             return False
         is_rollback = self.is_older_template(new["template"], old["template"])
@@ -118,7 +122,8 @@ def _raises_etcd_version(event: Mapping[str, Any]) -> bool:
 def _all_run_older_etcd(running_versions: Sequence[str], new_version: str) -> bool:
     """Whether at least one member responds, and all that respond run an etcd older than the new version.
 
-    If so, the deployment is an upgrade. In the rollback of a failed downgrade, some members still run the newer etcd.
-    If no member responds, it is a rollback too, because the stack's earlier checks would have refused an upgrade.
+    This tells an upgrade (True) from the rollback of a failed downgrade (False), which also raises the version. In such
+    a rollback, some members still run the newer etcd. If no member responds, the deployment must be a rollback too,
+    because the stack's earlier checks refuse to upgrade such a cluster.
     """
     return bool(running_versions) and all(is_newer(new_version, version) for version in running_versions)

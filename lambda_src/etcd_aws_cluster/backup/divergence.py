@@ -56,8 +56,8 @@ def choose_source(
 ) -> tuple[Sequence[MemberStatus], str]:
     """Return the members that an ordinary snapshot may be taken from, and the S3 key to store it under.
 
-    If the members' data differs and it is unknown whose is correct, the key becomes ``REPLACED``. A restore never
-    chooses such a snapshot by default, so it cannot pick up corrupt data by accident.
+    If the members' data differs and it is unknown whose is correct, any member may be used, but ``key`` is changed to
+    ``REPLACED``. A restore never chooses a snapshot under that key by default, because its data may be corrupt.
     """
     divergence = find_divergence(etcd, statuses, record)
     if divergence is None:
@@ -81,7 +81,9 @@ def take_diverged(
         )
 
     if not divergence.suspect:  # for example, because the member with the incorrect data does not respond
-        raise SnapshotError("etcd reports corruption, but no responding member has incorrect data to store")
+        raise SnapshotError(
+            "etcd reports corruption, but no responding member has incorrect data, so there is no snapshot of that data"
+        )
 
     # The incorrect data comes first: on a faulty disk it may fail in every attempt, and each attempt would otherwise
     # store the correct data again.

@@ -85,10 +85,10 @@ def take_final(attempt: int, etcd: EtcdApi, endpoints: Sequence[str], take: Take
     for earlier_fence in sorted(earlier_fences, key=str):
         etcd.disarm_alarm(member.endpoint, earlier_fence)
 
-    sources, comparison_warnings = _with_data_of_majority(etcd, fenced, len(endpoints))
+    sources, skipped_comparison = _with_data_of_majority(etcd, fenced, len(endpoints))
     source, snapshot, skipped_checks = take_from_any_member(sources, take)
-    skipped = " ".join([*comparison_warnings, *skipped_checks])
-    return replace(stored_as(attempt, snapshot), revision=source.revision, skipped=skipped)
+    all_skipped_checks = " ".join([*skipped_comparison, *skipped_checks])
+    return replace(stored_as(attempt, snapshot), revision=source.revision, skipped=all_skipped_checks)
 
 
 def stored_as(attempt: int, snapshot: TakenSnapshot) -> FinalSnapshot:

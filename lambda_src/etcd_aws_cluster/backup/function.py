@@ -63,7 +63,7 @@ def handle(event: object, context: LambdaContext) -> object:
 
     time_limit_s = context.get_remaining_time_in_millis() / 1000 - _MARGIN_S
     if isinstance(operation, operations.TakeSnapshotIfDue) and operation.is_quick:
-        time_limit_s = QUICK_S
+        time_limit_s = QUICK_S  # quick runs start every minute, and must not overlap
     restores, changes = _build(settings, s3, cluster, context, deadline=time.monotonic() + time_limit_s)
     # The bucket tags these kinds of snapshots for replication.
     restores.backups.copies = copied_kinds(operation) if settings.backup_copy else ()
@@ -79,7 +79,10 @@ def _carry_out(  # noqa: C901, PLR0912 - one case for each operation
     cluster: Connections,
     settings: FunctionSettings,
 ) -> object:
-    """Run one operation, and return the function's response, or None if the operation has none."""
+    """Run one operation, and return the function's response, or None if the operation has none.
+
+    In the log, a verification is labelled "proof", and a restore test is labelled "drill".
+    """
     backups = restores.backups
     response: object = None
     match operation:
@@ -118,12 +121,12 @@ def _carry_out(  # noqa: C901, PLR0912 - one case for each operation
         case operations.VerifyChanges():
             if changes:
                 verification = verify(backups, changes)
-                response = _log_and_publish("proof", verification, Metric.FAILED_VERIFICATIONS, "doubts")
+                response = _log_and_publish("proof", verification, Metric.FAILED_VERIFICATIONS, field="doubts")
         case operations.MeasureCopyLag():
             lag = measure_lag(backups.own(), time.time())
-            response = _log_and_publish("copy", lag, Metric.COPY_LAG, "behind_s")
+            response = _log_and_publish("copy", lag, Metric.COPY_LAG, field="behind_s")
         case operations.RunRestoreTest():
-            response = _log_and_publish("drill", restores.test(), Metric.BACKUP_KEYS, "keys")
+            response = _log_and_publish("drill", restores.test(), Metric.BACKUP_KEYS, field="keys")
         case _:
             assert_never(operation)
     return response
@@ -220,7 +223,7 @@ def _store_changes(
             result["stored"] = int(is_complete)
     except ClusterError as error:  # if it were raised, Lambda's retry would overlap with the next runs
         result = {"stored": 0, "error": str(error)}
-    return _log_and_publish("changes", result, Metric.CHANGES_STORED, "stored")
+    return _log_and_publish("changes", result, Metric.CHANGES_STORED, field="stored")
 
 
 def _log_and_publish(message: str, result: Mapping[str, Any], metric: Metric, field: str) -> Mapping[str, Any]:
@@ -240,17 +243,19 @@ def _take(
         without_quorum: If the quorum is lost, use the surviving member with the newest data. The response then also has
             the keys ``has_quorum``, ``cluster``, ``revision``, and ``silent``, which lists the unresponsive voters.
     """
-    taken: TakenSnapshot = {"bytes": 0}
+    snapshot: TakenSnapshot = {"bytes": 0}
     if record := existing_record(cluster.store):
         endpoints = voter_endpoints(record, settings.policy)
-        statuses, key = choose_source(cluster.etcd, read_members(cluster.etcd, endpoints), record, key)
+        # If the members' data differs, only members with correct data are candidates. If it is unknown which those are,
+        # the S3 key changes to one that a restore never chooses by default.
+        candidates, key = choose_source(cluster.etcd, read_members(cluster.etcd, endpoints), record, key)
         in_own_zone = same_zone(cluster.group, endpoints)
-        take = partial(backups.take, cluster.etcd, key=key)
+        take_from_member = partial(backups.take, cluster.etcd, key=key)
         if without_quorum:
-            taken = take_of_best_remaining(statuses, endpoints, take, in_own_zone)
+            snapshot = take_of_best_remaining(candidates, endpoints, take_from_member, in_own_zone)
         else:
-            taken = take(best_member(statuses, in_own_zone))
-    return _publish_size(taken)
+            snapshot = take_from_member(best_member(candidates, in_own_zone))
+    return _publish_size(snapshot)
 
 
 def _publish_size(taken: TakenSnapshot) -> TakenSnapshot:
@@ -266,7 +271,10 @@ def _find_final(
     """Take the final snapshot of a cluster that is being restored, is corrupt, or is stopping.
 
     If a cluster is lost, so that no instance is left, find its newest data in the backups instead.
+
+    Data that a restore or a repair is about to replace gets the S3 key ``REPLACED``, which no restore uses by default.
     """
+    attempt = record.saving  # identifies the controller's request for this final snapshot
     is_for_restore = record.restore_progress and record.restore_progress.phase is Phase.SAVING
     if is_for_restore:
         return ReplacedCluster(
@@ -283,18 +291,18 @@ def _find_final(
         unchanged_since, unchanged_until = cluster.store.unchanged()
         if unchanged_since <= taken_at <= unchanged_until:
             taken_at = int(unchanged_until)
-        return FinalSnapshot(attempt=record.saving, key=newest["key"], version=newest["version"], taken_at=taken_at)
+        return FinalSnapshot(attempt=attempt, key=newest["key"], version=newest["version"], taken_at=taken_at)
 
     etcd = cluster.etcd
     endpoints = list(voter_endpoints(record, settings.policy))
     divergence = find_divergence(etcd, read_members(etcd, endpoints), record)
-    if divergence:
+    if divergence:  # etcd reports that the members have different data
         take_incorrect = partial(restores.backups.take, etcd, key=REPLACED)
         # The key MANUAL makes S3 keep the correct data for as long as the incorrect data.
         take_correct = partial(restores.inspector.take, etcd, key=MANUAL)
-        return take_diverged(record.saving, divergence, take_incorrect, take_correct)
+        return take_diverged(attempt, divergence, take_incorrect, take_correct)
 
-    return take_final(record.saving, etcd, endpoints, partial(restores.inspector.take, etcd, key=FINAL))
+    return take_final(attempt, etcd, endpoints, partial(restores.inspector.take, etcd, key=FINAL))
 
 
 def _running_versions(cluster: Connections, settings: FunctionSettings) -> Sequence[str]:

@@ -47,12 +47,12 @@ _BYTES_A_SECOND = 5 * 10**6
 """A low estimate of the inspection's speed with 1 GiB of memory or more. With 512 MiB, Lambda is half as fast."""
 _ETCD_TIMEOUT = timedelta(minutes=1)
 _LOGIN_REMEDY = (
-    "Set etcd:auth, or choose a user in the snapshot who has the role root and set etcd:etcd_user_secret_arn "
+    "Set etcd:auth. Or choose a user in the snapshot who has the role root, and set etcd:etcd_user_secret_arn "
     "to a secret with that user's credentials (docs/restore.md#restore-a-snapshot-that-has-other-users)"
 )
 _HAND_MADE_FUNCTIONS_USER = (
-    f"it has authentication enabled and a hand-made user {FUNCTIONS_USER}, a name that the Lambda functions "
-    "need for their own user. They would be unable to log in. Delete that user in the old cluster and take "
+    f"it has authentication enabled and a hand-made user {FUNCTIONS_USER}. The Lambda functions need that name for "
+    "their own user, so they would be unable to log in. Delete the hand-made user in the old cluster and take "
     "another snapshot. Or choose a user in the snapshot who has the role root, and set "
     "etcd:etcd_user_secret_arn to a secret with that user's credentials "
     "(docs/restore.md#restore-a-snapshot-that-has-other-users)"
@@ -107,9 +107,10 @@ class Findings:
             problem = ". ".join(risks)
 
         notes = list(self.notes)
-        # If the snapshot's revision is unknown or high, the restored cluster uses the current time in microseconds as
-        # its first revision.
-        if not self.revision or self.revision >= SHORT_BELOW:
+        # If the snapshot's revision is unknown or has more than 14 digits, the restored cluster uses the current time
+        # in microseconds as its first revision.
+        will_have_long_revisions = not self.revision or self.revision >= SHORT_BELOW
+        if will_have_long_revisions:
             notes.append(_LONG_REVISIONS)
         if self.corrupt_members:
             notes.append(_corruption_warning(self.corrupt_members))
@@ -155,12 +156,14 @@ class Inspector:
         if not has_checksum(self.backups.chunks(snapshot)):
             findings.problem = "its checksum is wrong: it is damaged"
         min_revision = self.backups.info(snapshot).revision
-        if min_revision:  # the metadata has a lower bound, but the findings need an upper bound
+        if min_revision:  # 0 means unknown
+            # The metadata's revision was read just before the snapshot. The findings need an upper bound, so add the
+            # most that can have been written in between.
             findings.revision = min_revision + WRITTEN_MEANWHILE
         return findings
 
     def written(self, write: Callable[[IO[bytes]], None]) -> Findings:
-        """Inspect the snapshot that ``write`` writes into a temporary file."""
+        """Call ``write`` to write a snapshot into a temporary file, and inspect that file."""
         with work_folder() as folder, Path(folder, "snapshot.db").open("w+b") as file:
             write(file)
             return self._inspect(file)
@@ -239,7 +242,7 @@ class Inspector:
             if users and not self._can_recover_login(database):
                 skipped_check += ", and the Lambda functions' login was not tested"
             findings.skipped.append(f"{skipped_check}, because {error}.")
-            if not isinstance(error, _TooLargeError):
+            if not isinstance(error, _TooLargeError):  # the restore test fails on any other reason for the skip
                 findings.trial_error = error
 
         logger.info("inspection", extra=vars(findings))
@@ -288,7 +291,8 @@ class Inspector:
 
     def _login_problem(self, cause: str) -> str:
         """Return why the functions would be unable to log in to the restored cluster, and the remedy."""
-        # With these settings, the controller recreates its etcd user, unless somebody else's user has the same name.
+        # With these settings, the controller normally recreates its etcd user, so ``cause`` would not matter. The only
+        # possible obstacle is then a hand-made user with the same name.
         if self.settings.can_recover_login:
             return _HAND_MADE_FUNCTIONS_USER
         return f"{cause}. {_LOGIN_REMEDY}"

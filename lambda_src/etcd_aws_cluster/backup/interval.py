@@ -82,6 +82,8 @@ def due_kind(
         return HOURLY
 
     is_unchanged = previous.content == metadata
-    if is_unchanged or now - previous.taken_at < min_interval_s - _JITTER_S:
+    # Allow for the previous run having started late. Otherwise the snapshot would be put off until the next run.
+    is_too_soon = now - previous.taken_at < min_interval_s - _JITTER_S
+    if is_unchanged or is_too_soon:
         return None
     return HOURLY

@@ -56,7 +56,8 @@ def capture(
 ) -> bool:
     """Store the changes since the last run as a *segment* (one S3 object), and take a full snapshot if one is needed.
 
-    Return True if the backup is complete: all data can be restored without a new snapshot.
+    Return True if the backup is complete: all data can be restored without a new snapshot. Return False if a snapshot
+    was needed, even if this run has taken it, or if the members' data differs.
 
     Args:
         same_zone: The endpoints in the function's own zone.
@@ -74,14 +75,15 @@ def capture(
     member = replace(member, revision=revision)
 
     metadata = metadata_of(etcd, member)
-    base = newest(backups.newest())
-    since = base.taken_at if base else time.time()
+    newest_snapshot = newest(backups.newest())
+    since = newest_snapshot.taken_at if newest_snapshot else time.time()
     segments = list(changes.segments(metadata["cluster-id"], since))  # the newest first
     if segments and segments[0].read_ms >= read_ms:  # a concurrent run has already stored these changes
         return True
 
     is_revision_stored = bool(segments) and segments[0].until == revision
     if not is_revision_stored:
+        # The first run, or a run that cannot read the changes, stores this empty segment as a starting point.
         empty_segment = Segment(metadata["cluster-id"], read_ms, after=revision, until=revision)
         counters = WriteCounters(etcd, statuses, changes)
         written = counters.since_last_segment()
@@ -89,7 +91,7 @@ def capture(
         segments.insert(0, segment)
         counters.store()
 
-    reason = why_snapshot(base, segments, auth_revision_of(metadata))
+    reason = why_snapshot(newest_snapshot, segments, auth_revision_of(metadata))
     if reason is None:
         return True
 
@@ -110,10 +112,10 @@ def why_snapshot(base: SnapshotInfo | None, segments: Sequence[Segment], auth_re
     if base is None or base.cluster != segments[0].cluster:
         return "this cluster has no snapshot yet"
 
-    # A run that cannot store its changes stores a start segment instead.
-    has_later_start = any(segment.is_start and segment.read_ms // 1000 > base.taken_at for segment in segments)
+    # A run that cannot store its changes stores an empty segment (``is_start``), from which the backup starts again.
+    has_restarted = any(segment.is_start and segment.read_ms // 1000 > base.taken_at for segment in segments)
     restorable_revision = end_of(base, chain_of(base, segments))
-    if has_later_start or restorable_revision < segments[0].until:
+    if has_restarted or restorable_revision < segments[0].until:
         return "the changes since the last snapshot have a gap"
 
     if auth_revision and auth_revision != auth_revision_of(base.metadata):
@@ -146,7 +148,7 @@ def _store_segment(
         except GapError as error:
             logger.warning("the changes have a gap", extra={"reason": str(error)})
         else:
-            logger.info("piece", extra={"key": segment.key})
+            logger.info("piece", extra={"key": segment.key})  # the log's word for a stored segment
             return segment
 
     changes.add(empty_segment, ())
@@ -163,7 +165,7 @@ def _read_lines(
     if not 0 < segment.until - segment.after <= MAX_REVISIONS:
         raise GapError(
             f"the revision went from {segment.after} to {segment.until} since the last backup of changes, but "
-            f"it must increase, and by at most {MAX_REVISIONS}"
+            f"one run can read only an increase of 1 to {MAX_REVISIONS} revisions"
         )
 
     # In some releases, a compaction at the watch's first revision can hide a deletion. Starting one revision earlier
@@ -194,7 +196,7 @@ def _read_lines(
         ttl = etcd.call(member.endpoint, "/lease/timetolive", {"ID": lease}, _CALL_TIMEOUT).get("grantedTTL")
         if ttl:
             yield {"leases": {lease: int(ttl)}}
-        else:  # the lease has expired or was revoked
+        else:  # the lease has expired or was revoked. The caller checks its time limit at each line, so yield one
             yield {"leases": {}}
 
 

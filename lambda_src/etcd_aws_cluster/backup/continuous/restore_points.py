@@ -82,6 +82,7 @@ class RestorePoints:
         if is_named and not selection.get("with_changes"):
             return RestorePoint(base, chain=(), revision=base.revision)
 
+        # With a named snapshot, the selected time only identifies that snapshot, so it does not limit the changes.
         until = math.inf if is_named else selection.get("until", math.inf)
         try:
             point = self.latest(base, until)
@@ -90,7 +91,8 @@ class RestorePoints:
             return self._skip_empty_cluster(point)  # the operator has selected nothing, and wants the newest data
         except AwsError as error:
             raise AwsError(
-                f"{error}. To restore the snapshot without later changes, name it: {name_of(snapshot)}"
+                f"{error}. To restore the snapshot without later changes, give its name to etcd-aws restore: "
+                f"{name_of(snapshot)}"
             ) from error
 
     def _skip_empty_cluster(self, newest: RestorePoint) -> RestorePoint:
@@ -116,7 +118,11 @@ class RestorePoints:
         return RestorePoint(base, chain, end_revision, has_gap=has_gap)
 
     def up_to(self, base: SnapshotInfo, revision: int, *, is_exact: bool = True) -> RestorePoint:
-        """Return the restore point that consists of a snapshot and the changes needed to reach a revision."""
+        """Return the restore point that consists of a snapshot and the changes needed to reach a revision.
+
+        Args:
+            is_exact: If the snapshot itself has later revisions, drop them (True) or keep them (False).
+        """
         all_changes = self.latest(base).chain
         needed_changes = []
         if base.revision < revision:
@@ -191,12 +197,16 @@ class RestorePoints:
         return suspects_among(self._changes, point.base, point.chain) if self._changes else ()
 
     def describe(self, point: RestorePoint) -> RestorePointReport:
-        """Return the summary that ``etcd-aws restore`` shows before it asks for confirmation."""
+        """Return the summary that ``etcd-aws restore`` shows before it asks for confirmation.
+
+        ``pieces`` counts the S3 objects with changes, and ``doubts`` names the objects that failed verification.
+        ``origin`` says where the snapshot comes from, and is empty if it was taken of this cluster.
+        """
         notes = list(self._notes(point))
         try:
-            suspects = self.suspects(point)
+            failed_objects = self.suspects(point)
         except AwsError as error:  # a snapshot can be restored without the bucket of changes
-            suspects = []
+            failed_objects = []
             notes.append(f"It is unknown whether this backup passed verification: {error}")
         return {
             "snapshot": point.base.snapshot,
@@ -206,7 +216,7 @@ class RestorePoints:
             "revision": point.revision,
             "pieces": len(point.chain),
             "notes": notes,
-            "doubts": suspects,
+            "doubts": failed_objects,
             "origin": self._backups.owner.origin_of(point.base),
         }
 
@@ -247,8 +257,8 @@ class RestorePoints:
         elif record and base.taken_at < record.restored_at and base.cluster != f"{record.cluster_id or 0:x}":
             # A restore, or a start after a stop, gives the cluster a new ID.
             yield (
-                "This restore point is from before the cluster was last stopped or restored, at "
-                f"{as_time(record.restored_at)}."
+                f"The cluster was last stopped or restored at {as_time(record.restored_at)}. "
+                "This restore point is from before that."
             )
 
         if point.skips_empty:
@@ -259,6 +269,7 @@ class RestorePoints:
             yield (
                 "Changes after this restore point cannot be restored, because the continuous backup has a gap there."
             )
-        may_differ_from_snapshot = point.chain or point.is_exact
-        if may_differ_from_snapshot:
+        # Later changes or an exact revision can make the keys differ from the snapshot's, but never the users.
+        keys_may_differ_from_snapshot = point.chain or point.is_exact
+        if keys_may_differ_from_snapshot:
             yield "Users and roles are restored as they were when the snapshot was taken."

@@ -24,7 +24,7 @@ _RECENT_S = 6 * 3600
 """An older snapshot is no longer verified."""
 _ALARM_S = 3600
 """How long a failure counts for the alarm, unless its difference persists."""
-_SUSPECT_S = 7 * 24 * 3600
+_REMEMBER_FAILURES_S = 7 * 24 * 3600
 """Failures are remembered for as long as changes are kept."""
 _MAX_FAILURES = 100
 _MAX_ENTRIES = 20
@@ -41,6 +41,7 @@ class VerificationError(Exception):
     """
 
     def __init__(self, reason: str, *objects: str, entries: Mapping[str, str] | None = None) -> None:
+        """``objects`` names the S3 objects that may be corrupt, and ``entries`` is a sample of the keys that differ."""
         super().__init__(reason)
         self.objects = objects
         self.entries = entries
@@ -71,7 +72,8 @@ def verify(backups: SnapshotBucket, changes: ChangeBucket) -> Mapping[str, int]:
     state = changes.read_state(VERIFICATION)
     now = time.time()
     done_versions = state.get("done", [])[-_MAX_DONE:]
-    failures = [failure for failure in state.get("doubts", ()) if failure["found_at"] > as_time(now - _SUSPECT_S)]
+    forget_before = as_time(now - _REMEMBER_FAILURES_S)
+    failures = [failure for failure in state.get("doubts", ()) if failure["found_at"] > forget_before]
     # The loop modifies both lists in place, which updates the state.
     state["done"] = done_versions
     state["doubts"] = failures
@@ -81,7 +83,7 @@ def verify(backups: SnapshotBucket, changes: ChangeBucket) -> Mapping[str, int]:
     oldest_first = reversed(_unverified_snapshots(backups, done_versions, now))
     for old, new in itertools.pairwise(oldest_first):
         try:
-            is_equal = verifier.compare(old, new)
+            is_verified = verifier.compare(old, new)  # False if they cannot be compared; a difference raises
             _close_resolved_failures(failures, new, verifier)
         except NotYetError:  # the changes up to this snapshot are not stored yet
             continue
@@ -89,7 +91,7 @@ def verify(backups: SnapshotBucket, changes: ChangeBucket) -> Mapping[str, int]:
             failures.append(_report_failure(error, new, now))
             del failures[:-_MAX_FAILURES]
         else:
-            if is_equal and not any(map(persists, failures)):
+            if is_verified and not any(map(persists, failures)):
                 passed_count += 1
                 state["proven_until"] = new.snapshot["time"]
 
@@ -112,7 +114,8 @@ def _report_failure(error: VerificationError, new: SnapshotInfo, now: float) -> 
     """Log a failed verification, and return it as a JSON document for later runs."""
     failure: dict[str, Any] = {"found_at": as_time(now), "reason": str(error), "objects": error.objects}
     logger.error("verification failed", extra=failure)
-    if error.entries:  # a sample of the keys that differ, which later runs look for in newer snapshots
+    if error.entries:
+        # ``entries`` is a sample of the keys that differ. Later runs look for them in the snapshots after ``since``.
         return {**failure, "entries": error.entries, "since": new.snapshot["time"]}
     return failure
 
@@ -167,8 +170,8 @@ class _Verifier:
     def __init__(self, backups: SnapshotBucket, changes: ChangeBucket) -> None:
         self._backups = backups
         self._changes = changes
-        self._segments: dict[str, Sequence[Segment]] = {}
-        self._cached: _LoadedSnapshot | None = None
+        self._segments: dict[str, Sequence[Segment]] = {}  # the listed S3 objects with changes, by cluster ID
+        self._cached: _LoadedSnapshot | None = None  # the last snapshot loaded, which the next comparison needs again
 
     def compare(self, old: SnapshotInfo, new: SnapshotInfo) -> bool:
         """Verify that the snapshot ``new`` equals ``old`` plus the changes that were stored between them.
@@ -206,8 +209,8 @@ class _Verifier:
         keys = {key for key, _ in differences}
         last_revision = max(revision_of(fingerprint) for _, fingerprint in differences)
         reason = (
-            f"keys that differ: {len(keys)}, comparing the snapshot with the previous snapshot plus the stored "
-            f"changes. The newest of these keys was written in revision {last_revision}"
+            "the snapshot does not equal the previous snapshot plus the stored changes. "
+            f"Keys that differ: {len(keys)}. The newest of these keys was written in revision {last_revision}"
         )
         sample = {_hashed(key): after.state.get(key, b"").hex() for key in sorted(keys)[:_MAX_ENTRIES]}
         raise VerificationError(reason, old.name, *segment_keys, new.name, entries=sample)
@@ -248,7 +251,8 @@ class _Verifier:
         next_segment = min(later_segments, default=None)  # the oldest
         if next_segment is None:
             raise NotYetError
-        # ``chain_of`` omits a segment with fitting revisions only if a known gap separates it from the snapshot.
+        # After a known gap, the backup stores an empty segment (``is_start``), at which ``chain_of`` stops. That is
+        # also the only reason why ``chain_of`` would omit a segment that begins at or before the chain's end.
         is_beyond_known_gap = next_segment.is_start or next_segment.after <= chain_end
         if is_beyond_known_gap:
             return None
