@@ -12,7 +12,7 @@ import pytest
 from etcd_aws_cdk.settings.etcd_flags import with_hash_check
 from etcd_aws_cdk.settings.etcd_versions import TESTED
 from etcd_aws_cluster.controller.tasks.hash_check import HashCheck
-from etcd_aws_cluster.core.corruption import wrong_data
+from etcd_aws_cluster.core.corruption import corrupt_voter_ids
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberId, MemberStatus
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.runtime.observe import with_hash
@@ -108,8 +108,8 @@ def test_a_changed_byte_in_a_database_file_raises_an_alarm(cluster: Cluster, *, 
     record = a_view().stored.record
     assert record
     statuses = [with_hash(cluster.client, each) for each in cluster.read().values()]
-    assert wrong_data(replace(record, same_data=same_data), statuses) == {status.member_id}
-    assert not wrong_data(record, statuses), "without the earlier comparison two members may be copies"
+    assert corrupt_voter_ids(replace(record, same_data=same_data), statuses) == {status.member_id}
+    assert not corrupt_voter_ids(record, statuses), "without the earlier comparison two members may be copies"
 
 
 def test_members_with_the_same_data_raise_no_alarm_when_they_die_and_return(cluster: Cluster) -> None:

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from ..api.payloads import TakenSnapshot
 from ..api.snapshots import REPLACED
-from ..core.corruption import right_data, wrong_data
+from ..core.corruption import correct_data_hash, corrupt_voter_ids
 from ..core.errors import SnapshotError
 from ..core.etcd_alarms import is_corruption
 from ..core.model import MemberStatus
@@ -41,8 +41,8 @@ def find_divergence(etcd: EtcdApi, statuses: Sequence[MemberStatus], record: Clu
         return None
 
     statuses = [with_hash(etcd, status) for status in statuses]
-    correct_hash = right_data(record, statuses)
-    incorrect_member_ids = wrong_data(record, statuses)
+    correct_hash = correct_data_hash(record, statuses)
+    incorrect_member_ids = corrupt_voter_ids(record, statuses)
     if correct_hash is None:
         return Divergence(correct=(), suspect=statuses)
     return Divergence(

@@ -35,7 +35,7 @@ def repair_corruption(cluster: FormedCluster) -> Decision | None:
         disarm = Act(action=actions.DisarmAlarm(first_alarm), reason=Reason.DATA_SAME, detail=comparison)
         return give_up_learner(cluster) or disarm  # a learner is removed first: it may have copied corrupt data
 
-    corrupt_ids = wrong_data(cluster.record, cluster.membership.answering.values())
+    corrupt_ids = corrupt_voter_ids(cluster.record, cluster.membership.answering.values())
     if corrupt_ids:
         repair = _replace_corrupt_voters(cluster, corrupt_ids)
         if repair:
@@ -53,7 +53,7 @@ def have_same_data(membership: Membership) -> bool:
     return len(hashes) == 1 and None not in hashes
 
 
-def right_data(record: ClusterRecord, statuses: Iterable[MemberStatus]) -> DataHash | None:
+def correct_data_hash(record: ClusterRecord, statuses: Iterable[MemberStatus]) -> DataHash | None:
     """Return the checksum of the correct data; None if it is unknown.
 
     The correct checksum is the one that a majority of all voters shares. A voter counts only if its data once matched
@@ -71,9 +71,9 @@ def right_data(record: ClusterRecord, statuses: Iterable[MemberStatus]) -> DataH
     return None
 
 
-def wrong_data(record: ClusterRecord, statuses: Collection[MemberStatus]) -> frozenset[MemberId]:
+def corrupt_voter_ids(record: ClusterRecord, statuses: Collection[MemberStatus]) -> frozenset[MemberId]:
     """Return the voters whose data is corrupt. The set is empty if the correct data is unknown."""
-    correct = right_data(record, statuses)
+    correct = correct_data_hash(record, statuses)
     if correct is None:
         return frozenset()
 

@@ -22,7 +22,7 @@ from typing import assert_never
 
 from ..api.restore import AcceptedLoss, Phase
 from . import actions
-from .corruption import have_same_data, wrong_data
+from .corruption import corrupt_voter_ids, have_same_data
 from .errors import InvariantViolationError
 from .etcd_alarms import is_corruption, is_write_fence, write_fence
 from .formation import can_have_data
@@ -136,7 +136,8 @@ def _check_same_data(view: View, membership: Membership, replaced: MemberId | No
     ``replaced`` is the member that the change removes or replaces, if there is one.
     """
     record = view.stored.record
-    replaces_corrupt_voter = record is not None and replaced in wrong_data(record, membership.answering.values())
+    statuses = membership.answering.values()
+    replaces_corrupt_voter = record is not None and replaced in corrupt_voter_ids(record, statuses)
     if not replaces_corrupt_voter:
         _require(not _has_corruption_alarm(membership), 10, "the members' data differs")
 
