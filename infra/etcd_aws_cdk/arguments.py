@@ -29,7 +29,7 @@ def read_arguments(cluster: Construct, arguments: Mapping[str, Any], vpc: ec2.IV
         SettingsError: An argument is invalid, or conflicts with another argument.
     """
     if vpc and "vpc_id" in arguments:
-        expectation = "nothing, because the argument vpc is set too"
+        expectation = "nothing, because the argument vpc is set too. Pass only one of the two"
         raise SettingsError(problem("vpc_id", arguments["vpc_id"], expectation))
     _warn_of_ignored_context(cluster, arguments)
 
@@ -106,9 +106,9 @@ def select_subnets(
 
 
 def allow_keys(arguments: Mapping[str, Any], function_roles: Sequence[iam.IRole], members_role: iam.IRole) -> None:
-    """Allow the cluster to use the KMS keys that were passed as constructs, or that encrypt such constructs.
+    """Allow the cluster to use the KMS keys in its arguments, including the key of a bucket, secret or topic.
 
-    A key that was passed as a plain ARN fails the attribute checks and is skipped. Its owner has to change its policy.
+    This works only for arguments that are constructs. A plain ARN is skipped, so its key's owner has to grant access.
     """
     stack = Stack.of(members_role)
     volume_key = arguments.get("volume_kms_key") or arguments.get("kms_key")
@@ -174,7 +174,8 @@ def _separate_tokens(cluster: Construct, arguments: Mapping[str, Any]) -> tuple[
             known_values[key] = value.get_image(cluster).image_id
         elif key in _CONSTRUCT_ATTRIBUTES and hasattr(value, _CONSTRUCT_ATTRIBUTES[key]):
             known_values[key] = getattr(value, _CONSTRUCT_ATTRIBUTES[key])
-            # A hosted zone also supplies its name, unless that is an argument: a zone imported by its id has no name.
+            # The zone's name defaults to the construct's. It is read only if needed, because a zone that was imported
+            # by its id has no name.
             if key == "dns_zone_id" and "dns_zone_name" not in arguments:
                 known_values["dns_zone_name"] = value.zone_name
             if _is_unversioned_bucket(value):

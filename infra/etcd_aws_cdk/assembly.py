@@ -118,7 +118,7 @@ def make_parts(
             guard.resource.node.add_dependency(preflight.require_service_role(window))
 
     members_role = members.role if members else None
-    certificates = Certificates(scope, "Certificates", hosts=members_role, **shared)
+    certificates = Certificates(scope, "Certificates", members_role=members_role, **shared)
     hooks = AttachedHooks(scope, "Hooks", settings=settings) if settings.attach else None
     key_check = KeyCheck(scope, "KeyCheck", **shared) if settings.kms_key and not settings.attach else None
     return Parts(
@@ -152,7 +152,8 @@ def check_account_first(parts: Parts, *network: Construct) -> None:
         parts.key_check.node.add_dependency(account_check)
         quick_steps.append(parts.key_check)
     if parts.certificates.signer:
-        # The signer is outside the VPC. It waits too, so that only one function fails if Lambda's memory is limited.
+        # The signer is outside the VPC, but waits too. If the account does not allow functions as much memory as the
+        # settings ask for, the deployment then reports that error for one function instead of several.
         _resource(parts.certificates.signer).node.add_dependency(account_check)
 
     for part in network:
@@ -173,7 +174,9 @@ def order_parts(parts: Parts, *network: Construct) -> None:
 
     egress_check = preflight.egress_step
     egress_check.node.add_dependency(*network)
-    if parts.dns:  # in a shared VPC the zone fails, and the preflight check explains that better than Route 53 does
+    if parts.dns:
+        # The hosted zone cannot be created in a VPC of another account. The preflight check runs first, because its
+        # error explains that better than Route 53's does.
         parts.dns.node.add_dependency(egress_check)
     if backups:
         backups.create_after(*network)
@@ -200,8 +203,8 @@ def order_parts(parts: Parts, *network: Construct) -> None:
 def _order_own_group(parts: Parts, group: Construct, guard: Guard, *network: Construct) -> None:
     """Set what CloudFormation does before and after it changes an Auto Scaling group that the stack creates.
 
-    This also adds two resources that act when the stack is deleted. The first takes the final snapshot, if there are
-    backups. The second then tells the controller to let the instances terminate.
+    This also adds two resources that act when the stack is deleted. One takes the final snapshot, if there are backups.
+    After that, ``deletion_permit`` tells the controller to let the instances terminate.
     """
     # The guard refuses unsafe deployments. It runs early, so that nothing has changed yet if it refuses.
     guard.resource.node.add_dependency(parts.preflight.egress_step)
@@ -252,7 +255,7 @@ def output_values(settings: Settings, parts: Parts, endpoint: str) -> dict[str, 
         outputs["AgentSha256"] = parts.agent.sha256
     if parts.backups:
         outputs["BackupBucket"] = parts.backups.bucket.bucket_name
-    if parts.backups and parts.members:
+    if parts.backups and parts.members:  # the stack does not upgrade an attached group, which has no parts.members
         outputs["UpgradeTest"] = parts.backups.before_upgrade.get_att_string("UpgradeTest")
     if endpoint:
         outputs["Endpoint"] = endpoint

@@ -33,7 +33,7 @@ def claim_name(cluster: Construct, name: str) -> None:
 def check_cluster(cluster: Construct, settings: Settings, *, has_own_stack: bool) -> None:
     """Refuse settings that do not fit the cluster's stack, and warn of risky settings."""
     if settings.attach and not has_own_stack:
-        # The checks in attach/check.py assume that the group is attached if its dedicated stack exists.
+        # attach/check.py recognizes an attached group by a stack named after it, so it would miss a user's stack.
         expectation = "false, because attaching to an existing group needs a stack of its own (docs/attach.md)"
         raise SettingsError(problem("attach", settings.attach, expectation))
 
@@ -52,7 +52,8 @@ def check_cluster(cluster: Construct, settings: Settings, *, has_own_stack: bool
 def _add_warnings(cluster: Construct, settings: Settings) -> None:
     """Add CDK warnings and notices for settings that are valid, but risky."""
     annotations = Annotations.of(cluster)
-    # An attached group's owner creates the endpoints, and may think that only the signer needs the endpoint for Lambda.
+    # The owner of an attached group creates the VPC endpoints. A signer needs the endpoint for Lambda anyway, so only
+    # a cluster without a signer is likely to lack it.
     uses_own_endpoints = settings.attach and settings.egress == "endpoints"
     if uses_own_endpoints and settings.backup_interval_min and not settings.has_signer:
         annotations.add_warning_v2(

@@ -13,7 +13,7 @@ DESCRIPTIONS = {
     "RecordParameter": "The SSM parameter in which the controller stores the cluster's state",
     "FunctionName": "The Lambda function of the controller",
     "SignerName": "The Lambda function that issues certificates",
-    "QueueUrl": "The queue in which any message starts the controller",
+    "QueueUrl": "Any message to this queue starts the controller",
     "DeadLetterQueueUrl": "The queue of messages that the controller failed to process",
     "AgentUrl": "The address from which an attached group's instances download the agent",
     "AgentSha256": "The SHA-256 of the agent",

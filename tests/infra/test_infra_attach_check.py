@@ -182,10 +182,13 @@ UNSAFE_AT_FIRST: list[tuple[dict[str, Any], str]] = [
     ({"DescribeLifecycleHooks": hooks("drain")}, "drain for terminating instances has the default result ABANDON"),
     (
         {"GetParameters": record(RECORD | {"state": "retired", "group_arn": ARN})},
-        "record of an earlier cluster (retired",
+        "record of an earlier cluster (state: retired",
     ),
-    ({"GetParameters": record(RECORD | {"state": "existing", "group_arn": "another"})}, "(existing, group another)"),
-    ({"GetParameters": record([])}, "record of an earlier cluster (unreadable, group unknown)"),
+    (
+        {"GetParameters": record(RECORD | {"state": "existing", "group_arn": "another"})},
+        "(state: existing, Auto Scaling group: another)",
+    ),
+    ({"GetParameters": record([])}, "record of an earlier cluster (state: unreadable, Auto Scaling group: unknown)"),
 ]
 
 
@@ -258,7 +261,7 @@ def test_harmless_variations_have_no_findings(fact: dict[str, Any]) -> None:
             "the hook warm-up also holds launching instances",
         ),
         (made_by("shop"), "the stack shop created the group"),
-        ({"DescribeInstances": hosts("proxies")}, "instances of proxies are in the security group sg-1 too"),
+        ({"DescribeInstances": hosts("proxies")}, "groups (proxies) are in the security group sg-1 too"),
         ({**IS_ATTACHED, "DescribeLifecycleHooks": hooks("etcd-launch")}, "one of its two lifecycle hooks is missing"),
     ],
 )

@@ -138,10 +138,14 @@ def test_an_empty_list_inherits_no_permissions_in_any_order():
     [
         ([SHOP, READER], {}, "the roles of both entries get them"),
         ([SHOP], {"client_roles": "reader:shop", "auth": None}, "the roles of both entries get them"),
-        ([SHOP, READER | {"read": []}], {}, "The role with the empty list gets certificates that name no user"),
+        ([SHOP, READER | {"read": []}], {}, "That client's role gets certificates that name no user"),
         ([READER | {"read": []}], {}, "the role reader gets all permissions of the etcd user shop"),
         ([{"role": "legacy"}], {}, "the role legacy has no etcd user"),
-        ([READER | {"user": "root"}], {}, "user root, which may do everything. Removing the entry does not revoke"),
+        (
+            [READER | {"user": "root"}],
+            {},
+            "user root, which may do everything. Removing this client later does not revoke",
+        ),
         ([], {"client_roles": "ops:etcd-aws", "auth": None}, "user etcd-aws, which may do everything if the stack"),
         (
             [SHOP | {"write": "/a/, /b/,"}],

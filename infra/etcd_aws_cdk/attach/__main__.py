@@ -17,14 +17,14 @@ def main(arguments: list[str] | None = None) -> int:
     """Print the group, the reasons to refuse it, the recommendations, and how to deploy; return the exit code."""
     parser = argparse.ArgumentParser(
         prog="python -m infra.attach",
-        description="Checks whether the stack can manage an existing group. Changes nothing.",
+        description="Checks whether the controller can manage an existing Auto Scaling group. Changes nothing.",
     )
     parser.add_argument("group", help="name of the Auto Scaling group")
-    parser.add_argument("--vpc-id", default="", help="the value for etcd:vpc_id; default: the VPC of its subnets")
+    parser.add_argument("--vpc-id", default="", help="the value for etcd:vpc_id; default: the group's VPC")
     parser.add_argument(
         "--members-security-group-id",
         default="",
-        help="the value for etcd:members_security_group_id; default: the one that all its instances have",
+        help="the value for etcd:members_security_group_id; default: the security group that all instances share",
     )
     options = parser.parse_args(arguments)
 

@@ -44,10 +44,8 @@ class ExistingGroup:
         security_group: ``etcd:members_security_group_id``; empty if it is not set yet.
 
     Attributes:
-        own_stack: The name of the stack that would manage the group.
         count: The number of groups with exactly this name.
         description: The group as DescribeAutoScalingGroups returns it. Empty unless ``count`` is 1.
-        creating_stack: The name of the stack that created the group. Empty if CloudFormation did not create it.
         states: The lifecycle state of each instance, by instance id.
     """
 
@@ -57,7 +55,7 @@ class ExistingGroup:
         self.name = name
         self.vpc_id = vpc_id
         self.security_group = security_group
-        self.own_stack = stack_name(name)
+        self.own_stack = stack_name(name)  # this project's stack for the group, which may not exist yet
         self.client = session.client
         self.autoscaling = session.client("autoscaling")
         self.ec2 = session.client("ec2")
@@ -67,6 +65,7 @@ class ExistingGroup:
         self.description: Mapping[str, Any] = groups[0] if self.count == 1 else {}
 
         tags = {tag["Key"]: tag.get("Value", "") for tag in self.description.get("Tags", [])}
+        # The stack that created the group, or empty if CloudFormation did not create it.
         self.creating_stack: str = tags.get("aws:cloudformation:stack-name", "")
         self.states: Mapping[str, str] = {
             instance["InstanceId"]: instance["LifecycleState"] for instance in self.description.get("Instances", [])
@@ -163,7 +162,9 @@ def refusals(group: ExistingGroup) -> list[str]:
     Fewer rules apply to a group that is already attached, because its instances may launch and terminate at any time.
     """
     if group.count != 1:
-        return [f"{group.count} Auto Scaling groups of this account and region are named {group.name!r}, expected 1"]
+        return [
+            f"{group.count} Auto Scaling groups are named {group.name!r}, expected 1; check the name and the region"
+        ]
 
     reasons = [*_check_ownership(group), *_check_capacity_unit(group), *_check_network(group)]
     if not group.is_attached:
@@ -201,11 +202,11 @@ def _check_ownership(group: ExistingGroup) -> Iterator[str]:
 
 
 def _check_capacity_unit(group: ExistingGroup) -> Iterator[str]:
-    """Refuse a group whose capacity is not a number of instances, which AWS calls ``units``.
+    """Refuse a group whose capacity is not a number of instances, but of vCPUs, memory or weights.
 
     https://docs.aws.amazon.com/autoscaling/ec2/userguide/ec2-auto-scaling-mixed-instances-groups-instance-weighting.html
     """
-    unit = group.description.get("DesiredCapacityType") or "units"
+    unit = group.description.get("DesiredCapacityType") or "units"  # AWS's word for instances, unless weighted
     overrides = group.mixed_instances_template.get("Overrides") or []
     weights = [override.get("WeightedCapacity") or "1" for override in overrides]
     if unit == "units" and any(weight != "1" for weight in weights):
@@ -276,8 +277,8 @@ def _check_existing_hooks(group: ExistingGroup) -> Iterator[str]:
     for name, hook in group.hooks.items():
         if name in _OUR_HOOKS:
             yield (
-                f"the hook {name} exists, but the stack {group.own_stack} does not: find out what created the hook, "
-                "then delete it (aws autoscaling delete-lifecycle-hook)"
+                f"the hook {name} exists already, but the stack {group.own_stack} needs that name for its own hook: "
+                "find out what created the hook, then delete it (aws autoscaling delete-lifecycle-hook)"
             )
         elif hook.transition == "TERMINATING" and hook.default_result == "ABANDON":
             yield (
@@ -304,7 +305,7 @@ def _check_existing_record(group: ExistingGroup) -> Iterator[str]:
 
         if state != "existing" or recorded_group != group.description["AutoScalingGroupARN"]:
             yield (
-                f"Parameter Store still has the record of an earlier cluster ({state}, group "
+                f"Parameter Store still has the record of an earlier cluster (state: {state}, Auto Scaling group: "
                 f"{recorded_group}). The controller will not manage this group until you delete the "
                 f"parameters below {parameter_prefix(group.name)}/"
             )
@@ -373,7 +374,7 @@ def _recommend_scaling(group: ExistingGroup) -> Iterator[str]:
 
 
 def _recommend_health_checks(group: ExistingGroup) -> Iterator[str]:
-    """Warn of ELB health checks, and of instances in Standby."""
+    """Warn of ELB health checks, of a grace period that is too short for them, and of instances in Standby."""
     if "ELB" in group.description.get("HealthCheckType", ""):
         yield (
             "the group uses ELB health checks: if the load balancer fails, every member is replaced; use EC2 health "
@@ -381,11 +382,17 @@ def _recommend_health_checks(group: ExistingGroup) -> Iterator[str]:
         )
         grace_s = group.description.get("HealthCheckGracePeriod", 0)
         if grace_s < _MIN_GRACE_PERIOD_S:
-            yield f"the group's health check grace period is {grace_s} s, expected {_MIN_GRACE_PERIOD_S} or more"
+            yield (
+                f"the group's health check grace period is only {grace_s} s, so ELB health checks may replace a new "
+                f"instance before it is ready; set it to {_MIN_GRACE_PERIOD_S} s or more"
+            )
 
     standby = sorted(instance_id for instance_id, state in group.states.items() if state == "Standby")
     if standby:
-        yield f"some instances are in Standby ({', '.join(standby)}): they remain members of the cluster"
+        yield (
+            f"some instances are in Standby ({', '.join(standby)}): they are out of service, but remain members of "
+            "the etcd cluster"
+        )
 
 
 def _recommend_user_data(group: ExistingGroup) -> Iterator[str]:
@@ -403,7 +410,7 @@ def _recommend_user_data(group: ExistingGroup) -> Iterator[str]:
     elif "BACKUP_BUCKET" not in user_data:
         yield (
             "the user data of new instances does not set BACKUP_BUCKET, so they cannot restore a backup. "
-            "Never set the group's size to 0 without it (docs/attach.md#size-0)"
+            "Never set the group's size to 0 until BACKUP_BUCKET is set (docs/attach.md#size-0)"
         )
 
     if _BASH_CONTAINER_PATTERN.search(user_data):
@@ -477,7 +484,7 @@ def _recommend_hooks(group: ExistingGroup) -> Iterator[str]:
     if group.creating_stack and group.creating_stack != group.own_stack:
         yield (
             f"the stack {group.creating_stack} created the group: if its template has LifecycleHookSpecificationList, "
-            "its next update deletes the controller's hooks"
+            "remove that property, or the stack's next update deletes the controller's hooks"
         )
 
 
@@ -495,6 +502,7 @@ def _warn_of_shared_security_group(group: ExistingGroup) -> Iterator[str]:
 
     if other_groups:
         yield (
-            f"instances of {', '.join(sorted(other_groups))} are in the security group {group.security_group} too: if "
-            "they are voters of the same cluster, do not continue, because one controller can manage only one group"
+            f"instances of other Auto Scaling groups ({', '.join(sorted(other_groups))}) are in the security group "
+            f"{group.security_group} too: if they are voters of the same etcd cluster, do not continue, because a "
+            "controller can manage only one Auto Scaling group"
         )

@@ -26,7 +26,7 @@ class Report(NamedTuple):
     settings: Mapping[str, object]
 
     def __str__(self) -> str:
-        lines = list(self.found)
+        lines = list(self.found)  # the description of the group
         lines += [f"REFUSED      {reason}" for reason in self.refused]
         lines += [f"RECOMMENDED  {recommendation}" for recommendation in self.recommended]
         if self.settings:
@@ -37,8 +37,8 @@ class Report(NamedTuple):
                 ),
                 *(f"  {json.dumps(name)}: {json.dumps(value)}," for name, value in self.settings.items()),
                 (
-                    "If the cluster uses https, leave out the two scheme settings, and add etcd:pki and "
-                    "etcd:controller_tls_source (docs/tls.md)."
+                    "If the cluster uses https, leave out etcd:etcd_client_scheme and etcd:etcd_peer_scheme, and add "
+                    "etcd:pki and etcd:controller_tls_source (docs/tls.md)."
                 ),
             ]
         return "\n".join(lines)

@@ -46,8 +46,8 @@ class Archives(Construct):
 
         url, sha256 = etcd_archive(settings)
         self.url_for_members = self._url(sha256)
-        # A failure to copy a required archive fails the deployment. With internet access the copy is optional, because
-        # instances can download the archive from its original URL.
+        # A failure to copy a required archive fails the deployment. The copy is optional if the preflight check is
+        # disabled, or if instances have internet access and so can download the archive from its original URL.
         is_required = settings.preflight and settings.egress == "endpoints"
         archives = [{"Url": url, "Sha256": sha256, "Required": is_required}]
         # The daily restore test runs in Lambda, so it may need the archive of another processor or patch release.

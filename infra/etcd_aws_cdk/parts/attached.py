@@ -37,9 +37,7 @@ class AttachedSecurityGroups(Construct):
 class AttachedHooks(Construct):
     """Lifecycle hooks of an existing group.
 
-    They are created last and deleted first, so that no instance waits for a controller that does not exist. The launch
-    hook is created before the terminate hook. Otherwise the controller could remove a member without being notified of
-    its replacement.
+    They are created last and deleted first, so that no instance waits for a controller that does not exist.
     """
 
     def __init__(self, scope: Construct, construct_id: str, *, settings: Settings) -> None:
@@ -58,4 +56,5 @@ class AttachedHooks(Construct):
 
         launch = hook("Launch", LAUNCH_HOOK, "LAUNCHING", settings.launch_hook_timeout_s)
         terminate = hook("Terminate", TERMINATE_HOOK, "TERMINATING", settings.terminate_hook_timeout_s)
-        terminate.add_resource_dependency(launch)  # the launch hook is created first, and deleted last
+        # With only the terminate hook, the controller could remove a member without being notified of its replacement.
+        terminate.add_resource_dependency(launch)

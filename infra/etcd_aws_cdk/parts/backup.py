@@ -46,8 +46,8 @@ _MAX_STORAGE_MIB = 10240
 """AWS's limit for a function: https://docs.aws.amazon.com/lambda/latest/dg/gettingstarted-limits.html"""
 _POLICY_IS_KEPT = (
     "etcd:backup_operator_role does not control who can read the snapshots in etcd:backup_bucket, because "
-    "the stack does not change an existing bucket's policy. A destroyed cluster's bucket still admits the "
-    "operator role that it had before. For any other bucket, restrict access yourself "
+    "the stack does not change an existing bucket's policy. If the bucket is left from a destroyed cluster, its "
+    "policy still admits that cluster's operator role. Otherwise, restrict access to the bucket yourself "
     "(docs/backups.md#use-an-existing-bucket)."
 )
 
@@ -65,6 +65,7 @@ def disk_for_snapshots(settings: Settings) -> Size:
 def restore_test_archive(settings: Settings) -> tuple[str, str]:
     """Return the URL and SHA-256 of the etcd archive for the restore test. Both are empty if no archive is suitable."""
     # An attached group may run any etcd, and a custom archive may exist only for the instances' processor.
+    # A URL without its own checksum is not a custom archive, but a mirror of the official one.
     has_custom_archive = settings.etcd_sha256 and "etcd_url" in settings.model_fields_set
     if settings.attach or has_custom_archive:
         return "", ""
@@ -104,7 +105,7 @@ class Backups(Construct):
     def __init__(self, scope: Construct, construct_id: str, *, settings: Settings, functions: Functions) -> None:
         super().__init__(scope, construct_id)
         self._settings = settings
-        self.read_denial: iam.PolicyStatement | None = None
+        self.read_denial: iam.PolicyStatement | None = None  # _make_bucket sets it
         self._key = kms.Key.from_key_arn(self, "BucketKey", settings.kms_key) if settings.kms_key else None
         self._test_archive_url, test_archive_sha256 = restore_test_archive(settings)
 
@@ -141,7 +142,7 @@ class Backups(Construct):
         has_nat = settings.egress == "nat" and functions.vpc.node.try_find_child("S3") is None
         self._schedule_snapshots(has_nat=has_nat)
 
-        # CloudFormation takes a snapshot whenever one of these values changes.
+        # A deployment takes a snapshot whenever it changes one of these values, as an upgrade of etcd does.
         triggers = {"etcd_version": settings.etcd_version}
         if self._changes_bucket:
             self._set_up_continuous_backup(has_nat=has_nat)
@@ -154,7 +155,7 @@ class Backups(Construct):
     def _schedule_snapshots(self, *, has_nat: bool) -> None:
         """Schedule the snapshots and the daily restore test.
 
-        If the user has set no interval, one schedule invokes the function every hour, and a "quick" one every minute.
+        If the user has set no interval, there are two schedules: an hourly one, and a "quick" one for every minute.
         Each run decides whether a snapshot is due, which depends on what snapshots cost.
 
         Args:
@@ -169,7 +170,7 @@ class Backups(Construct):
             quick_request = operations.TakeSnapshotIfDue(is_quick=True, has_nat=has_nat)
             self._schedule(Duration.minutes(1), "QuickSchedule", quick_request)
 
-        if self._test_archive_url:
+        if self._test_archive_url:  # without an etcd archive, a restore cannot be tested
             self._schedule(Duration.days(1), "DrillSchedule", operations.RunRestoreTest())
 
     def _set_up_continuous_backup(self, *, has_nat: bool) -> None:
@@ -184,6 +185,7 @@ class Backups(Construct):
         self.function.add_environment("BACKUP_COPY", self._settings.backup_copy)
         reason = "The function tags the snapshots that S3 should replicate."
         allow_wildcard(self.function, ["s3:PutObjectTagging"], self.bucket.arn_for_objects("*"), reason)
+        # The interval is the function's timeout, so that two measurements never overlap.
         self._schedule(_TIMEOUT, "CopySchedule", operations.MeasureCopyLag())
 
     def take_before_new_image(self, members: Members) -> None:
@@ -195,6 +197,7 @@ class Backups(Construct):
         resource = cast("CfnResource", self.before_upgrade.node.default_child)
         resource.add_property_override("image", members.image.image_id)
         if self._settings.maintenance_window:
+            # From this property, the function learns that there is a window, and whether the deployment is a rollback.
             resource.add_property_override("template", members.template_version)
             reason = "The function reads launch templates to recognize a rollback."
             allow_wildcard(self.function, ["ec2:DescribeLaunchTemplates"], "*", reason)
@@ -221,7 +224,8 @@ class Backups(Construct):
         if bucket := self._changes_bucket:
             function.add_environment("CHANGES_BUCKET", bucket.bucket_name)
             function.add_to_role_policy(iam.PolicyStatement(actions=["s3:ListBucket"], resources=[bucket.bucket_arn]))
-            allow_wildcard(function, actions, bucket.arn_for_objects(key_pattern), "The changes of this one cluster.")
+            reason = "The bucket holds only this cluster's continuous backup."
+            allow_wildcard(function, actions, bucket.arn_for_objects(key_pattern), reason)
 
     def create_after(self, *constructs: Construct) -> None:
         """Make everything except the buckets and the function's role depend on these constructs, such as the VPC.
@@ -230,9 +234,10 @@ class Backups(Construct):
         cannot be deleted, and would block the VPC's deletion.
         """
         for child in self.node.children:
+            belongs_to_buckets = child.node.id.startswith("Bucket")  # a bucket, its KMS key or its replication
             if child.node.id == "Function":  # its default child is the function without its role
                 cast("Construct", child.node.default_child).node.add_dependency(*constructs)
-            elif not child.node.id.startswith("Bucket"):  # the buckets, their key and their replication
+            elif not belongs_to_buckets:
                 child.node.add_dependency(*constructs)
 
     def take_before_deletion_of(self, *constructs: Construct) -> None:
@@ -243,6 +248,7 @@ class Backups(Construct):
         """Create the bucket for snapshots. Each snapshot is a version of an object, and old versions expire."""
         rules = [s3.LifecycleRule(abort_incomplete_multipart_upload_after=Duration.days(1))]
         for key, days in KEPT_DAYS.items():
+            # Some old final snapshots never expire, because a stopped cluster may need one of them to start again.
             kept_versions = _KEPT_FINAL_VERSIONS if key == FINAL else None
             expiry_rule = s3.LifecycleRule(
                 prefix=key,
@@ -264,6 +270,7 @@ class Backups(Construct):
         """
         rule = s3.LifecycleRule(expiration=Duration.days(_CHANGES_RETENTION_DAYS))
         bucket = self._make_retained_bucket("BucketOfChanges", lifecycle_rules=[rule])
+        # Only changes/ holds etcd's data. The status function must be able to read the reports in notes/.
         self._deny(bucket, _READ_ACTIONS, "changes/*", except_roles=self._writer_roles())
         self._deny(bucket, _WRITE_ACTIONS, "*", except_roles=self._writer_roles())
         return bucket
@@ -286,10 +293,11 @@ class Backups(Construct):
             bucket_key_enabled=bucket_key_enabled,
             block_public_access=s3.BlockPublicAccess.BLOCK_ALL,
             enforce_ssl=True,
-            removal_policy=RemovalPolicy.RETAIN_ON_UPDATE_OR_DELETE,  # a failed first deployment leaves no bucket
+            # Unlike RETAIN, this lets the rollback of a failed first deployment delete the bucket.
+            removal_policy=RemovalPolicy.RETAIN_ON_UPDATE_OR_DELETE,
             **properties,
         )
-        acknowledge(bucket, "S1", "CloudTrail's data events can record who reads a snapshot.")
+        acknowledge(bucket, "S1", "No access logs are needed: CloudTrail's data events can record who reads a backup.")
 
         self._deny(bucket, _DESTROY_ACTIONS, "*", except_roles=[])  # lifecycle rules need no permission
         if bucket.policy:  # without its policy, the bucket would lose its access restrictions when the stack is deleted
@@ -302,7 +310,8 @@ class Backups(Construct):
         A snapshot contains all of etcd's data in clear text, and AWS's read-only policies allow reading every bucket.
         """
         settings = self._settings
-        if settings.members_role_name:  # the stack does not change an existing role, so the bucket grants the access
+        # The stack does not change the role of an attached group's instances, so the bucket's policy grants it access.
+        if settings.members_role_name:
             members_principal = iam.ArnPrincipal(role_arn(self, settings.members_role_name))
             snapshots = bucket.arn_for_objects("*")
             bucket.add_to_resource_policy(

@@ -31,7 +31,7 @@ class Certificates(Construct):
     """Gives members and functions access to their certificates, and lets the functions read the etcd user's password.
 
     Args:
-        hosts: The members' role. None for an existing group, where ``etcd:members_role_name`` names it.
+        members_role: The members' role. None for an existing group, where ``etcd:members_role_name`` names it.
 
     Attributes:
         signer: None if the stack issues no certificates.
@@ -44,7 +44,7 @@ class Certificates(Construct):
         *,
         settings: Settings,
         functions: Functions,
-        hosts: iam.Role | None = None,
+        members_role: iam.Role | None = None,
     ) -> None:
         super().__init__(scope, construct_id)
         self._settings = settings
@@ -52,21 +52,22 @@ class Certificates(Construct):
         self._function_roles = [function.role for function in functions.etcd_clients if function.role]
 
         if settings.has_signer:
-            self._make_signer(functions, hosts)
+            self._make_signer(functions, members_role)
         for role in self._function_roles:
             self._grant_read(role, settings.controller_tls_source)
             self._grant_read(role, settings.etcd_user_secret_arn)
-        if hosts:  # the members' role, unless the group is attached
-            self._grant_read(hosts, settings.host_tls_source)
+        if members_role:  # None for an attached group, whose role the stack does not change
+            self._grant_read(members_role, settings.host_tls_source)
 
-    def _make_signer(self, functions: Functions, hosts: iam.Role | None) -> None:
+    def _make_signer(self, functions: Functions, members_role: iam.Role | None) -> None:
         """Create the secret for the CA, and the function that issues certificates with it."""
         settings = self._settings
         secret = secretsmanager.Secret(self, "Ca", description=f"CA of the etcd cluster {settings.cluster_name}")
         encrypt(secret, settings)
-        acknowledge(secret, "SMG4", "A CA is replaced in several deployments (docs/tls.md), and not by a schedule.")
+        reason = "Replacing the CA takes several deployments (docs/tls.md), so it is not rotated on a schedule."
+        acknowledge(secret, "SMG4", reason)
 
-        member_role = hosts.role_name if hosts else settings.members_role_name
+        members_role_name = members_role.role_name if members_role else settings.members_role_name
         dns_names = []
         if settings.dns_zone_name:
             cluster_domain = domain(settings.cluster_name, settings.dns_zone_name)
@@ -76,10 +77,10 @@ class Certificates(Construct):
             "account": Stack.of(self).account,
             "ca_secret": secret.secret_arn,
             "ca_generations": settings.ca_generations,
-            "member_role": _without_path(member_role),
+            "member_role": _without_path(members_role_name),
             "member_hours": settings.certificate_hours,
             "dns_names": dns_names,
-            # The etcd user by IAM role. The stack's own functions get certificates too, but are assigned no user here.
+            # Despite its name, this key lists the roles of the stack's own functions, each with an empty etcd user.
             "client_roles": {role.role_name: "" for role in self._function_roles},
         }
 
@@ -96,11 +97,11 @@ class Certificates(Construct):
         self.signer = signer
 
         self._restrict_ca_to_signer(signer, secret)
-        member_role_arn = hosts.role_arn if hosts else role_arn(self, member_role)
-        signer.add_to_role_policy(iam.PolicyStatement(actions=["iam:GetRole"], resources=[member_role_arn]))
+        members_role_arn = members_role.role_arn if members_role else role_arn(self, members_role_name)
+        signer.add_to_role_policy(iam.PolicyStatement(actions=["iam:GetRole"], resources=[members_role_arn]))
         describe = ["autoscaling:DescribeAutoScalingInstances", "ec2:DescribeInstances"]
         allow_wildcard(signer, describe, "*", "AWS has no resource-level permissions for describe calls.")
-        self._allow_invocations(signer, hosts)
+        self._allow_invocations(signer, members_role)
         self._warm_up_at_launch(signer)
 
     def _restrict_ca_to_signer(self, signer: lambda_.Function, secret: secretsmanager.Secret) -> None:
@@ -127,10 +128,10 @@ class Certificates(Construct):
 
         # CloudFormation must be able to read the secret's current version, which is only an unused password. The CA is
         # in other versions. So deny requests for those versions, and all writes, which could make one of them current.
-        names_a_version_id = {"Null": {"secretsmanager:VersionId": "false"}}
-        names_a_ca_label = {"StringLike": {"secretsmanager:VersionStage": "generation-*"}}
-        deny_to_others([read], names_a_version_id)
-        deny_to_others([read], names_a_ca_label)
+        request_has_version_id = {"Null": {"secretsmanager:VersionId": "false"}}  # IAM's way to say "is present"
+        request_has_ca_label = {"StringLike": {"secretsmanager:VersionStage": "generation-*"}}
+        deny_to_others([read], request_has_version_id)
+        deny_to_others([read], request_has_ca_label)
         deny_to_others([write, *_OTHER_WRITE_ACTIONS], {})
 
     def _warm_up_at_launch(self, signer: lambda_.Function) -> None:
@@ -148,16 +149,17 @@ class Certificates(Construct):
             targets=[targets.LambdaFunction(signer, event=events.RuleTargetInput.from_object({"warm_up": True}))],
         )
 
-    def _allow_invocations(self, signer: lambda_.Function, hosts: iam.Role | None) -> None:
-        """Allow the members and the stack's functions to invoke the signer. ``hosts`` is the members' role."""
+    def _allow_invocations(self, signer: lambda_.Function, members_role: iam.Role | None) -> None:
+        """Allow the members and the stack's functions to invoke the signer."""
         callers = list(self._function_roles)
-        if hosts:
-            callers.append(hosts)
+        if members_role:
+            callers.append(members_role)
         # The policy is separate, because grant_invoke would make the functions and the signer depend on each other.
         invoke = iam.PolicyStatement(actions=["lambda:InvokeFunction"], resources=[signer.function_arn])
         iam.Policy(self, "Invoke", roles=callers, statements=[invoke])
 
-        if not hosts:  # the stack does not change an attached group's role, so the signer's own policy admits it
+        # The stack does not change an attached group's role, so the signer's resource policy has to admit that role.
+        if not members_role:
             role_name = self._settings.members_role_name
             signer.add_permission(role_name, principal=iam.ArnPrincipal(role_arn(self, role_name)))
 
@@ -182,8 +184,9 @@ class Certificates(Construct):
         role.add_to_principal_policy(iam.PolicyStatement(actions=[action], resources=resources))
 
         if "*" in source:
+            reason = "The secret or parameter is named after an instance's id or IP, which is unknown until launch."
             for resource in resources:
-                acknowledge_wildcard(role, resource, "The name contains a host's id or address, unknown until launch.")
+                acknowledge_wildcard(role, resource, reason)
 
 
 def _without_path(role: str) -> str:

@@ -114,7 +114,8 @@ class Clients(Construct):
             SettingsError: The client conflicts with the settings or with another client.
         """
         identity = self._identify_role(client, role)
-        default_hours = MAX_CERTIFICATE_HOURS if client.secret else self._settings.client_certificate_hours
+        has_certificate_in_secret = client.secret  # by default, such a certificate has the maximum lifetime
+        default_hours = MAX_CERTIFICATE_HOURS if has_certificate_in_secret else self._settings.client_certificate_hours
         client = client._replace(role=identity.name, certificate_hours=client.certificate_hours or default_hours)
 
         problems = [*conflicts(client, list(self._clients.values())), *self._problems(client, identity.account)]
@@ -129,10 +130,11 @@ class Clients(Construct):
         self._withhold_shared_users(source)
 
         secret = self._user_secret(client.user) if client.has_password else None
-        if client.secret:  # this client wants a certificate in its secret too
+        if has_certificate_in_secret:
             self._fill_secret(client.user)
 
         # Policies need an IAM Identity Center role's path, which neither its name nor a session's ARN reveals.
+        # If the path were known, name_with_path would start with it, and not with the prefix of the role's name.
         lacks_identity_center_path = identity.name_with_path.startswith(_IDENTITY_CENTER_PREFIX)
         if lacks_identity_center_path:
             self._warn(
@@ -152,7 +154,10 @@ class Clients(Construct):
         return secret
 
     def _identify_role(self, client: Client, role: iam.IRole | None) -> _RoleIdentity:
-        """Describe a client's role, from the construct if there is one, and otherwise from ``client.role``."""
+        """Describe a client's role, from the construct if there is one, and otherwise from ``client.role``.
+
+        ``client.role`` is a name, a name with a path, an ARN, or empty for a client without a role.
+        """
         name_with_path = role_with_path(client.role)
         if role:
             return _RoleIdentity(role.role_name, name_with_path, role.role_arn, role.env.account)
@@ -173,7 +178,7 @@ class Clients(Construct):
         """
         stored_client = self._clients[key]  # it may have lost its user in _withhold_shared_users
         if warning := self._undeclared_permissions_warning(stored_client, role_id):
-            warning_id = str(len(self._clients))  # the client's number
+            warning_id = str(len(self._clients))  # clients are numbered, so each warning can be acknowledged separately
             self._warn(warning_id, f"{source}: {warning}")
         if warnings := list(prefix_warnings(client)):
             self._warn(f"prefix:{client.user}", "\n".join(f"{source}: {warning}" for warning in warnings))
@@ -196,8 +201,8 @@ class Clients(Construct):
             parameter.value = json.dumps(self._clients[key]._asdict())
             self._warn(
                 f"empty:{key}",
-                f"{source}: one client with the etcd user {client.user} has an empty list of permissions, and "
-                "another has permissions. The role with the empty list gets certificates that name no user, "
+                f"{source}: two clients share the etcd user {client.user}, but one has an empty list of "
+                "permissions. That client's role gets certificates that name no user, "
                 "so it loses access once its current certificate is renewed or expires. To share the "
                 "permissions, remove the empty list.",
             )
@@ -211,17 +216,18 @@ class Clients(Construct):
             condition = "" if client.user == ROOT else " if the stack manages users"
             return (
                 f"the role {role_id} gets certificates for the etcd user {client.user}, which may do "
-                f"everything{condition}. Removing the entry does not revoke a certificate that the role "
-                "already has. Choose another user name instead, and set admin to true."
+                f"everything{condition}. Removing this client later does not revoke a certificate that "
+                "the role already has. Choose another user name for the client, and set admin to true."
             )
 
         entries_of_user = [other for other in self._clients.values() if other.user == client.user]
         if any(other.is_managed != client.is_managed for other in entries_of_user):
             return (
-                f"the user {client.user} is declared both with and without permissions. "
-                "Permissions belong to the user, so the roles of both entries get them."
+                f"two client entries name the etcd user {client.user}, but only one declares permissions. In etcd, "
+                "permissions belong to the user, so the roles of both entries get them."
             )
 
+        # A managed client gets what it declares. And only with auth=true does the stack make etcd enforce permissions.
         if client.is_managed or not self._settings.auth:
             return None
         if not client.user:
@@ -230,8 +236,8 @@ class Clients(Construct):
                 "user, or have the client log in with an existing user's password."
             )
         return (
-            f"the role {role_id} gets all permissions of the etcd user {client.user}. The stack creates that "
-            "user only if a client declares permissions for it. Otherwise, create the user yourself."
+            f"the role {role_id} gets all permissions of the etcd user {client.user}, although it declares none. "
+            "Unless another client declares permissions for that user, you have to create the user in etcd yourself."
         )
 
     def _stale_token_warning(self, client: Client) -> str | None:
@@ -280,9 +286,10 @@ class Clients(Construct):
             yield (
                 f"expected etcd 3.5 or newer, because the stack cannot set up the user {client.user} in older releases"
             )
+        # The VPC's endpoints follow from the settings alone, so they ignore a client that grant_client adds later.
         if settings.egress == "endpoints" and "secretsmanager" not in needed_endpoints(settings):
             yield (
-                "expected a cluster with auth=True or auth=False. The stack keeps users' passwords in "
+                "expected the cluster's argument auth to be set (True or False). The stack keeps users' passwords in "
                 f"Secrets Manager, and with {KEY_PREFIX}egress=endpoints it has an endpoint for that service "
                 "only if auth is set"
             )
@@ -394,7 +401,8 @@ class Clients(Construct):
         # One custom resource and one renewal schedule serve all users' secrets.
         if self._secret_filler is None:
             actions = ["secretsmanager:GetSecretValue", "secretsmanager:PutSecretValue"]
-            allow_wildcard(signer, actions, self._secret_arn("*"), "The signer renews their certificates.")
+            reason = "The signer renews the certificates in the secrets of this cluster's users."
+            allow_wildcard(signer, actions, self._secret_arn("*"), reason)
             self._secret_filler = _resource(self._preflight.fill_secrets(self, signer))
             request = targets.LambdaFunction(signer, event=events.RuleTargetInput.from_object(RENEW_SECRETS_REQUEST))
             events.Rule(self, "Renewal", schedule=events.Schedule.rate(Duration.minutes(15)), targets=[request])
@@ -431,6 +439,7 @@ class Clients(Construct):
         properties: dict[str, object] = {}
         if settings.auth is not None:
             properties["Auth"] = str(settings.auth).lower()
+        # The functions log in to etcd as a user that the stack manages, or as the user in the operator's secret.
         properties["Managed"] = str(self._manages_users).lower()
         properties["Secret"] = "true" if settings.etcd_user_secret_arn else "false"
         properties["Clients"] = client_keys
@@ -442,7 +451,7 @@ class Clients(Construct):
         """Let a function read the SSM parameters that declare the clients."""
         path = f"{clients_path(self._settings.cluster_name)[1:]}/*"
         parameters = Stack.of(self).format_arn(service="ssm", resource="parameter", resource_name=path)
-        allow_wildcard(function, ["ssm:GetParameters"], parameters, "The clients of this one cluster.")
+        allow_wildcard(function, ["ssm:GetParameters"], parameters, "There is one parameter for each client.")
 
     def _secret_arn(self, user: str) -> str:
         """Return the ARN of a user's secret without AWS's random suffix. ``user`` may contain wildcards."""
@@ -466,7 +475,8 @@ class Clients(Construct):
 
 def _token_type(settings: Settings) -> str:
     """Return the type of etcd's authentication tokens: ``simple`` or ``jwt``."""
-    return settings.etcd_flag_values.get("auth-token", "simple").partition(",")[0]
+    flag_value = settings.etcd_flag_values.get("auth-token", "simple")
+    return flag_value.partition(",")[0]  # options may follow the type, as in jwt,pub-key=...
 
 
 def _resource(construct: Construct) -> CfnResource:
