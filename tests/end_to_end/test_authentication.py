@@ -140,7 +140,7 @@ def test_a_snapshot_from_before_a_password_change_is_restored(lab):
     lab.etcd_aws("restore", f"manual.db@{taken['version']}", "--yes")
 
     assert_isolated(lab)
-    assert Deployed(lab).logged("etcd rejects the Lambda functions' etcd user, so root repairs it")
+    assert Deployed(lab).logged("etcd rejects the Lambda functions' user; repairing that user as root")
 
 
 def snapshot_of_another_cluster(lab, folder, *commands):

@@ -52,7 +52,7 @@ class Controller(NamedTuple):
 
 @functools.cache
 def controller() -> Controller:
-    """Return the controller, which is built for the first message and used for all later ones."""
+    """Return the controller, which is built on the first call and reused while Lambda keeps the process."""
     return build(FunctionSettings.from_environment(), boto3.session.Session())
 
 
@@ -83,8 +83,8 @@ def build(settings: FunctionSettings, session: boto3.session.Session) -> Control
         image_age = ImageAge(telemetry, lambda instances: oldest_image(ec2(), ssm(), instances, settings.newest_image))
         tasks.append(BackgroundTask("image age", image_age.run))
 
-    # A function that returns when the certificates expire. Without TLS, it is a constructor that returns no times.
-    certificates = cluster.tls.ends if cluster.tls else CertificateEnds
+    # Without TLS, calling CertificateEnds() gives a result that has no expiry times.
+    get_certificate_expiries = cluster.tls.ends if cluster.tls else CertificateEnds
     reconciler = Reconciler(
         members=cluster.etcd,
         group=cluster.group,
@@ -97,7 +97,7 @@ def build(settings: FunctionSettings, session: boto3.session.Session) -> Control
         quota_bytes=settings.etcd_quota_bytes,
         background_tasks=tasks,
         is_setup_unfinished=setup.is_unfinished,
-        certificates=certificates,
+        certificates=get_certificate_expiries,
         same_data=hash_check.same_data,
     )
 
@@ -122,14 +122,15 @@ def _cluster_tasks(
     """Return the background tasks that set up and maintain the cluster, and the reporter of the setup's progress."""
     checks: list[Callable[[View], Missing]] = []
     tasks = [BackgroundTask("old parameters", lambda view: cluster.store.delete_old_generations(view.stored.record))]
-    if settings.group_is_attached:
+    if settings.group_is_attached:  # the stack did not create the group, so somebody else may delete its hooks
         tasks.append(BackgroundTask("hook check", lambda _view: cluster.group.check_hooks()))
 
     users = _user_sync(settings, session, cluster, telemetry)
-    if settings.own_user_secret:
+    if settings.own_user_secret:  # set only if the controller manages etcd's users
         tasks.append(BackgroundTask("users", users.run))
         checks.append(users.missing)
 
+    # If authentication is required, the first DNS records and the first snapshot wait until it is enabled (may_begin).
     if settings.domain:
         dns = DnsSync(
             route53=session.client("route53", config=_BACKGROUND_CONFIG),

@@ -191,7 +191,7 @@ class Reason(StrEnum):
     LISTS_DIFFER = "waiting for the members to report the same member list"
     GRACE_PERIOD = "an instance in service has no healthy voter"
     ONE_AT_A_TIME = "another instance is being replaced"
-    VOTERS_MISSING = "waiting for missing instances or voters"
+    VOTERS_MISSING = "waiting for a missing voter, or for an instance to join or leave"
     MEMBER_OCCUPIED = "a defragmentation waits until a running snapshot or another defragmentation has finished"
     NOT_ENOUGH_MEMORY = "waiting for enough free memory to defragment a database"
     DEFRAGMENTING = "waiting for the member to defragment its database"

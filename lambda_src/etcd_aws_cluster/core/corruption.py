@@ -30,7 +30,7 @@ def repair_corruption(cluster: FormedCluster) -> Decision | None:
     unhashed = names_by_hash.pop(None, [])
     groups = sorted(names_by_hash.values(), key=len)
     comparison = " differs from ".join(", ".join(names) for names in groups)
-    # All voters have the same data. An alarm of an unknown kind also counts as corruption, but is never disarmed.
+    # Disarm the alarm if all voters have the same checksum. An alarm of an unknown kind is never disarmed.
     if len(groups) == 1 and not unhashed and first_alarm.kind == "CORRUPT":
         disarm = Act(action=actions.DisarmAlarm(first_alarm), reason=Reason.DATA_SAME, detail=comparison)
         return give_up_learner(cluster) or disarm  # a learner is removed first: it may have copied corrupt data
@@ -56,9 +56,9 @@ def have_same_data(membership: Membership) -> bool:
 def correct_data_hash(record: ClusterRecord, statuses: Iterable[MemberStatus]) -> DataHash | None:
     """Return the checksum of the correct data; None if it is unknown.
 
-    The correct checksum is the one that a majority of all voters shares. A voter counts only if its data once matched
-    all other members' and it has not received a copy of the leader's database since. Such voters cannot have copied a
-    corruption from each other, so no two of them have the same corruption.
+    The correct checksum is the one that a majority of all voters shares. Voters could also agree because they have
+    copied the same corrupt database. So a voter counts only if it cannot have received a copy of the leader's database
+    since all members' data last matched.
     """
     healthy = [status for status in statuses if status.member_id is not None and status.is_linearizable]
     voter_ids = {member.member_id for status in healthy for member in status.members or () if not member.is_learner}
@@ -121,9 +121,11 @@ def _replace_corrupt_voters(cluster: FormedCluster, corrupt_ids: frozenset[Membe
     corrupt_voters = [voter for voter in cluster.membership.voters if voter.member_id in corrupt_ids]
     instances = {voter: view.group.find(cluster.owner(voter)) for voter in corrupt_voters}
     # Finish a replacement that is in progress before starting another.
-    next_voter = min(instances, key=lambda voter: (not _is_departing(cluster, instances[voter]), voter.member_id))
+    departing_voters = [voter for voter in corrupt_voters if _is_departing(cluster, instances[voter])]
+    next_voter = min(departing_voters or corrupt_voters, key=lambda voter: voter.member_id)
     instance = instances[next_voter]
-    if instance is None or not cluster.policy.has_backups or not cluster.can_remove(next_voter):
+    can_store_snapshots = cluster.policy.has_backups
+    if instance is None or not can_store_snapshots or not cluster.can_remove(next_voter):
         return None
 
     leader = cluster.membership.leader
@@ -140,13 +142,14 @@ def _save_all_data(cluster: FormedCluster) -> Decision | None:
     view = cluster.view
     record = cluster.record
     snapshot = final_snapshot_result(view, record)
-    has_stored_both = snapshot.key == REPLACED  # the S3 key of the corrupt data, reported once both are stored
+    # The backup function reports the corrupt data's S3 key, REPLACED, only after it has stored both snapshots.
+    has_stored_both = snapshot.key == REPLACED
     if has_stored_both:
         return None
 
     error = final_snapshot_error(view, record, snapshot)
-    if snapshot.key:  # an ordinary final snapshot was stored, for example for scaling to zero
-        error = "the latest snapshot holds the data of only one member"
+    if snapshot.key:  # any other key is an ordinary final snapshot, taken for example to scale the group to zero
+        error = "the latest attempt stored only one snapshot, not both the corrupt and the correct data"
 
     attempt = record.saving
     next_step = request_final_snapshot(view, cluster.current, attempt, error, Reason.DATA_WRONG)
@@ -168,7 +171,9 @@ def _replace_voter(cluster: FormedCluster, member: Member, instance: Instance) -
     view = cluster.view
     detail = str(member)
     has_replacement = is_being_replaced(cluster, instance) and view.waiting(Transition.LAUNCHING)
-    if has_replacement or view.is_waiting(instance, Transition.TERMINATING) or instance.lifecycle in POOL_WAIT:
+    is_waiting_to_terminate = view.is_waiting(instance, Transition.TERMINATING)
+    is_returning_to_warm_pool = instance.lifecycle in POOL_WAIT
+    if has_replacement or is_waiting_to_terminate or is_returning_to_warm_pool:
         return Act(action=actions.RemoveMember(member.member_id), reason=Reason.DATA_WRONG, detail=detail)
 
     if _is_departing(cluster, instance):

@@ -52,13 +52,14 @@ def defragment(cluster: FormedCluster) -> Decision | None:
     if not due_voters:
         return None
 
-    # A voter that is due although it was defragmented has not shrunk. Repeating that will not help on any member.
+    # If a defragmentation did not shrink one voter's file, it will not help the other voters either.
+    has_failed_to_shrink = any(voter.member_id in defragmented for voter in due_voters)
     is_cluster_full = any(map(is_full, statuses.values()))
-    if not is_cluster_full and any(voter.member_id in defragmented for voter in due_voters):
+    if has_failed_to_shrink and not is_cluster_full:
         return None
 
-    # Wait while a member is occupied with a snapshot or a defragmentation. During a snapshot, a defragmentation would
-    # block the member's writes until the snapshot ends. And an idle etcd 3.6 looks healthy even while it defragments.
+    # Wait while a member is sending a snapshot: a defragmentation would block its writes until the snapshot ends.
+    # Also wait while a member is defragmenting. The health check above can miss that on an idle etcd 3.6.
     occupied = [str(voter) for voter, status in statuses.items() if status.is_occupied]
     if occupied:
         return Wait(reason=Reason.MEMBER_OCCUPIED, detail=", ".join(occupied))
@@ -131,7 +132,10 @@ def _is_above_half_the_quota(status: MemberStatus) -> bool:
 
 
 def _compaction_may_have_made_room(status: MemberStatus) -> bool:
-    """Whether a compaction, before or after the alarm, may have freed enough space to justify a defragmentation."""
+    """Whether a compaction may have freed enough space in a full database to justify a defragmentation.
+
+    The compaction may have run before or after the database became full.
+    """
     if status.compact_revision <= 0:
         return False  # no compaction is known
     if status.used_bytes is None or not status.database_bytes:

@@ -26,12 +26,12 @@ def memory_needed(status: MemberStatus) -> int | None:
     if status.used_bytes is None:
         return None
 
-    # Each key has at least one entry, and so does each revision since the last compaction.
+    # The number of entries is unknown. Each key has at least one, and so does each revision since the last compaction.
     revisions = (status.revision or 0) - status.compact_revision
     min_entries = max(status.keys, revisions, 1)
     # The entries of one batch may be _SKEW times the mean size, but no batch is larger than the database.
     batch_bytes = min(status.used_bytes, _SKEW * _BATCH_ENTRIES * status.used_bytes // min_entries)
-    return _BATCH_COPIES * batch_bytes
+    return _BATCH_COPIES * batch_bytes  # etcd copies the batch in memory, and Go frees memory late
 
 
 def memory_shortage(status: MemberStatus) -> str | None:
@@ -41,10 +41,10 @@ def memory_shortage(status: MemberStatus) -> str | None:
     if needed is None or host_bytes is None:
         return None
 
-    system_bytes = min(_SYSTEM_BYTES, host_bytes // 4)
+    system_bytes = min(_SYSTEM_BYTES, host_bytes // 4)  # reserved for the kernel and other processes
     # An idle member may use less memory than Go's heap goal, but a defragmentation makes the heap grow to that goal.
     etcd_bytes = int(max(status.memory_bytes, status.heap_goal_bytes))
     free = max(0, host_bytes - system_bytes - etcd_bytes)
-    if needed <= max(free, _NEGLIGIBLE_BYTES):
+    if needed <= free or needed <= _NEGLIGIBLE_BYTES:
         return None
     return f"may need {needed // _MIB} MiB, and {free // _MIB} of its host's {host_bytes // _MIB} MiB are free"

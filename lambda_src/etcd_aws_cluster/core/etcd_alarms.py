@@ -15,6 +15,7 @@ def write_fence(attempt: int) -> EtcdAlarm:
 
 def is_write_fence(alarm: EtcdAlarm) -> bool:
     """Whether a CORRUPT alarm was only raised to block writes, and does not indicate corruption."""
+    # Such an alarm carries a made-up member ID, whose upper 32 bits are a fixed prefix.
     return alarm.kind == "CORRUPT" and alarm.member_id >> 32 == WRITE_FENCE_PREFIX
 
 

@@ -100,7 +100,10 @@ def retire_record_of_deleted_group(view: View, _policy: Policy) -> Decision | No
 
 
 def finish_last_generation(view: View, _policy: Policy) -> Decision | None:
-    """Let the instances of a cluster that was shut down terminate, and wait for that before a new one forms (INV-1)."""
+    """Release the instances of a cluster that was shut down from their lifecycle hooks, so that they terminate.
+
+    Then wait until they are all terminated, because no new cluster may form before that (INV-1).
+    """
     record = view.stored.record
     if record is None or record.state is not RecordState.RETIRED:
         return None
@@ -118,12 +121,16 @@ def finish_last_generation(view: View, _policy: Policy) -> Decision | None:
 
 
 def adopt_running_cluster(view: View, _policy: Policy) -> Decision | None:
-    """Start managing a running cluster that has no record, if it is the only one and has a quorum. Otherwise refuse.
+    """Start managing a running cluster that has no record.
+
+    Refuse if the record says that the cluster was shut down, if several clusters respond, if there is no quorum, or if
+    members cannot be matched to instances.
 
     Return None if no etcd responds, or if the record describes a cluster that is forming or running.
     """
     record = view.stored.record
-    # A launching or terminating instance may run an unrelated etcd, so it counts only if no other instance responds.
+    # established() leaves out launching and terminating instances that never joined, because they may run an unrelated
+    # etcd. They count only if no other instance responds.
     statuses = view.established() or view.answering()
     if not statuses or (record and record.state is not RecordState.RETIRED):
         return None
@@ -157,14 +164,14 @@ def form_cluster(view: View, policy: Policy) -> Decision | None:
         return None
 
     with_data = [instance.instance_id for instance in view.group.instances if can_have_data(instance)]
-    if with_data:
+    if with_data:  # they are unresponsive: an earlier rule handles every etcd that responds
         return Refuse(reason=Reason.UNRESPONSIVE_IN_SERVICE, detail=", ".join(with_data))
     terminating = view.waiting(Transition.TERMINATING)
     if terminating:
         return complete(terminating[0], Transition.TERMINATING, Result.CONTINUE, Reason.NOT_A_MEMBER)
 
     ready = [instance for instance in view.waiting(Transition.LAUNCHING) if can_host(instance)]
-    chosen = ready[: view.group.desired]
+    chosen = ready[: view.group.desired]  # oldest first
     detail = f"{len(ready)} of {view.group.desired} are waiting"
     has_all_instances = bool(chosen) and len(chosen) == view.group.desired
     has_majority = len(chosen) >= majority(view.group.desired)
@@ -232,7 +239,7 @@ def _give_up(view: View, record: ClusterRecord, survivor_count: int) -> Decision
 
 def refuse_foreign_cluster(view: View, record: ClusterRecord) -> Refuse | None:
     """Refuse all changes if members of another cluster respond."""
-    statuses = view.established()
+    statuses = view.established()  # leaves out launching and terminating instances that never joined
     if not statuses:
         return None
 
@@ -253,16 +260,18 @@ def can_have_data(instance: Instance) -> bool:
     # The group can list a terminated instance until its replacement is in service.
     if instance.ec2_state is Ec2State.TERMINATED:
         return False
-    # It can list a retained instance for much longer, even after EC2 has forgotten the instance.
+    # An instance whose member was not removed in time is "retained". The group can list such an instance for much
+    # longer, even after EC2 has forgotten it.
     if instance.lifecycle is Lifecycle.TERMINATING_RETAINED and instance.ec2_state.has_ended:
         return False
     return instance.lifecycle in _CAN_HAVE_DATA
 
 
 def _refuse_unknown_hosts(view: View, membership: Membership) -> Refuse | None:
-    """Refuse to adopt a cluster if an instance could have a member without the controller knowing.
+    """Refuse to adopt a cluster that has both a member without a known instance and an instance without a known member.
 
-    The controller would let that instance terminate without removing its member.
+    The member might run on that instance. The controller would then let the instance terminate without removing the
+    member.
     """
     unmatched_members = [str(member) for member in membership.members if membership.owners[member.member_id] is None]
     unmatched_instances = [

@@ -13,18 +13,19 @@ from .view import View
 
 _BUSY_FACTOR = 5
 """A member with a busy database gets a longer grace period, because defragmenting 8 GB takes several minutes."""
-_SHORT_PAUSE_S = 5
+_BRIEF_STALL_S = 5
 """Any member may stall for this long, for example when a cron job starts at the same time as the scheduled run."""
 
 
 def is_grace_over(view: View, policy: Policy, record: ClusterRecord, instance: Instance) -> bool:
     """Whether the instance's grace period has expired.
 
-    The run must also be some seconds old, so that a member that stalls briefly at the start of each run is kept.
+    The controller must also have been running for a few seconds. Otherwise, it could replace a healthy member that
+    stalls briefly whenever the controller starts, for example because a cron job on its host has the same schedule.
     """
     since = record.unresponsive_since.get(instance.instance_id, view.observed_at)
     has_expired = view.seconds_since(since) >= _grace_s(view, policy, instance)
-    return has_expired and view.run_age_s >= _SHORT_PAUSE_S
+    return has_expired and view.run_age_s >= _BRIEF_STALL_S
 
 
 def _grace_s(view: View, policy: Policy, instance: Instance) -> float:
@@ -36,5 +37,5 @@ def _grace_s(view: View, policy: Policy, instance: Instance) -> float:
 
     is_etcd_down = all(status.cluster_id is None and not status.is_running for status in statuses)
     if is_etcd_down and instance.instance_id in view.failed_hosts:
-        return min(configured_s, _SHORT_PAUSE_S)
+        return min(configured_s, _BRIEF_STALL_S)  # just long enough to rule out a brief stall
     return configured_s

@@ -65,6 +65,7 @@ def measure(
         Metric.QUORUM_LOST: decision.reason in _QUORUM_LOST_REASONS or is_being_restored_after_loss,
         Metric.CHANGES_REFUSED: isinstance(decision, Refuse),
     }
+    # The next two metrics are left out while all is well. Their alarms treat missing data as healthy.
     if decision.reason is Reason.DATA_NOT_SAVED:
         values[Metric.DATA_NOT_SAVED] = 1
     if is_stuck(view):
@@ -89,6 +90,7 @@ def longest_wait(view: View) -> float:
         for instance in view.group.instances
         if instance.lifecycle in LAUNCHING and not instance.ec2_state.is_ending
     }
+    # A learner's wait counts from its instance's launch, or from when it was recorded if the instance is not launching.
     recorded = view.stored.record.members if view.stored.record else ()
     learner_times = [member.since for member in recorded if member.is_learner and member.instance not in launch_times]
 
@@ -102,8 +104,12 @@ def longest_wait(view: View) -> float:
 def _mismatch_metric(view: View, membership: Membership | None) -> dict[Metric, float]:
     """Return how far the cluster is from having exactly the desired number of voters, all of them in service.
 
-    An instance that AWS has retained, because its member was not removed in time, adds one to the mismatch. Without a
-    confirmed member list, the mismatch is known only if there is no cluster.
+    The mismatch is the sum of:
+    - the difference between the desired capacity and the number of voters in service;
+    - the voters that are not in service;
+    - the other instances that AWS has retained because their members were not removed in time.
+
+    Without a confirmed member list, the mismatch is known only if there is no cluster.
     """
     group = view.group
     if membership is None:
@@ -167,7 +173,7 @@ def _quorum_metrics(
         healthy = len(membership.healthy)
         values[Metric.LEARNERS] = len(membership.learners)
     else:
-        # No quorum confirms the members. So count the voters in the list that is reported, or else in the record.
+        # No quorum confirms the member list. Use the list that individual members report, or else the record's list.
         member_lists = {frozenset(status.members) for status in statuses if status.members is not None}
         if len(member_lists) > 1:
             return values  # the member list is changing, so the number of voters is unknown
@@ -176,12 +182,12 @@ def _quorum_metrics(
         healthy = sum(status.is_linearizable for status in statuses)
 
     tolerance = healthy - majority(voters)
-    could_be_better = healthy < voters or view.group.desired >= _MIN_SIZE_WITH_TOLERANCE
+    is_small_by_choice = view.group.desired < _MIN_SIZE_WITH_TOLERANCE and healthy >= voters
     return values | {
         Metric.VOTERS: voters,
         Metric.HEALTHY_VOTERS: healthy,
         Metric.FAILURE_TOLERANCE: tolerance,
-        Metric.QUORUM_AT_RISK: tolerance <= 0 and could_be_better,
+        Metric.QUORUM_AT_RISK: tolerance <= 0 and not is_small_by_choice,
     }
 
 

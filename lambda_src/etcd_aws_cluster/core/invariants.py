@@ -127,7 +127,8 @@ def _check_resuming(view: View, alarm: EtcdAlarm) -> None:
     if not is_write_fence(alarm):
         return
     resuming = view.stored.record.resuming if view.stored.record else 0
-    _require(alarm == write_fence(resuming), 9, "writes would resume before the record permits it")
+    is_decision_stored = alarm == write_fence(resuming)
+    _require(is_decision_stored, 9, "writes would resume before the decision to unblock them is stored in the record")
 
 
 def _check_same_data(view: View, membership: Membership, replaced: MemberId | None = None) -> None:
@@ -172,7 +173,8 @@ def _check_overwriting(view: View, action: actions.ConcludeFormation | actions.P
 
     forming_generation = previous.generation if previous and previous.state is RecordState.NEW else None
     if isinstance(action, actions.ConcludeFormation):
-        _require(record.generation == forming_generation, 1, "the generation to conclude is not being formed")
+        is_forming = record.generation == forming_generation
+        _require(is_forming, 1, "the outcome of a formation would be recorded for a generation that is not forming")
     else:
         _require(forming_generation is None, 1, "the record of a cluster that is still forming would be overwritten")
 
@@ -203,10 +205,14 @@ def _changes_only_restore_progress(previous: ClusterRecord | None, record: Clust
     if previous is None or previous.state is not RecordState.EXISTING or record.restore_progress is None:
         return False
 
-    is_taking_final_snapshot = record.restore_progress.phase is Phase.SAVING
-    if not is_taking_final_snapshot and record.restore_progress == previous.restore_progress:
-        return False  # even if ``saving`` changes, that snapshot is not for the restore
-    return replace(record, restore_progress=previous.restore_progress, saving=previous.saving) == previous
+    # ``saving`` also changes for snapshots that are unrelated to a restore, such as the one before scaling to zero.
+    is_restore_taking_snapshot = record.restore_progress.phase is Phase.SAVING
+    has_restore_advanced = record.restore_progress != previous.restore_progress
+    if not (is_restore_taking_snapshot or has_restore_advanced):
+        return False
+
+    with_previous_state = replace(record, restore_progress=previous.restore_progress, saving=previous.saving)
+    return with_previous_state == previous
 
 
 def _check_record(view: View, record: ClusterRecord) -> None:
@@ -223,9 +229,10 @@ def _check_record(view: View, record: ClusterRecord) -> None:
     previous = view.stored.record
     membership = read_membership(view, record.cluster_id) if record.cluster_id else None
     if membership is None and previous:
-        # If etcd has no learners, adding a voter can suspend the quorum until that voter has started.
+        # There is no quorum. That is expected if etcd has no learners and a newly added voter has not started yet.
         membership = read_unstarted_voter(view, previous)
-        if membership is None and record.terminated_since and record.members == previous.members:
+        notes_terminations = bool(record.terminated_since) and record.members == previous.members
+        if membership is None and notes_terminations:
             _check_noted_terminations(view, previous, record)
             return
     if membership is None:
@@ -255,7 +262,8 @@ def _check_retiring(view: View, record: ClusterRecord) -> None:
         return  # the restore terminates the instances itself, so they need not be leaving yet
 
     for member in previous.members:
-        is_departing = member.instance in previous.terminated_since or _is_leaving_or_terminated(view, member.instance)
+        is_recorded_as_terminated = member.instance in previous.terminated_since
+        is_departing = is_recorded_as_terminated or _is_leaving_or_terminated(view, member.instance)
         _require(is_departing, 1, f"the cluster would be shut down, but {member.instance} is not leaving")
 
     is_requested_restore = record.restore is not None and record.restore == view.stored.restore
@@ -263,7 +271,7 @@ def _check_retiring(view: View, record: ClusterRecord) -> None:
     if is_requested_restore or is_other_group or discards_data(view):
         return  # the next cluster does not need this cluster's data
 
-    is_automatic_restore = record.recovered_at != previous.recovered_at
+    is_automatic_restore = record.recovered_at != previous.recovered_at  # the time of the latest automatic restore
     if is_automatic_restore:
         _check_automatic_restore(view, previous, record)
     else:
@@ -315,18 +323,20 @@ def _check_automatic_restore(view: View, previous: ClusterRecord, record: Cluste
     No instance may still have data, the previous automatic restore must be at least a day old, and the record must name
     the snapshot that the backup function has selected for this restore.
     """
-    has_other_instances = any(
+    are_all_members_terminated = previous.is_lost
+    may_other_instance_have_data = any(
         instance.instance_id not in previous.terminated_since and can_have_data(instance)
         for instance in view.group.instances
     )
-    is_all_data_gone = previous.is_lost and not has_other_instances and not view.answering()
+    is_all_data_gone = are_all_members_terminated and not may_other_instance_have_data and not view.answering()
     _require(is_all_data_gone, 11, "an instance may have newer data than the snapshot")
 
     interval_s = record.recovered_at - previous.recovered_at
     is_allowed_again = interval_s >= MIN_RECOVERY_INTERVAL.total_seconds()
     _require(is_allowed_again, 11, "the previous automatic restore was less than a day ago")
 
-    # An attempt is identified by its start time, which is also stored as saving, requested_at and recovered_at.
+    # Each attempt to restore is identified by its start time. If the snapshot was selected for the current attempt,
+    # that time is in all of snapshot.attempt, restore.requested_at, previous.saving and record.recovered_at.
     restore = record.restore
     snapshot = view.stored.final_snapshot
     is_reported_snapshot = (
@@ -416,8 +426,8 @@ def _check_removal(view: View, membership: Membership, change: actions.RemoveMem
 
     # Removing a member that is gone, or a learner if all voters have the same data, cannot lose the correct data.
     instance_id = membership.owners[member.member_id]
-    is_terminated = instance_id is not None and view.group.ec2_state(instance_id).is_ending
-    is_gone = is_terminated and member.member_id not in membership.answering
+    is_instance_ending = instance_id is not None and view.group.ec2_state(instance_id).is_ending
+    is_gone = is_instance_ending and member.member_id not in membership.answering
     is_expendable_learner = member.is_learner and have_same_data(membership)
     if not is_gone and not is_expendable_learner:
         _check_same_data(view, membership, member.member_id)
@@ -433,9 +443,10 @@ def _check_removal(view: View, membership: Membership, change: actions.RemoveMem
 
     instance = view.group.find(instance_id)
     is_leaving = instance is not None and view.is_leaving(instance)
-    is_serving = is_healthy and not _has_corruption_alarm(membership)
-    is_unhealthy_in_auto_scaling = instance is not None and not instance.is_healthy
-    is_being_replaced = is_unhealthy_in_auto_scaling and not is_serving
+    # Auto Scaling replaces an instance that is marked unhealthy. That mark alone is no reason to remove a good voter.
+    is_marked_unhealthy = instance is not None and not instance.is_healthy
+    may_voter_be_faulty = not is_healthy or _has_corruption_alarm(membership)
+    is_being_replaced = is_marked_unhealthy and may_voter_be_faulty
     _require(is_leaving or is_gone or is_being_replaced, 4, "the voter's instance is neither leaving nor gone")
 
 
@@ -464,7 +475,7 @@ def _check_termination(view: View, action: actions.CompleteLifecycleAction) -> N
     if record.state is RecordState.NEW:
         _require(not is_recorded, 5, "the instance is a member of a cluster that is still forming")
     elif instance is not None and instance.lifecycle in POOL:
-        # The instance is in the warm pool, so only the record is checked, and no quorum is needed.
+        # Warm-pool instances are released even while there is no quorum, so check the record instead of etcd.
         _require(not is_recorded, 5, "the instance's member is still in the record")
     else:
         member = _require_quorum(view).of(action.instance_id)

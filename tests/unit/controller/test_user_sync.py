@@ -384,7 +384,7 @@ def test_users_are_pending_while_the_task_has_run_out_of_time():
     controller = Controller(SHOP, auth=False)
     controller.call_seconds["user/add"] = 7
     controller.run()
-    assert controller.task.missing(controller.view()).pending == ["the declared clients are not set up yet"]
+    assert controller.task.missing(controller.view()).pending == ["the stack's etcd users and roles are not set up yet"]
 
 
 def test_a_user_that_could_not_be_set_up_is_pending():
@@ -397,7 +397,7 @@ def test_a_user_that_could_not_be_set_up_is_pending():
 def test_a_restored_cluster_does_not_inherit_the_setup_state_of_its_predecessor():
     controller = imported(is_enabled=False)
     controller.task.run(controller.view(saving=SAVING))
-    assert "the declared clients are not set up yet" in controller.task.missing(controller.view()).pending
+    assert "the stack's etcd users and roles are not set up yet" in controller.task.missing(controller.view()).pending
 
 
 # Enabling and disabling

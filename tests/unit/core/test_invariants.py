@@ -232,14 +232,18 @@ BROKEN: list[tuple[str, View, Action]] = [
         a_view(WAITING, record=a_cohort_record([1, 2, 3])),
         PublishRecord(a_record(THREE)),
     ),
-    ("INV-1: the generation to conclude is not being formed", a_view(), ConcludeFormation(a_record(THREE))),
     (
-        "INV-1: the generation to conclude is not being formed",
+        "INV-1: the outcome of a formation would be recorded for a generation that is not forming",
+        a_view(),
+        ConcludeFormation(a_record(THREE)),
+    ),
+    (
+        "INV-1: the outcome of a formation would be recorded for a generation that is not forming",
         blank(no_record=True),
         ConcludeFormation(a_record(THREE)),
     ),
     (
-        "INV-1: the generation to conclude is not being formed",
+        "INV-1: the outcome of a formation would be recorded for a generation that is not forming",
         a_view(WAITING, record=a_cohort_record([1, 2, 3])),
         ConcludeFormation(a_record(THREE, generation=2)),
     ),

@@ -25,6 +25,7 @@ class MetricsReader:
 
     def run(self, view: View) -> None:
         """Read the healthy voters' metrics and pass them to each consumer, at most once per run of the controller."""
+        # A run is identified by its start time. That time is computed from two clocks, so it varies slightly.
         run_began_at = view.observed_at - view.run_age_s
         is_same_run = run_began_at - self._run_began_at < _CLOCK_TOLERANCE_S
         if is_same_run:

@@ -31,14 +31,17 @@ class Performance:
     """
 
     def __init__(self, telemetry: Telemetry, host_memory: Callable[[str], int]) -> None:
-        self.values: dict[Metric, float] = {}
+        self.values: dict[Metric, float] = {}  # the latest measurement, which is stored for the status function
         self._telemetry = telemetry
         self._host_memory = host_memory
-        self._previous: Mapping[str, MemberMetrics] = {}
+        self._previous: Mapping[str, MemberMetrics] = {}  # the previous readings, by endpoint
         self._measured_at = 0.0
 
     def measure(self, view: View, metrics: Mapping[str, MemberMetrics]) -> None:
-        """Publish latency and load, unless the previous measurement is too recent."""
+        """Publish latency and load, and keep them in ``values``. Do nothing if the previous measurement is too recent.
+
+        etcd's counters are cumulative, so each member's new reading is compared with its previous reading.
+        """
         elapsed_s = view.observed_at - self._measured_at
         if elapsed_s < _MIN_INTERVAL_S:
             return
@@ -73,7 +76,9 @@ class Performance:
 
 def _are_comparable(new: MemberMetrics, old: MemberMetrics) -> bool:
     """Whether two readings of a member can be subtracted. They cannot after a restart, which resets the counters."""
-    return new.lineage == old.lineage and 0 < old.wal_syncs <= new.wal_syncs
+    is_same_lineage = new.lineage == old.lineage  # a restart or a copy from the leader changes this ID
+    has_counters = old.wal_syncs > 0  # etcd 2.x reports none
+    return is_same_lineage and has_counters and old.wal_syncs <= new.wal_syncs
 
 
 def _differences(

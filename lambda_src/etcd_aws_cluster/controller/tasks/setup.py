@@ -52,8 +52,8 @@ class SetupReporter:
         self._checks = checks
         self._read = read
         self._write = write
-        self._written: tuple[int, SetupReport] | None = None
-        self._read_due = -math.inf
+        self._written: tuple[int, SetupReport] | None = None  # the latest report, with its cluster's generation
+        self._read_due = -math.inf  # when to check next that the stored report has not been overwritten
 
     def run(self, view: View) -> None:
         """Store the report of what remains to be set up, if it has changed.
@@ -81,7 +81,9 @@ class SetupReporter:
         generation = _generation_to_set_up(view)
         if record is None or generation is None:
             return False
-        if view.observed_at - record.created_at > _NEW_CLUSTER_S or view.run_age_s > _MAX_EXTRA_RUN_S:
+        is_cluster_old = view.observed_at - record.created_at > _NEW_CLUSTER_S
+        has_run_long_enough = view.run_age_s > _MAX_EXTRA_RUN_S
+        if is_cluster_old or has_run_long_enough:
             return False
 
         if self._written is None:

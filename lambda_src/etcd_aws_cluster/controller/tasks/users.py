@@ -72,7 +72,7 @@ class UserSync:
         """Report the users that are not as declared, and whether authentication is still disabled."""
         pending = list(self._failures)
         if not self._is_applied:
-            pending.append("the declared clients are not set up yet")
+            pending.append("the stack's etcd users and roles are not set up yet")
         if not self.is_protected(view):
             pending.append("authentication is not enabled yet")
         return Missing(pending=pending, problems=self._problems)
@@ -125,14 +125,16 @@ class UserSync:
         Also note whether authentication is enabled, and raise UserError as long as some users are not as declared.
         """
         users_revision = self.etcd.users_revision(member.endpoint)
-        state = (member.cluster_id, users_revision)
+        state = (member.cluster_id, users_revision)  # the revision changes whenever a user or a role does
+        have_users_changed = state != self._compared_state
 
-        if may_change and (state != self._compared_state or self.clock.monotonic() >= self._next_comparison_at):
+        if may_change and (have_users_changed or self.clock.monotonic() >= self._next_comparison_at):
             self._next_comparison_at = self.clock.monotonic() + _RETRY_S  # postponed below if everything succeeds
             # Remember the state from before our own changes. They then trigger one more comparison, which also catches
             # what somebody else has changed in the meantime.
             self._compared_state = state
             self._is_applied = self._apply(UserApi(self.etcd, member.endpoint), takes_over)
+            # Read the revision again, because our changes may have enabled or disabled authentication.
             users_revision = self.etcd.users_revision(member.endpoint)
             if not self._is_applied:
                 self._compared_state = None  # time ran out, so continue after the next observation
@@ -164,7 +166,8 @@ class UserSync:
                 failures[call.user] = _describe_failure(call, error)
 
         # These calls set a password. Each is needed only if etcd rejects the password that is in the user's secret.
-        # They are all skipped if the functions' own user could not be set up.
+        # etcd checks passwords only while authentication is enabled. A failure to enable it is recorded under
+        # FUNCTIONS_USER, so any failure of that user skips them all.
         for call in plan.if_refused:
             if self.clock.monotonic() > deadline:
                 return False
@@ -177,7 +180,8 @@ class UserSync:
 
         self._problems = plan.problems
         self._failures = list(failures.values())
-        self._checked_passwords = set()  # this pass is complete, so the next one checks all passwords again
+        # This set only lets a pass that ran out of time continue. The next pass checks all passwords again.
+        self._checked_passwords = set()
         return True
 
     def _update_password(self, api: UserApi, call: Call) -> None:
@@ -206,7 +210,7 @@ class UserSync:
             return
         self._recovered_at = {generation: self.clock.monotonic()}
 
-        logger.warning("etcd rejects the Lambda functions' etcd user, so root repairs it", extra={"at": endpoint})
+        logger.warning("etcd rejects the Lambda functions' user; repairing that user as root", extra={"at": endpoint})
         api = RootApi(endpoint, as_root())
         plan = plan_recovery(api.read(), takes_over)
         if plan.problems:
@@ -267,5 +271,5 @@ def _users_to_take_over(view: View) -> Collection[str]:
 
 
 def _is_locked_out(error: str) -> bool:
-    """Whether an etcd error means that the functions' user can no longer log in or lacks its permissions."""
+    """Whether an etcd error means that the Lambda functions' etcd user cannot log in or lacks its permissions."""
     return any(message in error for message in LOCKED_OUT)
