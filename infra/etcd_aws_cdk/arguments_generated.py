@@ -74,8 +74,8 @@ class Arguments(TypedDict, total=False):
     agent_image: str
     """For `flatcar`: OCI image of the agent, pulled without credentials or loaded from S3.
 
-    Expected: an image with its digest, such as registry.example.com/etcd-aws-agent@sha256:…, or the s3:// URL of a
-    file from docker save, followed by @sha256: and the file's SHA-256, or empty.
+    Expected: an image with its digest, such as registry.example.com/etcd-aws-agent@sha256:…, or a file from `docker
+    save` with its SHA-256, such as s3://bucket/agent.tar@sha256:…, or empty.
     """
 
     root_device_name: str
@@ -238,7 +238,7 @@ class Arguments(TypedDict, total=False):
     client_roles: str | Sequence[str]
     """IAM roles that may get client certificates, each for the etcd user after the colon. You create these users.
 
-    Expected: IAM roles of this account with their paths, each optionally followed by `:` and an etcd user, such as
+    Expected: this account's IAM roles as `role` or `role:etcd-user`, including any IAM path, such as
     orders-app:orders,patroni, or empty.
     """
 
