@@ -63,7 +63,7 @@ def observe(api, users_revision, call, password):
 
 
 def test_the_fake_follows_etcds_rules_for_users(tmp_path, monkeypatch):
-    monkeypatch.setattr("etcd_aws_cluster.etcd.users._PATIENCE", PATIENT)
+    monkeypatch.setattr("etcd_aws_cluster.etcd.users._REQUEST_TIMEOUT", PATIENT)
     fake = FakeAuth()
     fake_api = UserApi(SimpleNamespace(call=lambda _endpoint, path, body, _timeout: fake.call(path, body)), "")
     login = Login(lambda: User("root", "secret"))

@@ -130,7 +130,7 @@ class Cluster:
 
 @pytest.fixture
 def cluster(request, tmp_path, monkeypatch):
-    monkeypatch.setattr("etcd_aws_cluster.etcd.users._PATIENCE", TIMEOUT)
+    monkeypatch.setattr("etcd_aws_cluster.etcd.users._REQUEST_TIMEOUT", TIMEOUT)
     pki, binary = Pki(tmp_path / "pki"), find_binary(getattr(request, "param", V3[-1]))
     # Until it commits, etcd 3.5 can check a password against the one before.
     with closing(
