@@ -247,7 +247,7 @@ def test_a_record_written_by_hand_needs_no_previous_version(
     [
         (["{"], ": the record is not JSON"),
         (['{"schema":99}'], ": the record has schema 99, expected 1"),
-        ([over(RETIRED, 7)], "claims to follow version 7"),
+        ([over(RETIRED, 7)], " is invalid: its record claims to follow version 7"),
         (["not JSON", over(RETIRED, 0)], ":1: the record is not JSON"),
     ],
 )
