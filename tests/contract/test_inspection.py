@@ -175,10 +175,10 @@ def test_the_functions_have_to_be_able_to_log_in(cluster):
     assert found.foreign_users.keys() == {"root", "bob", "etcd-aws"}
 
 
-@pytest.mark.parametrize("lack", ["archive", "memory", "time", "disk"])
+@pytest.mark.parametrize("lack", ["download", "memory", "time", "disk"])
 def test_a_check_that_cannot_run_is_reported_as_skipped(cluster, lack, monkeypatch):
     snapshot, checks = cluster.snapshot(), inspector(cluster)
-    if lack == "archive":
+    if lack == "download":
         monkeypatch.setenv("PATH", "/nowhere")
     elif lack == "memory":
         checks = replace(checks, memory_bytes=1)

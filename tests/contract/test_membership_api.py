@@ -383,7 +383,7 @@ def test_v2_neither_promotes_nor_moves_leadership(v2_cluster: Cluster) -> None:
     api, target = v2_cluster.world.api, v2_cluster.member(v2_cluster.names[0]).member_id
 
     for change in (api.promote_member, api.move_leadership):
-        with pytest.raises(EtcdError, match="has no"):
+        with pytest.raises(EtcdError, match=r"this operation needs etcd 3|has no (learners|such call)"):
             change(v2_cluster.endpoint, target)
 
 
