@@ -220,9 +220,8 @@ class Database:
         continuous backup could read its TTL, and gets the minimum TTL.
         """
         stored_leases = dict(self._reader.pairs(_LEASES))
-        ttl_by_lease = {
-            lease % 2**64: ttl for lease, ttl in ttls.items()
-        }  # events have signed IDs, the database unsigned
+        # Lease IDs are signed in the events, and unsigned in the database.
+        ttl_by_lease = {lease % 2**64: ttl for lease, ttl in ttls.items()}
         for lease in sorted(used_leases - {0}):  # 0 means that a key has no lease
             key = lease.to_bytes(8)
             if key in stored_leases and lease not in ttl_by_lease:
