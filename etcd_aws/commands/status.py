@@ -296,7 +296,10 @@ def _restore(status: Status) -> Iterator[Text]:
     step = _RESTORE_STEPS.get(restore["phase"], restore["phase"])
     style = "" if restore["phase"] == Phase.DONE else "yellow"
     yield Text(f"Restore requested at {to_minute(restore['requested_at'])}: {step}", style=style)
-    if restore["replaced"] and restore["phase"] != Phase.FAILED:
+    if restore["replaced"] and restore["phase"] == Phase.FAILED:
+        # A restore can fail before or after it has ended the old cluster, and the status does not report which.
+        yield Text(f"  The snapshot from before this restore is {restore['replaced']}")
+    elif restore["replaced"]:
         yield Text(f"  The replaced data is in {restore['replaced']}")
     if restore["detail"]:
         yield Text(f"  {restore['detail']}", style="yellow")

@@ -6,7 +6,7 @@ import pytest
 
 from etcd_aws_cluster.api.restore import HOSTS_CANNOT_RESTORE, RestoreRequest
 from tests.unit.command.operated import Operated
-from tests.unit.controller.test_requested_restore import keep_new_hosts_from_booting, request_restore
+from tests.unit.controller.test_requested_restore import discard, keep_new_hosts_from_booting, request_restore
 from tests.unit.controller.test_scale_to_zero import has_all_data, scale
 
 USERS = {"taken_over": ["shop"], "unmanaged": ["bob"], "root_has_password": True, "root_lacks_role": True}
@@ -218,6 +218,33 @@ def test_a_cluster_that_does_not_form_is_an_error_that_names_the_replaced_data(c
     exit_code, output = cluster.run("restore etcd --yes")
     assert exit_code == 2
     assert re.search(r"(?s)did not form.*etcd-aws restore etcd replaced.db@", output)
+
+
+@pytest.mark.usefixtures("backup")
+def test_status_names_the_final_snapshot_of_a_restore_that_failed_after_ending_the_old_cluster(cluster):
+    keep_new_hosts_from_booting(cluster.world)
+    cluster.run("restore etcd --yes")
+    old_data = set(cluster.world.etcd.clusters[0].data)
+    discard(cluster.world)
+    cluster.world.live(minutes=20)
+
+    output = cluster.run("status etcd")[1]
+
+    assert re.search("Restore requested at .*: failed", output)
+    final_snapshot = re.search(r"replaced.db@\S+", output)
+    assert final_snapshot, output
+    assert cluster.data_of(final_snapshot[0]) >= old_data
+
+
+def test_status_does_not_claim_that_a_failed_restore_has_replaced_the_data(cluster):
+    report = {"id": "a", "phase": "failed", "replaced": "replaced.db@v1", "detail": "It failed verification"}
+    status = cluster.status()
+    cluster.status = lambda: status | {"restore": report | {"requested_at": status["observed_at"]}}
+
+    output = cluster.run("status etcd")[1]
+
+    assert "It failed verification" in output
+    assert "replaced data" not in output
 
 
 @pytest.mark.usefixtures("backup")
