@@ -55,7 +55,7 @@ class Instructions:
         yield "Run terraform apply, or this command, which waits for the result:"
         yield self._cloudformation("deploy", *options)
         yield "If it fails, this command shows the reason:"
-        if self._has_default_name:  # etcd-aws status finds the stack only under its default name
+        if self._has_default_name:  # etcd-aws status finds a stack of another name only while its group exists
             yield self._command("etcd-aws", "status", self._settings.cluster_name)
         else:
             failures = "StackEvents[?ends_with(ResourceStatus, `FAILED`)].[Timestamp, ResourceStatusReason]"
