@@ -97,7 +97,10 @@ class Settings:
     """
 
     def __init__(self, environ: Mapping[str, str], *, is_client: bool = False) -> None:
-        """Read the environment. An empty variable counts as not set. A client needs no Auto Scaling group."""
+        """Read the environment. An empty variable counts as not set.
+
+        `is_client` is true if the agent only fetches a certificate for an application, which needs no group.
+        """
         values = {name: _parse_value(name, environ.get(name, "")) for name in SETTINGS}
 
         self.is_proxy = bool(values["PROXY_ASG"])
@@ -115,7 +118,7 @@ class Settings:
         self.metrics_port = values["METRICS_PORT"]
         self.listens_on_loopback = values["ETCD_LISTEN_LOOPBACK"] == "on"
 
-        self.has_minimal_keys = values["ETCD_PEERS_KEYS"] != "all"
+        self.has_minimal_keys = values["ETCD_PEERS_KEYS"] != "all"  # the peers file then has only a few variables
         self.data_dir = Path(values["ETCD_DATA_DIR"])
         self.peers_file = Path(values["ETCD_PEERS_FILE"])
         self.backup_bucket = values["BACKUP_BUCKET"]

@@ -68,7 +68,7 @@ def _report_stop(cluster: _Cluster, status: Status, *, expects_snapshot: bool) -
     outcome = f"{cluster.name} is stopped: {detail}" if detail else f"{cluster.name} is stopped"
     if expects_snapshot and not _has_final_snapshot(status):
         # If the next cluster has a snapshot to start from, the detail names it.
-        consequence = "" if detail else ", so it will be empty"
+        consequence = "" if detail else ", so it will start empty"
         raise CommandError(
             f"{outcome}\nThe cluster will not start from a final snapshot{consequence}. Either somebody ran "
             "etcd-aws restore or etcd-aws discard during the stop, or the cluster never had data. To see its "

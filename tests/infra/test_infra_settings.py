@@ -194,7 +194,7 @@ OWN = {"pki": "own", "controller_tls_source": "ssm:/tls/controller"}
         (
             {**OWN, "host_tls_source": f"{SECRET}-{{instance_id}}", "etcd_user_secret_arn": f"{SECRET}-root-AbCdEf"},
             "etcd_user_secret_arn",
-            "the hosts can read",
+            "The hosts can read",
         ),
         ({"ca_trusted": "2,3"}, "ca_trusted", "ca_signing"),
         ({"dns_zone_id": "Z0123456789ABC"}, "dns_zone_id", "dns_zone_name"),

@@ -73,7 +73,7 @@ def _summary(group: ExistingGroup) -> list[str]:
     description = group.description
     instances = ", ".join(f"{instance_id} {state}" for instance_id, state in sorted(group.states.items()))
     hooks = ", ".join(f"{name} ({hook.transition}, {hook.default_result})" for name, hook in group.hooks.items())
-    attached = "yes, by the stack" if group.is_attached else "no, it would be managed by the stack"
+    attached = "yes, by the stack" if group.is_attached else "not yet. Attaching it creates the stack"
     vpcs = ", ".join(sorted(group.vpcs))
     security_groups = ", ".join(sorted(group.common_security_groups))
     return [

@@ -472,7 +472,9 @@ def _tag_conflicts(settings: Settings) -> Iterator[Conflict]:
             yield Conflict(
                 "tags", f"keys of up to {_MAX_TAG_KEY_LENGTH} characters, values of up to {_MAX_TAG_VALUE_LENGTH}"
             )
-        if not key or key in {"Name", "etcd-aws-cluster"} or key.lower().startswith("aws:"):
+        if not key:
+            yield Conflict("tags", "a key for each tag")
+        if key in {"Name", "etcd-aws-cluster"} or key.lower().startswith("aws:"):
             yield Conflict("tags", f"no tag with the key {key!r}, because AWS or the stack reserves that key")
 
 
@@ -512,6 +514,6 @@ def _own_pki_conflicts(settings: Settings) -> Iterator[Conflict]:
         if has_placeholder and fnmatchcase(getattr(settings, key), readable_by_hosts):
             yield Conflict(
                 key,
-                "another name, because this secret is only for the controller, but the hosts can read every secret "
-                f"that matches {KEY_PREFIX}host_tls_source={settings.host_tls_source}",
+                f"a name that does not match {KEY_PREFIX}host_tls_source={settings.host_tls_source}. The hosts can "
+                "read every secret that matches, and this secret is only for the controller",
             )

@@ -342,7 +342,7 @@ DASHBOARD_ONLY = frozenset(Metric) - {alarm.condition.metric for alarm in ALARMS
 
 REASONS: Mapping[str, str] = {
     "QUORUM_LOST": "QuorumLost",
-    "QUORUM_AT_RISK": "Start the unreachable voter or, if its instance is `InService`, wait for its replacement.",
+    "QUORUM_AT_RISK": "Start etcd on the unreachable voter. An `InService` instance is replaced automatically.",
     "CHANGE_FAILED": "Start etcd on the voter that is down, or terminate its instance.",
     "LAST_VOTER": "Make sure that Auto Scaling can launch the last voter's replacement.",
     "RECORD_FULL": "Reduce the cluster's size.",

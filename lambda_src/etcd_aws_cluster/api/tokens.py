@@ -9,9 +9,15 @@ _MANUAL = "docs/clients.md#clients-with-a-password"
 
 
 def password_clients(clients: Iterable[Client]) -> list[str]:
-    """Return the etcd user of each client that may log in with a password, or its IAM role if it declares no user."""
-    # A client that declares no user has a certificate without a name, so only a password can identify it to etcd.
-    return sorted({client.user or client.role for client in clients if client.has_password or not client.user})
+    """Return the names of the clients that may log in with a password."""
+    names = set()
+    for client in clients:
+        if not client.user:
+            # Its certificate names no user, so only a password can identify it to etcd. We know it by its IAM role.
+            names.add(client.role)
+        elif client.has_password:
+            names.add(client.user)
+    return sorted(names)
 
 
 def restart_notice(status: Status) -> str | None:

@@ -159,7 +159,10 @@ class SsmRecordStore:
         self._deleted_batch = batch
 
     def write(self, record: ClusterRecord) -> ClusterRecord:
-        """Write the record, and return it with its new version.
+        """Write the record, and return it with ``previous_version`` set for the next write.
+
+        Parameter Store has no conditional write. So each record names the version that it was based on, and readers
+        skip a record that was based on an outdated version.
 
         Raises:
             AwsError: The call failed, or another writer has changed the record since it was read.

@@ -135,9 +135,10 @@ def _mismatch_metric(view: View, membership: Membership | None) -> dict[Metric, 
 
 
 def _zone_metric(view: View, membership: Membership | None) -> dict[Metric, float]:
-    """Return whether losing one zone would cost the quorum, although an even spread over the zones would prevent it.
+    """Return the metric for voters that are concentrated in one zone.
 
-    Both three and five voters need three zones to survive the loss of a zone.
+    It is true if losing one zone would cost the quorum, and spreading the voters evenly would remove that risk. With
+    fewer than three zones the risk is unavoidable, so it is not reported.
     """
     group = view.group
     if membership is None or not group.zones:

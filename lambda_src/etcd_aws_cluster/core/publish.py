@@ -138,11 +138,17 @@ def _progress_of_next_generation(view: View, restore: Restore | None) -> Restore
 
 
 def _failed_if_superseded(progress: RestoreProgress | None, restore: Restore | None) -> RestoreProgress | None:
-    """Return the progress of a restore, marked as failed if the next cluster does not start from its snapshot."""
+    """Return the progress of a restore, marked as failed if the next cluster does not start from its snapshot.
+
+    ``restore`` names the snapshot that the next cluster starts from. It is None if that cluster starts empty.
+    """
     if progress is None or not progress.is_running:
         return progress
-    if restore and restore.requested_at == progress.requested_at:  # the time identifies the request
+
+    is_same_request = restore is not None and restore.requested_at == progress.requested_at
+    if is_same_request:
         return progress
+
     detail = "a later restore has superseded this restore, or the cluster's data was discarded or deleted"
     return replace(progress, phase=Phase.FAILED, detail=detail)
 

@@ -167,9 +167,10 @@ class Timeline:
     # Snapshots
 
     def _snapshot_at_position(self) -> SnapshotHistory | None:
-        """Return the history in the first snapshot at or after the position, or None if there is no such history.
+        """Return the old revisions that a snapshot contains, or None if no snapshot can be read.
 
-        The cached history is used if it covers the position, or if reading its snapshot again would add nothing.
+        The snapshot is the first one at or after ``self.position``, the revision that the search has reached. The
+        previous result is reused if it covers that revision, or if it already has every event of the same snapshot.
         """
         revision = self.position.revision
         if revision <= 1:  # a new cluster begins with revision 1, so there is no earlier change
