@@ -37,7 +37,7 @@ def test_a_key_without_its_prefix_is_refused_with_the_correct_key(key: str, mean
 @pytest.mark.parametrize("key", ["etcd_size", "etcd-size", "etcd.size", "Etcd:size", " etcd:size", "Size"])
 def test_a_misspelled_prefix_is_refused_with_the_correct_key(key: str) -> None:
     with pytest.raises(
-        SettingsError, match=f"^{re.escape(key)}: this key has no effect, expected the key etcd:size[.] "
+        SettingsError, match=f"^{re.escape(key)}: this key has no effect, expected the key etcd:size[.] .*value 5,"
     ):
         read_settings({key: 5})
 

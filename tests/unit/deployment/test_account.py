@@ -159,7 +159,7 @@ def test_running_instances_do_not_count_against_the_quota_of_a_stopped_cluster()
 def test_a_check_that_cannot_run_does_not_hide_the_next_one():
     warning, problem = findings({"DescribeInstanceTypeOfferings": DENIED} | dns(hostnames=False))
     assert warning == "Warning: The instance type's availability zones could not be checked: AccessDeniedException"
-    assert problem.startswith("vpc-1 has")
+    assert problem.startswith("enableDnsHostnames is false in vpc-1")
 
 
 def test_denied_checks_only_warn_after_they_have_waited_together_for_new_permissions(slept):
