@@ -185,7 +185,7 @@ class Backups(Construct):
         self.function.add_environment("BACKUP_COPY", self._settings.backup_copy)
         reason = "The function tags the snapshots that S3 should replicate."
         allow_wildcard(self.function, ["s3:PutObjectTagging"], self.bucket.arn_for_objects("*"), reason)
-        # The interval is the function's timeout, so that two measurements never overlap.
+        # Every 15 minutes, the function publishes the copy's lag for the alarm CopyBehind.
         self._schedule(_TIMEOUT, "CopySchedule", operations.MeasureCopyLag())
 
     def take_before_new_image(self, members: Members) -> None:

@@ -31,7 +31,7 @@ def quota_problems(
     is_full = any(alarm.kind == "NOSPACE" for alarm in alarms_of(statuses))
     is_stopped = not statuses
     if deployed_mib is None and (is_full or is_stopped):
-        # The current quota is unknown, so this deployment may not lower it at all. A refusal could then block
+        # The current quota is unknown, so this deployment might leave it unchanged. A refusal could then block
         # unrelated changes, because the data of a full or stopped cluster may exceed even the current quota.
         return
 
