@@ -18,8 +18,8 @@ def health(status: Status) -> str:
     """Return ``healthy``, ``degraded``, ``unavailable``, ``stopped`` or ``unknown``."""
     tolerance = status["failure_tolerance"]  # how many more voters can fail before the quorum is lost
     plan = status["plan"]
-    shutdown_is_complete = (plan["decision"], plan["reason"]) == ("Settled", "GROUP_SHUTDOWN")
-    if status["voters"] is None and shutdown_is_complete:
+    voters_are_unknown = status["voters"] is None
+    if voters_are_unknown and (plan["decision"], plan["reason"]) == ("Settled", "GROUP_SHUTDOWN"):
         return "stopped"
     if status["well"]:  # the status function's verdict, which also considers alarms and a running restore
         return "healthy"
