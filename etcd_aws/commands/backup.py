@@ -67,6 +67,7 @@ def _export(session: Session, options: Namespace) -> Snapshot:
 
     snapshot = _snapshot_at(backups, options.at) if options.at else _newest_snapshot(backups, options.cluster)
     Transfers(session, options.cluster).export(snapshot, path)
+    say(f"Wrote {path}", file=sys.stderr)
     return snapshot
 
 

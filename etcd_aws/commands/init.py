@@ -99,7 +99,9 @@ def _agree_to_replace(path: Path, cluster: str, *, is_interactive: bool) -> None
     names = _CLUSTER_NAME.findall(path.read_text(encoding="utf-8", errors="replace"))
     has_only_this_cluster = names == [cluster]
     if not has_only_this_cluster:
-        if path.name == "cdk.json":
+        if cluster in names:
+            remedy = f"To change {cluster}, edit the file"
+        elif path.name == "cdk.json":
             remedy = f"Edit the file, or add {cluster} to it: etcd-aws explain deploy.md#more-than-one-cluster"
         else:
             remedy = f"Edit the file, or run this command in another folder to create {cluster}"

@@ -284,7 +284,7 @@ class DestroyCommand:
             if error.response["Error"]["Code"] not in _TRANSIENT:
                 raise
             return ", waiting for the Auto Scaling group"  # the next poll tries again
-        return f", {len(group['Instances'])} instances left"
+        return f", instances left: {len(group['Instances'])}"
 
     def _empty_group(self, group: Mapping[str, Any]) -> None:
         """Scale the group to 0, and remove everything that could keep its instances running."""

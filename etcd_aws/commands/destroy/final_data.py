@@ -201,7 +201,7 @@ class FinalData:
         """Wait for the stop, and return its snapshot's name. If the controller fails, take a snapshot directly."""
         watch = StopWatch(self._record, self._group, self._status)
         try:
-            self._progress.wait("The cluster", watch.describe, until=STOPPED)
+            self._progress.wait("Cluster", watch.describe, until=STOPPED)
         except SnapshotFailedError as error:
             self._say(f"The final snapshot failed: {error}")
             self._consent.accept(

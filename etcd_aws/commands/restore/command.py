@@ -113,8 +113,10 @@ class RestoreCommand:
             self._say(f"Another restore is running, with the data of {data_time}. Your restore would replace it.")
         elif previous and is_repetition(previous, typed_point, find_point()):
             requested_at = time.strftime("%H:%M", time.gmtime(previous.at))
-            self._say(f"This restore is done already. It was requested at {requested_at} UTC.")
-            if not self._may_repeat:
+            if self._may_repeat:
+                self._say(f"The cluster was already restored at {requested_at} UTC. This command restores it again.")
+            else:
+                self._say(f"This restore is done already. It was requested at {requested_at} UTC.")
                 procedure.attach()  # waits until the restored cluster is ready
                 self._say("Nothing was changed. To repeat the restore, and lose all writes since then, add --again")
                 return

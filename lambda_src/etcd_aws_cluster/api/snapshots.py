@@ -125,6 +125,8 @@ def choose(
             ". To restore an imported snapshot or another cluster's snapshot, pass its name, such as "
             f"{name_of(candidates[0])}"
         )
+    elif "until" in selection:
+        message += ". Choose a later time. To see the snapshots: etcd-aws backup CLUSTER --list"
     raise NoSuchSnapshotError(message)
 
 

@@ -157,6 +157,26 @@ def test_in_a_clone_init_writes_into_cdk_json_and_keeps_its_other_keys(capsys):
     assert json.loads(Path("cdk.json").read_text()) == before | {"context": ours | before["context"]}
 
 
+def test_init_does_not_advise_adding_a_cluster_that_the_file_already_has(capsys):
+    config = make_clone()
+    config["context"]["etcd:clusters"] = [{"cluster_name": "orders"}, {"cluster_name": "staging"}]
+    Path("cdk.json").write_text(json.dumps(config))
+
+    assert main(["init", "staging", "-y"]) == 2
+    assert "To change staging, edit the file" in capsys.readouterr().err
+
+
+def test_the_snippet_for_several_clusters_can_replace_the_line_with_the_name():
+    make_clone()
+    assert main(["init", "orders", "--production", "--admin-role=Admin", "--yes"]) == 0
+    snippet = re.search(r"```json\n(.*?)```", (ROOT / "docs" / "deploy.md").read_text("utf-8"), re.DOTALL)[1]
+
+    edited = Path("cdk.json").read_text().replace('"etcd:cluster_name": "orders",', snippet)
+
+    clusters = clusters_from_context(json.loads(edited)["context"])
+    assert [cluster.cluster_name for cluster in clusters] == ["orders", "staging"]
+
+
 def snippets():
     """Yield the manual's settings for an existing cluster. These two pages describe other kinds of file."""
     for page in sorted(ROOT.glob("docs/*.md")):

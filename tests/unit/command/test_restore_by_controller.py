@@ -103,8 +103,10 @@ def test_a_completed_restore_is_not_repeated_although_there_are_new_automatic_sn
     exit_code, output = cluster.run("restore etcd --yes")
     assert (exit_code, "done already" in output, generation(cluster)) == (0, True, 2)
 
-    assert cluster.run("restore etcd --yes --again")[0] == 0
-    assert generation(cluster) == 3
+    exit_code, output = cluster.run("restore etcd --yes --again")
+    assert (exit_code, generation(cluster)) == (0, 3)
+    assert "restores it again" in output
+    assert "done already" not in output
 
 
 @pytest.mark.usefixtures("backup")

@@ -133,6 +133,7 @@ def test_an_export_has_the_data_that_it_prints(stack, tmp_path, capsys, choice):
     assert export(stack, tmp_path / "out.db", when) == snapshot_of(f"orders {key} {day}")
 
     output = capsys.readouterr()
+    assert f"Wrote {tmp_path / 'out.db'}" in output.err
     (printed,) = json.loads(output.out)
     assert (printed["key"], printed["time"]) == (key, f"2026-01-{day}T0{HOURS[key]}:00:00+00:00")
     assert f"The exported data is from 2026-01-{day} 0{HOURS[key]}:00:00 UTC" in output.err
