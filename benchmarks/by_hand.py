@@ -202,7 +202,10 @@ class ByHand:
         (new,) = self._new_members(1)
         added = self._retry("/v3/cluster/member/add", {"peerURLs": [new.peer_url], "isLearner": True})
         self._start(new, [*self._members, new], "existing")
-        self._retry("/v3/cluster/member/promote", {"ID": added["member"]["ID"]})
+        # A follower forwards a promotion to the leader without the client's certificate, so it would be refused.
+        leader_url = self.leader_url()
+        leader = next(member for member in self._members if member.client_url == leader_url)
+        self._retry("/v3/cluster/member/promote", {"ID": added["member"]["ID"]}, leader)
         self._wait_until_it_serves(new)
         self._members.append(new)
 
