@@ -31,10 +31,12 @@ def main() -> int:
     done = subprocess.run(command, env=environment, stdout=subprocess.PIPE, text=True, check=True)
     steps = [f"== {step}".splitlines() for step in done.stdout.split("\n== ")[1:]]
     for name, (title, wanted) in _PICTURES.items():
-        chosen = [_shortened(step) for step in steps if step[0].removeprefix("== ").startswith(wanted)]
-        if len(chosen) == 1:  # its title says the same
-            chosen = [textwrap.dedent(chosen[0].partition("\n")[2])]
-        lines = Text.from_ansi("\n\n".join(chosen)).split()
+        chosen = [step for step in steps if step[0].removeprefix("== ").startswith(wanted)]
+        if len(chosen) == 1:  # one command's output: show all of it, and leave the heading to the picture's title
+            output = textwrap.dedent("\n".join(chosen[0][1:])).rstrip()
+        else:
+            output = "\n\n".join(map(_shortened, chosen))
+        lines = Text.from_ansi(output).split()
         for line in lines:
             line.truncate(_MOST_COLUMNS, overflow="ellipsis")
         text = Text("\n").join(lines)
