@@ -163,7 +163,7 @@ RESTORING_BUGS = (
     _explored(
         "a restore is done although its cluster has other data",
         _ON_A_LAPTOP,
-        core("publish.py", "if restore and restore.requested_at == progress.requested_at:", "if restore:"),
+        core("publish.py", " and restore.requested_at == progress.requested_at", ""),
         "request-earlier",
     ),
     # The second check
