@@ -81,7 +81,8 @@ def _carry_out(  # noqa: C901, PLR0912 - one case for each operation
 ) -> object:
     """Run one operation, and return the function's response, or None if the operation has none.
 
-    In the log, a verification is labelled "proof", and a restore test is labelled "drill".
+    In the log, a verification is labelled "proof", and a restore test is labelled "drill". Earlier releases logged
+    these labels, so users' log queries may depend on them.
     """
     backups = restores.backups
     response: object = None

@@ -28,7 +28,7 @@ def list_with_origins(backups: SnapshotBucket) -> Sequence[ListedSnapshot]:
     snapshots = backups.list()
 
     # Reading an origin costs a request. To save requests, group the snapshots under the key HOURLY by hour, and stop
-    # reading a group at the first snapshot that is this cluster's own. Any other snapshot is a group by itself.
+    # reading a group at the first snapshot that is this cluster's own. Every other snapshot forms its own group.
     groups: dict[tuple[str, str], list[Snapshot]] = defaultdict(list)
     for snapshot in snapshots:
         group_id = hour_of(snapshot) if snapshot["key"] == HOURLY else snapshot["version"]

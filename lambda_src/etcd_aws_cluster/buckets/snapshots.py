@@ -178,7 +178,7 @@ class SnapshotBucket:
             yield from response["Body"].iter_chunks(_MIB)
 
     def list(self) -> Sequence[Snapshot]:
-        """Return the bucket's snapshots, including those of other clusters, the newest first."""
+        """Return all snapshots in the bucket, whichever cluster they belong to, the newest first."""
         return list_snapshots(self.s3, self.name)
 
     def own(self) -> Iterator[SnapshotInfo]:

@@ -65,7 +65,7 @@ def measure(
         Metric.QUORUM_LOST: decision.reason in _QUORUM_LOST_REASONS or is_being_restored_after_loss,
         Metric.CHANGES_REFUSED: isinstance(decision, Refuse),
     }
-    # The next two metrics are left out while all is well. Their alarms treat missing data as healthy.
+    # The next two metrics are published only during a problem. Their alarms treat missing data as healthy.
     if decision.reason is Reason.DATA_NOT_SAVED:
         values[Metric.DATA_NOT_SAVED] = 1
     if is_stuck(view):

@@ -69,7 +69,7 @@ class BackupIndex:
     def position_of_revision(self, revision: int, present: Position) -> Position:
         """Return the position of a revision: in the running cluster, or in an earlier cluster that wrote it.
 
-        A restored cluster numbers its revisions above those of the cluster before it. So this steps back from cluster
+        A restored cluster starts above the last revision of the cluster before it. So this steps back from cluster
         to cluster, for as long as the earlier cluster's backups reach the revision. For a revision that does not exist
         yet, this returns the present revision.
         """

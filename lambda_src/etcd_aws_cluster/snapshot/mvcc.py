@@ -169,7 +169,7 @@ class Database:
             )
 
         def history() -> Iterator[Pair]:
-            """Yield all entries up to ``until``: first this snapshot's, then those of the later events."""
+            """Yield all entries up to ``until``: first from this snapshot, then from the later events."""
             for entry_id, message in self._reader.pairs(_KEYS):
                 if revision_of(entry_id) <= until:
                     yield entry_id, message
