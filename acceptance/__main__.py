@@ -22,8 +22,8 @@ from acceptance.names import STACK
 from acceptance.report import Report, Step
 from acceptance.steps import Acceptance
 from etcd_aws_cdk.settings.model import SettingsError
+from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cdk.settings.rules import read_settings
-from etcd_aws_cluster.api.recommended import as_context
 
 HOURS, INSTANCE, NAT_GATEWAY = 4, 0.0408, 0.05
 """The prices are those of docs/contributing/benchmarks.md#cost."""

@@ -35,10 +35,10 @@ from acceptance.driver import Driver, encoded, put_request
 from acceptance.names import NAME, OPERATOR_ROLE, PLAIN, STACK
 from acceptance.permissions import missing_log_events, use_own_session
 from acceptance.window import open_window
+from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.api.names import parameter_prefix, stack_name
 from etcd_aws_cluster.api.parameters import Parameter
-from etcd_aws_cluster.api.recommended import as_context
 
 
 class Acceptance(Driver):

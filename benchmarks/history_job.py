@@ -31,8 +31,13 @@ def peak_memory_mb(pid: int | str) -> float:
 
 def _lift_time_limits() -> None:
     """Let a search continue until it has found its change, however busy this machine is."""
-    for module, limit in (("timeline", "_LONGEST_S"), ("search", "SEARCH_S")):  # of 0.4.0, and of later releases
-        if imported := sys.modules.get(f"etcd_aws_cluster.repair.{module}"):
+    limits = {
+        "repair.timeline": "_LONGEST_S",  # 0.4.0
+        "repair.search": "SEARCH_S",  # 0.5.0
+        "history.search": "SEARCH_S",
+    }
+    for module, limit in limits.items():
+        if imported := sys.modules.get(f"etcd_aws_cluster.{module}"):
             setattr(imported, limit, math.inf)
 
 

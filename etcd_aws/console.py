@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TextIO
 
-from etcd_aws_cluster.api.text import printable
+from etcd_aws_cdk.settings.text import printable
 
 from .errors import CommandError
 

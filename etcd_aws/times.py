@@ -8,9 +8,9 @@ from datetime import UTC, date, datetime, timedelta, timezone, tzinfo
 
 from dateutil import parser, tz
 
+from etcd_aws_cdk.settings.text import read_seconds
+from etcd_aws_cdk.settings.time_zones import TimeZone, read_time_zone
 from etcd_aws_cluster.api.payloads import Selection
-from etcd_aws_cluster.api.text import read_seconds
-from etcd_aws_cluster.api.time_zones import TimeZone, read_time_zone
 
 from .errors import CommandError
 

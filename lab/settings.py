@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Final
 
-from etcd_aws_cluster.api.recommended import as_context, for_administrator
+from etcd_aws_cdk.settings.recommended import as_context, for_administrator
 from lab.client_tls import CLIENT, ROLE
 
 if TYPE_CHECKING:

@@ -22,7 +22,7 @@ from typing import Final
 import requests
 
 from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED, TESTED
-from etcd_aws_cluster.api.known_releases import known_sha256
+from etcd_aws_cdk.settings.known_releases import known_sha256
 
 FOLDER: Final = Path(__file__).parents[1] / ".cache" / "etcd"
 _ARCHIVE: Final = "https://github.com/etcd-io/etcd/releases/download/v{0}/etcd-v{0}-linux-{1}.tar.gz"

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 import requests
 
 from etcd_aws_cdk.settings.etcd_versions import TESTED
-from etcd_aws_cluster.api.known_releases import LIST, SHA256SUMS, release
+from etcd_aws_cdk.settings.known_releases import LIST, SHA256SUMS, release
 
 # https://docs.github.com/en/rest/releases/releases#list-releases
 _RELEASES = "https://api.github.com/repos/etcd-io/etcd/releases?per_page=100"

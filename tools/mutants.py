@@ -81,7 +81,7 @@ AREAS: Final = {
         ["etcd_aws_cluster/core/users.py", "etcd_aws_cluster/controller/tasks/users.py"],
         ["controller/test_user_sync.py"],
     ),
-    "repair": Area(["etcd_aws_cluster/repair/*.py"], ["repair"]),
+    "repair": Area(["etcd_aws_cluster/history/*.py", "etcd_aws_cluster/repair/*.py"], ["repair"]),
     "transfer": Area(
         ["etcd_aws/client/transfer.py"],
         ["command/test_transfer_choice.py", "command/test_transfer_requests.py", "command/test_import_files.py"],

@@ -10,6 +10,7 @@ from typing import Any, Literal, NamedTuple
 import boto3.session
 from rich.filesize import decimal
 
+from etcd_aws_cdk.settings.text import printable
 from etcd_aws_cluster.api import backup_operations as operations
 from etcd_aws_cluster.api import payloads
 from etcd_aws_cluster.api.names import backup_name
@@ -22,7 +23,6 @@ from etcd_aws_cluster.api.snapshots import (
     name_of,
     one_per_hour,
 )
-from etcd_aws_cluster.api.text import printable
 
 from ..console import Consent, say
 from ..errors import CommandError

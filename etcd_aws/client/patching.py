@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 from rich.text import Text
 
-from etcd_aws_cluster.api.known_releases import newest, release
+from etcd_aws_cdk.settings.known_releases import newest, release
 from etcd_aws_cluster.api.payloads import Status
-from etcd_aws_cluster.api.releases import can_corrupt_data
+from etcd_aws_cluster.core.releases import can_corrupt_data
 
 from ..times import between, to_minute
 from .health import versions

@@ -8,8 +8,8 @@ from typing import Any, NamedTuple
 
 import boto3.session
 
+from etcd_aws_cdk.settings.text import read_seconds
 from etcd_aws_cluster.api.parameters import MAX_PAUSE, Parameter, overwrite, read_pause, timed_request
-from etcd_aws_cluster.api.text import read_seconds
 
 from ..errors import CommandError
 from .group import describe_group

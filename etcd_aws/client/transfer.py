@@ -38,11 +38,19 @@ from etcd_aws_cluster.api.snapshots import (
 
 from ..console import say
 from ..errors import CommandError
+from ..files.file_types import HEAD_BYTES
+from ..files.unpack import (
+    LocalSnapshot,
+    as_snapshot,
+    checksum_of,
+    is_snapshot,
+    refuse_early,
+    require_space,
+    temporary_file,
+)
+from ..files.write_fence import UnreadableDatabaseError, remove_write_fence
+from ..progress_bar import progress_bar
 from .backups import BackupClient, RestorePoint, Snapshot
-from .file_types import HEAD_BYTES
-from .progress_bar import progress_bar
-from .unpack import LocalSnapshot, as_snapshot, checksum_of, is_snapshot, refuse_early, require_space, temporary_file
-from .write_fence import UnreadableDatabaseError, remove_write_fence
 
 _TEMPORARY_KEY = ASSEMBLED
 """The key that holds an import until it is accepted.

@@ -14,7 +14,7 @@ from boto3.session import Session
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError, NoCredentialsError
 
-from etcd_aws_cluster.api.recommended import NEW_CLUSTER, PRODUCTION, for_administrator
+from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION, for_administrator
 
 from ..client.clone import is_clone
 from ..console import ask, say

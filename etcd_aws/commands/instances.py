@@ -11,7 +11,7 @@ from boto3.session import Session
 from etcd_aws_cluster.api.names import ACTIVE_REFRESH_STATES
 from etcd_aws_cluster.api.payloads import Status
 from etcd_aws_cluster.api.snapshots import FINAL
-from etcd_aws_cluster.api.tokens import restart_notice
+from etcd_aws_cluster.core.tokens import restart_notice
 
 from ..client.functions import status_reader
 from ..client.group import describe_group, termination_blockers

@@ -18,14 +18,14 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
+from etcd_aws_cdk.settings.text import printable
 from etcd_aws_cluster.api.alarms import ALARMS, REASONS
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.payloads import InstanceRow, MemberRow, Plan, Status
-from etcd_aws_cluster.api.releases import permissions_warning
 from etcd_aws_cluster.api.restore import Phase
-from etcd_aws_cluster.api.text import printable
-from etcd_aws_cluster.api.tokens import restart_notice
 from etcd_aws_cluster.api.version import VERSION
+from etcd_aws_cluster.core.releases import permissions_warning
+from etcd_aws_cluster.core.tokens import restart_notice
 
 from ..client.deployment import describe_rollback
 from ..client.functions import status_reader

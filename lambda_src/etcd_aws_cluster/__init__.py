@@ -1,1 +1,1 @@
-"""The cluster's Lambda functions, and in ``api`` what the command and the stack share with them."""
+"""The cluster's Lambda functions, of which the command and the stack import ``api``, ``core`` and ``snapshot``."""

@@ -72,5 +72,5 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
 @pytest.fixture
 def no_repair_time_limits(monkeypatch):
     """Lift the repair function's time limits, so that no result depends on the machine's speed."""
-    for limit in ("restore_keys.WRITE_S", "search.SEARCH_S", "search.LISTING_S"):
-        monkeypatch.setattr(f"etcd_aws_cluster.repair.{limit}", float("inf"))
+    for limit in ("repair.restore_keys.WRITE_S", "history.search.SEARCH_S", "history.search.LISTING_S"):
+        monkeypatch.setattr(f"etcd_aws_cluster.{limit}", float("inf"))

@@ -14,7 +14,8 @@ from etcd_aws_cluster.buckets.metadata import Owner
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.errors import AwsError, EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
-from etcd_aws_cluster.repair import keys, member_history, restore_keys, search, timeline
+from etcd_aws_cluster.history import keys, member_history, search, timeline
+from etcd_aws_cluster.repair import restore_keys
 from etcd_aws_cluster.repair.function import RefusedError, Repair
 from tests.contract.backed_up import ALL, backed_up, text
 from tests.contract.test_repair_calls import PATIENT, Database

@@ -15,7 +15,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from etcd_aws_cluster.api.recommended import ETCD_VERSION
+from etcd_aws_cdk.settings.recommended import ETCD_VERSION
 from lab import Lab
 from lab.clients import Clients
 from lab.paths import LabError

@@ -21,7 +21,7 @@ from etcd_aws_cdk.attach import __main__ as command
 from etcd_aws_cdk.attach import at_synth
 from etcd_aws_cdk.attach.check import ExistingGroup, recommendations, refusals
 from etcd_aws_cdk.settings.rules import read_settings
-from etcd_aws_cluster.api.trust import only_ec2_may_assume
+from etcd_aws_cluster.core.trust import only_ec2_may_assume
 from tests.infra.stacks import ATTACHED, SOMEWHERE, make_stack
 from tests.unit.certificates.test_signer import TRUST_POLICIES
 

@@ -9,9 +9,9 @@ import pytest
 from aws_cdk import assertions
 
 from etcd_aws_cdk.parts.backup import restore_test_archive
+from etcd_aws_cdk.settings.known_releases import known_sha256, newest
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cluster.api.handlers import Handler
-from etcd_aws_cluster.api.known_releases import known_sha256, newest
 from tests.infra.permissions import Call, Policies
 from tests.infra.stacks import (
     ATTACHED,

@@ -16,8 +16,8 @@ from etcd_aws.commands.template.settings_file import SOME_VPC, SettingsFile
 from etcd_aws.commands.template.synth import synthesize as plain_template
 from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.settings.model import Settings, SettingsError
+from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cdk.settings.rules import read_settings
-from etcd_aws_cluster.api.recommended import as_context
 from tests.infra.permissions import ACCOUNT, REGION, Call, Policies
 from tests.infra.stacks import (
     APPS,

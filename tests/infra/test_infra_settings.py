@@ -7,10 +7,10 @@ import pytest
 
 from etcd_aws_cdk.settings.etcd_versions import DEFAULT, TESTED
 from etcd_aws_cdk.settings.hours import Hours
+from etcd_aws_cdk.settings.known_releases import known_sha256, newest
 from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cdk.settings.parse import parse_settings
 from etcd_aws_cdk.settings.rules import read_settings
-from etcd_aws_cluster.api.known_releases import known_sha256, newest
 from tests.infra.stacks import ROOT
 from tools.settings_table import ARGUMENTS, DOCUMENT, render, render_arguments
 

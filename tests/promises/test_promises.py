@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from etcd_aws_cluster.api.known_releases import release
+from etcd_aws_cdk.settings.known_releases import release
 from etcd_aws_cluster.api.version import VERSION
 from lab.paths import ROOT
 from tests.promises.releases import Promises, check_out, collect, commits, explain, lost, parse, released

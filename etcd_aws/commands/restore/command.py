@@ -13,7 +13,7 @@ from etcd_aws_cluster.api.payloads import Selection, Status
 from etcd_aws_cluster.api.record_summary import RecordSummary
 from etcd_aws_cluster.api.restore import HOSTS_CANNOT_RESTORE
 from etcd_aws_cluster.api.snapshots import NoSuchSnapshotError
-from etcd_aws_cluster.api.tokens import restart_notice
+from etcd_aws_cluster.core.tokens import restart_notice
 
 from ...client.backups import BackupClient, RestorePoint
 from ...client.functions import FunctionFailedError

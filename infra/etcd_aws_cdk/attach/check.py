@@ -16,7 +16,7 @@ from botocore.exceptions import ClientError
 from etcd_aws_cluster.api.names import LAUNCH_HOOK, TERMINATE_HOOK, parameter_prefix, stack_name
 from etcd_aws_cluster.api.parameters import Parameter
 from etcd_aws_cluster.api.record_summary import RecordSummary
-from etcd_aws_cluster.api.trust import only_ec2_may_assume
+from etcd_aws_cluster.core.trust import only_ec2_may_assume
 
 from ..settings.model import MAX_MEMBERS
 

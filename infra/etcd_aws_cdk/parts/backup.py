@@ -13,11 +13,11 @@ from constructs import Construct
 
 from etcd_aws_cluster.api import backup_operations as operations
 from etcd_aws_cluster.api.handlers import Handler
-from etcd_aws_cluster.api.known_releases import known_sha256, newest
 from etcd_aws_cluster.api.names import backup_name, role_path
 from etcd_aws_cluster.api.parameters import Parameter
 from etcd_aws_cluster.api.snapshots import FINAL, KEPT_DAYS
 
+from ..settings.known_releases import known_sha256, newest
 from ..settings.model import Settings
 from ..support.functions import (
     Functions,

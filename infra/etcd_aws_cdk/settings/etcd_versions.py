@@ -2,8 +2,8 @@
 
 from collections.abc import Mapping
 
-from etcd_aws_cluster.api.known_releases import newest
-from etcd_aws_cluster.api.recommended import ETCD_VERSION
+from .known_releases import newest
+from .recommended import ETCD_VERSION
 
 TESTED: Mapping[str, str] = {
     "2.3": "2.3.8",

@@ -7,10 +7,9 @@ from typing import get_args
 
 from pydantic.fields import FieldInfo
 
-from etcd_aws_cluster.api.text import read_seconds
-
 from .clients import role_with_path
 from .markers import LowerCase, Role, Spelled
+from .text import read_seconds
 
 ROLE_ARN = re.compile(r"arn:[a-z-]+:(?:iam|sts)::(?P<account>[0-9]{12}):(?:assumed-)?role/[\w+=.@/-]+", re.ASCII)
 _FLAGS_SETTING = "etcd_flags"

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from importlib import resources
 from typing import NamedTuple, Self
 
-from etcd_aws_cluster.api.time_zones import read_time_zone
+from .time_zones import read_time_zone
 
 _DAYS = ("sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday")
 _NAMED_DAYS = {"weekday": "mon-fri", "workday": "mon-fri", "weekend": "sat-sun", "daily": "sun-sat", "day": "sun-sat"}

@@ -9,10 +9,9 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
-from etcd_aws_cluster.api.text import printable
-
 from .forms import squashed
 from .model import KEY_PREFIX, Settings
+from .text import printable
 
 _SETTINGS_BY_SQUASHED_NAME = {squashed(name): name for name in (*Settings.model_fields, "clusters")}
 _SETTING_LIKE_KEY = re.compile(r"\s*(etcd[.:/_ -])?[a-z0-9_-]+\s*", re.IGNORECASE)

@@ -14,12 +14,12 @@ from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Fie
 from pydantic.fields import FieldInfo
 
 from etcd_aws_cluster.api.clients import CERTIFICATE_HOURS, MAX_CERTIFICATE_HOURS, Client
-from etcd_aws_cluster.api.known_releases import newest
 from etcd_aws_cluster.api.names import domain
 
 from .clients import ETCD_USER, EXAMPLE, read_clients
 from .etcd_versions import DEFAULT, TESTED
 from .hours import Hours, Window
+from .known_releases import newest
 from .markers import (
     ForFunctions,
     Guarded,

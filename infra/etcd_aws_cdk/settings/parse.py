@@ -6,8 +6,6 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from etcd_aws_cluster.api.text import printable
-
 from . import deprecated
 from .clients import ClientError
 from .forms import ROLE_ARN, normalize
@@ -15,6 +13,7 @@ from .hours import HoursError
 from .lookalikes import closest_setting, lookalikes
 from .markers import Role
 from .model import KEY_PREFIX, Settings, SettingsError, expected, marked, problem
+from .text import printable
 
 _MAX_CHARACTERS = 500_000
 _MAX_DEPTH = 10

@@ -6,14 +6,14 @@ from fnmatch import fnmatchcase
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
-from etcd_aws_cluster.api.known_releases import SHA256SUMS, known_sha256, release
 from etcd_aws_cluster.api.names import domain
-from etcd_aws_cluster.api.releases import LOSE_WRITES, RESTORABLE_SINCE, SERVES_BOTH_SINCE, permissions_problem
+from etcd_aws_cluster.core.releases import LOSE_WRITES, RESTORABLE_SINCE, SERVES_BOTH_SINCE, permissions_problem
 
 from .etcd_flags import flag_problems
 from .etcd_versions import TESTED
 from .flag_values import value_problems
 from .hours import Hours, Window
+from .known_releases import SHA256SUMS, known_sha256, release
 from .markers import NeedsBackups, NotForAttached, OnlyForNewVpc
 from .model import (
     ENDPOINTS,

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from string import Template
 
-from etcd_aws_cluster.api.known_releases import known_sha256, release
 from etcd_aws_cluster.api.names import AGENT_FILE, domain, member_log_group, signer_name
 
 from ..settings.etcd_flags import with_hash_check
 from ..settings.etcd_versions import ARM64_SINCE
+from ..settings.known_releases import known_sha256, release
 from ..settings.model import Settings
 from ..settings.sizing import snapshot_count
 

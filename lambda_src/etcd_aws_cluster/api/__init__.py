@@ -1,1 +1,1 @@
-"""Definitions that the command, the stack and the functions share. Imports only the standard library."""
+"""The contracts between the command, the stack and the functions: names, payloads and stored formats."""

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, cast
 
 from ..api.payloads import Snapshot, TakenSnapshot
-from ..api.releases import is_newer
 from ..aws.custom_resource import respond_to
 from ..core.errors import ClusterError
+from ..core.releases import is_newer
 from ..runtime.telemetry import logger
 
 if TYPE_CHECKING:

@@ -9,13 +9,13 @@ from dataclasses import replace
 from datetime import datetime
 
 from ..api.payloads import TakenSnapshot
-from ..api.releases import remembers_checksums
 from ..core.errors import EtcdError, SnapshotError
 from ..core.etcd_alarms import is_write_fence, write_fence
 from ..core.model import DataHash, MemberStatus
 from ..core.ports import EtcdApi, RecordStore
 from ..core.quorum import majority
 from ..core.record import ClusterRecord, FinalSnapshot, RecordState
+from ..core.releases import remembers_checksums
 from ..runtime.members import best_member, retry_while
 from ..runtime.telemetry import logger
 from .inspection import UnusableSnapshotError

@@ -19,9 +19,9 @@ from typing import IO, TYPE_CHECKING
 
 from ..api.clients import FUNCTIONS_USER, Client
 from ..api.payloads import Inspection, Snapshot, TakenSnapshot
-from ..api.releases import is_older_minor
 from ..api.snapshots import WRITTEN_MEANWHILE
 from ..core.errors import EtcdError, SnapshotError
+from ..core.releases import is_older_minor
 from ..core.revisions import SHORT_BELOW
 from ..etcd.client import EtcdClient
 from ..etcd.login import Login, User, read_users

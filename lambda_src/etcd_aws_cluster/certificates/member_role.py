@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, Any
 from aws_lambda_powertools import Logger
 from botocore.exceptions import ClientError
 
-from ..api.trust import only_ec2_may_assume
 from ..aws.errors import aws_call, expect
 from ..core.errors import AwsError
+from ..core.trust import only_ec2_may_assume
 
 if TYPE_CHECKING:
     from mypy_boto3_secretsmanager.client import SecretsManagerClient

@@ -3,13 +3,13 @@
 from collections.abc import Mapping
 
 from ..api.alarms import DATABASE_ALARM_PERCENT
-from ..api.releases import can_corrupt_data
 from . import actions
 from .actions import Act, Decision, Reason, Wait
 from .defragmentation_memory import memory_shortage
 from .membership import move_leadership, next_leader
 from .model import LAUNCHING, LEAVING, Member, MemberId, MemberStatus
 from .quorum import survives
+from .releases import can_corrupt_data
 from .view import FormedCluster
 
 _MIN_FREE_BYTES = 100 * 1024**2

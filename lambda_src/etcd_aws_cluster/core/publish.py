@@ -6,12 +6,12 @@ from dataclasses import replace
 from types import MappingProxyType
 
 from ..api.parameters import RESTORE_VALIDITY
-from ..api.releases import minor_of
 from ..api.restore import Phase, RestoreProgress
 from . import actions
 from .model import POOL_WAIT, Instance, InstanceId, Lifecycle, Member, Transition
 from .policy import Policy
 from .record import URL, ClusterRecord, RecordedMember, RecordState, Restore
+from .releases import minor_of
 from .revisions import lead_of, observed_lead, restored_lead
 from .view import Membership, View
 

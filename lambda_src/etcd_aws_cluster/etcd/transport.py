@@ -47,7 +47,7 @@ class Answer(NamedTuple):
         except (ValueError, RecursionError) as error:
             is_truncated = len(self.body) >= MAX_BODY_BYTES and self.body.startswith(b'{"header"')
             if is_truncated:
-                # Do not quote the body, which holds keys and values. repair/keys.py looks for "is too long".
+                # Do not quote the body, which holds keys and values. history/keys.py looks for "is too long".
                 raise EtcdError(f"{self.request}: the response is too long") from error
             raise EtcdError(f"{self.request}: the response is not from etcd: {self.body[:200]!r}") from error
 

@@ -5,9 +5,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from ..api.releases import minor_of
 from ..core.errors import EtcdError
 from ..core.model import ClusterId, DataHash, EtcdAlarm, Member, MemberId, MemberStatus
+from ..core.releases import minor_of
 
 MALFORMED = (ValueError, TypeError, LookupError, AttributeError)
 

@@ -37,15 +37,15 @@ from ..core.health import DEFAULT_QUOTA_BYTES
 from ..core.model import MemberId
 from ..core.record import RecordState
 from ..core.view import alarms_of
+from ..history.keys import COMPACTED, Keys
+from ..history.search import HistorySearch
 from ..runtime.connect import CLIENT_CONFIG, Connections, connect
 from ..runtime.defragmentation import host_memory, with_metrics, with_recounted_size
 from ..runtime.members import best_member, read_members, retry_while, voter_endpoints
 from ..runtime.settings import FunctionSettings
 from ..runtime.telemetry import Telemetry, logger
 from . import record
-from .keys import COMPACTED, Keys
 from .restore_keys import KeyRestore, PlanCache
-from .search import HistorySearch
 from .space import DefragmentStep, DisarmStep, defragmentation_problem, largest, next_step
 
 if TYPE_CHECKING:

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, NamedTuple
 from ..api.key_names import KeyPattern, readings
 from ..api.payloads import KeySelection, LostKeys, RestoredKeys
 from ..core.errors import EtcdError
+from ..history.events import Change, Listing, Value, batches, changed_keys, count_and_names
+from ..history.keys import MAX_KEYS, Keys
 from ..snapshot.mvcc import Database
-from .history import Change, Listing, Value, batches, changed_keys, count_and_names
-from .keys import MAX_KEYS, Keys
 
 if TYPE_CHECKING:
     from ..buckets.snapshots import SnapshotBucket

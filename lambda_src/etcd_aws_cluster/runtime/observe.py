@@ -7,7 +7,6 @@ from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from functools import partial
 
-from ..api.releases import can_recount_free_pages
 from ..core.defragmentation import is_due, is_full, may_need_defragmentation
 from ..core.errors import AwsError, EtcdError
 from ..core.etcd_alarms import is_corruption
@@ -27,6 +26,7 @@ from ..core.model import (
 from ..core.policy import Policy
 from ..core.ports import Clock, EtcdApi, InstanceGroup, RecordStore
 from ..core.record import Stored
+from ..core.releases import can_recount_free_pages
 from ..core.view import View, add_recorded_addresses, alarms_of, endpoints_to_query, owner_of
 from .defragmentation import host_memory, needs_recount, with_metrics, with_recounted_size
 

@@ -13,7 +13,8 @@ import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import IO
 
-from ..api.bolt_meta import (
+from ..core.errors import SnapshotError
+from .bolt_meta import (
     BRANCH_ELEMENT,
     BRANCH_PAGE,
     BUCKET_HEADER,
@@ -26,7 +27,6 @@ from ..api.bolt_meta import (
     Meta,
     read_meta,
 )
-from ..core.errors import SnapshotError
 from .checksum import DIGEST_BYTES
 
 Pair = tuple[bytes, bytes]

@@ -31,7 +31,6 @@ from ..api.payloads import (
     WindowReport,
 )
 from ..api.restore import HOSTS_CANNOT_RESTORE
-from ..api.tokens import password_clients
 from ..api.version import VERSION
 from ..aws.alarms import firing_alarms
 from ..aws.autoscaling import AutoScalingInstanceGroup
@@ -51,6 +50,7 @@ from ..core.ports import Clock, EtcdApi, InstanceGroup, RecordStore
 from ..core.publish import current_record, discards_data
 from ..core.record import RecordState
 from ..core.restoring import running_restore
+from ..core.tokens import password_clients
 from ..core.view import View, alarms_of, recorded_membership
 from ..runtime.connect import CLIENT_CONFIG, SystemClock, connect
 from ..runtime.members import may_be_electing, retry_while

@@ -9,8 +9,8 @@ from urllib.parse import parse_qs, quote, urlencode
 
 import pytest
 
-from etcd_aws_cluster.api.trust import only_ec2_may_assume
 from etcd_aws_cluster.certificates.signer import Caller, RefusedError, checked_query, role_session
+from etcd_aws_cluster.core.trust import only_ec2_may_assume
 
 NOW = datetime(2026, 12, 17, 9, 0, tzinfo=UTC)
 ACCOUNT = "123456789012"

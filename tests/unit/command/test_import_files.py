@@ -19,11 +19,11 @@ from types import SimpleNamespace
 import pytest
 from botocore.exceptions import ClientError
 
-from etcd_aws.client import unpack
 from etcd_aws.client.backups import BackupClient
 from etcd_aws.errors import CommandError
+from etcd_aws.files import unpack
 from etcd_aws_cdk.settings.model import Settings
-from etcd_aws_cluster.api.bolt_meta import read_meta
+from etcd_aws_cluster.snapshot.bolt_meta import read_meta
 from tests.backup_files import gzipped, zipped
 from tests.unit.command.transfer_stack import TransferStack, snapshot_of
 

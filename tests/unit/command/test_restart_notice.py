@@ -9,7 +9,7 @@ import pytest
 from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
 from etcd_aws_cluster.api.clients import Client, clients_path
-from etcd_aws_cluster.api.tokens import password_clients, restart_notice
+from etcd_aws_cluster.core.tokens import password_clients, restart_notice
 from etcd_aws_cluster.status.function import describe, read_password_clients
 from tests.fakes.fake_store import Parameters
 from tests.unit.command.test_status import observed, printed, status

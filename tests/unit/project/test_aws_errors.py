@@ -14,7 +14,7 @@ from lab.paths import ROOT
 
 SOURCES = tomllib.loads((ROOT / "lab" / "aws_errors.toml").read_text(encoding="utf-8"))
 SHIPPED = ("bootstrap_agent", "etcd_aws", "infra", "lambda_src")
-OF_ETCD = {"lambda_src/etcd_aws_cluster/repair/keys.py"}
+OF_ETCD = {"lambda_src/etcd_aws_cluster/history/keys.py"}
 """These compare etcd's messages, which tests/contract checks with real etcd."""
 OF_EARLIER_RELEASES = {"etcd_aws/commands/history.py"}
 """These recognize Python's message for an argument that an earlier function does not have."""

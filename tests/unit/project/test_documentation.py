@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from etcd_aws_cdk.settings.etcd_versions import TESTED
-from etcd_aws_cluster.api.recommended import NEW_CLUSTER
+from etcd_aws_cdk.settings.recommended import NEW_CLUSTER
 from etcd_aws_cluster.core.etcd_alarms import write_fence
 from tools import reference
 

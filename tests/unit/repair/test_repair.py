@@ -12,8 +12,8 @@ from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.etcd_alarms import write_fence
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberId, MemberStatus
 from etcd_aws_cluster.core.record import RecordState
+from etcd_aws_cluster.history.events import Change, Event, Kind, Value, batches, changed_keys, runs
 from etcd_aws_cluster.repair.function import _problem
-from etcd_aws_cluster.repair.history import Change, Event, Kind, Value, batches, changed_keys, runs
 from etcd_aws_cluster.repair.record import Text, newest_good, record_problem
 from etcd_aws_cluster.repair.space import DefragmentStep, DisarmStep, defragmentation_problem, largest, next_step
 from tests.builders import a_cohort_record, a_member, a_record, mid

@@ -10,10 +10,10 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
-from ...api.releases import can_lose_deletions
 from ...buckets.chain import Segment, chain_of, end_of
 from ...buckets.metadata import SnapshotInfo, auth_revision_of, metadata_of
 from ...core.errors import ClusterError, EtcdError
+from ...core.releases import can_lose_deletions
 from ...etcd.watch import watch
 from ...runtime.members import best_member, read_members
 from ...runtime.telemetry import logger

@@ -2,9 +2,9 @@
 
 from collections.abc import Mapping
 
-from ...api.releases import remembers_checksums
 from ...core.model import MemberId, MemberMetrics
 from ...core.ports import EtcdApi
+from ...core.releases import remembers_checksums
 from ...core.view import View
 
 

@@ -8,13 +8,13 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from ...api.releases import is_older_minor
 from ...aws.autoscaling import AutoScalingInstanceGroup
 from ...core.errors import AwsError, EtcdError, GroupGoneError
 from ...core.model import Group, Instance, InstanceId, Lifecycle
 from ...core.ports import RecordStore
 from ...core.quorum import survives
 from ...core.record import RecordState, Stored
+from ...core.releases import is_older_minor
 from ...core.view import add_recorded_addresses
 from ...etcd.wire import Versions
 from .facts import DataDiffersError

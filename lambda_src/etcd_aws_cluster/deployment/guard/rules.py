@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 
-from ...api.releases import MIN_PATCH, SAFE_SINCE, Minor, Release, can_corrupt_data, parse_release
+from ...core.releases import MIN_PATCH, SAFE_SINCE, Minor, Release, can_corrupt_data, parse_release
 from ...etcd.wire import Versions
 
 _LAST_MINOR_OF_V2: Minor = (2, 3)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from etcd_aws_cluster.api.bolt_meta import MAGIC, META_BYTES, VERSION, Meta, read_meta
+from etcd_aws_cluster.snapshot.bolt_meta import MAGIC, META_BYTES, VERSION, Meta, read_meta
 
 _PAGE_SIZES = (4096, 8192, 16384, 32768, 65536)
 """bbolt uses the operating system's page size."""

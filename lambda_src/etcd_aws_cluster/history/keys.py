@@ -13,7 +13,7 @@ from ..api.key_names import KeyPattern
 from ..core.errors import EtcdError
 from ..core.users import prefix_range
 from ..etcd.watch import watch
-from .history import Change, Event, Kind, Listing, Value
+from .events import Change, Event, Kind, Listing, Value
 
 if TYPE_CHECKING:
     from ..etcd.client import EtcdClient

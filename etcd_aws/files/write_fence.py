@@ -12,7 +12,8 @@ from collections.abc import Iterator
 from mmap import mmap
 from typing import IO, NamedTuple
 
-from etcd_aws_cluster.api.bolt_meta import (
+from etcd_aws_cluster.api.snapshots import WRITE_FENCE_PREFIX
+from etcd_aws_cluster.snapshot.bolt_meta import (
     BRANCH_ELEMENT,
     BRANCH_PAGE,
     BUCKET_HEADER,
@@ -22,7 +23,6 @@ from etcd_aws_cluster.api.bolt_meta import (
     PAGE_HEADER,
     read_meta,
 )
-from etcd_aws_cluster.api.snapshots import WRITE_FENCE_PREFIX
 
 _DIGEST_BYTES = 32
 # An alarm is stored as a key, which is an etcdserverpb.AlarmMember: the member's ID, and then the kind of alarm.

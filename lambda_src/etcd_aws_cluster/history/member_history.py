@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from ..api.key_names import KeyPattern
-from .history import Event, Listing, events_between
+from .events import Event, Listing, events_between
 from .keys import Keys
 
 Step = tuple[Sequence[Event], int]

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from ..core.errors import EtcdError
 from ..snapshot.mvcc import Database
-from .history import Event, Kind, Listing
+from .events import Event, Kind, Listing
 from .keys import MAX_KEYS
 
 

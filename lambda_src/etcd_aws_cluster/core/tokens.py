@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable
 
-from .clients import Client
-from .payloads import Status
+from ..api.clients import Client
+from ..api.payloads import Status
 
 _MANUAL = "docs/clients.md#clients-with-a-password"
 

@@ -16,11 +16,11 @@ from typing import IO, NamedTuple, cast
 
 from rich.filesize import decimal
 
-from etcd_aws_cluster.api.bolt_meta import Meta
+from etcd_aws_cluster.snapshot.bolt_meta import Meta
 
 from ..errors import CommandError
+from ..progress_bar import progress_bar
 from .file_types import HEAD_BYTES, current_meta, describe, is_gzip, is_zip
-from .progress_bar import progress_bar
 
 MAX_BYTES = 17 * 1024**3
 """The largest ``etcd:quota_mib``, and room for a database that has outgrown it."""

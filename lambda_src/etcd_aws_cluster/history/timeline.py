@@ -19,7 +19,7 @@ from ..buckets.snapshots import as_time
 from ..core.errors import ClusterError, EtcdError
 from ..snapshot.mvcc import Database
 from .backup_index import BackupIndex, Position
-from .history import Event, Listing, events_across_gap
+from .events import Event, Listing, events_across_gap
 from .keys import COMPACTED, event_of
 from .member_history import MemberHistory
 from .snapshot_history import SnapshotHistory, read_history

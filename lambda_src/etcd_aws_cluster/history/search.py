@@ -14,7 +14,7 @@ from ..api.payloads import History, HistoryRow, Selection
 from ..api.snapshots import name_of
 from ..buckets.snapshots import as_time
 from .backup_index import BackupIndex, Position
-from .history import Event, Kind, Run, runs
+from .events import Event, Kind, Run, runs
 from .keys import PROBE, Keys
 from .member_history import MemberHistory
 from .timeline import MAX_EVENTS, Timeline
