@@ -30,6 +30,7 @@ LOSSES: Mapping[str, str] = {
     "export": "Upgrades would fail where another stack imports this.",
     "host-file": "Images and scripts of users would not find this on their instances.",
     "hook": "Groups and scripts of users would not find this lifecycle hook.",
+    "iam": "A permissions boundary that was written for an earlier release denies these new actions.",
     "json": "Programs would not find these keys.",
     "lookup": "All members might be replaced: this key in users' cdk.context.json would not be used any more.",
     "metric": "Alarms and dashboards of users would have no data.",
@@ -66,6 +67,7 @@ LOSSES: Mapping[str, str] = {
 }
 """What is collected, by the first word of its subject, and what happens if it goes.
 
+For ``iam`` it is the other way round: a role may lose actions, but not gain any.
 CloudFormation deletes a resource whose logical id is gone, and replaces it if one of ``_FIXED`` changes.
 """
 # "Update requires: Replacement" in https://docs.aws.amazon.com/AWSCloudFormation/latest/TemplateReference/
@@ -76,6 +78,7 @@ _FIXED = (
 )
 
 _ACCOUNT, _REGION, _VPC = "111122223333", "eu-west-1", "vpc-0123456789abcdef0"
+_KMS_KEY = f"arn:aws:kms:{_REGION}:{_ACCOUNT}:key/11111111-2222-3333-4444-555555555555"
 _CLUSTERS: list[dict[str, Any]] = [
     {"cluster_name": "etcd"},
     {
@@ -99,6 +102,19 @@ _CLUSTERS: list[dict[str, Any]] = [
         "members_security_group_id": "sg-0123456789abcdef0",
         "members_role_name": "members",
         "create_client_security_group": True,
+    },
+    {
+        "cluster_name": "protected",
+        "etcd_version": "3.7",
+        "auth": True,
+        "clients": [{"role": "shop", "user": "shop", "write": ["/shop/"], "secret": True}],
+        "continuous_backup": True,
+        "restore_lost_cluster": True,
+        "session_manager": True,
+        "maintenance_window": "Sun 03:00",
+        "kms_key": _KMS_KEY,
+        "backup_copy": "copies",
+        "backup_copy_kms_key": _KMS_KEY,
     },
 ]
 """Together they have each type of resource that the stack can create. The first one has the default settings."""
@@ -304,7 +320,9 @@ def templates() -> Promises:
         construct = EtcdCluster(shop, "Orders", vpc=vpc)
         app.synth()
         for file in sorted(Path(folder).glob("*.template.json")):
-            yield from _template(file.name.partition(".")[0], json.loads(file.read_text(encoding="utf-8")))
+            template = json.loads(file.read_text(encoding="utf-8"))
+            yield from _template(file.name.partition(".")[0], template)
+            yield from _iam_actions(template["Resources"])
         # The CDK CLI keeps the answers in the user's cdk.context.json under these keys.
         missing = json.loads((Path(folder) / "manifest.json").read_text(encoding="utf-8")).get("missing", ())
         yield "lookup", (each["key"] for each in missing)
@@ -341,6 +359,45 @@ def _template(stack: str, template: Mapping[str, Any]) -> Promises:
             yield f"tag {stack}", (f"{tag['Key']}={tag['Value']}" for tag in properties["Tags"])
         if "Path" in properties:
             yield "role-path", [properties["Path"]]
+
+
+def _iam_actions(resources: Mapping[str, Any]) -> Promises:
+    """What each role of a stack is allowed to do, with the names of AWS's managed policies."""
+    for logical_id, resource in resources.items():
+        properties = resource.get("Properties", {})
+        if resource["Type"] == "AWS::IAM::Role":
+            roles = [_role_name(logical_id)]
+            policies = properties.get("Policies", [])
+        elif resource["Type"] in {"AWS::IAM::Policy", "AWS::IAM::ManagedPolicy"}:
+            # A role of the user's own is given by its name.
+            roles = [role if isinstance(role, str) else _role_name(role["Ref"]) for role in properties.get("Roles", [])]
+            policies = [properties]
+        else:
+            continue
+
+        actions = re.findall(r":iam::aws:policy/([\w/-]+)", json.dumps(properties.get("ManagedPolicyArns", [])))
+        for policy in policies:
+            actions.extend(_allowed_actions(policy["PolicyDocument"]))
+        for role in roles:
+            yield f"iam {role}", sorted(actions)
+
+
+def _allowed_actions(policy: Mapping[str, Any]) -> Iterator[str]:
+    for statement in policy["Statement"]:
+        if statement["Effect"] != "Allow":
+            continue
+        if isinstance(statement["Action"], str):
+            yield statement["Action"]
+        else:
+            yield from statement["Action"]
+
+
+def _role_name(logical_id: str) -> str:
+    """Return a name such as ``Controller``, which is the same in all stacks."""
+    without_hash = logical_id[:-8]
+    name = without_hash.removeprefix("Orders").removesuffix("FunctionServiceRole").removesuffix("Role")
+    # The id of the DNS function contains the name of its zone.
+    return "Dns" if name.startswith("Dns") else name
 
 
 if __name__ == "__main__":

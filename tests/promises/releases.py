@@ -54,6 +54,17 @@ def lost(promised: Promises, now: Promises) -> Promises:
     return {subject: words for subject, words in found.items() if words}
 
 
+def broken(promised: Promises, now: Promises) -> Promises:
+    """Return the promises that are not kept, and the IAM actions that no release has given to a role."""
+    losses = {subject: words for subject, words in lost(promised, now).items() if not _is_iam(subject)}
+    new_actions = {subject: words for subject, words in lost(now, promised).items() if _is_iam(subject)}
+    return losses | new_actions
+
+
+def _is_iam(subject: str) -> bool:
+    return subject.startswith("iam ")
+
+
 def _is_kept(word: str, words: list[str]) -> bool:
     name, _, was = word.partition("=")
     if name not in _MAY_CHANGE or not words:

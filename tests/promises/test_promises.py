@@ -12,7 +12,7 @@ import pytest
 from etcd_aws_cdk.settings.known_releases import release
 from etcd_aws_cluster.api.version import VERSION
 from lab.paths import ROOT
-from tests.promises.releases import Promises, check_out, collect, commits, explain, lost, parse, released
+from tests.promises.releases import Promises, broken, check_out, collect, commits, explain, lost, parse, released
 
 RETIRED = tomllib.loads(Path(__file__).with_name("retired.toml").read_text(encoding="utf-8")).get("retired", [])
 RETIRED_PROMISES = parse("\n".join(entry["promises"] for entry in RETIRED))
@@ -21,7 +21,7 @@ RETIRED_PROMISES = parse("\n".join(entry["promises"] for entry in RETIRED))
 @pytest.fixture(scope="module")
 def losses() -> Promises:
     """What releases promised and the current code does not keep."""
-    return lost(released()[1], collect(ROOT))
+    return broken(released()[1], collect(ROOT))
 
 
 def test_an_upgrade_takes_nothing_from_users(losses: Promises) -> None:
@@ -58,13 +58,15 @@ def test_what_is_retired_is_gone_and_has_a_date_and_a_reason(losses: Promises) -
         ),
         ("closed: record.state=new", "closed: record.state=ended+new", "closed: record.state=new"),
         ("json status: well members[].id", "json status: well members[].name", "json status: members[].id"),
+        ("iam Status: ssm:GetParameters", "iam Status: ssm:GetParameters s3:GetObject", "iam Status: s3:GetObject"),
+        ("iam Backups: s3:GetObject", "iam Status: s3:GetObject", "iam Status: s3:GetObject"),
         ("AWS::S3::Bucket etcd: Bucket01", "AWS::S3::Bucket etcd: Snapshots23", "AWS::S3::Bucket etcd: Bucket01"),
         ("AWS::IAM::Role a: Repair", "AWS::IAM::Role a: Repair[Path=/backup/]", "AWS::IAM::Role a: Repair"),
         ("AWS::EC2::VPC a: V[CidrBlock=x]", "AWS::EC2::VPC a: V[CidrBlock=y]", "AWS::EC2::VPC a: V[CidrBlock=x]"),
     ],
 )
 def test_a_change_that_takes_something_is_found(was: str, now: str, loss: str) -> None:
-    said = explain(lost(parse(was), parse(now)))
+    said = explain(broken(parse(was), parse(now)))
     assert said.splitlines()[1:] == [loss]
     assert parse(said) == parse(loss), "what is printed can be copied into retired.toml"
 
@@ -74,6 +76,17 @@ def test_what_is_new_or_wider_takes_nothing() -> None:
     now = parse("setting etcd:size: min=0 max=9\ncommand etcd-aws pause: --for --reason --new needs=--for\nreason: NEW")
     assert lost(was, now) == {}
     assert lost(parse("setting a: pattern=^(|[a-z]{1,8})$"), parse(r"setting a: pattern=^(\w*)$")) == {}
+
+
+def test_a_role_may_lose_an_action():
+    assert broken(parse("iam Status: ssm:GetParameters s3:GetObject"), parse("iam Status: s3:GetObject")) == {}
+
+
+def test_the_changelog_names_each_new_iam_action(losses):
+    unreleased_entry = (ROOT / "CHANGELOG.md").read_text(encoding="utf-8").split("\n## ")[1]
+    for subject, actions in losses.items():
+        if subject.startswith("iam "):
+            assert [action for action in actions if f"`{action}`" not in unreleased_entry] == []
 
 
 def test_a_clone_without_the_commit_says_what_to_do(tmp_path: Path) -> None:
