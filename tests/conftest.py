@@ -8,6 +8,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 
+import hypothesis
 import pytest
 
 from lab.paths import HOME
@@ -24,6 +25,9 @@ os.environ["ETCD_UNSAFE_NO_FSYNC"] = "true"
 os.environ["GOMAXPROCS"] = "1"
 # With the default threshold, the garbage collector keeps scanning all tests and boto3's API models.
 gc.set_threshold(50_000)
+# By default, an example fails if it takes more than 200 ms, which happens on a busy machine.
+hypothesis.settings.register_profile("no deadline", deadline=None)
+hypothesis.settings.load_profile("no deadline")
 
 pytest_plugins = ["tests.unharmed"]
 

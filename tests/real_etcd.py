@@ -13,6 +13,7 @@ import subprocess
 import time
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import timedelta
 from pathlib import Path
 from typing import IO, TypeVar
 
@@ -33,6 +34,8 @@ WAIT_S = 90.0
 """The timeout for anything that etcd does automatically. On an idle machine the slowest of it takes 7 s."""
 ANSWER_S = (WAIT_S, WAIT_S)
 """Connect and read timeouts for a client that does not retry."""
+TIMEOUT = timedelta(seconds=30)
+"""The timeout of the shipped etcd client in tests."""
 
 
 def find_binary(minor: str) -> Path:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import json
 import random
 import subprocess
 import time
@@ -10,6 +11,7 @@ import uuid
 from base64 import b64encode
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
@@ -24,10 +26,10 @@ from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User
 from lab import Lab
-from tests.contract.test_snapshots import PATIENT, status
 from tests.real_etcd import RealEtcd, eventually, find_binary
 
 ALL = {"key": "AA==", "range_end": "AA=="}
+PATIENT = timedelta(seconds=20)
 
 
 def text(raw: bytes) -> str:
@@ -125,3 +127,13 @@ def backed_up(version: str, lab: Lab, directory: Path) -> Iterator[Cluster]:
         EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT, login=login) as client,
     ):
         yield Cluster(hosts, client, lab.client("s3"))
+
+
+def status(hosts: RealEtcd, path: Path) -> dict[str, int]:
+    """Return what etcd's own tool finds in a snapshot."""
+    tool = hosts.binary.with_name("etcdutl")
+    tool = tool if tool.exists() else hosts.binary.with_name("etcdctl")
+    command = [str(tool), "snapshot", "status", str(path), "--write-out=json"]
+    told = subprocess.run(command, env={"ETCDCTL_API": "3"}, capture_output=True, text=True, check=True).stdout
+    found: dict[str, int] = json.loads(told)
+    return found

@@ -10,7 +10,7 @@ from etcd_aws_cluster.core.users import Call, Permission, Step
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.etcd.users import UserApi
-from tests.contract.test_snapshots import PATIENT
+from tests.contract.backed_up import PATIENT
 from tests.fakes.fake_auth import FakeAuth
 from tests.real_etcd import V3, RealEtcd, eventually, find_binary
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 import subprocess
 import time
 import urllib.error
@@ -16,6 +15,7 @@ from typing import Any
 import pytest
 
 from lab.processes import free_ports
+from tests.contract.environment_file import as_systemd_reads_it
 from tests.real_etcd import find_binary
 from tests.unit.agent.conftest import Host
 from tests.unit.agent.fake_aws import FakeAws, Server, parameter
@@ -26,16 +26,6 @@ INSTANCE = "i-0a1b2c3d"
 READY_WITHIN_S = 60.0
 
 Publish = Callable[..., None]
-
-
-def as_systemd_reads_it(path: Path) -> dict[str, str]:
-    """Read an EnvironmentFile as systemd.exec(5) says, as far as the agent's files go: anything else is an error."""
-    values = {}
-    for line in path.read_text().splitlines():
-        match = re.fullmatch(r'(?P<key>[A-Z_]+)=(?:"(?P<quoted>[^"\\$`]*)"|(?P<plain>[^\s"\'\\$`#;]+))', line)
-        assert match, f"systemd and the shell might not agree about {line!r}"
-        values[match["key"]] = match["quoted"] if match["quoted"] is not None else match["plain"]
-    return values
 
 
 @pytest.fixture

@@ -2,67 +2,21 @@
 
 from __future__ import annotations
 
-import base64
 import itertools
-import math
 from collections.abc import Iterator
 from contextlib import closing
-from datetime import timedelta
-from typing import Any
 
 import pytest
 import requests
 
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
-from etcd_aws_cluster.etcd.login import Login, User
-from etcd_aws_cluster.repair.function import RefusedError, Repair
-from lab.kv import Kv
-from tests.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
+from etcd_aws_cluster.etcd.login import Login
+from etcd_aws_cluster.repair.function import RefusedError
+from tests.contract.small_database import PATIENT, ROOT, Database, text
+from tests.real_etcd import V3, RealEtcd, eventually, find_binary
 
 pytestmark = [pytest.mark.real_etcd, pytest.mark.usefixtures("no_repair_time_limits")]
-
-PATIENT = timedelta(seconds=20)
-ROOT = User("root", "correct horse")
-
-
-class Database:
-    """One member, whose database has room for 4 MB."""
-
-    def __init__(self, etcd: RealEtcd, client: EtcdClient, version: str) -> None:
-        self.version = version
-        self.endpoint = etcd.endpoint("a")
-        self.repair = Repair(client, [self.endpoint], math.inf)
-        self.kv = Kv(timeout_s=ANSWER_S)
-
-    def put(self, key: str, value: str) -> int:
-        return self.kv.put(self.endpoint, key, value).revision
-
-    def fill(self, prefix: str, count: int) -> None:
-        """Write so many keys, in as few revisions as etcd allows."""
-        names = [text(f"{prefix}{number:05}") for number in range(count)]
-        for start in range(0, count, 128):
-            puts = [{"request_put": {"key": name, "value": name}} for name in names[start : start + 128]]
-            self.post("/v3/kv/txn", {"success": puts})
-
-    def delete(self, first: str, end: str) -> int:
-        answer = self.post("/v3/kv/deleterange", {"key": text(first), "range_end": text(end)})
-        return int(answer["header"]["revision"])
-
-    def post(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
-        return self.kv.post(self.endpoint, path, body)
-
-    def require_users(self) -> None:
-        root = {"name": ROOT.name, "user": ROOT.name, "password": ROOT.password, "role": "root"}
-        for step in ("user/add", "role/add", "user/grant", "enable"):
-            self.post(f"/v3/auth/{step}", root)
-
-    def values(self, prefix: str) -> dict[str, str]:
-        return {key: kept.value for key, kept in self.kv.get_prefix([self.endpoint], prefix).items()}
-
-
-def text(raw: str) -> str:
-    return base64.b64encode(raw.encode()).decode()
 
 
 @pytest.fixture(params=V3)

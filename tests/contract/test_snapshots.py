@@ -10,7 +10,6 @@ import subprocess
 import tarfile
 from collections.abc import Iterator
 from contextlib import closing, suppress
-from datetime import timedelta
 from pathlib import Path
 from unittest.mock import MagicMock
 from urllib.parse import urlsplit
@@ -29,9 +28,8 @@ from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.etcd.streams import blobs_of_gateway
 from etcd_aws_cluster.snapshot.checksum import SnapshotFile
+from tests.contract.backed_up import PATIENT, status
 from tests.real_etcd import V3, RealEtcd, eventually, find_binary
-
-PATIENT = timedelta(seconds=20)
 
 
 @pytest.fixture(params=V3)
@@ -60,16 +58,6 @@ def save(client: EtcdClient, hosts: RealEtcd, path: Path) -> None:
         source = SnapshotFile(chunks)
         while content := source.read(10_000):
             file.write(content)
-
-
-def status(hosts: RealEtcd, path: Path) -> dict[str, int]:
-    """Return what etcd's own tool finds in a snapshot."""
-    tool = hosts.binary.with_name("etcdutl")
-    tool = tool if tool.exists() else hosts.binary.with_name("etcdctl")
-    command = [str(tool), "snapshot", "status", str(path), "--write-out=json"]
-    told = subprocess.run(command, env={"ETCDCTL_API": "3"}, capture_output=True, text=True, check=True).stdout
-    found: dict[str, int] = json.loads(told)
-    return found
 
 
 def test_a_snapshot_is_what_etcdctl_saves(etcd: RealEtcd, tmp_path: Path) -> None:

@@ -21,11 +21,10 @@ from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.etcd.transport import Transport
 from tests.contract.worlds import Cluster, V2Client, World, new_host_name, when_accepted
 from tests.pki import Pki
-from tests.real_etcd import V3, RealEtcd, eventually, find_binary
+from tests.real_etcd import TIMEOUT, V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 
-TIMEOUT = timedelta(seconds=30)
 SPARE = "https://127.0.0.1:2380"
 ROOT = User("root", "correct horse")
 

@@ -20,7 +20,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from lab.paths import etcd_version
 from lab.processes import free_ports
-from tests.contract.test_peers_file import as_systemd_reads_it
+from tests.contract.environment_file import as_systemd_reads_it
 from tests.real_etcd import V3, _free_address, eventually, find_binary
 from tests.unit.agent.authority import Authority, key_pem, new_key
 from tests.unit.agent.conftest import Host

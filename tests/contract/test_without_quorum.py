@@ -13,9 +13,8 @@ from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.runtime.client_tls import context_of
 from etcd_aws_cluster.snapshot.checksum import SnapshotFile
-from tests.contract.test_tls_and_users import TIMEOUT
 from tests.pki import Pki, credentials
-from tests.real_etcd import V3, RealEtcd, eventually, find_binary
+from tests.real_etcd import TIMEOUT, V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 

@@ -6,6 +6,7 @@ Backups then run in the background. A test that needs to know which ones exist c
 
 from __future__ import annotations
 
+import ipaddress
 import json
 from collections import Counter
 from collections.abc import Iterator
@@ -151,3 +152,8 @@ def deployed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Deployed]:
         lab.wait_in_service(3, SETTLE_S)
         lab.run_now(SETTLE_S)  # this run enables authentication, unless an earlier one has
         yield Deployed(lab)
+
+
+def networks(lab: Lab) -> list[ipaddress.IPv4Network]:
+    """Return four networks for VPCs."""
+    return list(ipaddress.IPv4Network(lab.state.cidr).subnets(prefixlen_diff=2))

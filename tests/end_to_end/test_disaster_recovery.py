@@ -17,7 +17,7 @@ from lab.paths import LabError
 from lab.settings import OPERATOR_ROLE
 from tests.end_to_end.conftest import SETTINGS, SETTLE_S
 from tests.end_to_end.released_policies import make_released_role
-from tests.unit.deployment.test_kms_key import DOCUMENTED
+from tests.unit.deployment.key_policy import DOCUMENTED
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(1200)]
 SMALL = SETTINGS | {"etcd:size": "1"}  # the number of members does not affect the copy

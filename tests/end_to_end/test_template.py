@@ -4,11 +4,8 @@ from __future__ import annotations
 
 import ipaddress
 import json
-import os
 import platform
 import re
-import shlex
-import subprocess
 import sys
 from pathlib import Path
 
@@ -16,12 +13,11 @@ import pytest
 
 from etcd_aws_cluster.api.names import stack_name
 from lab import Lab
-from lab.deployment import ZONES, aws_environment, function_platform
-from lab.paths import CACHE, ROOT
-from lab.settings import with_lab_client
-from tests.end_to_end.aws_cli import aws_cli
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S
+from lab.deployment import ZONES
+from lab.paths import ROOT
+from tests.end_to_end.conftest import SETTLE_S
 from tests.end_to_end.installed import install
+from tests.end_to_end.template_manual import ORDERS, PACKAGE, documented, run
 from tests.promises.releases import check_out, released
 
 pytestmark = [
@@ -31,30 +27,12 @@ pytestmark = [
     pytest.mark.skipif(platform.machine() != "x86_64", reason="PyPI has the AWS CLI for no other processor"),
 ]
 
-PACKAGE = CACHE / "package-with-template"
 STACK = stack_name("orders")
-# One member, because the tests replace one member after the other.
-ORDERS = with_lab_client(SETTINGS) | function_platform() | {"etcd:cluster_name": "orders", "etcd:size": "1"}
-
-
-def documented(beginning: str) -> str:
-    page = (ROOT / "docs" / "template.md").read_text("utf-8").replace("\\\n", "")
-    return next(line for line in map(str.strip, page.splitlines()) if line.startswith(beginning))
 
 
 @pytest.fixture(scope="module", autouse=True)
 def _installed() -> None:
     install(PACKAGE, "[template]")
-
-
-def run(lab: Lab, command: str, folder: Path = CACHE, *, fails: bool = False) -> str:
-    path = os.pathsep.join([str(aws_cli()), str(PACKAGE / "bin"), "/usr/bin", "/bin"])
-    environment = os.environ | aws_environment(lab.state.aws_endpoint) | {"PATH": path, "PYTHONPATH": ""}
-    done = subprocess.run(
-        shlex.split(command), cwd=folder, env=environment, capture_output=True, text=True, check=False
-    )
-    assert bool(done.returncode) == fails, done.stdout + done.stderr
-    return done.stdout
 
 
 def printed(beginning: str, said: str) -> str:

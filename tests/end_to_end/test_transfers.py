@@ -20,9 +20,8 @@ from lab.loopback_only import sealed
 from lab.paths import CACHE
 from lab.settings import OPERATOR_ROLE
 from tests.backup_files import gzipped, zipped
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S
+from tests.end_to_end.conftest import SETTINGS, SETTLE_S, networks
 from tests.end_to_end.installed import install
-from tests.end_to_end.test_two_clusters import networks
 from tests.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ipaddress
 import json
 import time
 from collections.abc import Iterator
@@ -13,16 +12,11 @@ import pytest
 from etcd_aws.__main__ import main
 from lab import Lab
 from lab.deployment import ACCOUNT, aws_environment
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S
+from tests.end_to_end.conftest import SETTINGS, SETTLE_S, networks
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(600)]
 
 NAMES = ("orders", "users")
-
-
-def networks(lab: Lab) -> list[ipaddress.IPv4Network]:
-    """Return four networks for VPCs."""
-    return list(ipaddress.IPv4Network(lab.state.cidr).subnets(prefixlen_diff=2))
 
 
 @pytest.fixture(scope="module")

@@ -37,8 +37,7 @@ from etcd_aws_cluster.core.record import ClusterRecord
 from etcd_aws_cluster.runtime.telemetry import Telemetry, logger
 from lab.local_aws.alarm_rules import ALARM, Alarm
 from tests.fakes.fake_membership import FakeEtcd
-from tests.infra.stacks import function, of_type
-from tests.infra.test_infra_controller import settings_of
+from tests.infra.stacks import function, of_type, settings_of
 from tests.world import OneAfterTheOther, World
 
 DAY_S = 24 * 3600

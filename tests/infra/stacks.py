@@ -18,6 +18,8 @@ from constructs import IConstruct
 
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cdk.stack import EtcdClusterStack
+from etcd_aws_cluster.api.handlers import Handler
+from etcd_aws_cluster.runtime.settings import FunctionSettings
 
 ROOT = Path(__file__).parents[2]
 TOOLS = Path(sys.executable).parent
@@ -64,6 +66,8 @@ PSEUDO = {
     "AWS::StackId": "arn:aws:cloudformation:eu-west-1:111122223333:stack/Cluster/1",
     "AWS::URLSuffix": "amazonaws.com",
 }
+GROUP = "AWS::AutoScaling::AutoScalingGroup"
+LAUNCH_TEMPLATE = "AWS::EC2::LaunchTemplate"
 
 
 def make_stack(context: Mapping[str, Any] | None = None, *, env: cdk.Environment | None = None) -> EtcdClusterStack:
@@ -177,3 +181,10 @@ def without_archives(template: Mapping[str, Any]) -> dict[str, Any]:
     """The template without the copy of etcd's archive, for tests about the other buckets."""
     resources = {name: body for name, body in template["Resources"].items() if "ArchivesBucket" not in name}
     return {**template, "Resources": resources}
+
+
+def settings_of(template: dict[str, Any], handler: str = Handler.CONTROLLER) -> FunctionSettings:
+    """What a function reads from its environment."""
+    return FunctionSettings.from_environment(
+        {"SETTINGS": text(function(template, handler)["Environment"]["Variables"]["SETTINGS"])}
+    )

@@ -22,7 +22,7 @@ from lab.local_aws.alarm_rules import ALARM, OK, UNKNOWN, Alarm, decide
 from lab.local_aws.autoscaling.ports import ApiError
 from tests.infra.monitored import DAY_S, Monitored
 from tests.infra.stacks import HTTPS, synthesize
-from tests.unit.controller.test_requested_restore import request_restore
+from tests.unit.controller.operations import request_restore
 
 EVERYTHING = HTTPS | {"etcd:continuous_backup": True, "etcd:auth": True, "etcd:etcd_version": "3.7"}
 EVERYTHING |= {"etcd:backup_copy": "copy"}

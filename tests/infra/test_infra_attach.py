@@ -14,9 +14,9 @@ from tests.infra.stacks import (
     needed_by,
     of_type,
     only,
+    settings_of,
     text,
 )
-from tests.infra.test_infra_controller import settings_of
 
 Template = dict[str, Any]
 GIVEN = {key.removeprefix("etcd:"): value for key, value in ATTACHED.items() if key.startswith("etcd:")}

@@ -23,7 +23,7 @@ from etcd_aws_cdk.attach.check import ExistingGroup, recommendations, refusals
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.core.trust import only_ec2_may_assume
 from tests.infra.stacks import ATTACHED, SOMEWHERE, make_stack
-from tests.unit.certificates.test_signer import TRUST_POLICIES
+from tests.unit.certificates.callers import TRUST_POLICIES
 
 ARN = "arn:aws:autoscaling:eu-west-1:111122223333:autoScalingGroup:uuid:autoScalingGroupName/legacy"
 _BOTO3 = boto3.session.Session(aws_access_key_id="test", aws_secret_access_key="test", region_name="eu-west-1")

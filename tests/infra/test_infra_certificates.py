@@ -23,10 +23,10 @@ from tests.infra.stacks import (
     needed_by,
     of_type,
     only,
+    settings_of,
     synthesize,
     text,
 )
-from tests.infra.test_infra_controller import settings_of
 from tests.unit.aws.stubs import SESSION
 
 Template = dict[str, Any]

@@ -21,6 +21,7 @@ from aws_cdk.assertions import Annotations, Match, Template
 
 from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.settings.model import SettingsError
+from tests.infra.endpoints import ranges_admitted_to_endpoints
 from tests.infra.stacks import (
     APPS,
     ROOT,
@@ -33,7 +34,6 @@ from tests.infra.stacks import (
     text,
     without_archives,
 )
-from tests.infra.test_infra_network import ranges_admitted_to_endpoints
 
 
 @pytest.fixture

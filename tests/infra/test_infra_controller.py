@@ -8,7 +8,7 @@ from etcd_aws_cdk.support.environment import function_environment
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.core.policy import Policy
 from etcd_aws_cluster.runtime.settings import FunctionSettings
-from tests.infra.stacks import function, of_type, only, synthesize, text
+from tests.infra.stacks import function, of_type, only, settings_of, synthesize, text
 
 Template = dict[str, Any]
 
@@ -19,13 +19,6 @@ def queues(template: Template) -> tuple[str, str]:
     (main,) = (name for name, queue in found.items() if "RedrivePolicy" in queue["Properties"])
     (dead,) = found.keys() - {main}
     return main, dead
-
-
-def settings_of(template: Template, handler: str = Handler.CONTROLLER) -> FunctionSettings:
-    """What a function reads from its environment."""
-    return FunctionSettings.from_environment(
-        {"SETTINGS": text(function(template, handler)["Environment"]["Variables"]["SETTINGS"])}
-    )
 
 
 def test_the_function_gets_the_settings(template: Template) -> None:

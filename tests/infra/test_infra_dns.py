@@ -18,10 +18,10 @@ from tests.infra.stacks import (
     needed_by,
     of_type,
     only,
+    settings_of,
     synthesize,
     text,
 )
-from tests.infra.test_infra_controller import settings_of
 
 Template = dict[str, Any]
 ZONE = "AWS::Route53::HostedZone"

@@ -34,7 +34,7 @@ from tests.infra.stacks import (
     synthesize,
     text,
 )
-from tests.infra.test_infra_template import Aws
+from tests.unit.command.scripted_session import Aws
 
 WINDOW = {"etcd:maintenance_window": "Sun 03:00 Europe/Berlin"}
 

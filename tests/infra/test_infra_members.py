@@ -11,11 +11,9 @@ from etcd_aws_cdk.settings.hours import is_canonical
 from etcd_aws_cdk.settings.known_releases import known_sha256
 from tests.infra.hosts import SYSTEMS, read_files
 from tests.infra.permissions import Call, Policies
-from tests.infra.stacks import SOMEWHERE, make_stack, needed_by, of_type, only, synthesize, text
+from tests.infra.stacks import GROUP, LAUNCH_TEMPLATE, SOMEWHERE, make_stack, needed_by, of_type, only, synthesize, text
 
 Template = dict[str, Any]
-GROUP = "AWS::AutoScaling::AutoScalingGroup"
-LAUNCH_TEMPLATE = "AWS::EC2::LaunchTemplate"
 
 
 def launch_data(template: Template) -> dict[str, Any]:

@@ -10,6 +10,7 @@ from etcd_aws_cdk.settings.model import ENDPOINTS as ALL_SERVICES
 from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cdk.settings.rules import endpoints_to_create, needed_endpoints, read_settings
 from etcd_aws_cdk.stack import EtcdClusterStack
+from tests.infra.endpoints import ENDPOINTS, ranges_admitted_to_endpoints
 from tests.infra.stacks import ENDPOINTS as WITH_ENDPOINTS
 from tests.infra.stacks import HTTP, make_stack, of_type, only, synthesize, text
 
@@ -82,7 +83,6 @@ def used_subnets(template: Template) -> list[list[str]]:
 
 
 MEMBERS, CONTROLLER, CLIENTS = "etcd members", "etcd controller", "Attach to clients of etcd"
-ENDPOINTS = "AWS APIs of the etcd cluster"
 
 
 def test_ingress_rules_of_the_members(template: Template) -> None:
@@ -186,19 +186,6 @@ def test_with_endpoints_there_is_no_route_to_the_internet(template_with_endpoint
         for endpoint in of_type(template_with_endpoints, "AWS::EC2::VPCEndpoint").values()
     }
     assert services == {f"com.amazonaws.eu-west-1.{name}" for name in ("ssm", "autoscaling", "ec2", "lambda", "s3")}
-
-
-def ranges_admitted_to_endpoints(template: Template) -> list[Any]:
-    """Return the address ranges that may use port 443 of every interface endpoint."""
-    groups = of_type(template, "AWS::EC2::SecurityGroup")
-    (group,) = (name for name, body in groups.items() if body["Properties"]["GroupDescription"] == ENDPOINTS)
-    endpoints = [body["Properties"] for body in of_type(template, "AWS::EC2::VPCEndpoint").values()]
-    used = {text(*each["SecurityGroupIds"]) for each in endpoints if each["VpcEndpointType"] == "Interface"}
-    assert used == {f"<{group}.GroupId>"}
-
-    ingress = groups[group]["Properties"]["SecurityGroupIngress"]
-    assert {(rule["IpProtocol"], rule["FromPort"], rule["ToPort"]) for rule in ingress} == {("tcp", 443, 443)}
-    return [rule["CidrIp"] for rule in ingress]
 
 
 def test_the_endpoints_of_a_new_vpc_admit_that_vpc(template_with_endpoints: Template) -> None:

@@ -15,8 +15,8 @@ from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
 from tests.infra.permissions import ACCOUNT, REGION, Call, Policies
+from tests.infra.protected import COPY_KEY, FEATURES, KEY, PAGE, PROTECTED
 from tests.infra.stacks import (
-    HTTPS,
     ROOT,
     check_app_with_cdk_nag,
     lint,
@@ -28,25 +28,6 @@ from tests.infra.stacks import (
     without_archives,
 )
 
-KEY, COPY_KEY = (f"arn:aws:kms:eu-west-1:{ACCOUNT}:key/{digit * 8}-2222-3333-4444-555555555555" for digit in "19")
-FEATURES = HTTPS | {
-    "etcd:etcd_version": "3.7",
-    "etcd:auth": True,
-    "etcd:clients": [{"role": "app", "user": "app", "write": ["/app/"], "secret": True}],
-    "etcd:dns_zone_name": "etcd.internal",
-    "etcd:continuous_backup": True,
-    "etcd:member_logs": True,
-    "etcd:alarm_email": "on-call@example.com",
-    "etcd:backup_operator_role": "Operator",
-}
-PROTECTED = FEATURES | {
-    "etcd:kms_key": KEY,
-    "etcd:backup_copy": "arn:aws:s3:::the-copy",
-    "etcd:backup_copy_kms_key": COPY_KEY,
-    "etcd:deletion_protection": True,
-    "etcd:tags": {"team": "orders", "cost center": 42},
-}
-PAGE = (ROOT / "docs" / "security.md").read_text(encoding="utf-8")
 REVIEW = (ROOT / "docs" / "contributing" / "security-review.md").read_text(encoding="utf-8")
 EVERYTHING = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"}]}
 

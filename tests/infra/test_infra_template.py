@@ -11,9 +11,9 @@ from etcd_aws.commands.template.lookups import Lookups
 from etcd_aws.commands.template.settings_file import SOME_SUBNET, SOME_VPC, SettingsFile
 from etcd_aws.commands.template.synth import FLAGS, synthesize
 from etcd_aws_cdk.settings.model import Settings
+from tests.infra.endpoints import ranges_admitted_to_endpoints
 from tests.infra.stacks import ROOT, UNBUNDLED, lint, only
-from tests.infra.test_infra_network import ranges_admitted_to_endpoints
-from tests.unit.command.test_template_command import PLACE, Aws
+from tests.unit.command.scripted_session import PLACE, Aws
 
 
 def test_the_plain_template_uses_the_same_feature_flags_and_cdk_version_as_a_clone() -> None:

@@ -20,10 +20,8 @@ from lab.control import ControlError
 from lab.deployment import aws_environment, function_platform
 from lab.paths import LabError
 from tests.lab.conftest import SETTLE_S, SOON
-from tests.lab.simulated import LAUNCH_HOOK, TERMINATE_HOOK
+from tests.lab.hooks import HOOKS, complete
 
-# Time is real here: an instance waits for as long as a busy machine takes.
-HOOKS = [hook | {"HeartbeatTimeout": 3600} for hook in (LAUNCH_HOOK, TERMINATE_HOOK)]
 TEMPLATE = {
     "Resources": {
         "Vpc": {"Type": "AWS::EC2::VPC", "Properties": {"CidrBlock": {"Ref": "Cidr"}}},
@@ -150,16 +148,6 @@ def destroy(lab: Lab, **options: Any) -> str:
         given = {"stack": "small", "ask": False, "force": True, "say": said.append, **options}
         DestroyCommand(boto3.session.Session(), "etcd", **given).run()
     return "\n".join(said)
-
-
-def complete(lab: Lab, instance_id: str, hook: str = "etcd-launch", result: str = "CONTINUE") -> None:
-    """Complete an instance's lifecycle action."""
-    lab.autoscaling.complete_lifecycle_action(
-        AutoScalingGroupName="etcd",
-        LifecycleHookName=hook,
-        InstanceId=instance_id,
-        LifecycleActionResult=result,
-    )
 
 
 def only(lab: Lab) -> str:

@@ -12,7 +12,7 @@ import pytest
 from lab import Lab
 from lab.paths import LabError
 from tests.lab.conftest import SETTLE_S, SOON
-from tests.lab.test_local_aws import HOOKS, complete
+from tests.lab.hooks import HOOKS, complete
 
 STACK = "small"
 

@@ -8,19 +8,10 @@ import pytest
 from etcd_aws_cluster.controller.events import EventFilter
 from tests.builders import a_view
 from tests.fakes.fake_clock import FakeClock
+from tests.unit.aws.queue_events import batch, terminated
 
 SCHEDULED = json.dumps({"source": "aws.events", "detail-type": "Scheduled Event", "detail": {}})
 LAUNCHING = json.dumps({"source": "aws.autoscaling", "detail": {"EC2InstanceId": "i-0f"}})
-
-
-def terminated(instance_id: str) -> str:
-    """Return the event of https://docs.aws.amazon.com/AWSEC2/latest/UserGuide/monitoring-instance-state-changes.html."""
-    detail = {"instance-id": instance_id, "state": "terminated"}
-    return json.dumps({"source": "aws.ec2", "detail-type": "EC2 Instance State-change Notification", "detail": detail})
-
-
-def batch(*bodies: str) -> object:
-    return {"Records": [{"body": body} for body in bodies]}
 
 
 @pytest.mark.parametrize(

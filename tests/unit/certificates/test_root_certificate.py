@@ -13,7 +13,7 @@ from etcd_aws_cluster.runtime.connect import connect
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 from tests.deployed import Deployed
 from tests.pki import csr
-from tests.unit.certificates.test_signer import ACCOUNT, NOW, query
+from tests.unit.certificates.callers import ACCOUNT, NOW, query
 
 FUNCTIONS = {"controller": "", "backups": ""}
 WITH_USERS = {"client_roles": FUNCTIONS, "root_role": "controller"}

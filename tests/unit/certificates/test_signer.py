@@ -2,33 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from datetime import UTC, datetime, timedelta
-from typing import Any
-from urllib.parse import parse_qs, quote, urlencode
+from datetime import timedelta
+from urllib.parse import parse_qs, quote
 
 import pytest
 
 from etcd_aws_cluster.certificates.signer import Caller, RefusedError, checked_query, role_session
 from etcd_aws_cluster.core.trust import only_ec2_may_assume
-
-NOW = datetime(2026, 12, 17, 9, 0, tzinfo=UTC)
-ACCOUNT = "123456789012"
-FIELDS = {
-    "Action": "GetCallerIdentity",
-    "Version": "2011-06-15",
-    "X-Amz-Algorithm": "AWS4-HMAC-SHA256",
-    "X-Amz-Credential": "ASIAEXAMPLE/20261217/eu-west-1/sts/aws4_request",
-    "X-Amz-Date": "20261217T090000Z",
-    "X-Amz-Expires": "60",
-    "X-Amz-SignedHeaders": "host;x-etcd-request",
-    "X-Amz-Security-Token": "a+b/c==",
-    "X-Amz-Signature": "00ff",
-}
-
-
-def query(fields: Mapping[str, str] = FIELDS, **changed: str) -> str:
-    return urlencode(dict(fields) | {name.replace("_", "-"): value for name, value in changed.items()})
+from tests.unit.certificates.callers import ACCOUNT, FIELDS, NOW, TRUST_POLICIES, identity, query
 
 
 def test_a_good_proof_is_sent_with_the_same_fields_and_values() -> None:
@@ -68,10 +49,6 @@ def test_a_value_cannot_inject_another_field() -> None:
     assert f"00ff{quote('&Action=AssumeRole', safe='')}" in checked_query(smuggled, NOW)
 
 
-def identity(arn: str, account: str = ACCOUNT) -> dict[str, str]:
-    return {"Arn": arn, "Account": account, "UserId": f"AROAEXAMPLE:{arn.rpartition('/')[2]}"}
-
-
 def test_the_role_and_its_session_come_from_sts() -> None:
     found = identity(f"arn:aws-cn:sts::{ACCOUNT}:assumed-role/hosts/i-0abc")
     assert role_session(found, ACCOUNT) == Caller("hosts", "i-0abc")
@@ -91,26 +68,6 @@ def test_the_role_and_its_session_come_from_sts() -> None:
 def test_only_roles_of_the_account_are_accepted(found: dict[str, str]) -> None:
     with pytest.raises(RefusedError, match="is not a role of this account"):
         role_session(found, ACCOUNT)
-
-
-def allow(principal: object) -> dict[str, Any]:
-    return {"Effect": "Allow", "Principal": principal, "Action": "sts:AssumeRole"}
-
-
-EC2 = {"Service": "ec2.amazonaws.com"}
-TRUST_POLICIES = [
-    (allow(EC2), True),
-    ([allow(EC2)], True),
-    ([allow({"Service": ["ec2.amazonaws.com"]})], True),
-    ([allow({"Service": "ec2.amazonaws.com.cn"})], True),
-    ([allow(EC2), {"Effect": "Deny", "Principal": "*", "Action": "sts:AssumeRole"}], True),
-    ([allow(EC2), allow({"AWS": f"arn:aws:iam::{ACCOUNT}:root"})], False),
-    ([allow(EC2 | {"AWS": f"arn:aws:iam::{ACCOUNT}:role/admin"})], False),
-    ([allow({"Service": ["ec2.amazonaws.com", "lambda.amazonaws.com"]})], False),
-    ([allow("*")], False),
-    ([{"Effect": "Allow", "NotPrincipal": EC2, "Action": "sts:AssumeRole"}], False),
-]
-"""Statements of trust policies, and whether they let EC2 alone assume the role."""
 
 
 @pytest.mark.parametrize(("statements", "is_so"), TRUST_POLICIES)

@@ -20,7 +20,7 @@ from etcd_aws_cluster.runtime.members import voter_endpoints
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 from etcd_aws_cluster.status import function as status_function
 from etcd_aws_cluster.status.lifecycle import obstacle_to_final_snapshot
-from tests.unit.controller.test_scale_to_zero import with_data
+from tests.unit.controller.operations import with_data
 
 _STEP = timedelta(seconds=10)
 _TIMED_MODULES = ("client.progress", "client.ready", "commands.restore.by_controller", "commands.destroy.stop_watch")
@@ -166,3 +166,9 @@ class Operated:
     def put_parameter(self, *, Name, **request):  # noqa: N803 - boto3's
         self.world.store.parameters.now = self.world.clock.now()
         return self.world.store.parameters.put_parameter(Name=Name.removeprefix(parameter_prefix("etcd")), **request)
+
+
+def lose(cluster, count):
+    for instance_id in sorted(cluster.world.in_service())[:count]:
+        cluster.world.group.lose(instance_id)
+    cluster.world.let_hosts_act()

@@ -12,11 +12,8 @@ from etcd_aws.commands.destroy.stop_watch import STOPPED, StopWatch
 from etcd_aws.console import Consent
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.snapshots import seconds_of
-from tests.unit.command.operated import Operated
-from tests.unit.command.test_restore_by_controller import lose
-from tests.unit.controller.test_requested_restore import request_restore
-from tests.unit.controller.test_restore import ask
-from tests.unit.controller.test_scale_to_zero import discard, has_all_data, running, scale
+from tests.unit.command.operated import Operated, lose
+from tests.unit.controller.operations import ask, discard, has_all_data, request_restore, running, scale
 
 COPY_ROLE = {"LogicalResourceId": "BackupsBucketCopyRole1234"}
 

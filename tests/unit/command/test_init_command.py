@@ -18,7 +18,7 @@ from etcd_aws.__main__ import main
 from etcd_aws.commands.template.settings_file import read_file
 from etcd_aws_cdk.settings.clusters import clusters_from_context
 from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION
-from tests.unit.command.test_template_command import Aws
+from tests.unit.command.scripted_session import Aws
 
 ROOT = Path(__file__).parents[3]
 

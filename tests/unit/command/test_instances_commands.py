@@ -6,7 +6,7 @@ import pytest
 
 from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
-from tests.unit.command.test_status import status
+from tests.unit.command.statuses import status
 from tests.world import formed
 
 PAUSED = {"paused": {"until": "2026-12-17T03:00:00+00:00", "reason": "disk test"}}

@@ -12,7 +12,7 @@ from etcd_aws_cluster.core.record import RecordState
 from etcd_aws_cluster.repair import function as repair_function
 from etcd_aws_cluster.status import function as status_function
 from tests.deployed import Deployed
-from tests.unit.command.test_restore_command import BACKUP, REPLACED
+from tests.unit.command.restore_stack import BACKUP, REPLACED
 
 
 @pytest.fixture

@@ -12,8 +12,8 @@ from etcd_aws_cluster.api.clients import Client, clients_path
 from etcd_aws_cluster.core.tokens import password_clients, restart_notice
 from etcd_aws_cluster.status.function import describe, read_password_clients
 from tests.fakes.fake_store import Parameters
-from tests.unit.command.test_status import observed, printed, status
-from tests.unit.runtime.test_settings import read
+from tests.unit.command.statuses import observed, printed, status
+from tests.unit.runtime.function_settings import read
 from tests.world import formed
 
 PATRONI = Client("patroni-role", "patroni", write=["/service/"], password=True)

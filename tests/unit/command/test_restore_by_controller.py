@@ -5,9 +5,8 @@ import re
 import pytest
 
 from etcd_aws_cluster.api.restore import HOSTS_CANNOT_RESTORE, RestoreRequest
-from tests.unit.command.operated import Operated
-from tests.unit.controller.test_requested_restore import discard, keep_new_hosts_from_booting, request_restore
-from tests.unit.controller.test_scale_to_zero import has_all_data, scale
+from tests.unit.command.operated import Operated, lose
+from tests.unit.controller.operations import discard, has_all_data, keep_new_hosts_from_booting, request_restore, scale
 
 USERS = {"taken_over": ["shop"], "unmanaged": ["bob"], "root_has_password": True, "root_lacks_role": True}
 
@@ -36,12 +35,6 @@ def has_data_of(cluster, backup_data, *, lost):
 
 def interrupt():
     raise KeyboardInterrupt
-
-
-def lose(cluster, count):
-    for instance_id in sorted(cluster.world.in_service())[:count]:
-        cluster.world.group.lose(instance_id)
-    cluster.world.let_hosts_act()
 
 
 def test_a_restore_keeps_the_size_and_its_undo_loses_no_write(cluster, backup):

@@ -11,8 +11,8 @@ from etcd_aws.client.functions import Function
 from etcd_aws.errors import NotFoundError
 from etcd_aws_cdk.support.failed_creation import memory_limit_notice, protected_failed_creation
 from tests.unit.aws.stubs import asg
-from tests.unit.command.test_status import status
-from tests.unit.command.test_template_command import PLACE, Aws
+from tests.unit.command.scripted_session import PLACE, Aws
+from tests.unit.command.statuses import status
 from tests.world import formed
 
 STACK = "etcd-aws-cluster-orders"

@@ -22,21 +22,18 @@ from etcd_aws_cluster.buckets.snapshots import list_snapshots
 from etcd_aws_cluster.core.actions import Reason
 from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.core.model import EtcdAlarm, InstanceId, MemberId
-from etcd_aws_cluster.core.view import View
 from etcd_aws_cluster.status.backups import last_backup
 from etcd_aws_cluster.status.function import (
     add_alarms,
-    describe,
     find_overdue,
-    observe,
     problem_of_size_zero,
 )
 from tests.unit.aws.stubs import SESSION
-from tests.unit.runtime.test_settings import read
+from tests.unit.command.statuses import hang, observed, printed, status
+from tests.unit.runtime.function_settings import read
 from tests.world import World, formed
 
 ROOT = Path(__file__).parents[3]
-BACKUP = {"time": "2023-11-14T21:04:00+00:00", "bytes": 312_000_000, "error": ""}
 
 
 @pytest.fixture(autouse=True)
@@ -45,32 +42,6 @@ def known(monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
     releases: dict[str, str] = {}
     monkeypatch.setattr("etcd_aws.client.patching.newest", lambda minor: releases.get(minor, ""))
     return releases
-
-
-def observed(world: World) -> View:
-    """Observe the world, whose etcd does not know about disks and certificates."""
-    view = observe(world.etcd, world.group, world.store, world.clock, world.policy)
-    ends = view.observed_at + 5e5
-    statuses = (
-        replace(s, database_bytes=312_000_000, used_bytes=280_000_000, certificate_ends_at=ends) if s.cluster_id else s
-        for s in view.statuses
-    )
-    return replace(view, statuses=tuple(statuses))
-
-
-def status(world: World, **settings: object) -> dict[str, Any]:
-    """Return the function's answer."""
-    return {**describe(observed(world), read(**settings)), "backup": BACKUP}
-
-
-def hang(world: World, *instances: InstanceId) -> None:
-    for instance in instances:
-        world.etcd.hang(f"http://{world.group.instances[instance].private_ip}:2379")
-
-
-def printed(capsys: pytest.CaptureFixture[str], status: dict[str, Any]) -> str:
-    show(show_status(status))
-    return "\n".join(line.rstrip() for line in capsys.readouterr().out.splitlines() if not line.startswith("Versions:"))
 
 
 def test_an_election_is_not_shown_as_a_lost_quorum() -> None:

@@ -11,9 +11,9 @@ from etcd_aws_cluster.api.alarms import ALARMS
 from etcd_aws_cluster.core.model import MemberStatus
 from etcd_aws_cluster.status.function import add_alarms, describe, obstacle_to_final_snapshot
 from tests.unit.aws.stubs import SESSION
-from tests.unit.command.test_status import hang, observed, status
-from tests.unit.controller.test_full_database import Full
-from tests.unit.runtime.test_settings import read
+from tests.unit.command.statuses import hang, observed, status
+from tests.unit.controller.troubles import Full
+from tests.unit.runtime.function_settings import read
 from tests.world import formed
 
 NO_LOGIN = "it knows no leader, and a login needs a quorum"

@@ -8,12 +8,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import boto3.session
 import pytest
-from botocore.stub import Stubber
 
 from etcd_aws.commands.template import changes
-from etcd_aws.commands.template.bucket import Bucket, Place, takes_files_away
+from etcd_aws.commands.template.bucket import Bucket, takes_files_away
 from etcd_aws.commands.template.content import GROUP, LAUNCH_TEMPLATE, NOTES, Template
 from etcd_aws.commands.template.deployed import Deployed
 from etcd_aws.commands.template.instructions import Instructions
@@ -21,26 +19,9 @@ from etcd_aws.commands.template.lookups import Lookups
 from etcd_aws.commands.template.settings_file import read_file
 from etcd_aws.errors import CommandError
 from etcd_aws_cdk.settings.model import Settings, SettingsError
+from tests.unit.command.scripted_session import PLACE, Aws
 
 VPC = "vpc-0123456789abcdef0"
-PLACE = Place("111122223333", "eu-west-1", "files")
-
-
-class Aws(boto3.session.Session):
-    """A session whose clients give prepared answers, and send nothing."""
-
-    def __init__(self) -> None:
-        super().__init__("key", "secret", region_name=PLACE.region)
-        self.stubs: dict[str, Stubber] = {}
-
-    def __getitem__(self, service: Any) -> Stubber:
-        if service not in self.stubs:
-            self.stubs[service] = Stubber(super().client(service))
-            self.stubs[service].activate()
-        return self.stubs[service]
-
-    def client(self, *arguments: Any, **_options: Any) -> Any:
-        return self[arguments[0]].client
 
 
 @pytest.fixture

@@ -2,17 +2,15 @@
 
 import hashlib
 import json
-from argparse import Namespace
 from datetime import UTC, datetime
 
 import pytest
 
-from etcd_aws.commands.backup import backup
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.core.etcd_alarms import write_fence
 from etcd_aws_cluster.etcd.protobuf import encode
 from etcd_aws_cluster.snapshot import bolt
-from tests.unit.command.transfer_stack import TransferStack, snapshot_of
+from tests.unit.command.transfer_stack import TransferStack, export, snapshot_of
 
 HOURS = {"daily.db": 1, "hourly.db": 2, "manual.db": 3, "last.db": 4, "replaced.db": 5, "assembled.db": 6}
 GENERATIONS = {10: "c1", 11: "c1", 12: "c2", 13: "c2"}
@@ -39,11 +37,6 @@ def stack(monkeypatch):
                 metadata = {"owner": cluster, "cluster-id": cluster_id, "revision": f"{day}{hour}", "label": label}
                 stack.add(cluster, key, snapshot_of(label), metadata, datetime(2026, 1, day, hour, tzinfo=UTC))
     return stack
-
-
-def export(stack, path, at=None):
-    backup.run(stack, Namespace(cluster="orders", out=path, at=at, list=False, output="json"))
-    return path.read_bytes()
 
 
 # restore --from

@@ -10,8 +10,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from etcd_aws.errors import CommandError
-from tests.unit.command.test_transfer_choice import export
-from tests.unit.command.transfer_stack import TransferStack, snapshot_of
+from tests.unit.command.transfer_stack import TransferStack, export, snapshot_of
 
 ACCESS_DENIED = ClientError({"Error": {"Code": "AccessDenied"}}, "GetObject")
 

@@ -2,11 +2,13 @@
 
 import itertools
 import tempfile
+from argparse import Namespace
 from datetime import UTC, datetime
 from types import SimpleNamespace
 
 from etcd_aws.client import progress
 from etcd_aws.client.functions import Function
+from etcd_aws.commands.backup import backup
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.names import backup_name
 from etcd_aws_cluster.api.snapshots import NoSuchSnapshotError
@@ -17,7 +19,7 @@ from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.snapshot import bolt
 from tests.fakes.fake_buckets import FakeBuckets
-from tests.unit.command.test_restore_command import Stack
+from tests.unit.command.restore_stack import Stack
 
 
 def snapshot_of(label):
@@ -103,3 +105,8 @@ class TransferStack(Stack):
             "version": stored.version,
             "bytes": len(stored.content),
         }
+
+
+def export(stack, path, at=None):
+    backup.run(stack, Namespace(cluster="orders", out=path, at=at, list=False, output="json"))
+    return path.read_bytes()

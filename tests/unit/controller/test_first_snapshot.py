@@ -7,13 +7,10 @@ import pytest
 
 from etcd_aws_cluster.controller.tasks.first_snapshot import FirstSnapshot
 from etcd_aws_cluster.core.errors import AwsError
-from etcd_aws_cluster.core.record import Restore
 from tests.builders import a_member, a_record, a_view
+from tests.unit.controller.first_records import EMPTY, FORMED, RESTORING
 
 STOPPED = a_record([a_member(1)], state="retired")
-EMPTY = a_record([a_member(1)], state="new", generation=2)
-RESTORING = replace(EMPTY, restore=Restore(key="imported.db", version="v1", requested_at=1))
-FORMED = a_record([a_member(1)], generation=2)
 
 
 @pytest.mark.parametrize(

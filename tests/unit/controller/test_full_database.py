@@ -1,6 +1,5 @@
 """When the controller defragments, and when it lets a full database accept writes again."""
 
-from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
@@ -9,52 +8,12 @@ from etcd_aws_cluster.core.defragmentation import disarm_no_space
 from etcd_aws_cluster.core.errors import AwsError, EtcdError
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberId, MemberStatus
 from etcd_aws_cluster.status.function import describe, observe
-from tests.unit.command.test_status import printed, read
-from tests.unit.controller.test_troubled_members import endpoint
+from tests.unit.command.statuses import printed
+from tests.unit.controller.troubles import REVISION, Full, endpoint
+from tests.unit.runtime.function_settings import read
 from tests.world import formed
 
 GIB = 1024**3
-REVISION = 100
-
-
-class Full:
-    """A cluster with NOSPACE. As in a full etcd, freed pages count as used until they are recounted."""
-
-    def __init__(self, percent=(100, 100, 100)):
-        self.world = world = formed()
-        self.percent = dict(zip(world.cluster().members, percent, strict=True))
-        self.live_percent, self.compactions, self.compact_revision = 100, 0, -1
-        self.keys = 1_000_000
-        self.memory = {}
-        self.defragmented, self.recounted = [], []
-        self.alarm = EtcdAlarm(next(iter(self.percent)), "NOSPACE")
-        world.etcd.alarms.add(self.alarm)
-        read, read_metrics = world.etcd.read, world.etcd.read_metrics
-
-        def sized(endpoint):
-            status = read(endpoint)
-            file_percent = self.percent.get(status.member_id, 0)
-            used_percent = min(file_percent, self.live_percent) if endpoint in self.recounted else file_percent
-            size, used = (-(-world.etcd.quota_bytes * share // 100) for share in (file_percent, used_percent))
-            return replace(status, database_bytes=size or None, used_bytes=used or None, revision=REVISION)
-
-        def counted(endpoint):
-            counts = {"compactions": self.compactions, "compact_revision": self.compact_revision, "keys": self.keys}
-            return replace(read_metrics(endpoint), **counts, **self.memory)
-
-        def defragment(endpoint):
-            self.defragmented.append(member := read(endpoint).member_id)
-            assert member != world.cluster().leader_id
-            self.percent[member] = self.live_percent
-
-        world.etcd.read, world.etcd.read_metrics, world.etcd.defragment = sized, counted, defragment
-        world.etcd.recount_free_pages = self.recounted.append
-
-    def compact(self, leaving, revision=None):
-        self.compactions += 1
-        self.compact_revision = revision or self.compactions
-        self.live_percent = leaving
-        self.recounted.clear()
 
 
 def test_each_member_is_defragmented_once_for_each_compaction_until_there_is_room():

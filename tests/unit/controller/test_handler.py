@@ -25,9 +25,9 @@ from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_group import FakeGroup
 from tests.fakes.fake_membership import FakeEtcd
 from tests.fakes.fake_store import FakeStore
+from tests.unit.aws.queue_events import batch, terminated
 from tests.unit.aws.stubs import SESSION, scripted
-from tests.unit.aws.test_event_filter import batch, terminated
-from tests.unit.runtime.test_settings import REQUIRED
+from tests.unit.runtime.function_settings import REQUIRED
 from tests.world import FakeBackups
 
 

@@ -226,7 +226,6 @@ AnyOrder.TestCase.settings = settings(
     derandomize=True,  # the explorer and the torture runs search for new ones
     max_examples=20,
     stateful_step_count=15,
-    deadline=None,
     suppress_health_check=list(HealthCheck),
 )
 test_any_order_of_events_is_survived = AnyOrder.TestCase

@@ -11,9 +11,8 @@ from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.lost_cluster import recover_lost_cluster
 from etcd_aws_cluster.core.model import InstanceId
 from etcd_aws_cluster.core.policy import Policy
-from tests.unit.controller.test_restore import ask
-from tests.unit.controller.test_scale_to_zero import discard, running, with_data
-from tests.unit.core.test_invariants import LOST_BESIDE_ANOTHER, lost
+from tests.unit.controller.operations import ask, discard, running, with_data
+from tests.unit.core.lost_views import LOST_BESIDE_ANOTHER, lost
 from tests.world import World
 
 RECOVERING = Policy(oldest_recovery=timedelta(minutes=75))

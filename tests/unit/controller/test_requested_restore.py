@@ -1,6 +1,5 @@
 """The controller carries out an operator's request to restore a snapshot."""
 
-import itertools
 import json
 from dataclasses import replace
 
@@ -8,17 +7,27 @@ import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.record_summary import RecordSummary
-from etcd_aws_cluster.api.restore import AcceptedLoss, Phase, RestoreRequest
+from etcd_aws_cluster.api.restore import AcceptedLoss, Phase
 from etcd_aws_cluster.backup.inspection import UnusableSnapshotError
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.model import Transition
 from etcd_aws_cluster.core.record import ClusterRecord, RecordState
-from tests.unit.controller.test_restore import ask
-from tests.unit.controller.test_scale_to_zero import discard, has_all_data, running, scale, with_data
+from tests.unit.controller.operations import (
+    ask,
+    discard,
+    has_all_data,
+    keep_new_hosts_from_booting,
+    prepare,
+    request_restore,
+    running,
+    scale,
+    submit,
+    summary,
+    with_data,
+)
 
 BACKUP = frozenset({"from the backup"})
 OTHER_BACKUP = frozenset({"from another backup"})
-_ids = itertools.count(1)
 
 
 @pytest.fixture(autouse=True)
@@ -31,33 +40,6 @@ def world():
     world = with_data()
     world.backups.stored |= {"backup": BACKUP, "other": OTHER_BACKUP}
     return world
-
-
-def summary(world):
-    return RecordSummary.from_json(world.store.parameters["record"])
-
-
-def prepare(world, version="backup", **changes):
-    """Return the request for the cluster as it is now, when the command asks its question."""
-    request = RestoreRequest(
-        id=f"{next(_ids):x}",
-        key="manual.db",
-        version=version,
-        max_revision=5,
-        group_arn=world.group.read(()).arn,
-        replaces_generation=summary(world).formed_generation,
-    )
-    return replace(request, **changes)
-
-
-def submit(world, request):
-    world.store.parameters.now = world.clock.now()
-    world.store.parameters["restore-request"] = request.to_json()
-    return request
-
-
-def request_restore(world, version="backup", **changes):
-    return submit(world, prepare(world, version, **changes))
 
 
 def progress(world):
@@ -80,11 +62,6 @@ def endpoint(world, instance_id):
 
 def replaced_data(world):
     return world.backups.stored[world.store.read().final_snapshot.version]
-
-
-def keep_new_hosts_from_booting(world):
-    for number in range(4, 40):
-        world.boots[f"i-{number:04}"] = False
 
 
 # A healthy cluster

@@ -6,14 +6,8 @@ import json
 
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberId
 from etcd_aws_cluster.core.record import RecordState
+from tests.unit.controller.operations import ask
 from tests.world import World, formed
-
-
-def ask(world: World, text: str = '{"key": "hourly.db", "version": "v7"}') -> int:
-    """Write a request now, as ``etcd-aws restore`` does, and return its time."""
-    world.store.parameters.now = world.clock.now()
-    world.store.parameters["restore"] = text
-    return int(world.clock.now())
 
 
 def replace_all(world: World) -> None:

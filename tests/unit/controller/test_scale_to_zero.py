@@ -11,51 +11,13 @@ from etcd_aws_cluster.core.errors import AwsError, EtcdError
 from etcd_aws_cluster.core.model import InstanceId, Transition
 from etcd_aws_cluster.core.policy import Policy
 from etcd_aws_cluster.core.record import ClusterRecord, RecordState
-from tests.unit.controller.test_restore import ask
+from tests.unit.controller.operations import ask, discard, has_all_data, running, scale, with_data
 from tests.world import World, formed
-
-
-def with_data(*, policy: Policy | None = None) -> World:
-    """Return a cluster to which a client writes all the time."""
-    world = formed(policy=policy)
-    let_hosts_act = world.clock.on_advance
-
-    def act() -> None:
-        let_hosts_act()
-        world.write()
-
-    world.clock.on_advance = act
-    assert world.write()
-    return world
-
-
-def scale(world: World, desired: int, *, minutes: int = 5) -> None:
-    """Set the size, and let time pass."""
-    world.group.desired = desired
-    world.live(minutes=minutes)
-
-
-def running(world: World) -> int:
-    """Return how many hosts run."""
-    return sum(instance.is_up for instance in world.group.instances.values())
-
-
-def discard(world: World, *, minutes: int = 30) -> None:
-    """Say that the data is not needed."""
-    until = datetime.fromtimestamp(world.clock.now(), UTC) + timedelta(minutes=minutes)
-    world.store.parameters.now = world.clock.now()
-    world.store.parameters["discard"] = f'{{"until": "{until.isoformat()}"}}'
 
 
 def refuse() -> None:
     """Fail as a call to AWS does."""
     raise AwsError("Invoke failed: AccessDenied")
-
-
-def has_all_data(world: World) -> bool:
-    """Whether the cluster has its size, everything that was ever acknowledged, and accepts writes."""
-    is_complete = len(world.in_service()) == world.group.desired and world.data() == world.written
-    return is_complete and world.write()
 
 
 def test_a_cluster_keeps_its_data_across_scaling_to_zero() -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
 
 import pytest
@@ -14,18 +13,8 @@ from etcd_aws_cluster.core.model import DataHash, InstanceId, MemberStatus, Resu
 from etcd_aws_cluster.core.record import MAX_BYTES, ClusterRecord, FinalSnapshot
 from etcd_aws_cluster.status.function import observe
 from tests.fakes.fake_membership import FakeEtcd
+from tests.unit.controller.troubles import answer, endpoint
 from tests.world import World, formed
-
-
-def endpoint(world: World, instance_id: InstanceId) -> str:
-    return f"http://{world.group.instances[instance_id].private_ip}:2379"
-
-
-def answer(world: World, instance_id: InstanceId, changed: Callable[[MemberStatus], MemberStatus]) -> None:
-    """Have one member answer something else than it would."""
-    read, there = world.etcd.read, endpoint(world, instance_id)
-    world.etcd.read = lambda endpoint: changed(read(endpoint)) if endpoint == there else read(endpoint)  # type: ignore[method-assign]
-
 
 # Changes
 

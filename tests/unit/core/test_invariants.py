@@ -44,8 +44,8 @@ from tests.builders import (
     mid,
     saving,
 )
+from tests.unit.core.lost_views import LOST_BESIDE_ANOTHER, THREE, lost
 
-THREE = (a_member(1), a_member(2), a_member(3))
 LEARNER = a_member(4, learner=True)
 WAITING = [an_instance(n, "Pending:Wait") for n in (1, 2, 3)]
 JOINING = [*(an_instance(n) for n in (1, 2, 3)), an_instance(4, "Pending:Wait")]
@@ -114,15 +114,8 @@ def without_instances(record: ClusterRecord) -> ClusterRecord:
     return replace(record, members=tuple(replace(m, instance=None) for m in record.members))
 
 
-def lost(*noted: int, ec2: str = "absent", recovered_at: int = 0) -> View:
-    """A cluster without instances. Its record notes that EC2 has called some of them terminated."""
-    record = replace(a_record(THREE), terminated_since={iid(n): SAVING for n in noted}, recovered_at=recovered_at)
-    return saving(a_view([], silent=[1, 2, 3], record=record, elsewhere=dict.fromkeys((1, 2, 3), ec2)))
-
-
 RECOVERED = replace(a_record(THREE, state="retired"), restore=LAST_DATA, recovered_at=SAVING)
 NOTED = replace(a_record(THREE), terminated_since={iid(1): int(NOW)})
-LOST_BESIDE_ANOTHER = replace(lost(1, 2, 3), group=a_view([an_instance(4)]).group)
 
 BROKEN: list[tuple[str, View, Action]] = [
     ("INV-11: EC2 has not reported", lost(), PublishRecord(NOTED)),

@@ -17,7 +17,7 @@ from etcd_aws_cluster.core.record import RecordState, Restore
 from etcd_aws_cluster.deployment import guard
 from tests.deployed import MIB, Deployed
 from tests.fakes.fake_auth import StoredUser
-from tests.unit.deployment.test_deployment_rules import PLAIN
+from tests.unit.deployment.guarded_settings import PLAIN
 
 CURRENT_TEMPLATE, NEW_TEMPLATE = "lt-1:1", "lt-2:1"
 HTTPS = {"etcd_client_scheme": "https", "etcd_peer_scheme": "https"}

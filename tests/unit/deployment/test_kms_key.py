@@ -1,18 +1,15 @@
 """A KMS key is checked before it is used, and can never be changed."""
 
 import json
-import re
 from dataclasses import replace
-from pathlib import Path
 from unittest.mock import MagicMock
 
 import pytest
 
 from etcd_aws_cluster.deployment import key_check
 from etcd_aws_cluster.deployment.guard.rules import GuardedSettings, key_problems
+from tests.unit.deployment.key_policy import DOCUMENTED
 
-PAGE = (Path(__file__).parents[3] / "docs" / "encryption.md").read_text(encoding="utf-8")
-DOCUMENTED = json.loads(re.search(r"```json\n(\{.*?)```", PAGE, re.DOTALL)[1])["Statement"]
 PROPERTIES = {"Key": "key", "Account": "111122223333", "Uses": ["snapshots", "secrets", "volumes", "alarms"]}
 PLAIN = GuardedSettings(
     **dict.fromkeys(("etcd_version", "etcd_client_scheme", "etcd_peer_scheme", "etcd_client_port"), ""),

@@ -12,20 +12,15 @@ from etcd_aws_cluster.core.errors import AwsError, EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User, parse_user
 from tests.unit.etcd import recorded as r
+from tests.unit.etcd.logins import LOGIN, NO_LEADER, NO_NAME, TOKEN, USER, WRONG
 from tests.unit.etcd.scripted_server import ScriptedServer, http, ok, serving
 
 PEER_URL = "http://127.0.20.14:2380"
-USER = User("root", "pässword")
-NO_NAME = http(400, r.refusal_3_5("etcdserver: user name is empty", 3).encode())
 BAD_TOKEN = http(401, r.refusal_3_5("etcdserver: invalid auth token", 16).encode())
 OLD_TOKEN = http(400, r.refusal_3_5("etcdserver: revision of auth store is old", 3).encode())
-WRONG = http(400, r.refusal_3_5("etcdserver: authentication failed, invalid user ID or password", 3).encode())
-NO_LEADER = http(503, r.refusal_3_5("etcdserver: no leader", 14).encode())
 LEARNER = http(503, r.refusal_3_5("etcdserver: rpc not supported for learner", 14).encode())
-TOKEN = ok('{"token":"cuDmbbHGRVjgUCgZ.21"}')
 NEWER = ok('{"token":"MHxGUsfZKDQFSRWm.34"}')
 ADDED = ok(r.ADDED_LEARNER)
-LOGIN = "/v3/auth/authenticate"
 
 
 def a_client(source: Callable[[], User] | None) -> EtcdClient:

@@ -9,19 +9,7 @@ from etcd_aws_cluster.aws.route53 import Domain
 from etcd_aws_cluster.certificates import signer
 from etcd_aws_cluster.core.policy import Policy
 from etcd_aws_cluster.runtime.settings import FunctionSettings
-
-REQUIRED = {
-    "cluster_name": "etcd",
-    "parameter_prefix": "/etcd-aws-cluster/etcd",
-    "launch_hook_name": "etcd-launch",
-    "terminate_hook_name": "etcd-terminate",
-    "policy": {},
-}
-
-
-def read(**more: object) -> FunctionSettings:
-    """The settings from JSON, with what must be there."""
-    return FunctionSettings.from_environment({"SETTINGS": json.dumps(REQUIRED | more)})
+from tests.unit.runtime.function_settings import REQUIRED, read
 
 
 def test_seconds_become_durations() -> None:

@@ -1,0 +1,34 @@
+"""Runs the commands of docs/template.md with the installed package."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import subprocess
+from pathlib import Path
+
+from lab import Lab
+from lab.deployment import aws_environment, function_platform
+from lab.paths import CACHE, ROOT
+from lab.settings import with_lab_client
+from tests.end_to_end.aws_cli import aws_cli
+from tests.end_to_end.conftest import SETTINGS
+
+PACKAGE = CACHE / "package-with-template"
+# One member, because the tests replace one member after the other.
+ORDERS = with_lab_client(SETTINGS) | function_platform() | {"etcd:cluster_name": "orders", "etcd:size": "1"}
+
+
+def documented(beginning: str) -> str:
+    page = (ROOT / "docs" / "template.md").read_text("utf-8").replace("\\\n", "")
+    return next(line for line in map(str.strip, page.splitlines()) if line.startswith(beginning))
+
+
+def run(lab: Lab, command: str, folder: Path = CACHE, *, fails: bool = False) -> str:
+    path = os.pathsep.join([str(aws_cli()), str(PACKAGE / "bin"), "/usr/bin", "/bin"])
+    environment = os.environ | aws_environment(lab.state.aws_endpoint) | {"PATH": path, "PYTHONPATH": ""}
+    done = subprocess.run(
+        shlex.split(command), cwd=folder, env=environment, capture_output=True, text=True, check=False
+    )
+    assert bool(done.returncode) == fails, done.stdout + done.stderr
+    return done.stdout

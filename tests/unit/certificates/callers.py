@@ -1,0 +1,50 @@
+"""Requests to the signer, the identities of their callers, and trust policies of roles."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import UTC, datetime
+from typing import Any
+from urllib.parse import urlencode
+
+NOW = datetime(2026, 12, 17, 9, 0, tzinfo=UTC)
+ACCOUNT = "123456789012"
+FIELDS = {
+    "Action": "GetCallerIdentity",
+    "Version": "2011-06-15",
+    "X-Amz-Algorithm": "AWS4-HMAC-SHA256",
+    "X-Amz-Credential": "ASIAEXAMPLE/20261217/eu-west-1/sts/aws4_request",
+    "X-Amz-Date": "20261217T090000Z",
+    "X-Amz-Expires": "60",
+    "X-Amz-SignedHeaders": "host;x-etcd-request",
+    "X-Amz-Security-Token": "a+b/c==",
+    "X-Amz-Signature": "00ff",
+}
+
+
+def query(fields: Mapping[str, str] = FIELDS, **changed: str) -> str:
+    return urlencode(dict(fields) | {name.replace("_", "-"): value for name, value in changed.items()})
+
+
+def identity(arn: str, account: str = ACCOUNT) -> dict[str, str]:
+    return {"Arn": arn, "Account": account, "UserId": f"AROAEXAMPLE:{arn.rpartition('/')[2]}"}
+
+
+def allow(principal: object) -> dict[str, Any]:
+    return {"Effect": "Allow", "Principal": principal, "Action": "sts:AssumeRole"}
+
+
+EC2 = {"Service": "ec2.amazonaws.com"}
+TRUST_POLICIES = [
+    (allow(EC2), True),
+    ([allow(EC2)], True),
+    ([allow({"Service": ["ec2.amazonaws.com"]})], True),
+    ([allow({"Service": "ec2.amazonaws.com.cn"})], True),
+    ([allow(EC2), {"Effect": "Deny", "Principal": "*", "Action": "sts:AssumeRole"}], True),
+    ([allow(EC2), allow({"AWS": f"arn:aws:iam::{ACCOUNT}:root"})], False),
+    ([allow(EC2 | {"AWS": f"arn:aws:iam::{ACCOUNT}:role/admin"})], False),
+    ([allow({"Service": ["ec2.amazonaws.com", "lambda.amazonaws.com"]})], False),
+    ([allow("*")], False),
+    ([{"Effect": "Allow", "NotPrincipal": EC2, "Action": "sts:AssumeRole"}], False),
+]
+"""Statements of trust policies, and whether they let EC2 alone assume the role."""

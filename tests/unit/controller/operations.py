@@ -1,0 +1,91 @@
+"""What an operator does to a ``World``: scale it, discard its data, and request a restore."""
+
+from __future__ import annotations
+
+import itertools
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+from etcd_aws_cluster.api.record_summary import RecordSummary
+from etcd_aws_cluster.api.restore import RestoreRequest
+from etcd_aws_cluster.core.policy import Policy
+from tests.world import World, formed
+
+_ids = itertools.count(1)
+
+
+def ask(world: World, text: str = '{"key": "hourly.db", "version": "v7"}') -> int:
+    """Write a request now, as ``etcd-aws restore`` does, and return its time."""
+    world.store.parameters.now = world.clock.now()
+    world.store.parameters["restore"] = text
+    return int(world.clock.now())
+
+
+def with_data(*, policy: Policy | None = None) -> World:
+    """Return a cluster to which a client writes all the time."""
+    world = formed(policy=policy)
+    let_hosts_act = world.clock.on_advance
+
+    def act() -> None:
+        let_hosts_act()
+        world.write()
+
+    world.clock.on_advance = act
+    assert world.write()
+    return world
+
+
+def scale(world: World, desired: int, *, minutes: int = 5) -> None:
+    """Set the size, and let time pass."""
+    world.group.desired = desired
+    world.live(minutes=minutes)
+
+
+def running(world: World) -> int:
+    """Return how many hosts run."""
+    return sum(instance.is_up for instance in world.group.instances.values())
+
+
+def discard(world: World, *, minutes: int = 30) -> None:
+    """Say that the data is not needed."""
+    until = datetime.fromtimestamp(world.clock.now(), UTC) + timedelta(minutes=minutes)
+    world.store.parameters.now = world.clock.now()
+    world.store.parameters["discard"] = f'{{"until": "{until.isoformat()}"}}'
+
+
+def has_all_data(world: World) -> bool:
+    """Whether the cluster has its size, everything that was ever acknowledged, and accepts writes."""
+    is_complete = len(world.in_service()) == world.group.desired and world.data() == world.written
+    return is_complete and world.write()
+
+
+def summary(world):
+    return RecordSummary.from_json(world.store.parameters["record"])
+
+
+def prepare(world, version="backup", **changes):
+    """Return the request for the cluster as it is now, when the command asks its question."""
+    request = RestoreRequest(
+        id=f"{next(_ids):x}",
+        key="manual.db",
+        version=version,
+        max_revision=5,
+        group_arn=world.group.read(()).arn,
+        replaces_generation=summary(world).formed_generation,
+    )
+    return replace(request, **changes)
+
+
+def submit(world, request):
+    world.store.parameters.now = world.clock.now()
+    world.store.parameters["restore-request"] = request.to_json()
+    return request
+
+
+def request_restore(world, version="backup", **changes):
+    return submit(world, prepare(world, version, **changes))
+
+
+def keep_new_hosts_from_booting(world):
+    for number in range(4, 40):
+        world.boots[f"i-{number:04}"] = False

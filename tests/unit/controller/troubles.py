@@ -1,0 +1,61 @@
+"""Makes the members of a ``World`` report trouble."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from etcd_aws_cluster.core.model import EtcdAlarm, InstanceId, MemberStatus
+from tests.world import World, formed
+
+REVISION = 100
+
+
+def endpoint(world: World, instance_id: InstanceId) -> str:
+    return f"http://{world.group.instances[instance_id].private_ip}:2379"
+
+
+def answer(world: World, instance_id: InstanceId, changed: Callable[[MemberStatus], MemberStatus]) -> None:
+    """Have one member answer something else than it would."""
+    read, there = world.etcd.read, endpoint(world, instance_id)
+    world.etcd.read = lambda endpoint: changed(read(endpoint)) if endpoint == there else read(endpoint)  # type: ignore[method-assign]
+
+
+class Full:
+    """A cluster with NOSPACE. As in a full etcd, freed pages count as used until they are recounted."""
+
+    def __init__(self, percent=(100, 100, 100)):
+        self.world = world = formed()
+        self.percent = dict(zip(world.cluster().members, percent, strict=True))
+        self.live_percent, self.compactions, self.compact_revision = 100, 0, -1
+        self.keys = 1_000_000
+        self.memory = {}
+        self.defragmented, self.recounted = [], []
+        self.alarm = EtcdAlarm(next(iter(self.percent)), "NOSPACE")
+        world.etcd.alarms.add(self.alarm)
+        read, read_metrics = world.etcd.read, world.etcd.read_metrics
+
+        def sized(endpoint):
+            status = read(endpoint)
+            file_percent = self.percent.get(status.member_id, 0)
+            used_percent = min(file_percent, self.live_percent) if endpoint in self.recounted else file_percent
+            size, used = (-(-world.etcd.quota_bytes * share // 100) for share in (file_percent, used_percent))
+            return replace(status, database_bytes=size or None, used_bytes=used or None, revision=REVISION)
+
+        def counted(endpoint):
+            counts = {"compactions": self.compactions, "compact_revision": self.compact_revision, "keys": self.keys}
+            return replace(read_metrics(endpoint), **counts, **self.memory)
+
+        def defragment(endpoint):
+            self.defragmented.append(member := read(endpoint).member_id)
+            assert member != world.cluster().leader_id
+            self.percent[member] = self.live_percent
+
+        world.etcd.read, world.etcd.read_metrics, world.etcd.defragment = sized, counted, defragment
+        world.etcd.recount_free_pages = self.recounted.append
+
+    def compact(self, leaving, revision=None):
+        self.compactions += 1
+        self.compact_revision = revision or self.compactions
+        self.live_percent = leaving
+        self.recounted.clear()

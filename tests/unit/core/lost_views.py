@@ -1,0 +1,19 @@
+"""Views of a cluster whose instances are gone."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from etcd_aws_cluster.core.view import View
+from tests.builders import SAVING, a_member, a_record, a_view, an_instance, iid, saving
+
+THREE = (a_member(1), a_member(2), a_member(3))
+
+
+def lost(*noted: int, ec2: str = "absent", recovered_at: int = 0) -> View:
+    """A cluster without instances. Its record notes that EC2 has called some of them terminated."""
+    record = replace(a_record(THREE), terminated_since={iid(n): SAVING for n in noted}, recovered_at=recovered_at)
+    return saving(a_view([], silent=[1, 2, 3], record=record, elsewhere=dict.fromkeys((1, 2, 3), ec2)))
+
+
+LOST_BESIDE_ANOTHER = replace(lost(1, 2, 3), group=a_view([an_instance(4)]).group)

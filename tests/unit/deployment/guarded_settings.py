@@ -1,0 +1,30 @@
+"""Settings and member versions for tests of the deployment guard."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from etcd_aws_cluster.deployment.guard.rules import GuardedSettings
+from etcd_aws_cluster.etcd.wire import Versions
+
+PLAIN = GuardedSettings(
+    etcd_version="3.5.30",
+    etcd_client_scheme="http",
+    etcd_peer_scheme="http",
+    etcd_client_port="2379",
+    etcd_peer_port="2380",
+    tls_transition="false",
+    pki="automatic",
+    ca_signing="1",
+    ca_trusted="1",
+)
+SWITCHING = replace(PLAIN, tls_transition="true")
+SECURE_SWITCHING = replace(SWITCHING, etcd_client_scheme="https", etcd_peer_scheme="https")
+SECURE = replace(SECURE_SWITCHING, tls_transition="false")
+
+
+def runs(text: str, cluster: str = "") -> Versions:
+    """Return what a member of that release says; ``cluster`` is the version that the cluster has agreed on."""
+    major, minor = (int(part) for part in text.split(".")[:2])
+    agreed = tuple(int(part) for part in cluster.split(".")) if cluster else (major, minor)
+    return Versions(server=(major, minor), cluster=(agreed[0], agreed[1]), text=text)

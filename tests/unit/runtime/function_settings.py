@@ -1,0 +1,20 @@
+"""Builds the settings that a function reads from its environment."""
+
+from __future__ import annotations
+
+import json
+
+from etcd_aws_cluster.runtime.settings import FunctionSettings
+
+REQUIRED = {
+    "cluster_name": "etcd",
+    "parameter_prefix": "/etcd-aws-cluster/etcd",
+    "launch_hook_name": "etcd-launch",
+    "terminate_hook_name": "etcd-terminate",
+    "policy": {},
+}
+
+
+def read(**more: object) -> FunctionSettings:
+    """The settings from JSON, with what must be there."""
+    return FunctionSettings.from_environment({"SETTINGS": json.dumps(REQUIRED | more)})
