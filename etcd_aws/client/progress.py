@@ -98,6 +98,8 @@ def _reasons(status: Status) -> Iterator[str]:
         yield f"Controller: {plan['because']}: {plan['detail']}"
     else:
         yield f"Controller: {plan['because']}"
+    if error := status.get("last_run_error"):
+        yield f"The controller's last run ended with an error: {error}"
 
     group = status.get("group")
     if group and group["launch_error"]:

@@ -412,6 +412,8 @@ def _outage(status: Status) -> Iterator[Text]:
     if last_run_at and "ControllerNotRunning" in status["alarms"]:
         age = between(last_run_at, status["observed_at"])
         yield Text(f"The controller last ran at {to_minute(last_run_at)}, {age} ago", style="red")
+    if error := status.get("last_run_error"):
+        yield Text(f"The controller's last run ended with an error: {error}", style="red")
 
     for names, cause in unhealthy_members(status):
         yield Text(f"{names} unhealthy: {cause}", style="red")

@@ -79,7 +79,6 @@ OTHER_BUGS = (
             Edit(
                 TOP + "controller/reconcile.py",
                 "            finally:\n                if observer.may_have_active_hooks:\n",
-                "            except AwsError:\n                raise\n"
                 "            else:\n                if observer.may_have_active_hooks:\n",
             ),
         ),

@@ -33,6 +33,7 @@ class Parameter(StrEnum):
     UNCHANGED = "unchanged"
     LAST_BACKUP = "last-backup"
     LAST_RUN = "last-run"
+    LAST_FAILURE = "last-failure"
     PREFLIGHT = "rehearsal"
 
     def of(self, cluster_name: str) -> str:

@@ -364,6 +364,7 @@ class Status(TypedDict):
     changes: NotRequired[ContinuousBackupReport | None]
     alarms_error: NotRequired[str]
     last_run_at: NotRequired[str | None]
+    last_run_error: NotRequired[str | None]
     log_group: NotRequired[str]
     group: NotRequired[GroupReport | None]
     size_zero: NotRequired[str]

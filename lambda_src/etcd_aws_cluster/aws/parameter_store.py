@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict, fields, replace
 from datetime import datetime
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from ..api.metrics import Metric
 from ..api.parameters import Parameter, overwrite, read_discard, read_pause, timed_request
@@ -23,6 +23,15 @@ if TYPE_CHECKING:
 
 _BATCH = 10
 """Generations per batch. In every release, ``repair-record`` reads outcomes ten at a time until a batch is empty."""
+_MAX_ERROR_CHARS = 1000
+"""A parameter holds 4 KB, and a character takes up to four bytes."""
+
+
+class RunFailure(NamedTuple):
+    """A call that still failed at the end of a run of the controller. ``at`` is in epoch seconds."""
+
+    at: float
+    error: str
 
 
 class SsmRecordStore:
@@ -233,9 +242,20 @@ class SsmRecordStore:
         return {}
 
     def last_run(self) -> float | None:
-        """Return when the controller last ran, in epoch seconds, or None if that is unknown."""
+        """Return when the controller last completed a run, in epoch seconds, or None if that is unknown."""
         (parameter,) = self._read(Parameter.LAST_RUN)
         return parameter["LastModifiedDate"].timestamp() if parameter else None
+
+    def note_failure(self, error: str) -> None:
+        """Store the error with which a run of the controller has just ended."""
+        self._overwrite(Parameter.LAST_FAILURE, error[:_MAX_ERROR_CHARS])
+
+    def last_failure(self) -> RunFailure | None:
+        """Return what ``note_failure`` stored last, or None if a later run has completed without an error."""
+        failure, run = self._read(Parameter.LAST_FAILURE, Parameter.LAST_RUN)
+        if failure is None or (run and run["LastModifiedDate"] > failure["LastModifiedDate"]):
+            return None
+        return RunFailure(failure["LastModifiedDate"].timestamp(), failure["Value"])
 
     def write_setup(self, generation: int, report: SetupReport) -> None:
         """Store the report on this generation's users, authentication and DNS records."""

@@ -1,14 +1,14 @@
 """Carries out one action with one call to AWS or etcd."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import assert_never
 
 from ..api.metrics import Metric
 from ..core import actions
 from ..core.actions import Reason, Refuse, Wait
 from ..core.errors import AwsError, EtcdError
-from ..core.model import Result
+from ..core.model import LifecycleAction, Result
 from ..core.ports import EtcdApi, InstanceGroup, RecordStore, SnapshotRequests
 from ..core.record import ClusterRecord, FinalSnapshot
 from ..core.view import View, recorded_membership
@@ -26,6 +26,9 @@ class ActionExecutor:
     """Carries out actions.
 
     An action whose outcome is unknown is not retried. The next observation shows its result (INV-6).
+
+    Attributes:
+        completion_errors: The last error of each lifecycle action that could not be completed.
     """
 
     members: EtcdApi
@@ -34,6 +37,7 @@ class ActionExecutor:
     backups: SnapshotRequests
     telemetry: Telemetry
     observer: Observer
+    completion_errors: dict[LifecycleAction, str] = field(default_factory=dict)
 
     def execute(self, view: View, action: actions.Action) -> Wait | Refuse | None:
         """Carry out the action. Return None on success, or a decision that explains why etcd rejected the action.
@@ -89,6 +93,7 @@ class ActionExecutor:
             self.group.complete(action.instance_id, action.transition, action.result)
         except AwsError as error:
             self.telemetry.warning("lifecycle action not completed", error, Metric.RECONCILE_ERRORS)
+            self.completion_errors[key] = str(error)
             memory.failures[key] += 1
             if memory.failures[key] < MAX_ATTEMPTS:
                 memory.failed.add(key)  # this run tries again after its next read of AWS
@@ -96,6 +101,7 @@ class ActionExecutor:
                 memory.completed.add(key)  # give up: this run treats it as completed, and the next run tries again
             return
 
+        self.completion_errors.pop(key, None)
         memory.completed.add(key)
         if action.result is Result.ABANDON:
             memory.abandoned.add(action.instance_id)

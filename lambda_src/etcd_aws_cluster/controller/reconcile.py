@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from ..api.metrics import Metric
 from ..core.actions import Act, Decision, Reason
-from ..core.errors import AwsError, GroupGoneError
+from ..core.errors import AwsError, GroupGoneError, RecordError
 from ..core.health import DEFAULT_QUOTA_BYTES, CertificateEnds, measure
 from ..core.invariants import check
 from ..core.model import MemberId, MemberStatus
@@ -46,12 +46,17 @@ class BackgroundTask(NamedTuple):
 
 
 class RunReport(NamedTuple):
-    """How a run ended."""
+    """How a run ended.
+
+    Attributes:
+        error: A call that still failed at the end of the run, but did not stop the run.
+    """
 
     decision: str
     reason: str
     detail: str
     steps: int
+    error: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -116,19 +121,26 @@ class Reconciler:
                 observer=observer,
             )
 
+            log = _DecisionLog(self.telemetry)
             try:
-                return self._loop(observer, executor, time_left)
+                return self._loop(observer, executor, log, time_left)
+            except GroupGoneError:
+                raise
+            except Exception as error:
+                self._measure_failed_run(log, error, observer.memory.longest_wait_s)
+                raise
             finally:
                 if observer.may_have_active_hooks:
                     self._send_heartbeats(time_left)  # even after an error, so that no hook times out
 
-    def _loop(self, observer: Observer, executor: ActionExecutor, time_left: Callable[[], float]) -> RunReport:
+    def _loop(
+        self, observer: Observer, executor: ActionExecutor, log: _DecisionLog, time_left: Callable[[], float]
+    ) -> RunReport:
         """Observe, plan and act repeatedly, until nothing is left to do or there is no time for another step.
 
         Each step makes at most one change. A failed AWS call repeats the step. Between steps, the waiting lifecycle
         actions get heartbeats, and the last step records the metrics.
         """
-        log = _DecisionLog(self.telemetry)
         reason: Reason | None = None
         reason_since = self.clock.monotonic()  # since when the planner has been returning this reason
         last_heartbeats_at = reason_since
@@ -167,7 +179,8 @@ class Reconciler:
             if pause is None or time_left() <= (self.poll_intervals.shutdown_margin + pause).total_seconds():
                 self._measure(view, decision, observer.memory.longest_wait_s)
                 self._run_background_tasks_if_time_allows(view, time_left)
-                return RunReport(type(decision).__name__, decision.reason.name, decision.detail, steps)
+                failed_call = _failed_call(decision, executor)
+                return RunReport(type(decision).__name__, decision.reason.name, decision.detail, steps, failed_call)
 
             if self.clock.monotonic() - last_heartbeats_at >= _HEARTBEAT_INTERVAL_S:
                 last_heartbeats_at = self.clock.monotonic()
@@ -224,6 +237,17 @@ class Reconciler:
                 if time_left() <= self.clock.monotonic() - call_began_at:
                     return  # another call as slow as this one would outlast the function
 
+    def _measure_failed_run(self, log: _DecisionLog, error: Exception, waited_s: float) -> None:
+        """Record the metrics of the run's last observation. The alarms need them most while a repair keeps failing."""
+        if log.last_plan is None:
+            return
+        view, decision = log.last_plan
+        self._measure(view, decision, waited_s)
+        if isinstance(error, AwsError | RecordError):  # any other error fails the function
+            self.telemetry.count(
+                Metric.RUNS_COMPLETED
+            )  # the alarm to fire is ReconcileErrors, not ControllerNotRunning
+
     def _measure(self, view: View, decision: Decision, waited_s: float) -> None:
         """Record the cluster's health metrics at the end of a run, and log any outage.
 
@@ -262,15 +286,28 @@ def _carry_out(view: View, decision: Decision, executor: ActionExecutor, log: _D
     return outcome
 
 
+def _failed_call(last_decision: Decision, executor: ActionExecutor) -> str | None:
+    """Return the error of a call that has not succeeded by the end of a run, or None if there is no such call."""
+    if last_decision.reason is Reason.CHANGE_FAILED:
+        return last_decision.detail
+    return next(iter(executor.completion_errors.values()), None)
+
+
 class _DecisionLog:
-    """Logs the decisions of a run, but does not repeat them while the plan stays the same."""
+    """Logs the decisions of a run, but does not repeat them while the plan stays the same.
+
+    Attributes:
+        last_plan: The run's last observation, and what the planner decided on it.
+    """
 
     def __init__(self, telemetry: Telemetry) -> None:
+        self.last_plan: tuple[View, Decision] | None = None
         self._telemetry = telemetry
         self._logged: list[Decision] = []  # the current plan, followed by its outcomes
 
     def plan(self, view: View, decision: Decision) -> None:
         """Log the planner's decision, unless the planner made the same decision in the previous step."""
+        self.last_plan = view, decision
         if self._logged and self._logged[0] == decision:
             return
         self._logged = []  # holds the current plan, followed by its outcomes

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import NamedTuple
 
 import boto3.session
@@ -15,7 +16,7 @@ from ..aws.autoscaling import memory_of
 from ..aws.backup_function import BackupFunction
 from ..aws.clients import read_clients
 from ..aws.images import oldest_image
-from ..core.errors import AwsError
+from ..core.errors import AwsError, RecordError
 from ..core.health import CertificateEnds
 from ..core.polling import PollIntervals
 from ..core.view import View
@@ -102,18 +103,33 @@ def build(settings: FunctionSettings, session: boto3.session.Session) -> Control
     )
 
     def run(time_left: Callable[[], float]) -> RunReport:
-        """Run the reconciler, then store the time and the metrics of the run for the status function."""
-        with cluster.etcd:  # Lambda freezes the process between two runs, so no connection is kept
-            report = reconciler.run(time_left)
+        """Run the reconciler, then store the outcome of the run for the status function."""
         try:
+            with cluster.etcd:  # Lambda freezes the process between two runs, so no connection is kept
+                report = reconciler.run(time_left)
+        except (AwsError, RecordError) as error:
+            # If Lambda stopped the function during this call, the run's metrics would be lost.
+            if time_left() > settings.shutdown_margin.total_seconds():
+                with _storing_outcome(telemetry):
+                    cluster.store.note_failure(str(error))
+            raise
+
+        with _storing_outcome(telemetry):
             cluster.store.note_run(performance.values)
-        except AwsError as error:
-            telemetry.warning(
-                "could not store the time and the metrics of this run", error, Metric.BACKGROUND_TASK_ERRORS
-            )
+            if report.error:
+                cluster.store.note_failure(report.error)
         return report
 
     return Controller(run, telemetry, events)
+
+
+@contextmanager
+def _storing_outcome(telemetry: Telemetry) -> Iterator[None]:
+    """Log a failed AWS call instead of raising its error, because only the status depends on the stored outcome."""
+    try:
+        yield
+    except AwsError as error:
+        telemetry.warning("could not store the outcome of this run", error, Metric.BACKGROUND_TASK_ERRORS)
 
 
 def _cluster_tasks(

@@ -67,7 +67,7 @@ if TYPE_CHECKING:
     from mypy_boto3_s3.client import S3Client
     from mypy_boto3_ssm.client import SSMClient
 
-    from ..aws.parameter_store import SsmRecordStore
+    from ..aws.parameter_store import RunFailure, SsmRecordStore
     from ..etcd.client import EtcdClient
 
 _DETECTABLE_ALARMS = sorted(
@@ -96,9 +96,10 @@ def handle(_event: object, _context: LambdaContext) -> Status:
     changes = ChangeBucket(s3, settings.changes_bucket) if settings.changes_bucket else None
     backup = _report_backup(s3, cluster.store, view, settings)
     last_run = _read(cluster.store.last_run)
+    last_failure = _read(cluster.store.last_failure)
 
     firing_in_cloudwatch, alarms_error = _firing_alarms(session.client("cloudwatch", config=_FAIL_FAST), settings)
-    detected_alarms = list(find_overdue(view, settings, last_run, backup))
+    detected_alarms = list(find_overdue(view, settings, last_run, backup, last_failure))
     if settings.auth and is_auth_enabled is False:
         detected_alarms.append("AuthenticationDisabled")
 
@@ -112,13 +113,14 @@ def handle(_event: object, _context: LambdaContext) -> Status:
     ec2 = session.client("ec2", config=_FAIL_FAST)
     ssm = session.client("ssm", config=_FAIL_FAST)
     instance_ids = [instance.instance_id for instance in view.group.instances]
-    is_controller_running = "ControllerNotRunning" not in detected_alarms
+    are_runs_completing = {"ControllerNotRunning", "ReconcileErrors"}.isdisjoint(detected_alarms)
     return {
         **status,
         "authentication": {"enabled": is_auth_enabled, "setting": settings.auth},
         "password_clients": read_password_clients(ssm, settings),
         "alarms_error": alarms_error,
-        "last_run_at": _time(last_run),
+        "last_run_at": _time(last_failure.at if last_failure else last_run),
+        "last_run_error": last_failure.error if last_failure else None,
         "log_group": settings.controller_log,
         "group": _read(cluster.group.interventions),  # such as suspended processes and protected instances
         # Why the group must not be scaled to 0 now; empty if that is safe.
@@ -127,8 +129,8 @@ def handle(_event: object, _context: LambdaContext) -> Status:
         "changes": report_changes(changes, view.stored.record) if changes else None,
         "stack_version": VERSION,
         "endpoint": settings.endpoint,
-        # The controller measures these metrics, so they are outdated if it is not running.
-        "metrics": _read_metrics(cluster.store) if is_controller_running else {},
+        # The controller measures these metrics, so they are outdated if it completes no run.
+        "metrics": _read_metrics(cluster.store) if are_runs_completing else {},
         "size": int(settings.size) if settings.size else None,
         "client_scheme": settings.policy.client_scheme,
         "client_port": settings.policy.client_port,
@@ -228,11 +230,17 @@ def _firing_alarms(cloudwatch: CloudWatchClient, settings: FunctionSettings) -> 
 
 
 def find_overdue(
-    view: View, settings: FunctionSettings, last_run: float | None, backup: BackupReport | None
+    view: View,
+    settings: FunctionSettings,
+    last_run: float | None,
+    backup: BackupReport | None,
+    last_failure: RunFailure | None = None,
 ) -> Iterator[str]:
     """Yield an alarm if the controller's run or a backup is overdue. CloudWatch notices this only minutes later."""
-    if last_run is not None and view.observed_at - last_run > settings.run_overdue.total_seconds():
-        yield "ControllerNotRunning"
+    overdue_before = view.observed_at - settings.run_overdue.total_seconds()
+    if last_run is not None and last_run < overdue_before:
+        runs_but_fails = last_failure is not None and last_failure.at >= overdue_before
+        yield "ReconcileErrors" if runs_but_fails else "ControllerNotRunning"
 
     record = view.stored.record
     if record is None or record.state is not RecordState.EXISTING:
