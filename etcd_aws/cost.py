@@ -11,8 +11,9 @@ _HOURS_PER_MONTH = 730
 _INSTANCE_PER_HOUR = {"m7g.medium": 0.0408, "t4g.small": 0.0168}
 _ENDPOINT_PER_HOUR = 0.01
 _GIB_PER_MONTH = 0.08
-_FUNCTIONS_PER_MONTH = 0.81
-"""For all functions together."""
+_FUNCTIONS_PER_MONTH = 0.59
+"""For all functions together, with their logs and the controller's queue."""
+_TRACES_PER_MONTH = 0.22
 _METRIC_PER_MONTH = 0.30
 _OPTIONAL_FEATURES = (Feature.CONTINUOUS_BACKUP, Feature.BACKUP_COPY)
 _ALARM_METRIC_COUNT = sum(
@@ -73,12 +74,14 @@ def estimate(settings: Settings) -> str:
 
     counts = {
         "AWS::EC2::NatGateway": 0 if settings.vpc_id else settings.nat_gateways,
-        "AWS::CloudWatch::Alarm": sum(alarm.needs not in disabled_features for alarm in ALARMS.values()),
         "AWS::SecretsManager::Secret": 2,  # the CA, and the functions' password
         "AWS::Lambda::Function": 1,  # the total does not depend on the number of functions
-        "AWS::CloudWatch::Dashboard": 1,
         "AWS::Route53::HostedZone": 1,
     }
+    if settings.monitoring:
+        counts["AWS::CloudWatch::Alarm"] = sum(alarm.needs not in disabled_features for alarm in ALARMS.values())
+        counts["AWS::CloudWatch::Dashboard"] = 1
+
     *_, total_sentence = describe(counts, settings)
     return total_sentence
 
@@ -113,12 +116,19 @@ def _rows(counts: Mapping[str, int], settings: Settings) -> Iterator[_Row]:
     yield _Row(interfaces, "VPC endpoint interface", _ENDPOINT_PER_HOUR * _HOURS_PER_MONTH)
 
     functions = counts["AWS::Lambda::Function"]
-    yield _Row(functions, "Lambda function", _FUNCTIONS_PER_MONTH / functions)  # the price is for all of them
-
-    metrics = _ALARM_METRIC_COUNT
-    if settings.dashboard:
-        metrics += len(DASHBOARD_ONLY)
-    yield _Row(metrics, "metric", _METRIC_PER_MONTH)
+    price_of_all_functions = _FUNCTIONS_PER_MONTH
+    if settings.monitoring:
+        price_of_all_functions += _TRACES_PER_MONTH
+    yield _Row(functions, "Lambda function", price_of_all_functions / functions)
+    yield _Row(_metric_count(settings), "metric", _METRIC_PER_MONTH)
 
     for resource_type, (name, unit_price) in _RESOURCES.items():
         yield _Row(counts.get(resource_type, 0), name, unit_price)
+
+
+def _metric_count(settings: Settings) -> int:
+    if not settings.monitoring:
+        return 0
+    if settings.dashboard:
+        return _ALARM_METRIC_COUNT + len(DASHBOARD_ONLY)
+    return _ALARM_METRIC_COUNT

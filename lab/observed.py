@@ -201,7 +201,8 @@ class Observed:
         attributes = {
             url: self.sqs.get_queue_attributes(QueueUrl=url, AttributeNames=["All"])["Attributes"] for url in urls
         }
-        return next(url for url in urls if "RedrivePolicy" in attributes[url])
+        redrive_policies = " ".join(queue.get("RedrivePolicy", "") for queue in attributes.values())
+        return next(url for url in urls if attributes[url]["QueueArn"] not in redrive_policies)  # not the dead letters
 
     def record(self) -> dict[str, Any] | None:
         """The cluster's record, or None."""

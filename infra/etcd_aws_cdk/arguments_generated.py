@@ -496,6 +496,12 @@ class Arguments(TypedDict, total=False):
     Default: 90. Expected: one of 1, 3, 5, 7, 14, 30, 60, 90, 120, 180, 365.
     """
 
+    monitoring: bool | str
+    """Create alarms, metrics, traces and the dashboard. You can leave them out.
+
+    Default: true. Expected: true or false.
+    """
+
     alarm_email: str | Sequence[str]
     """E-mail addresses that get the alarms. AWS asks each recipient to confirm the subscription.
 
@@ -515,7 +521,7 @@ class Arguments(TypedDict, total=False):
     """
 
     dashboard: bool | str
-    """Create a CloudWatch dashboard. Without it, metrics that only the dashboard shows are not published.
+    """With `monitoring`: create a CloudWatch dashboard, and publish the metrics that only the dashboard shows.
 
     Default: true. Expected: true or false.
     """

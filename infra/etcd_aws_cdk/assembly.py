@@ -38,7 +38,7 @@ class Parts(NamedTuple):
     key_check: KeyCheck | None
     dns: Dns | None
     controller: Controller
-    monitoring: Monitoring
+    monitoring: Monitoring | None
     backups: Backups | None
     agent: AgentFile
     members: Members | None
@@ -76,8 +76,10 @@ def make_parts(
     zone_id = Stack.of(scope).resolve(settings.dns_zone_id)  # a construct's id cannot contain a token
     dns = Dns(scope, f"Dns-{settings.dns_zone_name}-{zone_id}", **shared) if settings.dns_zone_name else None
     controller = Controller(scope, "Controller", dns=dns, **shared)
-    monitoring = Monitoring(scope, "Monitoring", settings=settings, controller=controller)
-    if settings.dashboard:
+    monitoring = None
+    if settings.monitoring:
+        monitoring = Monitoring(scope, "Monitoring", settings=settings, controller=controller)
+    if monitoring and settings.dashboard:
         Dashboard(scope, "Dashboard", settings=settings, controller=controller, alarms=monitoring.alarms)
 
     backups = Backups(scope, "Backups", **shared) if settings.backup_interval_min else None
@@ -166,7 +168,6 @@ def order_parts(parts: Parts, *network: Construct) -> None:
     CloudFormation deletes the parts in the opposite order.
 
     Instances launch after everything that they need, so the controller still exists when the last instance terminates.
-    Alarms are created last, because they would fire for a controller that has not run yet.
     """
     preflight = parts.preflight
     controller = parts.controller
@@ -181,7 +182,6 @@ def order_parts(parts: Parts, *network: Construct) -> None:
     if backups:
         backups.create_after(*network)
         backups.before_upgrade.node.add_dependency(egress_check)
-        parts.monitoring.node.add_dependency(backups)
 
     _resource(controller.function).node.add_dependency(parts.certificates)
     functions_to_check = [controller.function]
@@ -192,12 +192,23 @@ def order_parts(parts: Parts, *network: Construct) -> None:
 
     if parts.hooks:  # an attached group
         parts.hooks.node.add_dependency(function_check)
-        # The alarms must not wait for the hooks: if a later alarm failed to be created, the rollback would delete hooks
-        # in which instances are already waiting.
-        parts.monitoring.node.add_dependency(controller)
     if parts.members and parts.guard:
         parts.members.group.node.add_dependency(function_check)
         _order_own_group(parts, parts.members.group, parts.guard, *network)
+    if parts.monitoring:
+        _order_alarms(parts, parts.monitoring)
+
+
+def _order_alarms(parts: Parts, monitoring: Monitoring) -> None:
+    """Create the alarms last, because they would fire for a controller that has not run yet."""
+    if parts.backups:
+        monitoring.node.add_dependency(parts.backups)
+    if parts.members:
+        monitoring.node.add_dependency(parts.members.group)
+    else:
+        # The alarms must not wait for an attached group's hooks: if a later alarm failed to be created, the rollback
+        # would delete hooks in which instances are already waiting.
+        monitoring.node.add_dependency(parts.controller)
 
 
 def _order_own_group(parts: Parts, group: Construct, guard: Guard, *network: Construct) -> None:
@@ -211,7 +222,6 @@ def _order_own_group(parts: Parts, group: Construct, guard: Guard, *network: Con
     for guarded_part in (_resource(parts.controller.function), parts.certificates):
         guarded_part.node.add_dependency(guard.resource)
 
-    parts.monitoring.node.add_dependency(group)
     deletion_permit = guard.allow_deletion_of(group, parts.certificates, *network)
 
     if backups := parts.backups:
@@ -244,10 +254,11 @@ def output_values(settings: Settings, parts: Parts, endpoint: str) -> dict[str, 
         "RecordParameter": Parameter.RECORD.of(name),
         "InitialClusterParameter": Parameter.INITIAL_CLUSTER.of(name),
         "QueueUrl": controller.queue.queue_url,
-        "DeadLetterQueueUrl": controller.dead_letter_queue.queue_url,
-        "FunctionName": controller.function.function_name,
     }
 
+    if controller.dead_letter_queue:
+        outputs["DeadLetterQueueUrl"] = controller.dead_letter_queue.queue_url
+    outputs["FunctionName"] = controller.function.function_name
     if settings.has_signer:
         outputs["SignerName"] = signer_name(name)
     if settings.attach:

@@ -50,7 +50,7 @@ class EtcdCluster(Construct):
             unless ``create_client_security_group`` is set.
         metrics_security_group: The security group that may connect only to ``metrics_port``. None without that setting.
         backup_bucket: The bucket with the snapshots. None without backups.
-        alarms: All alarms of the cluster.
+        alarms: All alarms of the cluster. Empty without monitoring.
 
     Raises:
         SettingsError: A setting is invalid, or conflicts with another setting.
@@ -111,7 +111,7 @@ class EtcdCluster(Construct):
             )
         self._backups = parts.backups
         self.backup_bucket = parts.backups.bucket if parts.backups else None
-        self.alarms = parts.monitoring.alarms
+        self.alarms = parts.monitoring.alarms if parts.monitoring else []
 
         # These two calls set the order in which CloudFormation creates and deletes the parts.
         check_account_first(parts, network, security_groups)
@@ -224,7 +224,13 @@ class EtcdCluster(Construct):
             self._backups.bucket.grant_read(role)
 
     def metric(self, name: str, statistic: str = "Maximum") -> cloudwatch.Metric:
-        """Return one of the controller's metrics, which docs/metrics.md lists."""
+        """Return one of the controller's metrics, which docs/metrics.md lists.
+
+        Raises:
+            SettingsError: The cluster has ``monitoring=False``, so it publishes no metrics.
+        """
+        if not self._settings.monitoring:
+            raise SettingsError("metric: expected a cluster with monitoring=True, because no other publishes metrics")
         return self._metrics.get(name, statistic)
 
     def _add_outputs(self, outputs: Mapping[str, str]) -> None:

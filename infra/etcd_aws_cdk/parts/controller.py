@@ -1,8 +1,9 @@
 """The controller: its function, the events that start it, and its permissions."""
 
-from typing import Any
+from typing import Any, cast
 
 from aws_cdk import ArnFormat, Duration, Stack
+from aws_cdk import aws_cloudwatch as cloudwatch
 from aws_cdk import aws_events as events
 from aws_cdk import aws_events_targets as targets
 from aws_cdk import aws_iam as iam
@@ -17,6 +18,7 @@ from etcd_aws_cluster.api.parameters import Parameter
 
 from ..settings.model import Settings
 from ..support.functions import Functions, allow_parameters, allow_wildcard
+from ..support.nag import acknowledge
 from .dns import Dns
 from .image import allow_reading_images
 
@@ -25,19 +27,29 @@ _MAX_ATTEMPTS = 5
 
 
 class Controller(Construct):
-    """The controller's function, and the FIFO queue that keeps its runs from overlapping."""
+    """The controller's function, and the FIFO queue that keeps its runs from overlapping.
+
+    Attributes:
+        dead_letter_queue: None without monitoring, because only an alarm and the dashboard read that queue.
+    """
 
     def __init__(
         self, scope: Construct, construct_id: str, *, settings: Settings, dns: Dns | None, functions: Functions
     ) -> None:
         super().__init__(scope, construct_id)
-        self.dead_letter_queue = self._queue("DeadLetters", retention_period=Duration.days(14))
-        self.queue = self._queue(
-            "Queue",
-            # This must be longer than a run. SQS delivers the message of a failed run again after this time.
-            visibility_timeout=Duration.seconds(settings.function_timeout_s * 3 // 2),
-            dead_letter_queue=sqs.DeadLetterQueue(queue=self.dead_letter_queue, max_receive_count=_MAX_ATTEMPTS),
-        )
+        # This must be longer than a run. SQS delivers the message of a failed run again after this time.
+        retry_after_s = settings.function_timeout_s * 3 // 2
+        self.dead_letter_queue = None
+        failed_messages: dict[str, Any]
+        if settings.monitoring:
+            self.dead_letter_queue = self._queue("DeadLetters", retention_period=Duration.days(14))
+            redrive = sqs.DeadLetterQueue(queue=self.dead_letter_queue, max_receive_count=_MAX_ATTEMPTS)
+            failed_messages = {"dead_letter_queue": redrive}
+        else:  # messages expire instead, so that no backlog grows while runs fail
+            failed_messages = {"retention_period": Duration.seconds(_MAX_ATTEMPTS * retry_after_s)}
+        self.queue = self._queue("Queue", visibility_timeout=Duration.seconds(retry_after_s), **failed_messages)
+        if not settings.monitoring:
+            acknowledge(self.queue, "SQS3", "A message only starts a run, and the schedule starts one every minute.")
 
         self.function = functions.add_etcd_client(
             self,
@@ -45,7 +57,7 @@ class Controller(Construct):
             description=f"Adds, promotes and removes members of the etcd cluster {settings.cluster_name}",
             domain=dns.domain_config if dns else None,
             timeout=Duration.seconds(settings.function_timeout_s),
-            tracing=lambda_.Tracing.ACTIVE,
+            tracing=lambda_.Tracing.ACTIVE if settings.monitoring else None,
         )
         self.function.add_event_source(event_sources.SqsEventSource(self.queue, batch_size=10))
 
@@ -55,6 +67,11 @@ class Controller(Construct):
         if dns:
             dns.grant_write(self.function)
         self._create_event_rules(settings)
+
+    def dead_letters(self, **options: Any) -> cloudwatch.Metric:
+        """Return the metric with the number of messages in the dead-letter queue. Only for monitored clusters."""
+        queue = cast("sqs.Queue", self.dead_letter_queue)
+        return queue.metric_approximate_number_of_messages_visible(**options)
 
     def _queue(self, construct_id: str, **properties: Any) -> sqs.Queue:
         return sqs.Queue(

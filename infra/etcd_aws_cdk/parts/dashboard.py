@@ -229,6 +229,6 @@ def _controller_graphs(settings: Settings, metrics: Metrics, controller: Control
         _graph(
             "Queue",
             controller.queue.metric_approximate_age_of_oldest_message(label="oldest message (s)"),
-            controller.dead_letter_queue.metric_approximate_number_of_messages_visible(label="dead letters"),
+            controller.dead_letters(label="dead letters"),
         ),
     ]

@@ -219,7 +219,5 @@ def _special_metrics(metrics: Metrics, controller: Controller) -> Mapping[str, c
             expression="newest - oldest", using_metrics=raft_terms, period=Duration.minutes(minutes)
         ),
         "FunctionErrors": controller.function.metric_errors(period=Duration.minutes(metrics.default_period_min)),
-        "DeadLetters": controller.dead_letter_queue.metric_approximate_number_of_messages_visible(
-            statistic="Maximum", period=Duration.minutes(1)
-        ),
+        "DeadLetters": controller.dead_letters(statistic="Maximum", period=Duration.minutes(1)),
     }

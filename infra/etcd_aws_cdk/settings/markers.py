@@ -26,6 +26,13 @@ class NeedsBackups:
 
 
 @dataclass(frozen=True)
+class NeedsMonitoring:
+    """The setting is refused without monitoring. The error message includes ``reason``."""
+
+    reason: str = "there are no alarms to send"
+
+
+@dataclass(frozen=True)
 class MayBeConstruct:
     """The argument of ``EtcdCluster`` may be a construct with this interface. The value is then its ``attribute``."""
 

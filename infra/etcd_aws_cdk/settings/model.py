@@ -26,6 +26,7 @@ from .markers import (
     LowerCase,
     MayBeConstruct,
     NeedsBackups,
+    NeedsMonitoring,
     NotForAttached,
     OnlyForNewVpc,
     Role,
@@ -51,6 +52,7 @@ _KMS_KEY = r"|arn:[a-z-]+:kms:[a-z0-9-]+:[0-9]{12}:key/[a-z0-9-]{36}"
 _BUCKET = "|[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]"
 _TO_BUCKET_NAME = Spelled(r"^(s3://|arn:[a-z-]+:s3:::)|/$")
 _EMAIL = r"[^@\s<>\"]{1,64}@[^@\s<>'\",]{1,255}"
+_TO_ADDRESS_LIST = Spelled(r"(@[^@\s,;]{1,255})[\s;]+(?=[^@\s]{1,64}@)", r"\1,")
 _TAG = r"[\w .:/+@-]+=[\w .:/=+@-]*"  # the characters that all AWS services accept in tags
 _MAX_SHOWN_CHARACTERS = 200
 _LABEL = r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"
@@ -152,6 +154,7 @@ class ClusterSettings(_Group):
         AfterValidator(_validate_hours),
         NotForAttached("you create the group's scheduled actions yourself"),
         NeedsBackups(),
+        NeedsMonitoring("only an alarm reports a scheduled stop or start that has failed"),
     ] = Field(
         "",
         title="hours, with or without days and a time zone, such as Mon-Fri 7:00-19:00 Europe/Berlin, or empty",
@@ -355,6 +358,7 @@ class BackupSettings(_Group):
             "the stack cannot know whether your volumes outlive their instances, with newer data than the snapshots"
         ),
         NeedsBackups(),
+        NeedsMonitoring("only an alarm reports the loss, and an automatic restore that has failed"),
         Guarded(),
     ] = False
     """Restore the newest snapshot automatically [if all instances are terminated](restore.md#after-a-total-loss)."""
@@ -427,18 +431,20 @@ class MonitoringSettings(_Group):
     """Log level of the functions."""
     log_retention_days: Annotated[Literal[1, 3, 5, 7, 14, 30, 60, 90, 120, 180, 365], BeforeValidator(_to_int)] = 90
     """Days for which logs are kept."""
-    alarm_email: Annotated[str, Spelled(r"(@[^@\s,;]{1,255})[\s;]+(?=[^@\s]{1,64}@)", r"\1,")] = _string(
+    monitoring: bool = True
+    """Create alarms, metrics, traces and the dashboard. You can [leave them out](monitoring.md#leave-it-out)."""
+    alarm_email: Annotated[str, _TO_ADDRESS_LIST, NeedsMonitoring()] = _string(
         "", f"|{_EMAIL}(,{_EMAIL})*", "one or more e-mail addresses"
     )
     """E-mail addresses that get the alarms. AWS asks each recipient to confirm the subscription."""
     image_alarm_days: Annotated[int, NotForAttached()] = Field(60, ge=0, le=3650)
     """Image age at which the alarm [Outdated](runbook.md#outdated) fires if a newer image exists. 0: never."""
-    alarm_topic_arn: Annotated[str, MayBeConstruct("ITopic", "topic_arn")] = _string(
+    alarm_topic_arn: Annotated[str, MayBeConstruct("ITopic", "topic_arn"), NeedsMonitoring()] = _string(
         "", r"|arn:[a-z-]+:sns:[a-z0-9-]+:[0-9]{12}:[A-Za-z0-9_-]+", "an SNS topic ARN"
     )
     """Existing SNS topic that gets the alarms. If encrypted, its KMS key must allow `cloudwatch.amazonaws.com`."""
     dashboard: bool = True
-    """Create a CloudWatch dashboard. Without it, metrics that only the dashboard shows are not published."""
+    """With `monitoring`: create a CloudWatch dashboard, and publish the metrics that only the dashboard shows."""
 
 
 class AttachSettings(_Group):
@@ -492,7 +498,7 @@ class Settings(
     def has_image_alarm(self) -> bool:
         """Whether the stack has the alarm ``Outdated``, which reports an old machine image."""
         newest_image_is_published = self.operating_system != "flatcar"
-        return self.image_alarm_days > 0 and not self.attach and newest_image_is_published
+        return self.monitoring and self.image_alarm_days > 0 and not self.attach and newest_image_is_published
 
     @property
     def uses_tls(self) -> bool:

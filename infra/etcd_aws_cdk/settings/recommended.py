@@ -17,6 +17,8 @@ NEW_CLUSTER: Mapping[str, str | bool] = {
 }
 PRODUCTION: Mapping[str, bool] = {"continuous_backup": True, "deletion_protection": True}
 """The settings that a production cluster should have in addition to ``NEW_CLUSTER``."""
+MEMBERSHIP_ONLY: Mapping[str, str | bool | int] = {"monitoring": False, "backup_interval_min": 0, "dns_zone_name": ""}
+"""The settings with which the stack of an attached group only adds and removes members."""
 
 
 def for_administrator(role: str) -> dict[str, Any]:

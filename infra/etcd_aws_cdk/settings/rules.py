@@ -14,7 +14,7 @@ from .etcd_versions import TESTED
 from .flag_values import value_problems
 from .hours import Hours, Window
 from .known_releases import SHA256SUMS, known_sha256, release
-from .markers import NeedsBackups, NotForAttached, OnlyForNewVpc
+from .markers import NeedsBackups, NeedsMonitoring, NotForAttached, OnlyForNewVpc
 from .model import (
     ENDPOINTS,
     KEY_PREFIX,
@@ -149,6 +149,7 @@ def _conflicts(settings: Settings) -> Iterator[Conflict]:
     yield from _auth_conflicts(settings)
     yield from _backup_conflicts(settings)
     yield from _backup_copy_conflicts(settings)
+    yield from _monitoring_conflicts(settings)
     yield from _tag_conflicts(settings)
     yield from _maintenance_conflicts(settings)
 
@@ -457,6 +458,16 @@ def _backup_copy_conflicts(settings: Settings) -> Iterator[Conflict]:
         )
     if settings.backup_copy_kms_key and not needs_key:
         yield Conflict("backup_copy_kms_key", f"nothing, unless both {both_settings} are set")
+
+
+def _monitoring_conflicts(settings: Settings) -> Iterator[Conflict]:
+    """Without monitoring, refuse the settings that rely on alarms."""
+    if settings.monitoring:
+        return
+    for key, marker in marked(NeedsMonitoring).items():
+        if value := getattr(settings, key):
+            expected_value = "false" if value is True else "nothing"
+            yield Conflict(key, f"{expected_value}, because {KEY_PREFIX}monitoring is false and {marker.reason}")
 
 
 def _tag_conflicts(settings: Settings) -> Iterator[Conflict]:

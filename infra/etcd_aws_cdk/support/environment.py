@@ -59,7 +59,10 @@ def function_environment(settings: Settings, domain: dict[str, str] | None = Non
 
     more_values = {name: getattr(settings, name) for name in marked(ForFunctions)}
     more_values["has_own_bucket"] = not settings.backup_bucket
-    return {
+    if not settings.monitoring:
+        more_values["has_monitoring"] = False
+
+    variables = {
         SETTINGS: json.dumps(values),
         MORE_SETTINGS: json.dumps(more_values),
         "POWERTOOLS_SERVICE_NAME": "etcd-aws-cluster",
@@ -67,6 +70,9 @@ def function_environment(settings: Settings, domain: dict[str, str] | None = Non
         "POWERTOOLS_LOG_LEVEL": settings.log_level,
         "AWS_STS_REGIONAL_ENDPOINTS": "regional",  # the signer verifies a caller's identity with the region's STS
     }
+    if not settings.monitoring:
+        variables["POWERTOOLS_METRICS_DISABLED"] = "true"
+    return variables
 
 
 def _policy(settings: Settings) -> dict[str, Any]:

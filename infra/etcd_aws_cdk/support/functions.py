@@ -104,7 +104,7 @@ class Functions:
     ) -> lambda_.Function:
         """Create a function in the members' subnets."""
         variables = dict(environment)
-        if "tracing" not in properties:
+        if not properties.get("tracing"):
             variables["POWERTOOLS_TRACE_DISABLED"] = "true"
         function = self.add(
             scope,

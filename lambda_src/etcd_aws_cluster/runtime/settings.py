@@ -78,6 +78,7 @@ class FunctionSettings:
     policy: Policy
     etcd_quota_bytes: int = DEFAULT_QUOTA_BYTES
     group_is_attached: bool = False
+    has_monitoring: bool = True
     has_dashboard: bool = True
     signer: str = ""
     ca_generations: Sequence[int] = ()

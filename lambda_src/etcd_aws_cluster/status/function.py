@@ -223,6 +223,8 @@ def _read(call: Callable[[], _T]) -> _T | None:
 
 def _firing_alarms(cloudwatch: CloudWatchClient, settings: FunctionSettings) -> tuple[Sequence[str], str]:
     """Return the alarms that are firing, and an error message if CloudWatch is unreachable, as it is in some VPCs."""
+    if not settings.has_monitoring:
+        return (), ""
     try:
         return firing_alarms(cloudwatch, settings.stack, settings.cluster_name), ""
     except AwsError as error:
