@@ -11,6 +11,7 @@ import boto3.session
 from botocore.exceptions import BotoCoreError, ClientError
 
 from .client.clusters import why_not_found
+from .clock import SYSTEM_CLOCK, Clock
 from .commands import (
     backup,
     certificate,
@@ -63,11 +64,12 @@ GROUPS = {
 }
 
 
-def main(arguments: Sequence[str] | None = None) -> int:
+def main(arguments: Sequence[str] | None = None, clock: Clock = SYSTEM_CLOCK) -> int:
     """Run a command and return its exit code."""
     if arguments is None:
         arguments = sys.argv[1:]
     options = Parser(GROUPS).parse(arguments)
+    options.clock = clock
 
     try:
         return _run(options) or 0

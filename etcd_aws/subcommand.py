@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from boto3.session import Session
 
 Run = Callable[[Session, Namespace], int | None]
-"""Runs a subcommand and returns its exit code. None means 0."""
+"""Runs a subcommand and returns its exit code. None means 0. Beside the arguments, the namespace has the ``clock``."""
 
 
 class Option(NamedTuple):

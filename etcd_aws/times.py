@@ -31,7 +31,7 @@ _EPOCH_YEAR = 1970
 _SECONDS_PER_UNIT = {"d": 86400, "h": 3600, "min": 60, "s": 1}
 
 
-def read_selection(when: str) -> Selection:
+def read_selection(when: str, now: float) -> Selection:
     """Parse what an operator wants to restore: ``latest``, a time, ``revision=N``, ``KIND@TIME`` or ``KIND@VERSION``.
 
     Returns:
@@ -55,43 +55,43 @@ def read_selection(when: str) -> Selection:
     until = None
     if len(text) <= _MAX_CHARACTERS:  # no time is longer
         # Operators may paste a time from show_time, which ends with a remark in parentheses.
-        until = _read_time(text.partition(" (")[0])
+        until = _read_time(text.partition(" (")[0], now)
     if until is None:
         raise CommandError(f"{when!r:.{_MAX_CHARACTERS}} is not a time. Use a form such as {_EXAMPLES}")
-    if until > time.time() + _CLOCK_SKEW_S:
+    if until > now + _CLOCK_SKEW_S:
         raise CommandError(
-            f"{text} is {duration(until - time.time())} in the future. A time without an offset is in UTC, where it is "
-            f"now {datetime.fromtimestamp(time.time(), UTC):%Y-%m-%dT%H:%M}. Add your time zone or the word local. "
+            f"{text} is {duration(until - now)} in the future. A time without an offset is in UTC, where it is "
+            f"now {datetime.fromtimestamp(now, UTC):%Y-%m-%dT%H:%M}. Add your time zone or the word local. "
             "For the newest data, omit the time"
         )
     return {"until": until}
 
 
-def describe_selection(when: str, selection: Selection) -> list[str]:
+def describe_selection(when: str, selection: Selection, now: float) -> list[str]:
     """If the operator's ``when`` is a time, return one line that shows how it was understood. Otherwise no lines."""
     is_plain_time = "until" in selection and "key" not in selection  # not a revision, a snapshot's name, or "latest"
     if not is_plain_time:
         return []
     moment = datetime.fromtimestamp(selection["until"], UTC)
-    return [f"{when!r} means {show_time(moment.isoformat())}."]
+    return [f"{when!r} means {show_time(moment.isoformat(), now)}."]
 
 
-def _read_time(text: str) -> float | None:
+def _read_time(text: str, now: float) -> float | None:
     """Return the epoch seconds of a time in any supported form, or None if the string is not a time."""
     if re.fullmatch(r"@?[0-9]{10}", text):  # epoch seconds
         return int(text.removeprefix("@"))
 
     seconds_ago = read_seconds(text.lower().removesuffix("ago").lstrip("-"))
     if seconds_ago is not None:
-        return time.time() - seconds_ago if seconds_ago < time.time() else None  # None if before 1970
+        return now - seconds_ago if seconds_ago < now else None  # None if before 1970
 
     iso_time = _read_iso(text)
     if iso_time is not None:
         return iso_time
-    return _read_clock_time(text) if _CLOCK.search(text) else None
+    return _read_clock_time(text, now) if _CLOCK.search(text) else None
 
 
-def _read_clock_time(text: str) -> float | None:
+def _read_clock_time(text: str, now: float) -> float | None:
     """Return the epoch seconds of a time such as ``03:14`` or ``yesterday 17:00 Europe/Berlin``, or None if invalid.
 
     Raises:
@@ -101,7 +101,7 @@ def _read_clock_time(text: str) -> float | None:
         raise CommandError(f"{text!r} is ambiguous: write the date as year-month-day, such as 2026-12-17")
 
     without_zone, zone = _split_zone(text)
-    default_day = datetime.fromtimestamp(time.time(), zone.clock).date()
+    default_day = datetime.fromtimestamp(now, zone.clock).date()
     first_word, _, other_words = without_zone.partition(" ")
     date_and_time = without_zone
     if first_word.lower() in _DAYS_BACK:
@@ -232,10 +232,10 @@ def _read_iso(text: str) -> float | None:
         return None
 
 
-def show_time(text: str) -> str:
+def show_time(text: str, now: float) -> str:
     """Format a past ISO 8601 time in UTC, in the operator's time zone, and as an age."""
     moment = datetime.fromisoformat(text)
-    age = duration(max(0, time.time() - moment.timestamp()))
+    age = duration(max(0, now - moment.timestamp()))
     return f"{moment.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC ({moment.astimezone():%a %H:%M %Z} your time, {age} ago)"
 
 

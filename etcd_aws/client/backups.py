@@ -24,6 +24,7 @@ from etcd_aws_cluster.api.snapshots import (
     one_per_hour,
 )
 
+from ..clock import SYSTEM_CLOCK, Clock
 from ..console import Consent, say
 from ..errors import CommandError
 from .functions import Function, FunctionFailedError
@@ -132,9 +133,9 @@ class ReplacedData(NamedTuple):
 class BackupClient:
     """Calls the backup function of one cluster."""
 
-    def __init__(self, session: boto3.session.Session, cluster: str) -> None:
+    def __init__(self, session: boto3.session.Session, cluster: str, clock: Clock = SYSTEM_CLOCK) -> None:
         self._cluster = cluster
-        self._function = Function(session, backup_name(cluster))
+        self._function = Function(session, backup_name(cluster), clock)
 
     def take(self) -> Snapshot:
         """Take a snapshot now.

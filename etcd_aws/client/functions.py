@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import sys
-import time
 from base64 import b64decode
 from collections.abc import Callable
 from typing import Any
@@ -16,6 +15,7 @@ from botocore.exceptions import ClientError, ConnectionClosedError, ReadTimeoutE
 from etcd_aws_cluster.api.names import status_name
 from etcd_aws_cluster.api.payloads import Status
 
+from ..clock import SYSTEM_CLOCK, Clock
 from ..console import say
 from ..errors import CommandError, NotFoundError
 
@@ -44,7 +44,8 @@ class Function:
         log: The end of the log of its most recent invocation.
     """
 
-    def __init__(self, session: boto3.session.Session, name: str) -> None:
+    def __init__(self, session: boto3.session.Session, name: str, clock: Clock = SYSTEM_CLOCK) -> None:
+        self._clock = clock
         self._lambda = session.client("lambda", config=_LONG_TIMEOUT_NO_RETRIES)
         self._name = name
         self.log = ""  # the end of the log of the most recent invocation
@@ -90,11 +91,11 @@ class Function:
                 errors.TooManyRequestsException,
             ):
                 say(f"The Lambda function {self._name} is not ready or is busy. Retrying.", file=sys.stderr)
-                time.sleep(_RETRY_INTERVAL_S)
+                self._clock.sleep(_RETRY_INTERVAL_S)
         # The last attempt lets its error propagate.
         return self._lambda.invoke(FunctionName=self._name, Payload=event, LogType="Tail")
 
 
-def status_reader(session: boto3.session.Session, cluster: str) -> Callable[[], Status]:
+def status_reader(session: boto3.session.Session, cluster: str, clock: Clock) -> Callable[[], Status]:
     """Return a callable that fetches the cluster's current status from the status function."""
-    return Function(session, status_name(cluster)).invoke
+    return Function(session, status_name(cluster), clock).invoke

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple
 
@@ -11,6 +10,7 @@ import boto3.session
 from etcd_aws_cdk.settings.text import read_seconds
 from etcd_aws_cluster.api.parameters import MAX_PAUSE, Parameter, overwrite, read_pause, timed_request
 
+from ..clock import Clock
 from ..errors import CommandError
 from .group import describe_group
 
@@ -30,18 +30,18 @@ class Pause(NamedTuple):
         return f"paused until {_show(self.until)} by {self.by}: {self.reason!r}"
 
 
-def pause(session: boto3.session.Session, cluster: str, duration: str, reason: str) -> str:
+def pause(session: boto3.session.Session, cluster: str, duration: str, reason: str, clock: Clock) -> str:
     """Pause the controller, and return a message for the operator.
 
     Raises:
         CommandError: The duration is invalid or too long, or there is no such cluster. Nothing was changed.
     """
-    until = _now() + _duration(duration)
+    until = _now(clock) + _duration(duration)
     group = describe_group(session.client("autoscaling"), cluster)
     waiting = [instance["InstanceId"] for instance in group["Instances"] if instance["LifecycleState"] != "InService"]
 
     ssm = session.client("ssm")
-    previous_pause = current_pause(ssm, cluster)
+    previous_pause = current_pause(ssm, cluster, clock)
     overwrite(ssm, Parameter.PAUSE.of(cluster), timed_request(until, reason))
 
     lines = [
@@ -59,24 +59,24 @@ def pause(session: boto3.session.Session, cluster: str, duration: str, reason: s
     return "\n".join(lines)
 
 
-def resume(session: boto3.session.Session, cluster: str) -> str:
+def resume(session: boto3.session.Session, cluster: str, clock: Clock) -> str:
     """End a pause, and return a message for the operator.
 
     Raises:
         CommandError: There is no such cluster.
     """
     ssm = session.client("ssm")
-    active_pause = current_pause(ssm, cluster)
+    active_pause = current_pause(ssm, cluster, clock)
     if active_pause is None:
         describe_group(session.client("autoscaling"), cluster)  # raises an error if there is no such cluster
         return f"{cluster} is not paused."
 
     # Set the pause's end to now instead of deleting the parameter: the controller restarts its timeouts from that time.
-    overwrite(ssm, Parameter.PAUSE.of(cluster), timed_request(_now(), active_pause.reason))
+    overwrite(ssm, Parameter.PAUSE.of(cluster), timed_request(_now(clock), active_pause.reason))
     return f"{cluster} was {active_pause}\nThe controller resumes within a minute."
 
 
-def current_pause(ssm: Any, cluster: str) -> Pause | None:  # noqa: ANN401 - boto3's client
+def current_pause(ssm: Any, cluster: str, clock: Clock) -> Pause | None:  # noqa: ANN401 - boto3's client
     """Return the pause that is in effect; None if there is none."""
     # Unlike get_parameter, the history says who has written the value.
     pages = ssm.get_paginator("get_parameter_history").paginate(Name=Parameter.PAUSE.of(cluster))
@@ -85,7 +85,7 @@ def current_pause(ssm: Any, cluster: str) -> Pause | None:  # noqa: ANN401 - bot
     except ssm.exceptions.ParameterNotFound:
         return None
     until, reason = read_pause(newest["Value"], newest["LastModifiedDate"])
-    return Pause(until, reason, newest["LastModifiedUser"]) if _now() < until else None
+    return Pause(until, reason, newest["LastModifiedUser"]) if _now(clock) < until else None
 
 
 def _duration(text: str) -> timedelta:
@@ -95,8 +95,8 @@ def _duration(text: str) -> timedelta:
     return timedelta(seconds=seconds)
 
 
-def _now() -> datetime:
-    return datetime.fromtimestamp(time.time(), UTC)
+def _now(clock: Clock) -> datetime:
+    return datetime.fromtimestamp(clock.now(), UTC)
 
 
 def _show(moment: datetime) -> str:

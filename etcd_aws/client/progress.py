@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator
 
 from botocore.exceptions import BotoCoreError, ClientError
 
 from etcd_aws_cluster.api.payloads import Status
 
+from ..clock import Clock
 from ..errors import CommandError
 from .health import unhealthy_members
 
@@ -27,8 +27,9 @@ class Progress:
     """
 
     def __init__(
-        self, read_status: Callable[[], Status], say: Callable[[str], object], *, timeout_factor: int = 1
+        self, read_status: Callable[[], Status], say: Callable[[str], object], clock: Clock, *, timeout_factor: int = 1
     ) -> None:
+        self.clock = clock
         self._timeout_s = timeout_factor * _TIMEOUT_S
         self._read_status = read_status
         self._say = say
@@ -39,14 +40,14 @@ class Progress:
         Raises:
             CommandError: The timeout has passed.
         """
-        started_at = time.monotonic()
+        started_at = self.clock.monotonic()
         reported_at = started_at
         reported_value = None
         reported_reasons: list[str] = []
 
         value = poll()
         while value != until:
-            now = time.monotonic()
+            now = self.clock.monotonic()
             if value != reported_value:
                 self._say(f"{label}: {value}")
                 reported_value = value
@@ -60,7 +61,7 @@ class Progress:
                 raise CommandError(
                     f"gave up after {self._timeout_s // 60} minutes. {label}: {value} (expected: {until})"
                 )
-            time.sleep(_poll_interval_s(elapsed_s))
+            self.clock.sleep(_poll_interval_s(elapsed_s))
             value = poll()
 
         self._say(f"{label}: {until}")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -119,7 +118,7 @@ class Readiness:
 
     def _has_lasted(self, condition: str, seconds: float) -> bool:
         """Whether a condition was first seen at least this long ago. The first call starts its timer."""
-        now = time.monotonic()
+        now = self._progress.clock.monotonic()
         return now - self._first_seen.setdefault(condition, now) >= seconds
 
 

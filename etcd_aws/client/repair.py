@@ -10,6 +10,7 @@ import boto3.session
 from etcd_aws_cluster.api.names import repair_name
 from etcd_aws_cluster.api.payloads import KeyNames, RepairSteps
 
+from ..clock import SYSTEM_CLOCK, Clock
 from ..console import Consent, say
 from ..errors import CommandError
 from .backups import BackupClient
@@ -51,13 +52,20 @@ class RepairClient:
     """
 
     def __init__(
-        self, session: boto3.session.Session, cluster: str, *, ask: bool = True, snapshot: bool = True
+        self,
+        session: boto3.session.Session,
+        cluster: str,
+        *,
+        ask: bool = True,
+        snapshot: bool = True,
+        clock: Clock = SYSTEM_CLOCK,
     ) -> None:
         self.session = session
         self.cluster = cluster
+        self.clock = clock
         self.consent = Consent(cluster, ask=ask)
         # _Steps accepts any method name. The cast makes mypy check the calls against the repair function's steps.
-        self.steps = cast("RepairSteps", _Steps(Function(session, repair_name(cluster))))
+        self.steps = cast("RepairSteps", _Steps(Function(session, repair_name(cluster), clock)))
         self._stores_snapshot = snapshot
 
     @property
@@ -74,7 +82,7 @@ class RepairClient:
         if not self._stores_snapshot:
             return
         try:
-            taken = BackupClient(self.session, self.cluster).take()
+            taken = BackupClient(self.session, self.cluster, self.clock).take()
         except CommandError as error:
             raise CommandError(
                 f"nothing was changed, because no snapshot could be stored: {error}\n"

@@ -36,6 +36,7 @@ from etcd_aws_cluster.api.snapshots import (
     name_of,
 )
 
+from ..clock import Clock
 from ..console import say
 from ..errors import CommandError
 from ..files.file_types import HEAD_BYTES
@@ -83,10 +84,11 @@ class _Source(NamedTuple):
 class Transfers:
     """Exports and imports the snapshots of one cluster."""
 
-    def __init__(self, session: Session, cluster: str) -> None:
+    def __init__(self, session: Session, cluster: str, clock: Clock) -> None:
         self._session = session
         self._cluster = cluster
-        self._backups = BackupClient(session, cluster)
+        self._clock = clock
+        self._backups = BackupClient(session, cluster, clock)
         self._s3: Any = session.client("s3")
 
     def export(self, snapshot: Snapshot, path: Path) -> None:
@@ -222,7 +224,7 @@ class Transfers:
 
     def _from_cluster(self, name: str, selection: Selection) -> _Source:
         """Return the source for a restore point of the named cluster, whose backup function builds the snapshot."""
-        backups = BackupClient(self._session, name)
+        backups = BackupClient(self._session, name, self._clock)
         point = backups.find(selection)
         snapshot = backups.assembled(point)
         bucket = backups.bucket()

@@ -11,6 +11,7 @@ from botocore.exceptions import BotoCoreError
 from etcd_aws_cluster.api.payloads import MemberRow
 from etcd_aws_cluster.api.restore import AcceptedLoss
 
+from ..clock import Clock
 from ..console import Consent
 from ..errors import CommandError
 from .backups import BackupClient, ReplacedData
@@ -41,9 +42,11 @@ class UnfencedSnapshot:
         accepted_loss: What the operator has agreed to lose so far.
     """
 
-    def __init__(self, session: Session, cluster: str, consent: Consent, say: Callable[[str], object]) -> None:
-        self._backups = BackupClient(session, cluster)
-        self._read_status = status_reader(session, cluster)
+    def __init__(
+        self, session: Session, cluster: str, consent: Consent, say: Callable[[str], object], clock: Clock
+    ) -> None:
+        self._backups = BackupClient(session, cluster, clock)
+        self._read_status = status_reader(session, cluster, clock)
         self._consent = consent
         self._say = say
         # Every restore loses the writes after its restore point. A larger loss needs the operator's separate consent.

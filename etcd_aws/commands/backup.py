@@ -31,7 +31,7 @@ from ..times import describe_selection, read_selection, show_time
     examples=["orders", "orders --list", "orders --out orders.db", "orders --out orders.db --at 03:14"],
 )
 def backup(session: Session, options: Namespace) -> None:
-    backups = BackupClient(session, options.cluster)
+    backups = BackupClient(session, options.cluster, options.clock)
     if options.at and not options.out:
         raise CommandError("--at needs --out, because it selects the snapshot to download")
 
@@ -60,34 +60,35 @@ def _take(backups: BackupClient) -> Snapshot:
 
 def _export(session: Session, options: Namespace) -> Snapshot:
     """Download the snapshot that ``--at`` selects, or else the newest data, into the file ``--out``."""
-    backups = BackupClient(session, options.cluster)
+    backups = BackupClient(session, options.cluster, options.clock)
     path = options.out.expanduser()
     if path.exists() or not path.parent.is_dir():
         raise CommandError(f"--out: got {path}, expected a new file in a folder that exists")
 
-    snapshot = _snapshot_at(backups, options.at) if options.at else _newest_snapshot(backups, options.cluster)
-    Transfers(session, options.cluster).export(snapshot, path)
+    now = options.clock.now()
+    snapshot = _snapshot_at(backups, options.at, now) if options.at else _newest_snapshot(backups, options.cluster, now)
+    Transfers(session, options.cluster, options.clock).export(snapshot, path)
     say(f"Wrote {path}", file=sys.stderr)
     return snapshot
 
 
-def _newest_snapshot(backups: BackupClient, cluster: str) -> Snapshot:
+def _newest_snapshot(backups: BackupClient, cluster: str, now: float) -> Snapshot:
     """Return a new snapshot of a running cluster, or the newest backup of a stopped one."""
     try:
         return _take(backups)
     except NotRunningError:
         say(f"{cluster} is not running, so its newest backup is exported.", file=sys.stderr)
-        return _snapshot_at(backups, "latest")
+        return _snapshot_at(backups, "latest", now)
 
 
-def _snapshot_at(backups: BackupClient, when: str) -> Snapshot:
+def _snapshot_at(backups: BackupClient, when: str, now: float) -> Snapshot:
     """Print which restore point ``when`` selects, and return a snapshot with that point's data and time."""
-    selection = read_selection(when)
-    for line in describe_selection(when, selection):
+    selection = read_selection(when, now)
+    for line in describe_selection(when, selection, now):
         say(line, file=sys.stderr)
 
     point = backups.find(selection)
-    lines = [f"The exported data is from {show_time(point.time)}.", *point.notes]
+    lines = [f"The exported data is from {show_time(point.time, now)}.", *point.notes]
     if point.origin:  # an import or another cluster
         lines.append(f"It comes from {point.origin}, NOT this cluster.")
     if point.suspects:

@@ -32,7 +32,9 @@ def certificate(session: Session, options: Namespace) -> None:
     is_interactive = sys.stdout.isatty()
     if is_interactive:
         with suppress(CommandError, BotoCoreError):
-            variables["ETCDCTL_ENDPOINTS"] = status_reader(session, options.cluster)().get("endpoint", "")
+            variables["ETCDCTL_ENDPOINTS"] = status_reader(session, options.cluster, options.clock)().get(
+                "endpoint", ""
+            )
 
     exports = " ".join(f"{name}={shlex.quote(value)}" for name, value in variables.items() if value)
     say(f"By default, the certificate expires in 24 hours. To renew it, rerun this command.\nexport {exports}")

@@ -27,7 +27,8 @@ from ..subcommand import OUTPUT, command
 def list_command(session: Session, options: Namespace) -> None:
     # find_clusters also returns deleted clusters, which have no group.
     groups = {name: group for name, group in find_clusters(session).items() if group}
-    readers = [status_reader(session, name) for name in groups]  # created here, because a session is not thread-safe
+    # The readers are created here, because a session is not thread-safe.
+    readers = [status_reader(session, name, options.clock) for name in groups]
     with ThreadPoolExecutor() as pool:
         rows = list(pool.map(_row, groups.values(), readers))
 

@@ -46,7 +46,7 @@ def connect(session: Session, options: Namespace) -> int:
         raise CommandError(f"{program[0]} is not on your PATH. etcdctl is at https://github.com/etcd-io/etcd/releases")
     require_programs()
 
-    status = status_reader(session, options.cluster)()
+    status = status_reader(session, options.cluster, options.clock)()
     member = _best_member(status)
     if member is None:
         raise CommandError(

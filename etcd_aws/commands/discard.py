@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from argparse import Namespace
 from datetime import UTC, datetime
 
@@ -22,7 +21,7 @@ def discard(session: Session, options: Namespace) -> None:
     consent = Consent(cluster, ask=not options.yes)
     consent.confirm(f"This allows {cluster} to lose all its data. Type the cluster's name to continue: ")
 
-    until = datetime.fromtimestamp(time.time(), UTC) + MAX_DISCARD
+    until = datetime.fromtimestamp(options.clock.now(), UTC) + MAX_DISCARD
     overwrite(
         session.client("ssm"), Parameter.DISCARD.of(cluster), timed_request(until, "an operator resets the cluster")
     )

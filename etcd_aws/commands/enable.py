@@ -38,10 +38,10 @@ def enable(session: Session, options: Namespace) -> None:
     if not disabled_parts:
         say("Nothing was disabled.")
 
-    if pause := current_pause(session.client("ssm"), cluster):
+    if pause := current_pause(session.client("ssm"), cluster, options.clock):
         say(f"{cluster} is {pause}. To end the pause: etcd-aws resume {cluster}")
 
-    controller = Function(session, function_name)
+    controller = Function(session, function_name, options.clock)
     controller.invoke()
     say(f"The controller has run: {_outcome_of_run(controller.log)}")
 

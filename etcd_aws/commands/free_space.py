@@ -35,7 +35,9 @@ _MIN_MEMBERS_WITH_SPARE = 3
 )
 def free_space(session: Session, options: Namespace) -> int:
     """Have the repair function compact etcd's history and defragment the members, one member in each call."""
-    repair = RepairClient(session, options.cluster, ask=not options.yes, snapshot=not options.without_snapshot)
+    repair = RepairClient(
+        session, options.cluster, ask=not options.yes, snapshot=not options.without_snapshot, clock=options.clock
+    )
     database = repair.steps.look()
     _announce(repair, database)
     repair.consent.agree()
@@ -106,15 +108,15 @@ def _paused(repair: RepairClient) -> Iterator[None]:
     The controller defragments members too, and defragmenting two members at once would make etcd unavailable.
     """
     ssm = repair.session.client("ssm")
-    existing_pause = current_pause(ssm, repair.cluster)
+    existing_pause = current_pause(ssm, repair.cluster, repair.clock)
     if existing_pause and existing_pause.reason != _OWN_PAUSE_REASON:
         yield
         return
 
-    pause(repair.session, repair.cluster, "1h", _OWN_PAUSE_REASON)
+    pause(repair.session, repair.cluster, "1h", _OWN_PAUSE_REASON, repair.clock)
     try:
         yield
     finally:
-        remaining_pause = current_pause(ssm, repair.cluster)
+        remaining_pause = current_pause(ssm, repair.cluster, repair.clock)
         if remaining_pause and remaining_pause.reason == _OWN_PAUSE_REASON:
-            resume(repair.session, repair.cluster)
+            resume(repair.session, repair.cluster, repair.clock)

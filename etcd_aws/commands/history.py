@@ -47,14 +47,16 @@ def _at_least_one(text: str) -> int:
 )
 def history(session: Session, options: Namespace) -> None:
     options.prefix = name_of_argument(options.prefix)  # escapes bytes that are not valid UTF-8
-    selection = read_selection(options.at) if options.at else {}  # the time, revision or snapshot to search back from
-    result = _search(RepairClient(session, options.cluster), options.prefix, options.lines, selection)
+    now = options.clock.now()
+    selection = read_selection(options.at, now) if options.at else {}
+    repair = RepairClient(session, options.cluster, clock=options.clock)
+    result = _search(repair, options.prefix, options.lines, selection)
 
     if options.output == "json":
         say(json.dumps(result))
         return
 
-    for line in describe_selection(options.at or "", selection):
+    for line in describe_selection(options.at or "", selection, now):
         say(line)
     lines = [*_table(result["changes"]), *_search_extent(options, result), "", *_how_to_restore(options, result)]
     say("\n".join(lines))
@@ -92,7 +94,7 @@ def _search_extent(options: Namespace, result: History) -> Iterator[str]:
     # Show where the search has ended as a time if that is known, and otherwise as a revision.
     since = f"revision {result.get('searched_after')}"
     if time := result.get("searched_since"):
-        since = show_time(time)
+        since = show_time(time, options.clock.now())
 
     if "searched_after" not in result:  # an old stack
         if not result["changes"]:

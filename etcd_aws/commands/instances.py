@@ -18,6 +18,7 @@ from ..client.group import describe_group, termination_blockers
 from ..client.health import health, is_restoring, status_hint
 from ..client.progress import Progress
 from ..client.ready import Readiness, lacks_authentication, require_writable, setup_gaps
+from ..clock import Clock
 from ..console import Consent, say
 from ..errors import CommandError
 from ..subcommand import CLUSTER, YES, command, option
@@ -28,7 +29,7 @@ _MAX_MEMBERS = 9
 
 @command("stop", "save the data and terminate all instances, until you start the cluster again", CLUSTER, YES)
 def stop(session: Session, options: Namespace) -> None:
-    cluster = _Cluster(session, options.cluster)
+    cluster = _Cluster(session, options.cluster, options.clock)
     size = cluster.group["DesiredCapacity"]
     has_discard_request = bool(cluster.status.get("discarded_until"))  # somebody has run etcd-aws discard
 
@@ -139,7 +140,7 @@ def _has_final_snapshot(status: Status) -> bool:
 )
 def start(session: Session, options: Namespace) -> None:
     """Scale a stopped cluster's group up, and wait until etcd is ready. If the cluster is not stopped, only wait."""
-    cluster = _Cluster(session, options.cluster)
+    cluster = _Cluster(session, options.cluster, options.clock)
     size = cluster.group["DesiredCapacity"]
     was_stopped = size == 0
     if not was_stopped and options.size not in {None, size}:
@@ -168,7 +169,7 @@ def start(session: Session, options: Namespace) -> None:
 
 @command("refresh", "replace all instances one by one, without downtime", CLUSTER, YES)
 def refresh(session: Session, options: Namespace) -> None:
-    cluster = _Cluster(session, options.cluster)
+    cluster = _Cluster(session, options.cluster, options.clock)
     size = cluster.group["DesiredCapacity"]
 
     latest_refresh = cluster.latest_refresh()
@@ -185,7 +186,7 @@ def refresh(session: Session, options: Namespace) -> None:
         )["InstanceRefreshId"]
 
     # Instances are replaced one by one, so the timeout grows with their number.
-    progress = Progress(cluster.read_status, say, timeout_factor=size or 1)
+    progress = Progress(cluster.read_status, say, options.clock, timeout_factor=size or 1)
     progress.wait("Instances replaced", lambda: _refresh_progress(cluster, refresh_id), until="100 %")
     cluster.wait_until_ready(size)
 
@@ -222,13 +223,13 @@ def _refresh_progress(cluster: _Cluster, refresh_id: str) -> str:
 class _Cluster:
     """A cluster. ``group`` and ``status`` are read when the command begins, and do not update themselves."""
 
-    def __init__(self, session: Session, name: str) -> None:
+    def __init__(self, session: Session, name: str, clock: Clock) -> None:
         self.name = name
         self.autoscaling = session.client("autoscaling")
-        self.read_status = status_reader(session, name)
+        self.read_status = status_reader(session, name, clock)
         self.status = self.read_status()  # status and group do not update themselves
         self.group = self.read_group()
-        self.progress = Progress(self.read_status, say)
+        self.progress = Progress(self.read_status, say, clock)
         self.readiness = Readiness(self.progress, self.read_group, self.read_status)
 
     def require_no_pause(self) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import time
 from argparse import Namespace
 from collections.abc import Iterator, Sequence
 
@@ -14,6 +13,7 @@ from etcd_aws_cluster.api.payloads import Status
 
 from ..client.functions import status_reader
 from ..client.health import health, status_hint
+from ..clock import Clock
 from ..console import say
 from ..errors import CommandError
 from ..subcommand import CLUSTER, OUTPUT, command, option
@@ -37,7 +37,7 @@ _CRASH = re.compile(r"^\[ERROR\]|Task timed out|Runtime exited|^(INIT_)?REPORT .
     examples=["orders", "orders --follow"],
 )
 def log(session: Session, options: Namespace) -> None:
-    controller_log = ControllerLog(session, options.cluster)
+    controller_log = ControllerLog(session, options.cluster, options.clock)
     is_json = options.output == "json"
 
     problems = controller_log.new_problems()
@@ -47,7 +47,7 @@ def log(session: Session, options: Namespace) -> None:
         say(controller_log.show(problems))
 
     while options.follow:
-        time.sleep(_POLL_S)
+        options.clock.sleep(_POLL_S)
         problems = controller_log.new_problems()
         if not problems:
             continue
@@ -64,8 +64,9 @@ class ControllerLog:
         CommandError: There is no such cluster, or its functions are too old.
     """
 
-    def __init__(self, session: Session, cluster: str) -> None:
-        self._status = status_reader(session, cluster)()
+    def __init__(self, session: Session, cluster: str, clock: Clock) -> None:
+        self._clock = clock
+        self._status = status_reader(session, cluster, clock)()
         self.group = self._status.get("log_group", "")
         if not self.group:
             raise CommandError(
@@ -73,13 +74,13 @@ class ControllerLog:
             )
 
         self._paginator = session.client("logs").get_paginator("filter_log_events")
-        self._since = time.time() - _HOURS * 3600
+        self._since = self._clock.now() - _HOURS * 3600
         self._previous_lines: set[str] = set()
 
     def new_problems(self) -> list[str]:
         """Return the warnings and errors that no earlier call has returned, oldest first."""
         since = self._since
-        self._since = time.time() - _OVERLAP_S  # entries can reach CloudWatch late, so the queries overlap
+        self._since = self._clock.now() - _OVERLAP_S
         pages = self._paginator.paginate(logGroupName=self.group, startTime=int(since) * 1000)
         lines = [event["message"] for page in pages for event in page["events"]]
 

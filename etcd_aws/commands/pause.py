@@ -20,9 +20,9 @@ from ..subcommand import CLUSTER, command, option
     examples=['orders --for 2h --reason "disk test"'],
 )
 def pause_command(session: Session, options: Namespace) -> None:
-    say(pause(session, options.cluster, options.lasts, options.reason))
+    say(pause(session, options.cluster, options.lasts, options.reason, options.clock))
 
 
 @command("resume", "end a pause", CLUSTER)
 def resume_command(session: Session, options: Namespace) -> None:
-    say(resume(session, options.cluster))
+    say(resume(session, options.cluster, options.clock))

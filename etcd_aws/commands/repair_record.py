@@ -23,7 +23,7 @@ from ..subcommand import CLUSTER, YES, command
     aliases=["mend-record"],
 )
 def repair_record_command(session: Session, options: Namespace) -> None:
-    repair_record(RepairClient(session, options.cluster, ask=not options.yes))
+    repair_record(RepairClient(session, options.cluster, ask=not options.yes, clock=options.clock))
 
 
 def repair_record(repair: RepairClient) -> None:

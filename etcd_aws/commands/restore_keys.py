@@ -45,7 +45,9 @@ def restore_keys(session: Session, options: Namespace) -> None:
     if options.before is None and not options.at:
         raise CommandError("give --at TIME, or --before REVISION as etcd-aws history shows it")
 
-    repair = RepairClient(session, options.cluster, ask=not options.yes, snapshot=not options.without_snapshot)
+    repair = RepairClient(
+        session, options.cluster, ask=not options.yes, snapshot=not options.without_snapshot, clock=options.clock
+    )
     # With --at, the revision 0 is a placeholder, which _find_lost_keys replaces.
     keys: KeySelection = {"prefix": name_of_argument(options.key), "before": options.before or 0}
     # Lambda functions up to release 0.3.0 reject these two arguments, so send them only if they are needed.
@@ -72,7 +74,9 @@ def restore_keys(session: Session, options: Namespace) -> None:
 )
 def bring_back(session: Session, options: Namespace) -> None:
     """Run the older, unlisted form of ``restore-keys --prefix``, which reads only etcd's history and no backups."""
-    repair = RepairClient(session, options.cluster, ask=not options.yes, snapshot=not options.without_snapshot)
+    repair = RepairClient(
+        session, options.cluster, ask=not options.yes, snapshot=not options.without_snapshot, clock=options.clock
+    )
     keys: KeySelection = {"prefix": name_of_argument(options.prefix), "before": options.before}
     lost = repair.steps.lost(**keys)
     _restore(repair, keys, lost, f"the values from before revision {options.before}")
@@ -90,15 +94,16 @@ def _find_lost_keys(repair: RepairClient, keys: KeySelection, at: str | None) ->
     Returns:
         The keys that would be written, and a phrase for messages, such as "the values of revision 7".
     """
-    backups = BackupClient(repair.session, repair.cluster)
-    selection: Selection = read_selection(at) if at else {"revision": keys["before"] - 1}
-    for line in describe_selection(at or "", selection):
+    backups = BackupClient(repair.session, repair.cluster, repair.clock)
+    now = repair.clock.now()
+    selection: Selection = read_selection(at, now) if at else {"revision": keys["before"] - 1}
+    for line in describe_selection(at or "", selection, now):
         say(line)
 
     # Only the backups know which revision belongs to a time.
     point = None if "revision" in selection else backups.find(selection)
     if point:
-        description = f"the values of {show_time(point.time)}"
+        description = f"the values of {show_time(point.time, now)}"
         keys["before"] = point.revision + 1
         if point.cluster:
             keys["cluster"] = point.cluster

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import time
 from argparse import Namespace
 from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime, timedelta
@@ -32,6 +31,7 @@ from ..client.functions import status_reader
 from ..client.group import REPLACING, termination_blockers
 from ..client.health import SAVE_BY_HAND, health, is_restoring, is_unreadable, unhealthy_members, versions
 from ..client.patching import describe_patching
+from ..clock import Clock
 from ..console import say
 from ..errors import CommandError, NotFoundError
 from ..subcommand import CLUSTER, OUTPUT, command, switch
@@ -59,9 +59,9 @@ _COLUMNS = ("INSTANCE", "ZONE", "ADDRESS", "LIFECYCLE", *_MEMBER_COLUMNS)
     examples=["orders", "orders --watch"],
 )
 def status_command(session: Session, options: Namespace) -> int:
-    read_status = status_reader(session, options.cluster)
+    read_status = status_reader(session, options.cluster, options.clock)
     if options.watch:
-        return 0 if watch(read_status)["well"] else 1
+        return 0 if watch(read_status, options.clock)["well"] else 1
 
     try:
         status = read_status()
@@ -81,18 +81,18 @@ def status_command(session: Session, options: Namespace) -> int:
 
 @command("plan", "show what the controller would do now, and why; this changes nothing", CLUSTER, OUTPUT)
 def plan_command(session: Session, options: Namespace) -> int:
-    status = status_reader(session, options.cluster)()
+    status = status_reader(session, options.cluster, options.clock)()
     say(json.dumps(status["plan"]) if options.output == "json" else show_plan(status["plan"]))
     return 0 if status["well"] else 1
 
 
-def watch(read_status: Callable[[], Status]) -> Status:
+def watch(read_status: Callable[[], Status], clock: Clock) -> Status:
     """Show the status until the operator presses Ctrl-C, and return the last one."""
     status = read_status()
     with Live(show_status(status), auto_refresh=False) as live:
         try:
             while True:
-                time.sleep(_POLL_S)
+                clock.sleep(_POLL_S)
                 problem = ""
                 try:
                     status = read_status()

@@ -6,6 +6,7 @@ from contextlib import closing
 
 import pytest
 
+from etcd_aws.clock import SYSTEM_CLOCK
 from etcd_aws.commands.backup import backup
 from etcd_aws_cluster.core.etcd_alarms import write_fence
 from lab.etcdctl import Etcdctl
@@ -69,7 +70,7 @@ def export(monkeypatch, tmp_path):
     def run(content, key="last.db", at=None):
         stored = stack.add("orders", key, content, {"owner": "orders"})
         path = tmp_path / f"export-{stored.version}.db"
-        backup.run(stack, Namespace(cluster="orders", out=path, at=at, list=False, output="json"))
+        backup.run(stack, Namespace(cluster="orders", out=path, at=at, list=False, output="json", clock=SYSTEM_CLOCK))
         return path.read_bytes()
 
     return run

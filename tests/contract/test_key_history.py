@@ -2,6 +2,7 @@
 
 import math
 import random
+import time
 from contextlib import closing
 from unittest.mock import Mock
 
@@ -75,7 +76,7 @@ def pages(cluster, prefix, lines=100, **options):
     found = [repair(cluster, **options).changes(prefix, lines)]
     while at := found[-1]["continue_at"]:
         assert len(found) < 100
-        found.append(repair(cluster, **options).changes(prefix, lines, read_selection(at)))
+        found.append(repair(cluster, **options).changes(prefix, lines, read_selection(at, time.time())))
     return found
 
 
@@ -203,7 +204,10 @@ def test_the_search_crosses_stops_and_restores(cluster, changes, monkeypatch):
         assert repair(cluster).lost(prefix=key.decode(), before=0, snapshot=snapshot)["writes"]["count"] == 1
 
     stopped_at = next(each["time"] for each in cluster.backups.list() if each["key"] == "last.db")
-    assert summary(repair(cluster, changes=changes).changes("/app/", 20, read_selection(stopped_at))) == expected[4:]
+    assert (
+        summary(repair(cluster, changes=changes).changes("/app/", 20, read_selection(stopped_at, time.time())))
+        == expected[4:]
+    )
     assert summary(*pages(cluster, "/app/", lines=1, changes=changes)) == expected
     monkeypatch.setattr(search, "SEARCH_S", -1)
     assert summary(*pages(cluster, "/app/", changes=changes))[:5] == expected[:5]

@@ -7,7 +7,6 @@ run the command again. See docs/runbook.md#a-stack-cannot-be-deleted.
 from __future__ import annotations
 
 import re
-import time
 from argparse import Namespace
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
@@ -19,6 +18,7 @@ from etcd_aws_cluster.api.names import archive_key, parameter_prefix, stack_name
 
 from ...client.deployment import STACK_TAG
 from ...client.group import is_launched_and_staying
+from ...clock import SYSTEM_CLOCK, Clock
 from ...console import Consent, say
 from ...errors import CommandError, NotFoundError
 from ...subcommand import CLUSTER, FORCE, YES, command, option
@@ -48,7 +48,9 @@ _TRANSIENT = frozenset({"ValidationError", "ScalingActivityInProgress", "Resourc
     aliases=["delete"],
 )
 def destroy(session: Session, options: Namespace) -> None:
-    DestroyCommand(session, options.cluster, stack=options.stack, ask=not options.yes, force=options.force).run()
+    DestroyCommand(
+        session, options.cluster, stack=options.stack, ask=not options.yes, force=options.force, clock=options.clock
+    ).run()
 
 
 class DestroyCommand:
@@ -69,12 +71,14 @@ class DestroyCommand:
         ask: bool = True,
         force: bool = False,
         say: Callable[[str], object] = say,
+        clock: Clock = SYSTEM_CLOCK,
     ) -> None:
         self._cluster = cluster
         self._stack_name = stack or stack_name(cluster)
         self._is_operators_stack = bool(stack)  # --stack names a stack that the operator has written
         self._consent = Consent(cluster, ask=ask, force=force)
-        self._data = FinalData(session, cluster, self._consent, say)
+        self._data = FinalData(session, cluster, self._consent, say, clock)
+        self._clock = clock
         self._autoscaling = session.client("autoscaling")
         self._ec2 = session.client("ec2")
         self._cloudformation = session.client("cloudformation")
@@ -234,7 +238,7 @@ class DestroyCommand:
             if progress != previous_progress:
                 self._say(progress)
                 previous_progress = progress
-            time.sleep(_POLL_S)
+            self._clock.sleep(_POLL_S)
 
     def _retry_deletion(self, stack_id: str, failed: Sequence[Mapping[str, Any]]) -> None:
         """Remove what has blocked the deletion of the failed resources, and delete the stack again."""

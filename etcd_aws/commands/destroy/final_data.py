@@ -8,7 +8,6 @@ This needs only the permissions that docs/permissions.md lists for ``destroy``. 
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any, NamedTuple
@@ -27,6 +26,7 @@ from ...client.health import is_restoring
 from ...client.progress import Progress
 from ...client.record import read_record
 from ...client.unfenced_snapshot import UnfencedSnapshot
+from ...clock import Clock
 from ...console import Consent
 from ...errors import CommandError
 from .stop_watch import STOPPED, CannotFenceError, SnapshotFailedError, StopWatch, obstacle_to_fence
@@ -54,17 +54,20 @@ class FinalData:
         has_stopped: Whether ``save`` has left the cluster stopped, so that no write can follow its snapshot.
     """
 
-    def __init__(self, session: Session, cluster: str, consent: Consent, say: Callable[[str], object]) -> None:
+    def __init__(
+        self, session: Session, cluster: str, consent: Consent, say: Callable[[str], object], clock: Clock
+    ) -> None:
         self.has_stopped = False  # set once the cluster is known to be stopped
         self._cluster = cluster
         self._consent = consent
         self._say = say
         self._autoscaling = session.client("autoscaling")
         self._ssm = session.client("ssm")
-        self._backups = BackupClient(session, cluster)
-        self._unfenced_snapshots = UnfencedSnapshot(session, cluster, consent, say)
-        self._read_status = status_reader(session, cluster)
-        self._progress = Progress(self._read_status, say)
+        self._backups = BackupClient(session, cluster, clock)
+        self._unfenced_snapshots = UnfencedSnapshot(session, cluster, consent, say, clock)
+        self._read_status = status_reader(session, cluster, clock)
+        self._progress = Progress(self._read_status, say, clock)
+        self._clock = clock
 
     def is_unsaved(self, group: Mapping[str, Any]) -> bool:
         """Whether an instance of the group may have data that no snapshot has."""
@@ -128,14 +131,14 @@ class FinalData:
 
     def wait_for_copy(self, snapshot: str) -> None:
         """Wait a limited time until S3 has replicated a snapshot to ``backup_copy``."""
-        deadline = time.monotonic() + _MAX_COPY_S
+        deadline = self._clock.monotonic() + _MAX_COPY_S
 
         def replication_state() -> str:
             if snapshot.startswith(REPLACED):  # a snapshot's name begins with its kind, such as replaced.db
                 raise CommandError(f"snapshots of the kind {REPLACED} are never replicated")
             if self._backups.is_copied(snapshot):
                 return "complete"
-            if time.monotonic() > deadline:
+            if self._clock.monotonic() > deadline:
                 raise CommandError(f"S3 has not replicated the snapshot within {_MAX_COPY_S // 60} minutes")
             return "waiting for S3"
 
@@ -199,7 +202,7 @@ class FinalData:
 
     def _wait_for_final_snapshot(self, group: Mapping[str, Any]) -> str | None:
         """Wait for the stop, and return its snapshot's name. If the controller fails, take a snapshot directly."""
-        watch = StopWatch(self._record, self._group, self._status)
+        watch = StopWatch(self._record, self._group, self._status, self._clock)
         try:
             self._progress.wait("Cluster", watch.describe, until=STOPPED)
         except SnapshotFailedError as error:

@@ -5,13 +5,13 @@ The record shows the progress. If the operator may read the status too, a failur
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Mapping
 from typing import Any
 
 from etcd_aws_cluster.api.payloads import Status
 from etcd_aws_cluster.api.record_summary import RecordSummary
 
+from ...clock import Clock
 from ...errors import CommandError
 
 STOPPED = "stopped"
@@ -63,11 +63,13 @@ class StopWatch:
         read_record: Callable[[], RecordSummary | None],
         read_group: Callable[[], Mapping[str, Any]],
         read_status: Callable[[], Status | None],
+        clock: Clock,
     ) -> None:
+        self._clock = clock
         self._read_record = read_record
         self._read_group = read_group
         self._read_status = read_status
-        self._began = time.monotonic()
+        self._began = self._clock.monotonic()
         self._idle_since = self._began  # moves forward while the controller works on the final snapshot
         self._snapshot_attempts: set[int] = set()
 
@@ -100,7 +102,7 @@ class StopWatch:
 
     def _check_attempts(self, record: RecordSummary) -> None:
         """Raise an error if the controller has had to retry the final snapshot, or takes too long."""
-        now = time.monotonic()
+        now = self._clock.monotonic()
         attempt_number = record.saving  # 0 unless the controller is taking the final snapshot
         if attempt_number:
             self._idle_since = now

@@ -67,9 +67,9 @@ class Negotiation:
         self._consent = consent
         self._restart_notice = restart_notice
         self._say = target.say
-        self._backups = BackupClient(session, target.name)
-        self._transfers = Transfers(session, target.name)
-        self._final_snapshot = UnfencedSnapshot(session, target.name, consent, target.say)
+        self._backups = BackupClient(session, target.name, target.clock)
+        self._transfers = Transfers(session, target.name, target.clock)
+        self._final_snapshot = UnfencedSnapshot(session, target.name, consent, target.say, target.clock)
 
     def agree(self, point: RestorePoint) -> Agreement:
         """Have the operator agree to a restore point. A running cluster accepts writes meanwhile.
@@ -125,7 +125,7 @@ class Negotiation:
         if "users" in inspection and not self.can_recreate_users:
             inspection["users"] = _with_all_users_kept(inspection["users"])
 
-        for line in _describe(self._target.name, point, snapshot, inspection):
+        for line in _describe(self._target.name, point, snapshot, inspection, self._target.clock.now()):
             self._say(line)
         if self._restart_notice:
             self._say(self._restart_notice)
@@ -250,12 +250,15 @@ def _users_to_set_up(inspection: Inspection) -> tuple[str, ...]:
     return tuple(users["taken_over"])
 
 
-def _describe(cluster: str, point: RestorePoint, snapshot: Snapshot, inspection: Inspection) -> Iterator[str]:
+def _describe(
+    cluster: str, point: RestorePoint, snapshot: Snapshot, inspection: Inspection, now: float
+) -> Iterator[str]:
     """Yield the summary that the operator reads before confirming the restore."""
+    data_time = show_time(point.time, now)
     if point.is_exact:  # the operator has named a revision
-        yield f"{cluster} will have the data of revision {point.revision}, from backups of {show_time(point.time)}."
+        yield f"{cluster} will have the data of revision {point.revision}, from backups of {data_time}."
     else:
-        yield f"{cluster} will have the data of {show_time(point.time)}."
+        yield f"{cluster} will have the data of {data_time}."
 
     changes = f", with the changes up to revision {point.revision}" if point.needs_assembly else ""
     yield f"  Snapshot: {point.name}{changes}"

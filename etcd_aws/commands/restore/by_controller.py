@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import secrets
-import time
 from dataclasses import replace
 
 from etcd_aws_cluster.api.parameters import RESTORE_VALIDITY, Parameter, overwrite
@@ -62,7 +61,7 @@ class ControllerRestore:
             return None
 
         is_running = report["phase"] != Phase.DONE
-        if not is_running and time.time() - request.requested_at > RESTORE_VALIDITY.total_seconds():
+        if not is_running and self._target.clock.now() - request.requested_at > RESTORE_VALIDITY.total_seconds():
             return None
         return PreviousRestore(request.typed, request.source, request.data_time, request.requested_at, is_running)
 
@@ -142,7 +141,7 @@ class _Watch:
         self._target = target
         self._status = status
         self._request = request
-        self._began = time.monotonic()
+        self._began = self._target.clock.monotonic()
         # None until a poll shows that the restore has ended the old cluster.
         self._progress_at_old_cluster_end: RestoreProgress | None = None
         self._forming_generations: set[int] = set()  # one for each observed attempt to form the new cluster
@@ -205,7 +204,7 @@ class _Watch:
             )
 
         # The controller may begin at the last moment, and write that into the record a little later.
-        if time.monotonic() - self._began > MAX_WAIT_TO_BEGIN.total_seconds() + _RECORD_WRITE_DELAY_S:
+        if self._target.clock.monotonic() - self._began > MAX_WAIT_TO_BEGIN.total_seconds() + _RECORD_WRITE_DELAY_S:
             raise CommandError(
                 f"nothing was changed, because the controller did not begin the restore within "
                 f"{MAX_WAIT_TO_BEGIN.seconds // 60} minutes. {status_hint(self._target.name)}"

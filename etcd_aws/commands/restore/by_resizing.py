@@ -8,7 +8,6 @@ until it is run again.
 from __future__ import annotations
 
 import json
-import time
 from typing import NamedTuple
 
 from etcd_aws_cluster.api.parameters import RESTORE_VALIDITY, Parameter, overwrite
@@ -57,7 +56,7 @@ class ResizingRestore:
     def previous_restore(self) -> PreviousRestore | None:
         """Return the restore that was interrupted, or that has completed recently."""
         request = self._stored_request()
-        if request is None or time.time() - request.written_at > RESTORE_VALIDITY.total_seconds():
+        if request is None or self._target.clock.now() - request.written_at > RESTORE_VALIDITY.total_seconds():
             return None
 
         record, unrecorded = self._target.record_and_unrecorded_instances()

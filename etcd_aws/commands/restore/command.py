@@ -18,6 +18,7 @@ from etcd_aws_cluster.core.tokens import restart_notice
 from ...client.backups import BackupClient, RestorePoint
 from ...client.functions import FunctionFailedError
 from ...client.transfer import Transfers
+from ...clock import SYSTEM_CLOCK, Clock
 from ...console import Consent, say
 from ...errors import CommandError, NotFoundError
 from ...subcommand import AT, CLUSTER, FORCE, YES, command, option, switch
@@ -57,7 +58,9 @@ def restore(session: Session, options: Namespace) -> None:
         raise CommandError(f"got both the time {' '.join(options.when)!r} and --at {options.at!r}. Give only one")
 
     when = options.at or " ".join(options.when) or LATEST
-    restorer = RestoreCommand(session, options.cluster, ask=not options.yes, force=options.force, again=options.again)
+    restorer = RestoreCommand(
+        session, options.cluster, ask=not options.yes, force=options.force, again=options.again, clock=options.clock
+    )
     restorer.run(when, with_changes=options.with_changes, source=options.source or "")
 
 
@@ -79,9 +82,11 @@ class RestoreCommand:
         force: bool = False,
         again: bool = False,
         say: Callable[[str], object] = say,
+        clock: Clock = SYSTEM_CLOCK,
     ) -> None:
         self._session = session
-        self._target = Target(session, cluster, say)
+        self._target = Target(session, cluster, say, clock)
+        self._clock = clock
         self._consent = Consent(cluster, ask=ask, force=force)
         self._may_repeat = ask or again  # a script repeats a completed restore only with --again
         self._say = say
@@ -95,7 +100,7 @@ class RestoreCommand:
         Raises:
             CommandError: The message says whether anything was changed.
         """
-        began = time.monotonic()
+        began = self._clock.monotonic()
         selection, typed_point = self._read_arguments(when, with_changes=with_changes, source=source)
         self._target.require_not_paused()
 
@@ -143,8 +148,8 @@ class RestoreCommand:
         Returns:
             The selection, which is empty for the latest data, and the arguments as typed, to recognize a rerun.
         """
-        selection = read_selection(when)
-        for line in describe_selection(when, selection):
+        selection = read_selection(when, self._clock.now())
+        for line in describe_selection(when, selection, self._clock.now()):
             self._say(line)
 
         typed = when if selection else LATEST
@@ -187,9 +192,9 @@ class RestoreCommand:
     def _find(self, selection: Selection, source: str, status: Status | None) -> RestorePoint:
         """Return the restore point: an import, a backup, or a surviving member's snapshot if there is no backup."""
         if source:
-            return Transfers(self._session, self._target.name).import_from(source, selection)
+            return Transfers(self._session, self._target.name, self._clock).import_from(source, selection)
 
-        backups = BackupClient(self._session, self._target.name)
+        backups = BackupClient(self._session, self._target.name, self._clock)
         try:
             return backups.find(selection)
         except FunctionFailedError as error:
@@ -204,7 +209,7 @@ class RestoreCommand:
         return RestorePoint(survivor, survivor.time, has_quorum=False, is_survivor=True)
 
     def _report_success(self, status: Status | None, began: float) -> None:
-        self._say(f"{self._target.name} is back, after {time.monotonic() - began:.0f} s.")
+        self._say(f"{self._target.name} is back, after {self._clock.monotonic() - began:.0f} s.")
         notice = restart_notice(status) if status else None
         if notice:
             self._say(notice)

@@ -20,6 +20,7 @@ from ...client.pause import current_pause
 from ...client.progress import Progress
 from ...client.ready import Readiness, setup_gaps
 from ...client.record import read_record
+from ...clock import Clock
 from ...console import say
 from ...errors import CommandError
 
@@ -34,12 +35,13 @@ class Size(NamedTuple):
 class Target:
     """One cluster, with its group and its parameters."""
 
-    def __init__(self, session: Session, name: str, say: Callable[[str], object]) -> None:
+    def __init__(self, session: Session, name: str, say: Callable[[str], object], clock: Clock) -> None:
         self.name = name
         self.say = say
+        self.clock = clock
         self.ssm = session.client("ssm")
-        self.read_status = status_reader(session, name)
-        self.progress = Progress(self.read_status, say)
+        self.read_status = status_reader(session, name, clock)
+        self.progress = Progress(self.read_status, say, clock)
         self._autoscaling = session.client("autoscaling")
 
     def group(self) -> Mapping[str, Any]:
@@ -86,7 +88,7 @@ class Target:
 
     def require_not_paused(self) -> None:
         """Raise an error if the controller is paused."""
-        if pause := current_pause(self.ssm, self.name):
+        if pause := current_pause(self.ssm, self.name, self.clock):
             raise CommandError(f"{self.name} is {pause}. To restore, first end the pause: etcd-aws resume {self.name}")
 
     def require_replaceable_instances(self) -> None:

@@ -23,8 +23,6 @@ from etcd_aws_cluster.status.lifecycle import obstacle_to_final_snapshot
 from tests.unit.controller.operations import with_data
 
 _STEP = timedelta(seconds=10)
-_TIMED_MODULES = ("client.progress", "client.ready", "commands.restore.by_controller", "commands.destroy.stop_watch")
-_TIMED_MODULES += ("commands.destroy.final_data",)
 
 
 class Operated:
@@ -54,9 +52,7 @@ class Operated:
         self._capsys = capsys
 
         self.world.backups.on_stored = self._list
-        clock = SimpleNamespace(monotonic=self.world.clock.monotonic, time=self.world.clock.now, sleep=self.step)
-        for module in _TIMED_MODULES:
-            monkeypatch.setattr(f"etcd_aws.{module}.time", clock)
+        self.clock = SimpleNamespace(monotonic=self.world.clock.monotonic, now=self.world.clock.now, sleep=self.step)
         monkeypatch.setattr("etcd_aws_cluster.runtime.members._ELECTION_S", 0)
         monkeypatch.setattr("etcd_aws.commands.restore.target.current_pause", lambda *_: None)
         monkeypatch.setattr("etcd_aws.commands.status.describe_rollback", lambda *_: None)
@@ -65,7 +61,7 @@ class Operated:
 
     def run(self, line):
         """Return the command's exit code, and all that it has printed."""
-        exit_code = main(line.split())
+        exit_code = main(line.split(), self.clock)
         printed = self._capsys.readouterr()
         return exit_code, printed.out + printed.err
 

@@ -1,7 +1,6 @@
 """A stand-in for the functions, the group and the parameters that ``etcd-aws restore`` uses."""
 
 import json
-import time
 from datetime import UTC, datetime
 from types import SimpleNamespace
 
@@ -11,6 +10,7 @@ from etcd_aws.client.backups import Snapshot
 from etcd_aws.commands.restore.command import RestoreCommand
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.parameters import Parameter
+from tests.fakes.fake_clock import FakeClock
 
 BACKUP = Snapshot("2026-01-17T03:00:07+00:00", "hourly.db", "backup", 2_000_000)
 REPLACED = Snapshot("2026-01-17T03:30:00+00:00", "replaced.db", "replaced", 1)
@@ -34,7 +34,8 @@ class Stack:
 
     def __init__(self):
         self.record = {"state": "existing", "generation": 1}
-        self.requested_at = int(time.time())
+        self.clock = FakeClock(datetime(2026, 2, 1, tzinfo=UTC).timestamp())
+        self.requested_at = int(self.clock.now())
         self.lifecycle, self.desired, self.request = "InService", 1, None
         self.point = {"snapshot": BACKUP.as_payload(), "time": BACKUP.time, "cluster": "c1", "revision": 9, "pieces": 0}
         self.point |= {"notes": [], "doubts": [], "origin": "", "has_quorum": True}
@@ -43,10 +44,13 @@ class Stack:
         self.member |= {"instance_state": "running", "version": None, "behind": None}
         self.status_error = None
         self.new_cluster = iter([{"state": "existing", "generation": 2}])
-        self.calls, self.said, self.now = [], [], 0.0
+        self.calls = []
+        self.said = []
 
     def restore(self, when="latest", *, ask=False, force=False, **options):
-        RestoreCommand(self, "orders", ask=ask, force=force, say=self.said.append).run(when, **options)
+        RestoreCommand(self, "orders", ask=ask, force=force, say=self.said.append, clock=self.clock).run(
+            when, **options
+        )
         return self.request["version"]
 
     def refuses(self, reason, *arguments, **options):
@@ -112,6 +116,3 @@ class Stack:
             value = {"generation": 1, "cluster_id": cluster_id, "group_arn": "arn", "members": []} | value
         written_at = datetime.fromtimestamp(self.requested_at, UTC)
         return {"Parameter": {"Value": json.dumps(value), "Version": 1, "LastModifiedDate": written_at}}
-
-    def sleep(self, seconds):
-        self.now += seconds

@@ -1,14 +1,15 @@
 """``etcd-aws backup --list`` in a bucket that clusters share."""
 
 import json
-import time
 from argparse import Namespace
 from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
 
 from etcd_aws.commands.backup import backup
+from etcd_aws_cluster.backup import listing
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.errors import AwsError
 from tests.unit.command.transfer_stack import TransferStack
@@ -16,10 +17,15 @@ from tests.unit.command.transfer_stack import TransferStack
 NOON = datetime(2026, 1, 20, 12, tzinfo=UTC)
 
 
+def list_at(monkeypatch, moment):
+    """Set the time in the backup function, which thins out old snapshots."""
+    monkeypatch.setattr(listing, "time", SimpleNamespace(time=moment.timestamp, monotonic=lambda: 0))
+
+
 @pytest.fixture
 def stack(monkeypatch):
     """For two hours, another cluster has stored its snapshots five seconds after this one."""
-    monkeypatch.setattr(time, "time", (NOON + timedelta(hours=3)).timestamp)
+    list_at(monkeypatch, NOON + timedelta(hours=3))
     stack = TransferStack(monkeypatch)
     for minute in range(0, 120, 20):
         stack.add("orders", "hourly.db", b"1", {"owner": "orders"}, NOON + timedelta(minutes=minute))
@@ -29,7 +35,7 @@ def stack(monkeypatch):
 
 
 def listed(stack, capsys, output="text"):
-    backup.run(stack, Namespace(cluster="orders", out=None, at=None, list=True, output=output))
+    backup.run(stack, Namespace(cluster="orders", out=None, at=None, list=True, output=output, clock=stack.clock))
     return capsys.readouterr().out
 
 
@@ -39,7 +45,7 @@ def rows(table):
 
 @pytest.mark.parametrize("age_days", [1, 30])
 def test_other_origins_are_marked_and_hide_none_of_the_clusters_hours(stack, capsys, monkeypatch, age_days):
-    monkeypatch.setattr(time, "time", (NOON + timedelta(days=age_days)).timestamp)
+    list_at(monkeypatch, NOON + timedelta(days=age_days))
     table = listed(stack, capsys)
     assert rows(table) == [
         ("14:00:00", "notes.txt  (from an upload)"),

@@ -17,16 +17,12 @@ KEPT = [
     Snapshot("2026-12-17T03:00:00+00:00", "hourly.db", "newest", 1),
     Snapshot("2026-12-17T02:00:00+00:00", "hourly.db", "older", 1),
 ]
-
-
-@pytest.fixture(autouse=True)
-def _noon(monkeypatch):
-    monkeypatch.setattr(time, "time", lambda: seconds_of({"time": "2026-12-17T12:00:00+00:00"}))
+NOW = seconds_of({"time": "2026-12-17T12:00:00+00:00"})
 
 
 def chosen(when, kept=KEPT):
     listed = [each.as_payload() for each in kept]
-    return choose(listed, read_selection(when), lambda each: each["version"] != "foreign")[0]["version"]
+    return choose(listed, read_selection(when, NOW), lambda each: each["version"] != "foreign")[0]["version"]
 
 
 @pytest.mark.parametrize(
@@ -62,7 +58,7 @@ def test_any_snapshot_can_be_named(when, version):
 
 @pytest.mark.parametrize(("when", "is_named"), [("latest", False), ("2026-12-17T03:05", False), (KEPT[2].name, True)])
 def test_changes_are_added_only_to_a_snapshot_that_is_not_named(when, is_named):
-    assert choose([KEPT[2].as_payload()], read_selection(when), bool) == (KEPT[2].as_payload(), is_named)
+    assert choose([KEPT[2].as_payload()], read_selection(when, NOW), bool) == (KEPT[2].as_payload(), is_named)
 
 
 def test_two_snapshots_in_the_same_second_have_to_be_distinguished():
@@ -100,14 +96,14 @@ def test_the_error_explains_why_no_snapshot_matches(when, problem):
 
 @pytest.mark.parametrize("typed", ["revision=9", "revision 9", " Revision: 9 ", "rev=9"])
 def test_a_revision_is_read_as_people_type_it(typed):
-    assert read_selection(typed) == {"revision": 9}
+    assert read_selection(typed, NOW) == {"revision": 9}
 
 
 def test_a_time_is_shown_in_utc_in_local_time_and_as_an_age():
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("TZ", "PST8")
         time.tzset()
-        shown = show_time(KEPT[2].time)
+        shown = show_time(KEPT[2].time, NOW)
     time.tzset()
     assert shown == "2026-12-17 03:00:00 UTC (Wed 19:00 PST your time, 9 h ago)"
 
@@ -131,4 +127,4 @@ def test_the_table_has_one_scheduled_snapshot_of_each_hour_and_the_number_of_the
 
 def test_a_function_of_0_4_0_is_not_sent_the_precision_of_a_time():
     """It would take such a time for the name of any cluster's snapshot of that second."""
-    assert read_selection("2026-12-17T03:20:00").keys() == {"until"}
+    assert read_selection("2026-12-17T03:20:00", NOW).keys() == {"until"}

@@ -28,12 +28,14 @@ def group_of(cluster):
 
 
 def save(cluster, *, force=False):
-    return FinalData(cluster, "etcd", Consent("etcd", ask=False, force=force), print).save(group_of(cluster))
+    return FinalData(cluster, "etcd", Consent("etcd", ask=False, force=force), print, cluster.clock).save(
+        group_of(cluster)
+    )
 
 
 def destroy(cluster, monkeypatch, resources=()):
     """Return the command, and what stands in for the deletion of its stack."""
-    command = DestroyCommand(cluster, "etcd", ask=False)
+    command = DestroyCommand(cluster, "etcd", ask=False, clock=cluster.clock)
     delete = Mock()
     monkeypatch.setattr(command, "_find_stack", lambda: {"StackId": "arn"})
     monkeypatch.setattr(command, "_group", lambda _: group_of(cluster))
@@ -147,7 +149,7 @@ def test_destroy_does_not_mistake_a_stopped_cluster_for_a_lost_quorum(cluster):
         return status | {"plan": status["plan"] | {"reason": "QUORUM_LOST"}}
 
     cluster.world.group.desired = 0
-    watch = StopWatch(lambda: read_record(cluster, "etcd"), lambda: group_of(cluster), slow_status)
+    watch = StopWatch(lambda: read_record(cluster, "etcd"), lambda: group_of(cluster), slow_status, cluster.clock)
 
     assert watch.describe() == STOPPED
 
@@ -247,13 +249,13 @@ def test_destroy_does_not_wait_for_later_snapshots_to_be_copied(cluster, monkeyp
 
 
 def test_destroy_does_not_claim_that_replaced_data_is_copied(cluster, capsys):
-    FinalData(cluster, "etcd", Consent("etcd", ask=False), print).wait_for_copy("replaced.db@v1")
+    FinalData(cluster, "etcd", Consent("etcd", ask=False), print, cluster.clock).wait_for_copy("replaced.db@v1")
     assert "may lack the final snapshot" in capsys.readouterr().out
 
 
 def test_destroy_does_not_resize_a_group_that_is_being_deleted(cluster):
     group = group_of(cluster) | {"Status": "Delete in progress"}
-    name = FinalData(cluster, "etcd", Consent("etcd", ask=False), print).save(group)
+    name = FinalData(cluster, "etcd", Consent("etcd", ask=False), print, cluster.clock).save(group)
     assert (name.startswith("manual.db@"), cluster.resizes) == (True, [])
 
 
@@ -281,4 +283,4 @@ def test_an_instance_in_service_may_have_data_regardless_of_the_record(cluster, 
     del parameters["record"]
     if record:
         parameters["record"] = json.dumps(retired) if record == "retired" else record
-    assert FinalData(cluster, "etcd", Consent("etcd", ask=False), print).is_unsaved(group_of(cluster))
+    assert FinalData(cluster, "etcd", Consent("etcd", ask=False), print, cluster.clock).is_unsaved(group_of(cluster))

@@ -17,10 +17,12 @@ each_command = pytest.mark.parametrize("command", ["restore", "destroy"])
 
 def run(stack: Stack, command, *, force=False):
     if command == "restore":
-        RestoreCommand(stack, "orders", ask=False, force=force, say=stack.said.append).run("latest")
+        RestoreCommand(stack, "orders", ask=False, force=force, say=stack.said.append, clock=stack.clock).run("latest")
     else:
         (group,) = stack.describe_auto_scaling_groups()["AutoScalingGroups"]
-        FinalData(stack, "orders", Consent("orders", ask=False, force=force), stack.said.append).save(group)
+        FinalData(stack, "orders", Consent("orders", ask=False, force=force), stack.said.append, stack.clock).save(
+            group
+        )
 
 
 def refusal(stack, command):

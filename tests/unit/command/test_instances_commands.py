@@ -6,6 +6,7 @@ import pytest
 
 from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
+from tests.fakes.fake_clock import FakeClock
 from tests.unit.command.statuses import status
 from tests.world import formed
 
@@ -26,7 +27,7 @@ def run(monkeypatch, capsys):
         found = {**status(formed()), "size_zero": "", **changes}
         monkeypatch.setattr("boto3.session.Session", lambda **_: MagicMock(client=lambda *_, **__: aws))
         monkeypatch.setattr(Function, "invoke", lambda _: found)
-        assert main(line.split()) == 2
+        assert main(line.split(), FakeClock()) == 2
         return capsys.readouterr().err, aws.update_auto_scaling_group.called or aws.start_instance_refresh.called
 
     return run

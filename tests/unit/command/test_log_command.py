@@ -10,6 +10,7 @@ import pytest
 from etcd_aws.client.functions import Function
 from etcd_aws.commands.log import ControllerLog, _problems
 from etcd_aws.errors import CommandError
+from tests.fakes.fake_clock import FakeClock
 from tests.unit.aws.stubs import SESSION, scripted
 
 HEALTHY = {"well": True, "voters": 3, "failure_tolerance": 1, "plan": {}}
@@ -31,7 +32,7 @@ def test_only_problems_are_shown(monkeypatch: pytest.MonkeyPatch, lines: list[st
     with scripted(logs) as stub:
         stub.add_response("filter_log_events", {"events": [{"message": line} for line in lines]})
         stub.add_response("filter_log_events", {"events": [{"message": line} for line in _LINES]})
-        log = ControllerLog(SESSION, "orders")
+        log = ControllerLog(SESSION, "orders", FakeClock())
         shown = log.show(log.new_problems()).splitlines()
         assert len(log.new_problems()) == 3 - problems, "--follow shows each once"
     assert shown == (
@@ -61,4 +62,4 @@ def test_a_crash_that_only_lambda_reports_is_shown_by_its_first_line(line: str) 
 def test_logs_fails_if_the_functions_are_too_old_to_report_the_log_group(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Function, "invoke", lambda _: {})
     with pytest.raises(CommandError, match="deploy the stack again"):
-        ControllerLog(SESSION, "orders")
+        ControllerLog(SESSION, "orders", FakeClock())

@@ -28,6 +28,7 @@ from etcd_aws_cluster.status.function import (
     find_overdue,
     problem_of_size_zero,
 )
+from tests.fakes.fake_clock import FakeClock
 from tests.unit.aws.stubs import SESSION
 from tests.unit.command.statuses import hang, observed, printed, status
 from tests.unit.runtime.function_settings import read
@@ -320,9 +321,7 @@ def test_a_failing_call_to_s3_does_not_hide_the_status(capsys: pytest.CaptureFix
     assert "Last backup: unknown" in printed(capsys, found)
 
 
-def test_a_call_that_fails_does_not_end_the_watch(
-    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_call_that_fails_does_not_end_the_watch(capsys: pytest.CaptureFixture[str]) -> None:
     found = status(formed())
     answers = iter([found, CommandError("throttled"), KeyboardInterrupt()])
 
@@ -332,8 +331,7 @@ def test_a_call_that_fails_does_not_end_the_watch(
             raise shown
         return shown
 
-    monkeypatch.setattr("etcd_aws.commands.status._POLL_S", 0)
-    assert watch(answer) == found
+    assert watch(answer, FakeClock()) == found
     assert "This status is out of date: throttled" in capsys.readouterr().out
 
 

@@ -10,6 +10,7 @@ from etcd_aws.commands.status import show, show_status
 from etcd_aws_cluster.api.alarms import ALARMS
 from etcd_aws_cluster.core.model import MemberStatus
 from etcd_aws_cluster.status.function import add_alarms, describe, obstacle_to_final_snapshot
+from tests.fakes.fake_clock import FakeClock
 from tests.unit.aws.stubs import SESSION
 from tests.unit.command.statuses import hang, observed, status
 from tests.unit.controller.troubles import Full
@@ -87,7 +88,7 @@ def test_logs_reports_an_outage_that_the_controller_has_not_logged(monkeypatch):
     report = status(without_quorum()) | {"log_group": "controller"}
     monkeypatch.setattr(Function, "invoke", lambda _: report)
 
-    output = ControllerLog(SESSION, "etcd").show([])
+    output = ControllerLog(SESSION, "etcd", FakeClock()).show([])
     assert "etcd is unavailable (QuorumLost" in output
     assert "etcd-aws status etcd" in output
     assert "no errors" not in output

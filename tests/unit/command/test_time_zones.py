@@ -18,33 +18,33 @@ from tests.promises.releases import check_out
 SUMMER, WINTER = "2026-07-01", "2026-01-14"
 ALL_YEAR = ["Europe/Berlin", "us/eastern", "Japan", "JST", "PT", "et", "UTC", "GMT", "Z", "Etc/GMT+2"]
 OFFSETS = ["UTC+2", "utc + 2", "GMT-5", "UTC+02:00", "+02:00", "+0200"]
+NOW = datetime(2026, 12, 17, tzinfo=UTC).timestamp()
 IN_SUMMER = ["WEST", "CEST", "EEST", "EDT", "MDT", "PDT"]
 IN_WINTER = ["WET", "CET", "cet", "MET", "EET", "EST", "MST", "PST"]
 
 
 @pytest.fixture(autouse=True)
 def local_zone():
-    """Sets this computer's time zone, which is UTC at first. It is the end of 2026."""
+    """Sets this computer's time zone, which is UTC at first."""
     with pytest.MonkeyPatch.context() as patch:
 
         def set_zone(rule):
             patch.setenv("TZ", rule)
             time.tzset()
 
-        patch.setattr(time, "time", datetime(2026, 12, 17, tzinfo=UTC).timestamp)
         set_zone("UTC")
         yield set_zone
     time.tzset()
 
 
 def in_utc(typed):
-    return f"{datetime.fromtimestamp(read_selection(typed)['until'], UTC):%H:%M}"
+    return f"{datetime.fromtimestamp(read_selection(typed, NOW)['until'], UTC):%H:%M}"
 
 
 def offered(typed):
     """Return the readings that the refusal of a time offers, each in UTC after it was typed."""
     with pytest.raises(CommandError, match="is ambiguous, because that date is in") as refusal:
-        read_selection(typed)
+        read_selection(typed, NOW)
     readings = re.findall(r"^  (\S+) \((\S+) UTC\)", str(refusal.value), re.MULTILINE)
     assert all(in_utc(reading) == shown for reading, shown in readings)
     return [shown for _, shown in readings]
@@ -60,7 +60,7 @@ def offered(typed):
 def test_a_restore_and_a_schedule_mean_the_same_moment(day, zone):
     name = Window.parse(f"Wed 14:00 {zone}").time_zone
     scheduled = datetime.fromisoformat(f"{day} 14:00").replace(tzinfo=zoneinfo.ZoneInfo(name))
-    assert read_selection(f"{day} 14:00 {zone}")["until"] == scheduled.timestamp()
+    assert read_selection(f"{day} 14:00 {zone}", NOW)["until"] == scheduled.timestamp()
 
 
 @pytest.mark.parametrize(
@@ -72,7 +72,7 @@ def test_a_restore_refuses_the_abbreviation_of_the_other_season(day, zone):
 
 def test_the_error_explains_both_readings_of_the_time():
     with pytest.raises(CommandError) as refusal:
-        read_selection("2026-07-01 14:00 CET")
+        read_selection("2026-07-01 14:00 CET", NOW)
     assert str(refusal.value).splitlines() == [
         "'2026-07-01 14:00 CET' is ambiguous, because that date is in summer time (CEST). Give one of these:",
         "  2026-07-01T14:00+02:00 (12:00 UTC): what the clocks in that time zone showed",

@@ -8,14 +8,13 @@ import pytest
 from etcd_aws.errors import CommandError
 from etcd_aws.times import describe_selection, read_selection, show_time
 
-NOW = datetime(2026, 12, 17, 12, tzinfo=UTC)
+NOW = datetime(2026, 12, 17, 12, tzinfo=UTC).timestamp()
 """A Thursday."""
 
 
 @pytest.fixture(autouse=True)
 def _in_india():
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(time, "time", NOW.timestamp)
         patch.setenv("TZ", "IST-5:30")
         time.tzset()
         yield
@@ -55,7 +54,7 @@ def _in_india():
     ],
 )
 def test_a_time_is_understood(typed, meant):
-    assert datetime.fromtimestamp(read_selection(typed)["until"], UTC).isoformat() == f"2026-12-{meant}+00:00"
+    assert datetime.fromtimestamp(read_selection(typed, NOW)["until"], UTC).isoformat() == f"2026-12-{meant}+00:00"
 
 
 @pytest.mark.parametrize(
@@ -82,11 +81,11 @@ def test_a_time_is_understood(typed, meant):
 )
 def test_an_ambiguous_time_is_refused(typed, problem):
     with pytest.raises(CommandError, match=problem):
-        read_selection(typed)
+        read_selection(typed, NOW)
 
 
 def test_the_time_is_echoed_in_a_form_that_can_be_typed():
-    wanted = read_selection("2 hours ago")
-    (echo,) = describe_selection("2 hours ago", wanted)
+    wanted = read_selection("2 hours ago", NOW)
+    (echo,) = describe_selection("2 hours ago", wanted, NOW)
     assert echo == "'2 hours ago' means 2026-12-17 10:00:00 UTC (Thu 15:30 IST your time, 2 h ago)."
-    assert read_selection(show_time("2026-12-17T10:00:00+00:00"))["until"] == wanted["until"]
+    assert read_selection(show_time("2026-12-17T10:00:00+00:00", NOW), NOW)["until"] == wanted["until"]

@@ -6,7 +6,6 @@ from argparse import Namespace
 from datetime import UTC, datetime
 from types import SimpleNamespace
 
-from etcd_aws.client import progress
 from etcd_aws.client.functions import Function
 from etcd_aws.commands.backup import backup
 from etcd_aws.errors import CommandError
@@ -47,7 +46,6 @@ class TransferStack(Stack):
         self.is_running = True
         monkeypatch.setattr(Function, "invoke", lambda function, **event: self._invoke(function._name, event))
         monkeypatch.setattr("etcd_aws.commands.restore.target.current_pause", lambda *_: None)
-        monkeypatch.setattr(progress, "time", SimpleNamespace(monotonic=lambda: self.now, sleep=self.sleep))
 
     @property
     def restored(self):
@@ -108,5 +106,5 @@ class TransferStack(Stack):
 
 
 def export(stack, path, at=None):
-    backup.run(stack, Namespace(cluster="orders", out=path, at=at, list=False, output="json"))
+    backup.run(stack, Namespace(cluster="orders", out=path, at=at, list=False, output="json", clock=stack.clock))
     return path.read_bytes()

@@ -1,0 +1,24 @@
+"""The time. Commands get their clock from ``main``, so that a test can run hours of waiting in a moment."""
+
+from __future__ import annotations
+
+import time
+
+
+class Clock:
+    """This computer's clock."""
+
+    def now(self) -> float:
+        """Return epoch seconds."""
+        return time.time()
+
+    def monotonic(self) -> float:
+        """Return seconds since an arbitrary moment."""
+        return time.monotonic()
+
+    def sleep(self, seconds: float) -> None:
+        """Wait."""
+        time.sleep(seconds)
+
+
+SYSTEM_CLOCK = Clock()
