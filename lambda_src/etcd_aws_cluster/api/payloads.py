@@ -10,9 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import NotRequired, Protocol, TypedDict, Unpack
 
 PREFLIGHT_REQUEST = {"rehearse": True}
-"""The event that makes the controller or the signer run its preflight check."""
-WARNING = "Warning: "
-"""The prefix of a preflight finding that does not stop the deployment."""
+"""The event that makes the controller or the signer run its preflight check. ``findings`` has the response."""
 RENEW_SECRETS_REQUEST = {"renew_secrets": True}
 """The event that makes the signer renew the clients' secrets."""
 

@@ -18,6 +18,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from ..api.findings import NOT_VISIBLE_YET
 from ..api.names import ca_notes_prefix
 from ..aws.errors import aws_call, expect
 from ..core.errors import AwsError, CertificateError
@@ -259,7 +260,7 @@ class CaSecret:
 
         text = self._read(number)  # another signer's version, if that signer was faster
         if text is None:
-            raise CertificateError(f"generation {number} of the CA is not visible yet in Secrets Manager. Try again")
+            raise CertificateError(f"generation {number} of the CA is {NOT_VISIBLE_YET} in Secrets Manager. Try again")
         self._note(number)
         return text
 

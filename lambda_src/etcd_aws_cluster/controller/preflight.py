@@ -10,7 +10,7 @@ from functools import partial
 import boto3.session
 from botocore.exceptions import ClientError
 
-from ..api.payloads import WARNING
+from ..api.findings import Finding, Severity
 from ..aws.errors import aws_call
 from ..core.errors import ClusterError, GroupGoneError
 from ..runtime.connect import CLIENT_CONFIG, connect
@@ -18,11 +18,15 @@ from ..runtime.settings import FunctionSettings
 from ..runtime.telemetry import Telemetry
 
 
+class _InconclusiveError(ClusterError):
+    """A call has failed in a way that may be harmless."""
+
+
 def run_preflight(settings: FunctionSettings, session: boto3.session.Session) -> Sequence[str]:
-    """Make each kind of call that a run needs, and return the errors. No instance or member is changed."""
+    """Make each kind of call that a run needs, and return the findings. No instance or member is changed."""
     with ThreadPoolExecutor() as pool:
-        problems = pool.map(_problem_of, _calls(settings, session))
-        return [problem for problem in problems if problem]
+        findings = pool.map(_finding_of, _calls(settings, session))
+        return [finding.to_payload() for finding in findings if finding]
 
 
 def _calls(settings: FunctionSettings, session: boto3.session.Session) -> Iterator[Callable[[], object]]:
@@ -51,8 +55,8 @@ def _calls(settings: FunctionSettings, session: boto3.session.Session) -> Iterat
             except ClientError as error:
                 # AWS does not document the error for a group that does not exist yet, so other codes only warn.
                 if error.response["Error"]["Code"] != "ValidationError":
-                    raise ClusterError(
-                        f"{WARNING}A trial call of CompleteLifecycleAction returned "
+                    raise _InconclusiveError(
+                        "A trial call of CompleteLifecycleAction returned "
                         f"{error.response['Error']['Code']}, which may be harmless. If instances stay in "
                         "Pending:Wait, allow this action in your organization's service control policies"
                     ) from error
@@ -75,10 +79,12 @@ def _calls(settings: FunctionSettings, session: boto3.session.Session) -> Iterat
         yield partial(read_zone, settings.domain.zone_id)
 
 
-def _problem_of(call: Callable[[], object]) -> str | None:
-    """Make the call. Return its error message, or None if it succeeds."""
+def _finding_of(call: Callable[[], object]) -> Finding | None:
+    """Make the call. Return its error, or None if it succeeds."""
     try:
         call()
+    except _InconclusiveError as error:
+        return Finding(str(error), Severity.WARNING)
     except ClusterError as error:
-        return str(error)
+        return Finding(str(error))
     return None

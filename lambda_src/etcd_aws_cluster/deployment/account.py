@@ -14,7 +14,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from ..api.payloads import WARNING
+from ..api.findings import Finding, Severity
 from ..runtime.telemetry import logger
 
 _VCPU_QUOTA_CODE = "L-1216C47A"
@@ -29,11 +29,11 @@ _DENIAL_RETRY_S = 30
 """The function's permissions are only seconds old, and may not work yet."""
 _PAUSE_S = 3
 
-_Check = Callable[[], Iterator[str]]
+_Check = Callable[[], Iterator[Finding]]
 
 
 class Account:
-    """Checks the account. Each check yields its findings. Those that begin with ``WARNING`` do not stop a deployment.
+    """Checks the account. Each check yields its findings.
 
     Args:
         client: Creates boto3's client for a service.
@@ -49,7 +49,7 @@ class Account:
         self._instance_type = properties.get("InstanceType", "")
         self._retry_until = time.monotonic() + _DENIAL_RETRY_S
 
-    def findings(self) -> Iterator[str]:
+    def findings(self) -> Iterator[Finding]:
         """Yield what is wrong with the account's limits and with the VPC."""
         checks_by_property: Mapping[str, Mapping[str, _Check]] = {
             "InstanceType": {
@@ -66,12 +66,12 @@ class Account:
                 for subject, check in named_checks.items():
                     yield from self._run(subject, check)
 
-    def role_findings(self, arns: Iterable[str]) -> Iterator[str]:
+    def role_findings(self, arns: Iterable[str]) -> Iterator[Finding]:
         """Yield what is wrong with these roles. AWS refuses a policy whose principal does not exist."""
         for arn in arns:
             yield from self._run(f"The role {arn}", partial(self._check_role, arn))
 
-    def _run(self, subject: str, check: _Check) -> list[str]:
+    def _run(self, subject: str, check: _Check) -> list[Finding]:
         """Return a check's findings. If the check's own AWS calls fail, only warn: the cluster does not need them.
 
         A denied call is retried for a while first, because the function's permissions may not work yet.
@@ -85,10 +85,10 @@ class Account:
 
             is_denied = re.search("AccessDenied|Unauthorized", reason)
             if not is_denied or time.monotonic() >= self._retry_until:
-                return [f"{WARNING}{subject} could not be checked: {reason}"]
+                return [Finding(f"{subject} could not be checked: {reason}", Severity.WARNING)]
             time.sleep(_PAUSE_S)
 
-    def _check_role(self, arn: str) -> Iterator[str]:
+    def _check_role(self, arn: str) -> Iterator[Finding]:
         """Check that the role exists, and under exactly this ARN, which includes the role's path."""
         iam = self._client("iam")
         name = arn.rpartition("/")[2]
@@ -97,15 +97,19 @@ class Account:
         except ClientError as error:
             if error.response["Error"]["Code"] != "NoSuchEntity":
                 raise
-            yield f"The IAM role {name} does not exist. Correct its name in the settings, or create the role first"
+            yield Finding(
+                f"The IAM role {name} does not exist. Correct its name in the settings, or create the role first"
+            )
             return
 
         if actual_arn != arn:
             # IAM ignores the case of names, and AWS does not document whether a policy's principal does.
-            prefix = WARNING if actual_arn.lower() == arn.lower() else ""
-            yield f"{prefix}The IAM role {name} has the ARN {actual_arn}, not {arn}. Use that ARN in the settings"
+            severity = Severity.WARNING if actual_arn.lower() == arn.lower() else Severity.PROBLEM
+            yield Finding(
+                f"The IAM role {name} has the ARN {actual_arn}, not {arn}. Use that ARN in the settings", severity
+            )
 
-    def _check_zones(self) -> Iterator[str]:
+    def _check_zones(self) -> Iterator[Finding]:
         """Check that EC2 offers the instance type in each of the cluster's availability zones."""
         if self._properties.get("Zones"):  # the VPC is new, and its subnets do not exist yet
             zones = set(self._properties["Zones"])
@@ -121,16 +125,17 @@ class Account:
             return
 
         # If some of the cluster's zones offer the type, Auto Scaling launches the members there.
-        prefix = WARNING if zones & offered else ""
+        severity = Severity.WARNING if zones & offered else Severity.PROBLEM
         missing_names = ", ".join(sorted(missing))
         offered_names = ", ".join(sorted(offered)) or "none in this region"
-        yield (
-            f"{prefix}EC2 does not offer {self._instance_type} in {missing_names}, so no member can run there. Choose "
+        yield Finding(
+            f"EC2 does not offer {self._instance_type} in {missing_names}, so no member can run there. Choose "
             "another etcd:instance_type, or choose other zones with etcd:zones or etcd:subnet_ids. "
-            f"Zones that offer it: {offered_names}"
+            f"Zones that offer it: {offered_names}",
+            severity,
         )
 
-    def _check_free_plan(self) -> Iterator[str]:
+    def _check_free_plan(self) -> Iterator[Finding]:
         """Check that an account on AWS's free plan uses an instance type that this plan allows."""
         if self._describe_instance_type()["FreeTierEligible"]:
             return
@@ -140,12 +145,12 @@ class Account:
         except free_tier.exceptions.ResourceNotFoundException:  # the account has no plan
             return
         if plan == "FREE":
-            yield (
+            yield Finding(
                 f"The account is on AWS's free plan, which cannot launch {self._instance_type}. Set "
                 "etcd:instance_type to t4g.small, or upgrade the account to the paid plan"
             )
 
-    def _check_vcpu_quota(self) -> Iterator[str]:
+    def _check_vcpu_quota(self) -> Iterator[Finding]:
         """Check that the vCPU quota has room for the cluster. If only a replacement would not fit, warn."""
         if not _STANDARD_FAMILY.match(self._instance_type):
             return  # other families have other quotas
@@ -164,17 +169,18 @@ class Account:
         if needed_to_update <= quota:
             return
 
-        prefix = WARNING if needed_to_run <= quota else ""
+        severity = Severity.WARNING if needed_to_run <= quota else Severity.PROBLEM
         usage = f", of which {used} are in use" if self._launches_now else ""
-        yield (
-            f"{prefix}{size} instances of {self._instance_type} need {cluster_vcpus} vCPUs, and each update needs "
+        yield Finding(
+            f"{size} instances of {self._instance_type} need {cluster_vcpus} vCPUs, and each update needs "
             f"{instance_vcpus} more. The account's quota is {quota}{usage}. Choose a smaller "
             "etcd:instance_type or etcd:size, or raise the quota with `aws service-quotas "
             f"request-service-quota-increase --region {self._ec2.meta.region_name} --service-code ec2 "
-            f"--quota-code {_VCPU_QUOTA_CODE} --desired-value {needed_to_update}`"
+            f"--quota-code {_VCPU_QUOTA_CODE} --desired-value {needed_to_update}`",
+            severity,
         )
 
-    def _check_image(self) -> Iterator[str]:
+    def _check_image(self) -> Iterator[Finding]:
         """Check that the custom image exists, and that it is for the instance type's processor."""
         image_id = self._properties["Image"]
         supported_architectures = self._describe_instance_type()["ProcessorInfo"]["SupportedArchitectures"]
@@ -182,17 +188,17 @@ class Account:
         by_id = [{"Name": "image-id", "Values": [image_id]}]
         images = self._ec2.describe_images(Filters=by_id, IncludeDeprecated=True)["Images"]
         if not images:  # only a warning, because a new image may not be listed yet
-            yield f"{WARNING}EC2 does not list the image {image_id} in this region. Check etcd:ami_id"
+            yield Finding(f"EC2 does not list the image {image_id} in this region. Check etcd:ami_id", Severity.WARNING)
             return
 
         architecture = images[0]["Architecture"]
         if architecture not in supported_architectures:
-            yield (
+            yield Finding(
                 f"The image {image_id} is for {architecture}, but {self._instance_type} has another processor "
                 "architecture. Check etcd:ami_id"
             )
 
-    def _check_default_key(self) -> Iterator[str]:
+    def _check_default_key(self) -> Iterator[Finding]:
         """Check that Auto Scaling may use the account's default KMS key for EBS volumes."""
         kms = self._client("kms")
         key_id = self._ec2.get_ebs_default_kms_key_id()["KmsKeyId"]
@@ -208,17 +214,20 @@ class Account:
             if key["KeyManager"] == "AWS" or _may_allow_auto_scaling(kms, key["Arn"]):
                 return
         except kms.exceptions.ClientError:
-            yield (
-                f"{WARNING}The account's default key for EBS, {key_id}, cannot be read. If no instance starts, Auto "
-                f"Scaling may not be allowed to use this key. {remedy}"
+            yield Finding(
+                f"The account's default key for EBS, {key_id}, cannot be read. If no instance starts, Auto "
+                f"Scaling may not be allowed to use this key. {remedy}",
+                Severity.WARNING,
             )
             return
 
         # A custom image may be encrypted. Its volumes then use the image's key instead of the default key.
-        prefix = WARNING if "Image" in self._properties else ""
-        yield f"{prefix}Auto Scaling is not allowed to use the account's default key for EBS, {key_id}. {remedy}"
+        severity = Severity.WARNING if "Image" in self._properties else Severity.PROBLEM
+        yield Finding(
+            f"Auto Scaling is not allowed to use the account's default key for EBS, {key_id}. {remedy}", severity
+        )
 
-    def _check_vpc(self) -> Iterator[str]:
+    def _check_vpc(self) -> Iterator[Finding]:
         """Check that the VPC can use a private hosted zone."""
         # https://docs.aws.amazon.com/Route53/latest/DeveloperGuide/hosted-zone-private-considerations.html
         subnet = self._describe_subnets()[0]  # all subnets are in the same VPC
@@ -226,19 +235,21 @@ class Account:
         vpc = subnet["VpcId"]
         owner = subnet["OwnerId"]
         if is_new_zone and owner != self._properties["AccountId"]:
-            yield (
+            yield Finding(
                 f"{vpc} belongs to account {owner}, and only that account can associate a hosted zone with it. Set "
                 "etcd:dns_zone_id to a zone that is already associated, or etcd:dns_zone_name to an empty string"
             )
 
-        prefix = "" if is_new_zone else WARNING  # an existing zone may serve clients in other VPCs
+        # An existing zone may serve clients in other VPCs.
+        severity = Severity.PROBLEM if is_new_zone else Severity.WARNING
         for name, option in (("DnsSupport", "dns-support"), ("DnsHostnames", "dns-hostnames")):
             response = self._ec2.describe_vpc_attribute(VpcId=vpc, Attribute=f"enable{name}")
             if not response[f"Enable{name}"]["Value"]:
-                yield (
-                    f"{prefix}enable{name} is false in {vpc}, so clients cannot resolve the cluster's name. Run "
+                yield Finding(
+                    f"enable{name} is false in {vpc}, so clients cannot resolve the cluster's name. Run "
                     f"`aws ec2 modify-vpc-attribute --vpc-id {vpc} --enable-{option}`, or set etcd:dns_zone_name to "
-                    "an empty string"
+                    "an empty string",
+                    severity,
                 )
 
     def _describe_subnets(self) -> Any:  # noqa: ANN401 - boto3's response

@@ -16,8 +16,8 @@ import urllib3
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
+from ..api.findings import Finding, Severity
 from ..api.names import archive_key
-from ..api.payloads import WARNING
 from ..runtime.telemetry import logger
 from .egress_check import curl_like_session
 
@@ -38,7 +38,7 @@ class _WrongArchiveError(Exception):
     """The source does not have the expected archive, so another attempt would not help."""
 
 
-def copy_archives(s3: S3Client, properties: Mapping[str, Any]) -> Iterator[str]:
+def copy_archives(s3: S3Client, properties: Mapping[str, Any]) -> Iterator[Finding]:
     """Copy the archives that the custom resource names. Yield a problem or a warning for each that failed."""
     for archive in properties["Archives"]:
         reason = _copy_with_retries(s3, properties["Bucket"], archive["Url"], archive["Sha256"])
@@ -47,14 +47,15 @@ def copy_archives(s3: S3Client, properties: Mapping[str, Any]) -> Iterator[str]:
 
         failure = f"{archive['Url']} could not be copied to S3: {reason}."
         if archive.get("Required") == "true":
-            yield (
+            yield Finding(
                 f"{failure} With etcd:egress=endpoints, the instances have no other source. Deploy again later, or "
                 "upload the archive yourself and set etcd:etcd_url to its s3:// address."
             )
         else:
-            yield (
-                f"{WARNING}{failure} Until the copy succeeds, new instances download etcd from GitHub. The next "
-                "deployment that replaces the members tries the copy again."
+            yield Finding(
+                f"{failure} Until the copy succeeds, new instances download etcd from GitHub. The next "
+                "deployment that replaces the members tries the copy again.",
+                Severity.WARNING,
             )
 
 

@@ -20,6 +20,7 @@ import requests
 import urllib3
 from botocore.exceptions import BotoCoreError, ClientError
 
+from ..api.findings import UNREACHABLE
 from ..runtime.connect import CLIENT_CONFIG
 from ..runtime.telemetry import logger
 
@@ -64,7 +65,7 @@ def check_s3_access(url: str) -> str | None:
         with curl_like_session() as session:
             session.get(url, timeout=_TIMEOUTS_S, allow_redirects=False)
     except requests.RequestException as error:
-        return f"S3 cannot be reached at {url}: {type(error).__name__}"
+        return f"S3 {UNREACHABLE} at {url}: {type(error).__name__}"
     return None
 
 
@@ -99,7 +100,7 @@ def check_web_archive(url: str, sha256: str) -> str | None:
         is_inconclusive = isinstance(error, requests.exceptions.SSLError) or _is_private(host)
         if not is_inconclusive:
             return (
-                f"{host} cannot be reached ({type(error).__name__}), so etcd's archive cannot be downloaded from "
+                f"{host} {UNREACHABLE} ({type(error).__name__}), so etcd's archive cannot be downloaded from "
                 f"{safe_url} (etcd:etcd_url)"
             )
         _log_inconclusive(safe_url, type(error).__name__)

@@ -10,44 +10,27 @@ functions. It runs outside the VPC, so that CloudFormation gets a response even 
 
 from __future__ import annotations
 
-import json
-import re
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 from urllib.parse import urljoin
 
 import boto3.session
-from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
-from ..api.payloads import PREFLIGHT_REQUEST, RENEW_SECRETS_REQUEST, WARNING
+from ..api.findings import Finding, Severity
 from ..aws.custom_resource import respond_to
 from ..runtime.connect import CLIENT_CONFIG
 from ..runtime.telemetry import logger
 from .account import Account
 from .archives import S3_CONFIG, copy_archives, empty_bucket
+from .function_checks import ONE_LONG_CALL, as_sentence, invoke_function, may_be_transient, retry_check, with_remedies
 
 if TYPE_CHECKING:
     from mypy_boto3_autoscaling.client import AutoScalingClient
-    from mypy_boto3_lambda.client import LambdaClient
 
 
-_REMEDIES = {
-    "AccessDenied|Unauthorized": (
-        "Allow the call in your organization's service control policies, in the roles' permissions boundary, and in "
-        "the policy of the VPC endpoint."
-    ),
-    "(?i)time(d )?out|EndpointConnectionError|ConnectionClosedError|cannot be reached": (
-        "The subnets may have no route to that destination: check their NAT gateway or endpoints, routes, network ACLs "
-        "and firewall (docs/network.md)."
-    ),
-    "TooManyRequests": "Lambda's quota of concurrent executions may be used up: request an increase.",
-    "Throttl|RequestLimitExceeded|Unavailable|Internal(Failure|Error|Serv)|ServiceException|ResourceConflict|"
-    "ResourceNotReady|not visible yet": "AWS is busy or disrupted: deploy again later.",
-}
-"""Patterns of problems that may be transient, such as with new permissions, and what to do if they persist."""
 _CREATION_REFUSAL = "The cluster would not work in this account or network, so no instance is launched."
 _STOPPED_REFUSAL = "The cluster is stopped, and would fail to start after this deployment."
 _UPDATE_REFUSAL = "The cluster would not work after this deployment."
@@ -59,20 +42,13 @@ _UNTESTED_SETTINGS = (
 )
 _NO_WARNINGS = "none"
 _MAX_WARNING_CHARACTERS = 1000
-_RETRY_S = 180
-_PAUSE_S = 5
-_MAX_PROBLEMS = 3
 _MIN_ROLE_AGE_S = 60
 """A group's first launches fail while Auto Scaling's service-linked role is younger than this."""
-_ONE_LONG_CALL = Config(read_timeout=150, retries={"total_max_attempts": 1})
 
 
 def handle(event: Mapping[str, Any], _context: object) -> None:
-    """Handle a request from CloudFormation. Several resources share this function, and differ in their properties."""
-    properties = event["ResourceProperties"]
-    if "Signer" in properties:  # the resource that fills the clients' secrets
-        respond_to(event, lambda: _fill_secrets(event))
-    elif "NeedsRole" in properties:  # the resource that checks a new maintenance window
+    """Handle a request from CloudFormation. Each step of the check is a resource with its own properties."""
+    if "NeedsRole" in event["ResourceProperties"]:  # the resource that checks a new maintenance window
         respond_to(event, lambda: _require_role(event), on_error="The maintenance window could not be checked.")
     else:
         _respond_with_findings(event)
@@ -92,10 +68,10 @@ def _respond_with_findings(event: Mapping[str, Any]) -> None:
     def run_step() -> str | None:
         problems = []
         for finding in _findings(event):
-            if finding.startswith(WARNING):
-                warnings.append(_as_sentence(finding.removeprefix(WARNING)))
+            if finding.is_problem:
+                problems.append(as_sentence(finding))
             else:
-                problems.append(_as_sentence(finding))
+                warnings.append(as_sentence(finding))
 
         if not problems:
             return None
@@ -123,11 +99,7 @@ def _is_account_check(event: Mapping[str, Any]) -> bool:
     return "AccountId" in event["ResourceProperties"]
 
 
-def _as_sentence(finding: str) -> str:
-    return finding.rstrip(".") + "."
-
-
-def _findings(event: Mapping[str, Any]) -> Sequence[str]:
+def _findings(event: Mapping[str, Any]) -> Sequence[Finding]:
     """Run the step that the resource's properties name, and return its problems and warnings."""
     properties = event["ResourceProperties"]
     if "Archives" in properties:
@@ -141,7 +113,7 @@ def _findings(event: Mapping[str, Any]) -> Sequence[str]:
     return _check_functions_on_update(event)
 
 
-def _check_account(event: Mapping[str, Any]) -> Sequence[str]:
+def _check_account(event: Mapping[str, Any]) -> Sequence[Finding]:
     """Check the AWS account, and return the problems and warnings.
 
     A creation runs all checks. An update checks the added IAM roles, and runs the other checks only if it changes the
@@ -174,7 +146,7 @@ def _check_account(event: Mapping[str, Any]) -> Sequence[str]:
     return _as_warnings(findings)
 
 
-def _manage_archives(event: Mapping[str, Any]) -> Sequence[str]:
+def _manage_archives(event: Mapping[str, Any]) -> Sequence[Finding]:
     """Copy etcd's archives to the stack's bucket, or empty the bucket if the resource is being deleted.
 
     Return the findings of the copy. If the update may be a rollback, they are only warnings.
@@ -195,12 +167,8 @@ def _manage_archives(event: Mapping[str, Any]) -> Sequence[str]:
     return findings
 
 
-def _as_warnings(findings: Sequence[str]) -> list[str]:
-    return [_as_warning(finding) for finding in findings]
-
-
-def _as_warning(finding: str) -> str:
-    return WARNING + finding.removeprefix(WARNING)
+def _as_warnings(findings: Sequence[Finding]) -> list[Finding]:
+    return [finding.as_warning() for finding in findings]
 
 
 def _stack_status(session: boto3.session.Session, event: Mapping[str, Any]) -> str | None:
@@ -242,23 +210,6 @@ def _changes_stopped_cluster(session: boto3.session.Session, event: Mapping[str,
     return is_forward_update_while_stopped(session, new["Group"], event["StackId"])
 
 
-def _fill_secrets(event: Mapping[str, Any]) -> str | None:
-    """Have the signer fill the clients' secrets, and return why that failed, or None.
-
-    CloudFormation does not call the signer directly, because clients may invoke the signer and could pose as
-    CloudFormation. Only a creation can fail: an update may be a rollback, and the signer retries on its schedule.
-    """
-    if event["RequestType"] == "Delete":
-        return None
-
-    functions = boto3.client("lambda", config=_ONE_LONG_CALL)
-    signer = event["ResourceProperties"]["Signer"]
-    problems = retry_check(lambda: invoke_function(functions, signer, RENEW_SECRETS_REQUEST))
-    if problems and event["RequestType"] == "Create":
-        return " ".join(problems)
-    return None
-
-
 def _require_role(event: Mapping[str, Any]) -> str | None:
     """Refuse a new maintenance window in a stack without a CloudFormation service role.
 
@@ -273,66 +224,6 @@ def _require_role(event: Mapping[str, Any]) -> str | None:
         "etcd:maintenance_window needs a stack with a CloudFormation service role. Deploy with --role-arn, or with "
         "iam_role_arn in Terraform (docs/patching.md#set-a-maintenance-window)."
     )
-
-
-def retry_check(check: Callable[[], Sequence[str]]) -> Sequence[str]:
-    """Repeat a check until it finds no problems, or until waiting will not help.
-
-    Returns:
-        The problems followed by their remedies, or the warnings if there are no problems.
-    """
-    deadline = time.monotonic() + _RETRY_S
-    while True:
-        findings = check()
-        problems = [finding for finding in findings if not finding.startswith(WARNING)]
-        if not problems:
-            return findings
-
-        if not all(map(_may_be_transient, problems)) or time.monotonic() >= deadline:
-            return _with_remedies(problems)
-        logger.info("the check failed and will be retried", extra={"problems": problems})
-        time.sleep(_PAUSE_S)
-
-
-def _with_remedies(problems: Sequence[str]) -> list[str]:
-    """Return the first few problems, followed by their remedies. CloudFormation limits the length of a message."""
-    # Show permanent problems first: _remedy returns None for them, and the empty string sorts before any remedy.
-    ordered = sorted(problems, key=lambda problem: (_remedy(problem) or "", problem))
-    shown = ordered[:_MAX_PROBLEMS]
-
-    remedies = []
-    for problem in shown:
-        remedy = _remedy(problem)
-        if remedy and remedy not in remedies:
-            remedies.append(remedy)
-    return [*map(_as_sentence, shown), *remedies]
-
-
-def _may_be_transient(problem: str) -> bool:
-    return _remedy(problem) is not None
-
-
-def _remedy(problem: str) -> str | None:
-    """If a problem may be transient, return what to do in case it persists. Return None for a permanent problem."""
-    for pattern, remedy in _REMEDIES.items():
-        if re.search(pattern, problem):
-            return remedy
-    return None
-
-
-def invoke_function(
-    functions: LambdaClient, name: str, request: Mapping[str, object] = PREFLIGHT_REQUEST
-) -> Sequence[str]:
-    """Invoke a function, and return the problems that it reports. A failed invocation is a problem too."""
-    try:
-        response = functions.invoke(FunctionName=name, Payload=json.dumps(request).encode())
-    except (ClientError, BotoCoreError) as error:
-        return [f"{name} cannot be invoked: {error}"]
-
-    result = json.loads(response["Payload"].read())
-    if "FunctionError" in response:
-        return [f"{name} failed: {result.get('errorMessage')}"]
-    return cast("Sequence[str]", result)
 
 
 def has_hook(autoscaling: AutoScalingClient, group: str, hook_name: str) -> bool:
@@ -353,7 +244,7 @@ def create_auto_scaling_role(iam: Any) -> bool:  # noqa: ANN401 - a client of bo
     return True
 
 
-def _check_functions_on_creation(event: Mapping[str, Any]) -> Sequence[str]:
+def _check_functions_on_creation(event: Mapping[str, Any]) -> Sequence[Finding]:
     """Have the Lambda functions test their access to AWS, unless the cluster already exists. Return their findings.
 
     This also creates Auto Scaling's service-linked role if the account has none, and waits until launches can use it.
@@ -370,7 +261,7 @@ def _check_functions_on_creation(event: Mapping[str, Any]) -> Sequence[str]:
 
     is_role_new = create_auto_scaling_role(session.client("iam"))
     findings = retry_check(lambda: list(_findings_of_functions(event, session)))
-    has_passed = all(finding.startswith(WARNING) for finding in findings)
+    has_passed = not any(finding.is_problem for finding in findings)
     if is_role_new and has_passed:  # the group launches its first instances next
         time.sleep(max(0, started_at + _MIN_ROLE_AGE_S - time.monotonic()))
 
@@ -380,7 +271,7 @@ def _check_functions_on_creation(event: Mapping[str, Any]) -> Sequence[str]:
     return ()
 
 
-def _check_functions_on_update(event: Mapping[str, Any]) -> Sequence[str]:
+def _check_functions_on_update(event: Mapping[str, Any]) -> Sequence[Finding]:
     """Have the Lambda functions test their access to AWS, if an update changes a stopped cluster's launch template.
 
     Returns:
@@ -395,16 +286,16 @@ def _check_functions_on_update(event: Mapping[str, Any]) -> Sequence[str]:
     findings = []
     stays_stopped = new.get("Size") == old.get("Size")  # a new size would launch instances, which test the settings
     if stays_stopped:
-        findings.append(WARNING + _UNTESTED_SETTINGS)
+        findings.append(Finding(_UNTESTED_SETTINGS, Severity.WARNING))
     for finding in _findings_of_functions(event, session):
-        if _may_be_transient(finding):
-            findings.append(_as_warning(finding))
+        if may_be_transient(finding):
+            findings.append(finding.as_warning())
         else:
             findings.append(finding)
 
-    problems = [finding for finding in findings if not finding.startswith(WARNING)]
+    problems = [finding for finding in findings if finding.is_problem]
     if problems:
-        return _with_remedies(problems)
+        return with_remedies(problems)
     return findings
 
 
@@ -419,10 +310,10 @@ def is_forward_update_while_stopped(session: boto3.session.Session, group_name: 
     return stack["StackStatus"] == "UPDATE_IN_PROGRESS" and sizes == [0]
 
 
-def _findings_of_functions(event: Mapping[str, Any], session: boto3.session.Session) -> Iterator[str]:
+def _findings_of_functions(event: Mapping[str, Any], session: boto3.session.Session) -> Iterator[Finding]:
     """Invoke the egress check and the other functions that the resource's properties name, and yield their findings."""
     properties = event["ResourceProperties"]
-    functions = session.client("lambda", config=_ONE_LONG_CALL)
+    functions = session.client("lambda", config=ONE_LONG_CALL)
     if "WayOut" in properties:  # the name of the egress check's function
         # The egress check tests access to S3 with the bucket to which custom resources send their responses.
         response_bucket_url = urljoin(event["ResponseURL"], "/")

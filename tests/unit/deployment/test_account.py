@@ -94,7 +94,8 @@ def slept(monkeypatch):
 def findings(changes, properties=None, *, launches_now=True):
     answers.clear()
     answers.update(FINE | changes)
-    return list(Account(client, PROPERTIES | (properties or {}), launches_now=launches_now).findings())
+    account = Account(client, PROPERTIES | (properties or {}), launches_now=launches_now)
+    return [finding.to_payload() for finding in account.findings()]
 
 
 @pytest.mark.parametrize(
@@ -186,5 +187,5 @@ APP = "arn:aws:iam::111122223333:role/App"
 )
 def test_a_role_must_exist_under_the_arn_that_the_stack_uses(response, beginnings):
     answers["GetRole"] = response
-    found = Account(client, {}, launches_now=True).role_findings([APP])
+    found = [finding.to_payload() for finding in Account(client, {}, launches_now=True).role_findings([APP])]
     assert all(finding.startswith(beginning) for finding, beginning in zip(found, beginnings, strict=True))

@@ -130,7 +130,8 @@ def copy_with(url, *s3_responses, sha256=SHA256, required="false"):
             else:
                 script.add_response(operation, {"Body": StreamingBody(io.BytesIO(result), len(result))}, place)
         archive = {"Url": url, "Sha256": sha256, "Required": required}
-        return list(archives.copy_archives(s3, {"Bucket": "archives", "Archives": [archive]}))
+        findings = archives.copy_archives(s3, {"Bucket": "archives", "Archives": [archive]})
+        return [finding.to_payload() for finding in findings]
 
 
 MISSING = ("get_object", "NoSuchKey")

@@ -10,15 +10,21 @@ from unittest.mock import MagicMock, Mock
 import pytest
 from botocore.exceptions import ClientError, ConnectTimeoutError
 
+from etcd_aws_cluster.api.findings import Finding, Severity
 from etcd_aws_cluster.controller.preflight import run_preflight
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.deployment import preflight
-from etcd_aws_cluster.deployment.preflight import create_auto_scaling_role, has_hook, invoke_function, retry_check
+from etcd_aws_cluster.deployment import client_secrets, preflight, rehearsal
+from etcd_aws_cluster.deployment.function_checks import invoke_function, retry_check
+from etcd_aws_cluster.deployment.preflight import create_auto_scaling_role, has_hook
 from tests.unit.aws.stubs import SESSION, asg, scripted
 from tests.unit.runtime.function_settings import read
 
 DENIED = "GetParameters for /etcd-aws-cluster/etcd/record failed: AccessDeniedException: no"
 NO_WAY = "DescribeInstances for the region failed: ConnectTimeoutError: https://ec2.eu-west-1.amazonaws.com/"
+
+
+def problems(*messages):
+    return [Finding(message) for message in messages]
 
 
 @pytest.fixture
@@ -31,22 +37,30 @@ def slept(monkeypatch: pytest.MonkeyPatch) -> list[float]:
 
 
 def test_new_permissions_and_routes_get_three_minutes(slept: list[float]) -> None:
-    answers = iter([[DENIED], [DENIED, NO_WAY], []])
+    answers = iter([problems(DENIED), problems(DENIED, NO_WAY), []])
     assert retry_check(lambda: next(answers)) == []
     assert len(slept) == 2
     slept.clear()
-    *problems, permissions, routes = retry_check(lambda: [DENIED, NO_WAY, NO_WAY])
+    findings = retry_check(lambda: problems(DENIED, NO_WAY, NO_WAY))
+    *messages, permissions, routes = (finding.message for finding in findings)
     assert sum(slept) == 180
-    assert problems == [f"{DENIED}.", f"{NO_WAY}.", f"{NO_WAY}."]
+    assert messages == [f"{DENIED}.", f"{NO_WAY}.", f"{NO_WAY}."]
     assert permissions.startswith("Allow the call in your organization's service control policies")
     assert routes.startswith("The subnets may have no route to that destination")
 
 
 @pytest.mark.parametrize(
-    "error", ["ThrottlingException", "TooManyRequestsException", "ServiceUnavailable", "S3 cannot be reached"]
+    "error",
+    [
+        "ThrottlingException",
+        "TooManyRequestsException",
+        "ServiceUnavailable",
+        "S3 cannot be reached",
+        "not visible yet",
+    ],
 )
 def test_a_short_disruption_fails_no_deployment(slept: list[float], error: str) -> None:
-    answers = iter([[error], []])
+    answers = iter([problems(error), []])
     assert retry_check(lambda: next(answers)) == []
     assert len(slept) == 1
 
@@ -68,7 +82,7 @@ def test_only_the_first_deployment_of_a_cluster_can_fail(
     monkeypatch.setattr("boto3.session.Session", lambda: SESSION)
     monkeypatch.setattr(preflight, "has_hook", lambda *_: next(hooks))
     monkeypatch.setattr(preflight, "create_auto_scaling_role", lambda _: False)
-    monkeypatch.setattr(preflight, "invoke_function", lambda _, name: [f"{name} is broken"])
+    monkeypatch.setattr(preflight, "invoke_function", lambda _, name: problems(f"{name} is broken"))
     monkeypatch.setattr(
         "etcd_aws_cluster.aws.custom_resource.respond", lambda _, **answer: answers.append(answer["problem"])
     )
@@ -82,7 +96,7 @@ def test_only_the_first_deployment_of_a_cluster_can_fail(
 def answer(monkeypatch: pytest.MonkeyPatch) -> Any:
     """Handle a request while the checks find these things, and return the problem and the warnings."""
 
-    def handle(found: list[str], request: str = "Create", *, is_stopped: bool = False, **changes: str) -> Any:
+    def handle(found: list[Finding], request: str = "Create", *, is_stopped: bool = False, **changes: str) -> Any:
         answers: dict[str, str] = {}
         monkeypatch.setattr("boto3.session.Session", lambda: SESSION)
         monkeypatch.setattr("etcd_aws_cluster.aws.custom_resource.respond", lambda _, **given: answers.update(given))
@@ -104,21 +118,21 @@ def answer(monkeypatch: pytest.MonkeyPatch) -> Any:
 
 def test_a_warning_stops_nothing_and_is_appended_to_earlier_warnings(answer: Any, slept: list[float]) -> None:
     assert answer([]) == answer([], Warnings="none") == ("", "none")
-    assert answer([f"Warning: {DENIED}"], Warnings="No room.") == ("", f"No room. {DENIED}.")
+    assert answer([Finding(DENIED, Severity.WARNING)], Warnings="No room.") == ("", f"No room. {DENIED}.")
     assert not slept
 
 
 def test_an_update_of_a_stopped_cluster_is_checked_and_warns_of_untested_settings(answer: Any) -> None:
-    problem, _ = answer(["No such archive"], "Update", is_stopped=True, Template="b")
+    problem, _ = answer(problems("No such archive"), "Update", is_stopped=True, Template="b")
     assert problem.startswith("The cluster is stopped, and would fail to start after this deployment. No such archive.")
-    problem, warnings = answer([NO_WAY], "Update", is_stopped=True, Template="b")
+    problem, warnings = answer(problems(NO_WAY), "Update", is_stopped=True, Template="b")
     assert (problem, "no instance has tried them" in warnings, NO_WAY in warnings) == ("", True, True)
     assert answer([], "Update", is_stopped=True, Template="b", Size="5") == ("", "none")
 
 
 def test_other_updates_are_not_checked(answer: Any) -> None:
-    assert answer(["No such archive"], "Update", Template="b") == ("", "none")
-    assert answer(["No such archive"], "Update", is_stopped=True) == ("", "none")
+    assert answer(problems("No such archive"), "Update", Template="b") == ("", "none")
+    assert answer(problems("No such archive"), "Update", is_stopped=True) == ("", "none")
 
 
 @pytest.mark.parametrize(
@@ -155,7 +169,7 @@ def test_errors_about_a_group_that_does_not_exist_yet_do_not_fail_the_check(
 
 def test_a_permanent_problem_fails_at_once(slept: list[float]) -> None:
     missing = "GetSecretValue for arn failed: ResourceNotFoundException: Secrets Manager can't find it"
-    assert retry_check(lambda: [DENIED] * 9 + [missing])[0] == f"{missing}."
+    assert retry_check(lambda: problems(*[DENIED] * 9, missing))[0].message == f"{missing}."
     assert not slept
 
 
@@ -174,15 +188,15 @@ def test_a_controller_that_fails_or_cannot_be_invoked_is_the_problem() -> None:
     functions = SESSION.client("lambda")
     with scripted(functions) as script:
         for payload, more in (
-            (["a problem"], {}),
+            (["a problem", "Warning: a doubt"], {}),
             ({"errorMessage": "Task timed out"}, {"FunctionError": "Unhandled"}),
         ):
             answer = {"Payload": io.BytesIO(json.dumps(payload).encode()), **more}
             script.add_response("invoke", answer, {"FunctionName": "controller", "Payload": b'{"rehearse": true}'})
         script.add_client_error("invoke", "AccessDeniedException", "no")
-        assert invoke_function(functions, "controller") == ["a problem"]
-        assert invoke_function(functions, "controller") == ["controller failed: Task timed out"]
-        assert "AccessDeniedException" in invoke_function(functions, "controller")[0]
+        assert invoke_function(functions, "controller") == [Finding("a problem"), Finding("a doubt", Severity.WARNING)]
+        assert invoke_function(functions, "controller") == problems("controller failed: Task timed out")
+        assert "AccessDeniedException" in invoke_function(functions, "controller")[0].message
 
 
 def test_a_cluster_that_has_a_controller_needs_no_preflight_check() -> None:
@@ -214,10 +228,12 @@ def step(monkeypatch):
             aws.describe_stacks.side_effect = ClientError({}, "DescribeStacks")
         groups = {"AutoScalingGroups": []} if size is None else asg(DesiredCapacity=size)
         aws.describe_auto_scaling_groups.return_value = groups
-        account = Mock(role_findings=lambda arns: [f"No {arn}" for arn in arns], findings=lambda: ["No quota"])
+        account = Mock(
+            role_findings=lambda arns: [Finding(f"No {arn}") for arn in arns], findings=lambda: problems("No quota")
+        )
         monkeypatch.setattr("boto3.session.Session.client", lambda *_, **__: aws)
         monkeypatch.setattr(preflight, "Account", Mock(return_value=account))
-        monkeypatch.setattr(preflight, "copy_archives", lambda *_: ["No copy"])
+        monkeypatch.setattr(preflight, "copy_archives", lambda *_: problems("No copy"))
         monkeypatch.setattr("etcd_aws_cluster.aws.custom_resource.respond", lambda _, **given: response.update(given))
 
         event = {"RequestType": request, "LogicalResourceId": "a", "StackId": "stack"}
@@ -260,3 +276,21 @@ def test_a_required_copy_fails_a_deployment_but_no_rollback_and_no_deletion(step
 def test_the_account_check_fails_no_rollback_and_no_deletion(step):
     assert step("Update", "UPDATE_ROLLBACK_IN_PROGRESS", ACCOUNT, {"Roles": ["shop"]}, size=0) == ("", "No bank.")
     assert step("Delete", "DELETE_IN_PROGRESS", ACCOUNT) == ("", "none")
+
+
+def test_only_the_severity_decides_whether_a_finding_stops_the_deployment(answer):
+    problem, warnings = answer(problems("Warning: no room"))
+    assert "Warning: no room." in problem
+    assert warnings == "none"
+
+
+@pytest.mark.parametrize(("request_type", "problem"), [("Create", "No secret."), ("Update", ""), ("Delete", "")])
+def test_only_a_creation_fails_if_the_signer_cannot_fill_the_secrets(monkeypatch, request_type, problem):
+    response = {}
+    monkeypatch.setattr("boto3.client", Mock())
+    monkeypatch.setattr(client_secrets, "invoke_function", lambda *_: problems("No secret"))
+    monkeypatch.setattr("etcd_aws_cluster.aws.custom_resource.respond", lambda _, **given: response.update(given))
+
+    event = {"RequestType": request_type, "LogicalResourceId": "a", "ResourceProperties": {"Signer": "signer"}}
+    rehearsal.handle(event, None)
+    assert response["problem"] == problem
