@@ -1,4 +1,4 @@
-"""Each alarm with its condition and its remedy, and the remedy for each refusal of the controller.
+"""Each alarm with its condition and its remedy.
 
 The stack's alarms, ``etcd-aws status`` and docs/runbook.md are generated from this module. After a change, run
 ``python -m tools.runbook``. ``{cluster}`` stands for the cluster's name.
@@ -11,6 +11,7 @@ from enum import Enum, auto
 from typing import Literal, NamedTuple
 
 from .metrics import Metric
+from .reasons import Reason
 from .restore import STUCK_AFTER
 
 MISSED_RUNS = 5
@@ -340,27 +341,7 @@ ALARMS: Mapping[str, Alarm] = {
 DASHBOARD_ONLY = frozenset(Metric) - {alarm.condition.metric for alarm in ALARMS.values()}
 """Metrics that no alarm reads."""
 
-REASONS: Mapping[str, str] = {
-    "QUORUM_LOST": "QuorumLost",
-    "QUORUM_AT_RISK": "Start etcd on the unreachable voter. An `InService` instance is replaced automatically.",
-    "CHANGE_FAILED": "Start etcd on the voter that is down, or terminate its instance.",
-    "LAST_VOTER": "Make sure that Auto Scaling can launch the last voter's replacement.",
-    "RECORD_FULL": "Reduce the cluster's size.",
-    "DATA_DIFFERS": "Corrupt",
-    "DATA_NOT_SAVED": "DataNotSaved",
-    "FOREIGN_CLUSTER": "Terminate nothing. If somebody has deleted the record, repair it: "
-    "`etcd-aws repair-record {cluster}`. If that finds nothing wrong, find out who owns the instance at this "
-    "address.",
-    "HOST_UNKNOWN": "Make the member reachable at its private address. If it is dead: `etcdctl member remove ID`.",
-    "UNRESPONSIVE_IN_SERVICE": "Start etcd on this instance. Terminate it only if you do not need its data.",
-    "PEER_URL_TAKEN": "If the old member with this address is dead: `etcdctl member remove ID`.",
-    "RESTORE_UNUSABLE": "Restore again: `etcd-aws restore {cluster}`.",
-    "RECORD_UNUSABLE": "Repair the record: `etcd-aws repair-record {cluster}`. Until then, do not restart etcd.",
-    "NOT_ENOUGH_MEMORY": "Deploy an `etcd:instance_type` with more memory, or delete keys that nobody needs. Then run "
-    "`etcd-aws free-space {cluster}`.",
-    "GENERATION_ENDING": "If this takes more than ten minutes, force the instance's termination in the EC2 console.",
-    "PAUSED": "End the pause when the work is done: `etcd-aws resume {cluster}`.",
-}
+REASONS: Mapping[str, str] = {reason.name: reason.remedy for reason in Reason if reason.remedy}
 """The remedy for each reason code that needs an operator: either an instruction, or the name of an alarm to look up."""
 
 

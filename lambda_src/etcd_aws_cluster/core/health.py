@@ -6,15 +6,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from ..api.metrics import Metric
-from .actions import Decision, Reason, Refuse
+from .actions import Decision, Refuse
 from .etcd_alarms import is_corruption
 from .model import LAUNCHING, Lifecycle, MemberStatus
 from .quorum import majority, survives
 from .record import ClusterRecord, RecordState
 from .restoring import is_stuck
 from .view import Membership, View, alarms_of, recorded_membership
-
-_QUORUM_LOST_REASONS = frozenset({Reason.QUORUM_LOST, Reason.CLUSTER_LOST})
 
 DEFAULT_QUOTA_BYTES = 2 * 1024**3
 """The default quota of etcd's database: https://etcd.io/docs/v3.5/dev-guide/limit/"""
@@ -62,12 +60,12 @@ def measure(
 
     values: dict[Metric, float] = {
         Metric.DESIRED_MEMBERS: view.group.desired,
-        Metric.QUORUM_LOST: decision.reason in _QUORUM_LOST_REASONS or is_being_restored_after_loss,
+        Metric.QUORUM_LOST: is_being_restored_after_loss,
         Metric.CHANGES_REFUSED: isinstance(decision, Refuse),
     }
-    # The next two metrics are published only during a problem. Their alarms treat missing data as healthy.
-    if decision.reason is Reason.DATA_NOT_SAVED:
-        values[Metric.DATA_NOT_SAVED] = 1
+    # DataNotSaved and RestoreStuck are published only during a problem. Their alarms treat missing data as healthy.
+    if decision.reason.metric:
+        values[decision.reason.metric] = 1
     if is_stuck(view):
         values[Metric.RESTORE_STUCK] = 1
     values[Metric.PAUSED] = view.is_paused

@@ -1,9 +1,10 @@
 """When a run observes again, and when it ends."""
 
 from datetime import timedelta
-from typing import NamedTuple
+from typing import NamedTuple, assert_never
 
-from .actions import Act, Decision, Reason, Refuse, Settled
+from ..api.reasons import Polling
+from .actions import Act, Decision, Refuse, Settled
 from .formation import can_host
 from .grace import is_grace_over
 from .model import Transition
@@ -16,26 +17,6 @@ _DELAY_AS_SHARE_OF_WAIT = 1 / 16
 _MAX_REFUSAL_S = 10
 """A run stops after refusing for this long. An election is faster, and etcd rejects changes for only 5 to 7 s
 after a member has connected."""
-_MAY_END_SOON = frozenset(
-    {
-        Reason.CHANGE_FAILED,
-        Reason.CLUSTER_LOST,
-        Reason.DATA_NOT_SAVED,
-        Reason.DEFRAGMENTING,
-        Reason.FORMING,
-        Reason.HOST_UNKNOWN,
-        Reason.LEARNER_CATCHING_UP,
-        Reason.LISTS_DIFFER,
-        Reason.MEMBER_OCCUPIED,
-        Reason.MEMBER_STARTING,
-        Reason.QUORUM_AT_RISK,
-        Reason.QUORUM_LOST,
-        Reason.RESTORE_SAVING,
-        Reason.SAVING_DATA,
-        Reason.UNRESPONSIVE_IN_SERVICE,
-    }
-)
-"""Waits and refusals that can resolve within seconds without an event, so the run has to poll."""
 
 
 class PollIntervals(NamedTuple):
@@ -67,9 +48,7 @@ class PollIntervals(NamedTuple):
             return retry_delay if view.has_hooks_to_retry else None
 
         delay = max(timedelta(seconds=lasted_s) * _DELAY_AS_SHARE_OF_WAIT, _MIN_DELAY)
-        # After a refusal, or while a member is occupied, the delay keeps growing. A snapshot can occupy a member for
-        # minutes, and meanwhile each observation reads every member's metrics.
-        if isinstance(decision, Refuse) or decision.reason is Reason.MEMBER_OCCUPIED:
+        if isinstance(decision, Refuse) or decision.reason.polling is Polling.WITH_BACKOFF:
             return delay
         max_delay = self.etcd
         return min(delay, max_delay)
@@ -79,11 +58,21 @@ def _may_end_soon(view: View, policy: Policy, decision: Decision) -> bool:
     """Whether a wait or refusal may resolve within seconds, so that polling is worthwhile."""
     if isinstance(decision, Settled):
         return False
-    if decision.reason in {Reason.GATHERING, Reason.VOTERS_MISSING} and _has_unready_launch(view):
-        return True
-    if decision.reason is Reason.GENERATION_ENDING and running_restore(view):
-        return True  # etcd is down until the old instances have terminated, and there may be no event for that
-    return decision.reason in _MAY_END_SOON or _is_any_instance_in_grace_period(view, policy)
+    return _is_polling_due(view, decision.reason.polling) or _is_any_instance_in_grace_period(view, policy)
+
+
+def _is_polling_due(view: View, polling: Polling) -> bool:
+    match polling:
+        case Polling.NEVER:
+            return False
+        case Polling.ALWAYS | Polling.WITH_BACKOFF:
+            return True
+        case Polling.FOR_A_LAUNCH:
+            return _has_unready_launch(view)
+        case Polling.DURING_A_RESTORE:
+            return running_restore(view) is not None
+        case _:
+            assert_never(polling)
 
 
 def _has_unready_launch(view: View) -> bool:

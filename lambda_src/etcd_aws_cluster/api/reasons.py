@@ -1,0 +1,193 @@
+"""The reasons for the controller's decisions. Their names are the reason codes in the log and in the status.
+
+After a change to a remedy, run ``make reference``. ``{cluster}`` stands for the cluster's name.
+"""
+
+from enum import Enum, StrEnum, auto
+from typing import NamedTuple, Self
+
+from .metrics import Metric
+
+
+class Polling(Enum):
+    """Whether a run keeps observing while it waits or refuses, because that may end within seconds without an event."""
+
+    NEVER = auto()
+    """The run ends. The next event, or the next minute, starts another."""
+    ALWAYS = auto()
+    WITH_BACKOFF = auto()
+    """Always, and the delay keeps growing, because the wait can take minutes and each observation is costly."""
+    FOR_A_LAUNCH = auto()
+    """While a launching instance cannot run a member yet, usually because EC2 does not show its address."""
+    DURING_A_RESTORE = auto()
+    """While a restore is running, because etcd is down until it ends."""
+
+
+class _Obstacle(NamedTuple):
+    """Declares a reason to wait or to refuse.
+
+    Attributes:
+        remedy: If an operator is needed, either an instruction or the name of the alarm that has the instruction.
+        metric: The metric that is 1 while the controller decides for this reason.
+    """
+
+    text: str
+    polling: Polling
+    remedy: str | None = None
+    metric: Metric | None = None
+
+
+class Reason(StrEnum):
+    """The reason for a decision. Its value is the explanation, and its attributes are those of ``_Obstacle``."""
+
+    polling: Polling
+    remedy: str | None
+    metric: Metric | None
+
+    def __new__(
+        cls, text: str, polling: Polling = Polling.NEVER, remedy: str | None = None, metric: Metric | None = None
+    ) -> Self:
+        """Create a member from its explanation alone, or from the fields of an ``_Obstacle``."""
+        reason = str.__new__(cls, text)
+        reason._value_ = text
+        reason.polling = polling
+        reason.remedy = remedy
+        reason.metric = metric
+        return reason
+
+    # Act
+    WARM_POOL = "a warm-pool instance has no member"
+    GROUP_SHUTDOWN = "the group is being deleted or is scaled to zero"
+    CLUSTER_FOUND = "a cluster is already running"
+    INSTANCES_COMPLETE = "all desired instances are ready to form a cluster"
+    GATHER_WINDOW_OVER = "a majority of the instances is ready, and the wait for the others has timed out"
+    FORMED = "a majority of the initial members is healthy"
+    GENERATION_OVER = "the instance belongs to the previous cluster, which has been shut down"
+    FORMATION_FAILED = "the cluster did not form in time, or too few of its instances are alive"
+    PREDECESSOR_DELETED = "the record was left behind by a deleted Auto Scaling group with the same name"
+    STALE_WRITE = "a delayed write has overwritten the record with outdated data"
+    MEMBERS_CHANGED = "the member list has changed"
+    CAUGHT_UP_VOTER = "the instance's member is a voter and has caught up"
+    NOT_A_MEMBER = "the instance has no etcd member"
+    INSTANCE_TERMINATED = "the instance is terminated"
+    INSTANCE_LEAVING = "the member's instance is leaving"
+    LEADER_LEAVING = "the leader's instance is leaving"
+    LEARNER_READY = "the learner has started and is responding"
+    LEARNER_OVERDUE = "the member did not join in time"
+    INSTANCE_LAUNCHED = "an instance is waiting to join"
+    UNRESPONSIVE = "the instance's voter has been unresponsive for the whole grace period"
+    HOST_FAILED = "the instance has no healthy voter and fails EC2's system status check"
+    NO_MEMBER = "the instance has been in service without an etcd member for the whole grace period"
+    FORMER_MEMBERS_ALARM = "the alarm does not belong to any current member"
+    DATA_SAME = "all members have the same data"
+    TIMERS = "the record needs a routine update, such as the time when an instance became unresponsive"
+    FRAGMENTED = "most of the member's database file is free space"
+    DATABASE_FULL = "the database is full, and defragmenting it after a compaction may free enough space"
+    SPACE_FREED = "the databases of all members have room again"
+    DATA_WRONG = "a member's data is corrupt: it differs from the data that the majority has"
+    DATA_UNKNOWN = "the learner was joining while the members' data differed, and may have copied corrupt data"
+    DATA_SAVED = "the group is scaling to zero, and the final snapshot is stored"
+    NOTHING_TO_SAVE = "the group is scaling to zero, and nothing was ever written to the cluster"
+    WRITES_RESUMED = "writes no longer need to be blocked for a final snapshot"
+    CLUSTER_LOST = _Obstacle("all instances of the cluster are terminated", Polling.ALWAYS, metric=Metric.QUORUM_LOST)
+    RESTORE_REQUESTED = "an operator has requested a restore"
+    RESTORE_REPLACING = "a restore is replacing the old cluster"
+    RESTORE_FAILED = "the restore cannot shut down the old cluster safely"
+
+    # Refuse
+    QUORUM_LOST = _Obstacle("the cluster has no quorum", Polling.ALWAYS, remedy="QuorumLost", metric=Metric.QUORUM_LOST)
+    QUORUM_AT_RISK = _Obstacle(
+        "the change could cost the quorum",
+        Polling.ALWAYS,
+        remedy="Start etcd on the unreachable voter. An `InService` instance is replaced automatically.",
+    )
+    RECORD_UNUSABLE = _Obstacle(
+        "the stored record is invalid",
+        Polling.NEVER,
+        remedy="Repair the record: `etcd-aws repair-record {cluster}`. Until then, do not restart etcd.",
+    )
+    FOREIGN_CLUSTER = _Obstacle(
+        "a member of another cluster is responding",
+        Polling.NEVER,
+        remedy="Terminate nothing. If somebody has deleted the record, repair it: `etcd-aws repair-record "
+        "{cluster}`. If that finds nothing wrong, find out who owns the instance at this address.",
+    )
+    HOST_UNKNOWN = _Obstacle(
+        "a member cannot be matched to an instance",
+        Polling.ALWAYS,
+        remedy="Make the member reachable at its private address. If it is dead: `etcdctl member remove ID`.",
+    )
+    UNRESPONSIVE_IN_SERVICE = _Obstacle(
+        "an instance in service is unresponsive and may hold data",
+        Polling.ALWAYS,
+        remedy="Start etcd on this instance. Terminate it only if you do not need its data.",
+    )
+    LAST_VOTER = _Obstacle(
+        "the last voter is never removed",
+        Polling.NEVER,
+        remedy="Make sure that Auto Scaling can launch the last voter's replacement.",
+    )
+    RESTORE_UNUSABLE = _Obstacle(
+        "the request to restore a snapshot is invalid or more than an hour old",
+        Polling.NEVER,
+        remedy="Restore again: `etcd-aws restore {cluster}`.",
+    )
+    DATA_DIFFERS = _Obstacle(
+        "the members' data differs, and a change could spread the corruption", Polling.NEVER, remedy="Corrupt"
+    )
+    DATA_NOT_SAVED = _Obstacle(
+        "the group is scaling to zero, but the data could not be saved",
+        Polling.ALWAYS,
+        remedy="DataNotSaved",
+        metric=Metric.DATA_NOT_SAVED,
+    )
+    RECORD_FULL = _Obstacle(
+        "the record has no room for another member", Polling.NEVER, remedy="Reduce the cluster's size."
+    )
+    CHANGE_FAILED = _Obstacle(
+        "etcd did not make the change",
+        Polling.ALWAYS,
+        remedy="Start etcd on the voter that is down, or terminate its instance.",
+    )
+    PEER_URL_TAKEN = _Obstacle(
+        "another member has the new instance's peer URL",
+        Polling.NEVER,
+        remedy="If the old member with this address is dead: `etcdctl member remove ID`.",
+    )
+
+    # Wait
+    GATHERING = _Obstacle("waiting for more instances", Polling.FOR_A_LAUNCH)
+    FORMING = _Obstacle("waiting for the cluster to form", Polling.ALWAYS)
+    GENERATION_ENDING = _Obstacle(
+        "waiting for the previous cluster's instances to terminate",
+        Polling.DURING_A_RESTORE,
+        remedy="If this takes more than ten minutes, force the instance's termination in the EC2 console.",
+    )
+    LEARNER_CATCHING_UP = _Obstacle("waiting for the learner to start and catch up", Polling.ALWAYS)
+    MEMBER_STARTING = _Obstacle("waiting for the new member to start", Polling.ALWAYS)
+    HOST_NOT_UP = _Obstacle("waiting for the new instance to pass EC2's status checks", Polling.NEVER)
+    REPLACEMENT_EXPECTED = _Obstacle("waiting for the replacement of a leaving voter", Polling.NEVER)
+    LISTS_DIFFER = _Obstacle("waiting for the members to report the same member list", Polling.ALWAYS)
+    GRACE_PERIOD = _Obstacle("an instance in service has no healthy voter", Polling.NEVER)
+    ONE_AT_A_TIME = _Obstacle("another instance is being replaced", Polling.NEVER)
+    VOTERS_MISSING = _Obstacle("waiting for a missing voter, or for an instance to join or leave", Polling.FOR_A_LAUNCH)
+    MEMBER_OCCUPIED = _Obstacle(
+        "a defragmentation waits until a running snapshot or another defragmentation has finished", Polling.WITH_BACKOFF
+    )
+    NOT_ENOUGH_MEMORY = _Obstacle(
+        "waiting for enough free memory to defragment a database",
+        Polling.NEVER,
+        remedy="Deploy an `etcd:instance_type` with more memory, or delete keys that nobody needs. Then run "
+        "`etcd-aws free-space {cluster}`.",
+    )
+    DEFRAGMENTING = _Obstacle("waiting for the member to defragment its database", Polling.ALWAYS)
+    SAVING_DATA = _Obstacle("waiting for a final snapshot before the group scales to zero", Polling.ALWAYS)
+    RESTORE_SAVING = _Obstacle("waiting for the old cluster's final snapshot before the restore", Polling.ALWAYS)
+    PAUSED = _Obstacle(
+        "an operator has paused the controller",
+        Polling.NEVER,
+        remedy="End the pause when the work is done: `etcd-aws resume {cluster}`.",
+    )
+
+    # Settled
+    SETTLED = "nothing to do"
