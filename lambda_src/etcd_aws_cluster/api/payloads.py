@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NotRequired, Protocol, TypedDict, Unpack
 
+from .stage import Purpose, StageName, StopObstacle
+
 PREFLIGHT_REQUEST = {"rehearse": True}
 """The event that makes the controller or the signer run its preflight check. ``findings`` has the response."""
 RENEW_SECRETS_REQUEST = {"renew_secrets": True}
@@ -366,6 +368,10 @@ class Status(TypedDict):
     log_group: NotRequired[str]
     group: NotRequired[GroupReport | None]
     size_zero: NotRequired[str]
+    size_zero_code: NotRequired[StopObstacle | None]
+    stage: NotRequired[StageName | None]
+    saving_for: NotRequired[Purpose | None]
+    stop_error: NotRequired[str | None]
     stack_version: NotRequired[str]
     endpoint: NotRequired[str]
     quota_used_percent: NotRequired[float | None]
