@@ -16,7 +16,7 @@ import requests
 from requests.adapters import HTTPAdapter
 from urllib3.exceptions import HTTPError
 
-from ..core.errors import ClusterError, EtcdError
+from ..core.errors import ClusterError, EtcdError, ResponseTooLongError
 
 MAX_BODY_BYTES = 1024 * 1024
 """A member list of 100 entries has about 20 KB."""
@@ -47,8 +47,8 @@ class Answer(NamedTuple):
         except (ValueError, RecursionError) as error:
             is_truncated = len(self.body) >= MAX_BODY_BYTES and self.body.startswith(b'{"header"')
             if is_truncated:
-                # Do not quote the body, which holds keys and values. history/keys.py looks for "is too long".
-                raise EtcdError(f"{self.request}: the response is too long") from error
+                # Do not quote the body, which holds keys and values.
+                raise ResponseTooLongError(f"{self.request}: the response is too long") from error
             raise EtcdError(f"{self.request}: the response is not from etcd: {self.body[:200]!r}") from error
 
 

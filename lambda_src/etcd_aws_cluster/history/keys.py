@@ -10,7 +10,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..api.key_names import KeyPattern
-from ..core.errors import EtcdError
+from ..core.errors import EtcdError, ResponseTooLongError
 from ..core.users import prefix_range
 from ..etcd.watch import watch
 from .events import Change, Event, Kind, Listing, Value
@@ -297,7 +297,7 @@ def _next_page_size(previous_count: int, max_value_bytes: int, max_count: int) -
 
 def _halve_or_raise(page_size: int, error: EtcdError) -> int:
     """Return half the page size if the request or its response was too large. Otherwise raise the error."""
-    is_too_large = any(message in str(error) for message in (*_TOO_LARGE, "is too long"))
+    is_too_large = isinstance(error, ResponseTooLongError) or any(message in str(error) for message in _TOO_LARGE)
     if page_size == 1 or not is_too_large:
         raise error
     return page_size // 2
