@@ -16,7 +16,7 @@ from aws_cdk import aws_sns_subscriptions as subscriptions
 from aws_cdk.aws_cloudwatch import ComparisonOperator, TreatMissingData
 from constructs import Construct
 
-from etcd_aws_cluster.api.alarms import ALARMS, MISSED_RUNS, Condition, Feature, section
+from etcd_aws_cluster.api.alarms import ALARMS, MISSED_RUNS, Condition, Feature, cluster_marker, section
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.names import METRICS_NAMESPACE
 
@@ -165,15 +165,12 @@ class Monitoring(Construct):
 
 
 def _alarm_description(name: str, cluster_name: str) -> str:
-    """Return an alarm's description.
-
-    It must contain "(etcd cluster NAME)", because the status function finds a cluster's alarms by that text.
-    """
+    """Return an alarm's description."""
     alarm = ALARMS[name]
     first_step = alarm.first.format(cluster=cluster_name)
     return (
         f"{alarm.notice} {alarm.urgency} First: {first_step} Then run `etcd-aws status {cluster_name}`. For "
-        f"the next steps, run `etcd-aws explain {name}` or read {section(name)} (etcd cluster {cluster_name})."
+        f"the next steps, run `etcd-aws explain {name}` or read {section(name)} {cluster_marker(cluster_name)}."
     )
 
 

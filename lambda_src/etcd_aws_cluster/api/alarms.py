@@ -28,7 +28,14 @@ CA_ALARM_DAYS = 90
 NAME_IN_CLOUDWATCH = r".*Monitoring([A-Za-z]+?)[0-9A-F]{8}"
 """Extracts an alarm's name from its logical ID. The pattern takes the last match, because the names of the stack and
 of the user's constructs come first."""
-_DATA_IS_SAFE = "Data is safe, but "
+
+
+def cluster_marker(cluster: str) -> str:
+    """Return the part of an alarm's description by which the status function knows the alarm's cluster.
+
+    During an update, the alarms and the function can be of different releases, so the marker must not be reworded.
+    """
+    return f"(etcd cluster {cluster})"
 
 
 class Feature(Enum):
@@ -71,7 +78,7 @@ class Alarm(NamedTuple):
     """One alarm.
 
     Attributes:
-        notice: Whether data is at risk, and what users notice.
+        symptom: What users notice. The text completes a sentence such as "Data is safe, but".
         first: What to do first.
         over: How to know that the problem is over. The text completes a sentence that begins with "Over when".
         needs: The feature without which a cluster does not get this alarm.
@@ -79,29 +86,37 @@ class Alarm(NamedTuple):
             cannot detect it that way.
         is_urgent: Whether to wake somebody up, because etcd is unavailable or soon will be, or data is at risk.
         is_advisory: Whether the status still reports the cluster as healthy while this alarm fires.
+        is_data_at_risk: Whether data is, or may be, at risk. ``is_risk_certain`` says which.
     """
 
     condition: Condition
-    notice: str
+    symptom: str
     first: str
     over: str
     needs: Feature | None = None
     in_status: int = 0
     is_urgent: bool = False
     is_advisory: bool = False
+    is_data_at_risk: bool = False
+    is_risk_certain: bool = True
 
     @property
-    def is_data_at_risk(self) -> bool:
-        """Whether the notice warns that data is, or may be, at risk."""
-        return not self.notice.startswith(_DATA_IS_SAFE)
+    def notice(self) -> str:
+        """Whether data is at risk, and the symptom."""
+        if not self.is_data_at_risk:
+            return f"Data is safe, but {self.symptom}"
+        if self.is_risk_certain:
+            return f"Data is at risk: {self.symptom}"
+        return f"Data may be at risk: {self.symptom}"
 
     @property
     def notice_without_reassurance(self) -> str:
         """The notice without "Data is safe", which is not true while data is at risk for another reason."""
-        symptom = self.notice.removeprefix(_DATA_IS_SAFE)
-        if symptom.startswith("etcd"):  # the name is never capitalized
-            return symptom
-        return symptom[0].upper() + symptom[1:]
+        if self.is_data_at_risk:
+            return self.notice
+        if self.symptom.startswith("etcd"):  # the name is never capitalized
+            return self.symptom
+        return self.symptom[0].upper() + self.symptom[1:]
 
     @property
     def urgency(self) -> str:
@@ -113,16 +128,17 @@ ALARMS: Mapping[str, Alarm] = {
     "QuorumLost": Alarm(
         # Missing data does not clear the alarm. Only a run that sees a quorum does.
         Condition(Metric.QUORUM_LOST, periods=2, missing="IGNORE"),
-        "Data is at risk: most voting members are unreachable, and etcd accepts no writes.",
+        "most voting members are unreachable, and etcd accepts no writes.",
         "Terminate nothing. If instances are stopped, start them.",
         "most voting members are healthy again. The controller then replaces the others",
         in_status=1,
         is_urgent=True,
+        is_data_at_risk=True,
     ),
     "QuorumAtRisk": Alarm(
         # The minimum, because the controller replaces a failed member within some minutes.
         Condition(Metric.QUORUM_AT_RISK, "Minimum", for_min=5),
-        "Data is safe, but if one more voter fails, etcd accepts no writes.",
+        "if one more voter fails, etcd accepts no writes.",
         "Terminate nothing, and start no instance refresh.",
         "all voters are healthy",
         in_status=2,
@@ -131,7 +147,7 @@ ALARMS: Mapping[str, Alarm] = {
     "NoLeader": Alarm(
         # The maximum, because an election takes a second or two.
         Condition(Metric.HAS_LEADER, below=True, periods=3),
-        "Data is safe, but etcd has no leader and accepts no writes.",
+        "etcd has no leader and accepts no writes.",
         "Undo the last change to security groups, network ACLs or instance types.",
         "one member has the role `leader`",
         is_urgent=True,
@@ -139,41 +155,43 @@ ALARMS: Mapping[str, Alarm] = {
     "LeaderChanges": Alarm(
         # The limit of etcd's own alert, etcdHighNumberOfLeaderChanges.
         Condition(Metric.RAFT_TERM, threshold=4, period_min=15),
-        "Data is safe, but etcd keeps electing new leaders. Each election delays writes by some seconds.",
+        "etcd keeps electing new leaders. Each election delays writes by some seconds.",
         "Check the dashboard for slow disks, high CPU usage and network latency.",
         "etcd has kept its leader for 15 minutes",
     ),
     "QuorumInOneZone": Alarm(
         # The minimum, because an instance refresh can leave the zones uneven until the group has balanced them.
         Condition(Metric.QUORUM_IN_ONE_ZONE, "Minimum", period_min=5, for_min=30),
-        "Data is safe, but if one availability zone fails, etcd accepts no writes.",
+        "if one availability zone fails, etcd accepts no writes.",
         "Check which zones the instances are in.",
         "no zone has a majority of the members",
     ),
     "MemberCountMismatch": Alarm(
         # The minimum, because each step of an instance refresh ends with the desired members.
         Condition(Metric.MEMBER_COUNT_MISMATCH, "Minimum", period_min=5, for_min=30),
-        "Data is safe, but for half an hour the cluster has had too few or too many members.",
+        "for half an hour the cluster has had too few or too many members.",
         "Check what the controller is waiting for.",
         "each instance is `InService` and has a member",
     ),
     "JoinTimeout": Alarm(
         Condition(Metric.JOIN_DURATION, needed=1),
-        "Data is safe, but a new instance did not become a member in time. The next one will probably fail too.",
+        "a new instance did not become a member in time. The next one will probably fail too.",
         "Read the console output of the instance that is in the state `Pending:Wait`.",
         "a new instance is `InService`. The alarm stays on for a few more minutes",
     ),
     "ChangesRefused": Alarm(
         Condition(Metric.CHANGES_REFUSED, "Minimum", period_min=5, for_min=15),
-        "Data may be at risk: for 15 minutes the controller has refused an unsafe change to the members.",
+        "for 15 minutes the controller has refused an unsafe change to the members.",
         "Terminate nothing. Find out why the controller refuses.",
         "the status no longer says `Refusing changes`",
         in_status=6,
         is_urgent=True,
+        is_data_at_risk=True,
+        is_risk_certain=False,
     ),
     "NoSpace": Alarm(
         Condition(Metric.NO_SPACE),
-        "Data is safe, but etcd's database is full and accepts no writes.",
+        "etcd's database is full and accepts no writes.",
         "Run `etcd-aws free-space {cluster}`, which deletes no keys.",
         "etcd accepts writes again",
         in_status=4,
@@ -181,27 +199,28 @@ ALARMS: Mapping[str, Alarm] = {
     ),
     "Corrupt": Alarm(
         Condition(Metric.CORRUPT),
-        "Data is at risk: the members have different data, and etcd accepts no writes.",
+        "the members have different data, and etcd accepts no writes.",
         "Terminate nothing. Check which members differ.",
         "all members have the same data. The controller then lets etcd accept writes again",
         in_status=5,
         is_urgent=True,
+        is_data_at_risk=True,
     ),
     "DataNotSaved": Alarm(
         # The metric is published only while it is 1, because each metric costs money.
         Condition(Metric.DATA_NOT_SAVED, periods=5, needed=3, missing="NOT_BREACHING"),
-        "Data is at risk: the cluster is stopping, but its final snapshot failed. The instances keep running only "
+        "the cluster is stopping, but its final snapshot failed. The instances keep running only "
         "until the deadline that the status shows.",
         "Cancel the stop: `etcd-aws start {cluster}`. Then nothing is lost.",
         "the instances are `InService` again, or the status says that the data is saved",
         in_status=3,
         is_urgent=True,
+        is_data_at_risk=True,
     ),
     "RestoreStuck": Alarm(
         # The metric is published only while it is 1, because each metric costs money.
         Condition(Metric.RESTORE_STUCK, periods=5, needed=3, missing="NOT_BREACHING"),
-        f"Data is safe, but a restore has not finished after {STUCK_AFTER.seconds // 60} minutes, and etcd accepts no "
-        "writes.",
+        f"a restore has not finished after {STUCK_AFTER.seconds // 60} minutes, and etcd accepts no writes.",
         "Check what the controller is waiting for, and whether AWS can launch instances.",
         "the restored cluster has formed",
         needs=Feature.BACKUPS,
@@ -210,7 +229,7 @@ ALARMS: Mapping[str, Alarm] = {
     ),
     "DatabaseAlmostFull": Alarm(
         Condition(Metric.DATABASE_USAGE, threshold=DATABASE_ALARM_PERCENT, periods=3),
-        f"Data is safe, but a database uses {DATABASE_ALARM_PERCENT} % of its quota. At 100 % etcd accepts no writes.",
+        f"a database uses {DATABASE_ALARM_PERCENT} % of its quota. At 100 % etcd accepts no writes.",
         "Run `etcd-aws free-space {cluster}`, which deletes no keys.",
         f"less than {DATABASE_ALARM_PERCENT} % of the quota is used",
         is_urgent=True,
@@ -218,7 +237,7 @@ ALARMS: Mapping[str, Alarm] = {
     "MemoryHigh": Alarm(
         # Three of five, because memory rises and falls with each garbage collection.
         Condition(Metric.MEMORY_USAGE, threshold=MEMORY_ALARM_PERCENT, periods=5, needed=3),
-        f"Data is safe, but etcd uses {MEMORY_ALARM_PERCENT} % of a host's memory. All members hold the same data, so "
+        f"etcd uses {MEMORY_ALARM_PERCENT} % of a host's memory. All members hold the same data, so "
         "they can run out of memory together.",
         "Deploy an `etcd:instance_type` with more memory, while all members are healthy.",
         f"etcd uses less than {MEMORY_ALARM_PERCENT} % of the memory",
@@ -227,20 +246,20 @@ ALARMS: Mapping[str, Alarm] = {
     ),
     "SlowDisk": Alarm(
         Condition(Metric.SLOW_WAL_SYNCS, "Minimum", period_min=5, for_min=10),
-        "Data is safe, but a disk is too slow for etcd. Writes are slow, and the leader may change.",
+        "a disk is too slow for etcd. Writes are slow, and the leader may change.",
         "Check whether the volumes are at their IOPS or throughput limit.",
         "disk syncs have been fast for ten minutes",
     ),
     "CertificateExpiring": Alarm(
         Condition(Metric.CERTIFICATE_TIME_TO_EXPIRY, "Minimum", below=True, periods=2),
-        "Data is safe, but a certificate was not renewed. When it expires, its member becomes unreachable.",
+        "a certificate was not renewed. When it expires, its member becomes unreachable.",
         "Find the affected member in the column CERT EXPIRES of the status.",
         "all certificates are renewed. Members retry every hour",
         needs=Feature.TLS,
     ),
     "CaExpiring": Alarm(
         Condition(Metric.CA_TIME_TO_EXPIRY, "Minimum", threshold=CA_ALARM_DAYS * 24 * 3600, below=True, periods=2),
-        f"Data is safe, but a CA expires within {CA_ALARM_DAYS} days, and all its certificates with it.",
+        f"a CA expires within {CA_ALARM_DAYS} days, and all its certificates with it.",
         "Plan to replace the CA, which takes three deployments.",
         "no member or client uses the old CA",
         needs=Feature.TLS,
@@ -248,41 +267,42 @@ ALARMS: Mapping[str, Alarm] = {
     "AuthenticationDisabled": Alarm(
         # Two periods, because the controller enables authentication again within one run.
         Condition(Metric.AUTHENTICATION_DISABLED, "Minimum", periods=2),
-        "Data is at risk: etcd's authentication is disabled, so every client can read and write everything.",
+        "etcd's authentication is disabled, so every client can read and write everything.",
         "Find out why the controller cannot enable authentication: `etcd-aws logs {cluster}`.",
         "the controller has enabled authentication",
         needs=Feature.AUTH,
         is_urgent=True,
+        is_data_at_risk=True,
     ),
     "FunctionErrors": Alarm(
         # One timeout is harmless, because the next run continues the work. An idle function publishes no data.
         Condition(None, periods=5, needed=2, missing="NOT_BREACHING"),
-        "Data is safe, but the controller's function fails or times out, so it might not replace failed members.",
+        "the controller's function fails or times out, so it might not replace failed members.",
         "Read the errors in the controller's log: `etcd-aws logs {cluster}`.",
         "the controller runs without errors again",
     ),
     "ReconcileErrors": Alarm(
         Condition(Metric.RECONCILE_ERRORS, "Sum", periods=5),
-        "Data is safe, but the controller's AWS calls fail, so it might not replace failed members.",
+        "the controller's AWS calls fail, so it might not replace failed members.",
         "Read the warnings in the controller's log: `etcd-aws logs {cluster}`.",
         "the controller's AWS calls succeed again",
     ),
     "BackgroundTaskErrors": Alarm(
         Condition(Metric.BACKGROUND_TASK_ERRORS, "Sum", periods=5),
-        "Data is safe, but a background task of the controller, such as updating DNS, keeps failing.",
+        "a background task of the controller, such as updating DNS, keeps failing.",
         "Read the warnings in the controller's log: `etcd-aws logs {cluster}`.",
         "the task succeeds again",
     ),
     "DeadLetters": Alarm(
         # SQS publishes nothing for a queue that was empty for hours.
         Condition(None, missing="NOT_BREACHING"),
-        "Data is safe, but the controller repeatedly failed to process an event. That only delayed its work.",
+        "the controller repeatedly failed to process an event. That only delayed its work.",
         "Read the errors in the controller's log: `etcd-aws logs {cluster}`.",
         "the dead-letter queue is empty",
     ),
     "ControllerNotRunning": Alarm(
         Condition(Metric.RUNS_COMPLETED, below=True, missing="BREACHING"),
-        "Data is safe, but the controller is not running. Failed members are not replaced, and new ones cannot join.",
+        "the controller is not running. Failed members are not replaced, and new ones cannot join.",
         "Enable the controller: `etcd-aws enable {cluster}`.",
         "the controller has run again. It runs every minute",
         is_urgent=True,
@@ -291,14 +311,14 @@ ALARMS: Mapping[str, Alarm] = {
         Condition(
             Metric.BACKUP_SIZE, "SampleCount", below=True, period_min=15, periods=MISSED_BACKUPS, missing="BREACHING"
         ),
-        "Data is safe, but recent snapshots are missing. A restore would lose more writes than usual.",
+        "recent snapshots are missing. A restore would lose more writes than usual.",
         "Take a snapshot, and read the error if it fails: `etcd-aws backup {cluster}`.",
         "there is a new snapshot",
         needs=Feature.BACKUPS,
     ),
     "BackupUnproven": Alarm(
         Condition(Metric.BACKUP_KEYS, "SampleCount", below=True, period_min=24 * 60, periods=2, missing="BREACHING"),
-        "Data is safe, but backups may be unusable: no restore test has passed for two days.",
+        "backups may be unusable: no restore test has passed for two days.",
         "Take a new snapshot: `etcd-aws backup {cluster}`.",
         "a snapshot has passed the daily restore test",
         needs=Feature.RESTORE_TEST,
@@ -306,21 +326,21 @@ ALARMS: Mapping[str, Alarm] = {
     "ChangesNotStored": Alarm(
         # Runs publish 0 for some minutes while an extra snapshot is taken.
         Condition(Metric.CHANGES_STORED, "Average", threshold=0.5, below=True, period_min=15, missing="BREACHING"),
-        "Data is safe, but most of the last 15 continuous backups failed. A restore could lose minutes of writes.",
+        "most of the last 15 continuous backups failed. A restore could lose minutes of writes.",
         "Take a snapshot, and read the error if it fails: `etcd-aws backup {cluster}`.",
         "most continuous backups succeed again",
         needs=Feature.CONTINUOUS_BACKUP,
     ),
     "BackupsInDoubt": Alarm(
         Condition(Metric.FAILED_VERIFICATIONS, period_min=30, missing="BREACHING"),
-        "Data is safe, but the continuous backup failed verification, or could not be verified.",
+        "the continuous backup failed verification, or could not be verified.",
         "Take a new snapshot: `etcd-aws backup {cluster}`. The status lists the S3 objects that failed verification.",
         "no verification has failed for 90 minutes",
         needs=Feature.CONTINUOUS_BACKUP,
     ),
     "CopyBehind": Alarm(
         Condition(Metric.COPY_LAG, "Minimum", threshold=COPY_ALARM_S, period_min=30, periods=2, missing="BREACHING"),
-        "Data is safe, but the copy of the backups is over two hours behind. Losing the region or the account would "
+        "the copy of the backups is over two hours behind. Losing the region or the account would "
         "lose more writes than usual.",
         "Check that the copy's bucket, its policy and its KMS key still exist.",
         "S3 has replicated a new snapshot",
@@ -329,7 +349,7 @@ ALARMS: Mapping[str, Alarm] = {
     "Outdated": Alarm(
         # A stopped cluster does not publish the metric. The alarm then keeps its state.
         Condition(Metric.OUTDATED_IMAGE_AGE, "Minimum", period_min=15, missing="IGNORE"),
-        "Data is safe, but the members run an old machine image, and a newer one with security patches exists.",
+        "the members run an old machine image, and a newer one with security patches exists.",
         "Deploy the newest image. `etcd-aws explain docs/patching.md` shows how.",
         "all members run a newer image. The alarm clears within 90 minutes",
         needs=Feature.IMAGE_AGE,

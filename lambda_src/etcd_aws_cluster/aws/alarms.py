@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from ..api.alarms import NAME_IN_CLOUDWATCH
+from ..api.alarms import NAME_IN_CLOUDWATCH, cluster_marker
 from .errors import aws_call
 
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ def firing_alarms(cloudwatch: CloudWatchClient, stack: str, cluster: str) -> Seq
 
     names = []
     for alarm in alarms:
-        if f"(etcd cluster {cluster})" not in alarm.get("AlarmDescription", ""):
+        if cluster_marker(cluster) not in alarm.get("AlarmDescription", ""):
             continue
         match = re.search(f"{NAME_IN_CLOUDWATCH}(-|$)", alarm["AlarmName"])
         if match:

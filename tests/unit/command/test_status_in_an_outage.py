@@ -71,12 +71,16 @@ def test_a_lost_quorum_is_not_also_reported_as_at_risk(capsys):
 
 @pytest.mark.parametrize("danger", ["QuorumLost", "Corrupt", "DataNotSaved", "ChangesRefused"])
 def test_no_alarm_calls_the_data_safe_while_another_says_that_it_is_at_risk(capsys, danger):
-    reassuring = [name for name, alarm in ALARMS.items() if "Data is safe" in alarm.notice]
+    reassuring = [name for name, alarm in ALARMS.items() if not alarm.is_data_at_risk]
     output = printed(capsys, add_alarms(status(formed()), [danger, *reassuring]))
     assert "at risk" in output
     assert "Data is safe" not in output
     assert "BackupOverdue: Recent snapshots are missing." in output
     assert "NoLeader: etcd has no leader" in output
+
+
+def test_only_a_field_says_whether_an_alarm_puts_data_at_risk():
+    assert [name for name, alarm in ALARMS.items() if alarm.symptom.startswith("Data ")] == []
 
 
 def test_no_alarm_calls_the_data_of_an_unavailable_cluster_safe(capsys):
