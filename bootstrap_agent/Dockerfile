@@ -20,6 +20,9 @@ COPY etcd-aws-agent.pyz /usr/local/lib/etcd-aws-cluster/etcd-aws-agent.pyz
 # Unpack and compile it here, so that the image can run read-only.
 RUN python3 /usr/local/lib/etcd-aws-cluster/etcd-aws-agent.pyz --help > /dev/null
 
+# The agent then checks that etcd's data directory is mounted, before it concludes that the data is gone.
+ENV AGENT_IN_CONTAINER=1
+
 # /etc/sysconfig usually belongs to root. If yours does not, run the image with --user or build it with RUN_AS.
 ARG RUN_AS=0:0
 USER ${RUN_AS}

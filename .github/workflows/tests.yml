@@ -63,4 +63,5 @@ jobs:
       - run: |
           sudo apt-get update
           sudo apt-get install --yes debian-archive-keyring # the hosts' root is made of Debian's packages
+          sudo apt-get install --yes podman runc # without them, the tests of the agent's image are skipped
       - run: sudo env "PATH=$PATH" make hosts

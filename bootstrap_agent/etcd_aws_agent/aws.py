@@ -38,6 +38,7 @@ class Aws:
     def __init__(self, region: str, *, profile: str | None = None) -> None:
         self._region = region
         self._profile = profile
+        self._tag_lookups = [self._tags_from_groups, self._tags_from_describe_tags]
         self._reset_session()
 
     def client(self, service: str, region: str | None = None) -> Any:  # noqa: ANN401 - botocore's clients are untyped
@@ -93,11 +94,9 @@ class Aws:
 
     def group_named(self, tag_value: str) -> str:
         """Return the name of the only Auto Scaling group with this `Name` tag."""
-        filters = [{"Name": "key", "Values": ["Name"]}, {"Name": "value", "Values": [tag_value]}]
-        with self.calling("autoscaling:DescribeTags"):
-            pages = self.client("autoscaling").get_paginator("describe_tags").paginate(Filters=filters)
-            tags = [tag for page in pages for tag in page["Tags"]]
-            # The filter may match other tags too, and the wrong group would mean the wrong cluster.
+        with self.calling("the lookup of the group by its Name tag"):
+            tags = self._name_tags(tag_value)
+            # The filters may match other tags too, and the wrong group would mean the wrong cluster.
             groups = sorted({tag["ResourceId"] for tag in tags if (tag["Key"], tag["Value"]) == ("Name", tag_value)})
         if len(groups) == 1:
             return str(groups[0])
@@ -107,6 +106,32 @@ class Aws:
             f"PROXY_ASG={tag_value!r} with ASG_BY_TAG: {matches} found; expected exactly one group with this Name tag",
             ExitCode.GROUP_UNKNOWN,
         )
+
+    def _name_tags(self, tag_value: str) -> list[dict[str, str]]:
+        """Return the tags of the groups with this `Name` tag, through whichever operation the role may call.
+
+        The bash container's hosts may call DescribeAutoScalingGroups. Other proxies may call only DescribeTags.
+        """
+        try:
+            return self._tag_lookups[0](tag_value)
+        except ClientError as error:
+            if error.response["Error"]["Code"] != "AccessDenied":
+                raise
+
+        tags = self._tag_lookups[1](tag_value)
+        self._tag_lookups.reverse()  # otherwise --watch would fill CloudTrail with denied calls
+        return tags
+
+    def _tags_from_groups(self, tag_value: str) -> list[dict[str, str]]:
+        filters = [{"Name": "tag:Name", "Values": [tag_value]}]
+        pages = self.client("autoscaling").get_paginator("describe_auto_scaling_groups").paginate(Filters=filters)
+        groups = [group for page in pages for group in page["AutoScalingGroups"]]
+        return [tag for group in groups for tag in group["Tags"]]
+
+    def _tags_from_describe_tags(self, tag_value: str) -> list[dict[str, str]]:
+        filters = [{"Name": "key", "Values": ["Name"]}, {"Name": "value", "Values": [tag_value]}]
+        pages = self.client("autoscaling").get_paginator("describe_tags").paginate(Filters=filters)
+        return [tag for page in pages for tag in page["Tags"]]
 
     def _reset_session(self) -> None:
         """Drop all clients and start a new session, so that the next call looks for credentials again."""

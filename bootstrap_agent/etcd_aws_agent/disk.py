@@ -8,6 +8,7 @@ from __future__ import annotations
 import errno
 import json
 import os
+import re
 import stat
 import tempfile
 import time
@@ -17,6 +18,7 @@ from etcd_aws_agent.plan import Identity, Local, Marker
 
 FILE_MODE = 0o644
 MAX_FILE_BYTES = 1024 * 1024
+MOUNTS = Path("/proc/self/mountinfo")
 
 
 def marker_path(data_dir: Path) -> Path:
@@ -37,6 +39,19 @@ def inspect(data_dir: Path, peers_file: Path, identity: Identity) -> Local:
     marker = _read_marker(marker_path(data_dir))
     peers_lines = (read(peers_file) or "").splitlines()
     return Local(has_wal=has_wal, marker=marker, has_own_peers_file=f"ETCD_NAME={identity.instance_id}" in peers_lines)
+
+
+def is_mounted(path: Path) -> bool:
+    """Whether a path is in a mount other than the root. In a container, only such a path is shared with the host."""
+    # os.path.ismount() misses a bind mount from the file system that also holds the container's root.
+    mount_points = {_unescape(line.split()[4]) for line in MOUNTS.read_text("utf-8", "replace").splitlines()}
+    mount_points.discard("/")
+    return any(str(folder) in mount_points for folder in (path, *path.parents))
+
+
+def _unescape(mount_point: str) -> str:
+    """Decode the octal escapes with which Linux lists spaces and other special characters."""
+    return re.sub(r"\\([0-7]{3})", lambda escape: chr(int(escape[1], 8)), mount_point)
 
 
 def write_marker(data_dir: Path, marker: Marker) -> None:

@@ -15,6 +15,7 @@ from etcd_aws_agent.record import Member, Record, Snapshot
 
 # If the record is unreadable for this long, a member that has data starts with its existing peers file.
 MAX_OUTAGE_WAIT_S = 10.0
+NOT_MOUNTED = "etcd's data directory is not mounted in this container: add -v for the folder above ETCD_DATA_DIR"
 
 
 class Identity(NamedTuple):
@@ -57,11 +58,13 @@ class Local(NamedTuple):
         has_wal: there is a write-ahead log, so etcd has run here.
         marker: the marker beside the data directory, or None.
         has_own_peers_file: the peers file names this instance. A file that came with an image names another instance.
+        is_data_dir_visible: false in a container that does not have the host's data directory mounted.
     """
 
     has_wal: bool
     marker: Marker | None
     has_own_peers_file: bool
+    is_data_dir_visible: bool = True
 
 
 class Action(enum.Enum):
@@ -165,6 +168,8 @@ def _listed(record: Record, own: Member, identity: Identity, local: Local) -> De
 
 def _listed_and_started(record: Record, local: Local) -> Decision:
     """Decide for a member that has run before according to the record. It may start only with its data."""
+    if not local.is_data_dir_visible:
+        return _refuse(ExitCode.CANNOT_WRITE, f"the member's data cannot be checked, because {NOT_MOUNTED}")
     if not local.has_wal:
         return _refuse(ExitCode.DATA_LOST, "the member has run before, and its data is gone: replace the instance")
 
@@ -191,6 +196,9 @@ def _listed_not_started(record: Record, own: Member, local: Local) -> Decision:
     state = "new" if is_initial else "existing"
     snapshot = record.snapshot if is_initial else None
 
+    if snapshot and not local.is_data_dir_visible:
+        # The restored data would vanish with the container, and etcd would form an empty cluster.
+        return _refuse(ExitCode.CANNOT_WRITE, f"the snapshot cannot be restored, because {NOT_MOUNTED}")
     if not local.has_wal:
         reason = "the record lists this member, which starts for the first time"
         return Decision(Action.WRITE, reason, state=state, marker=marker, snapshot=snapshot)

@@ -9,7 +9,17 @@ from collections.abc import Callable
 from etcd_aws_agent import backoff, disk, render
 from etcd_aws_agent.aws import Aws
 from etcd_aws_agent.errors import AgentError, ExitCode, ReadError, RecordError
-from etcd_aws_agent.plan import Absent, Action, Decision, Identity, ReadResult, Unreadable, plan_member, plan_proxy
+from etcd_aws_agent.plan import (
+    NOT_MOUNTED,
+    Absent,
+    Action,
+    Decision,
+    Identity,
+    ReadResult,
+    Unreadable,
+    plan_member,
+    plan_proxy,
+)
 from etcd_aws_agent.record import Record, parse_record
 from etcd_aws_agent.restore import remove_leftovers, restore
 from etcd_aws_agent.settings import Settings, record_parameter
@@ -24,6 +34,7 @@ class Agent:
         self._log = log
         self._aws = aws
         self._cluster_name = settings.cluster_name
+        self._is_data_dir_visible = not settings.is_in_container or disk.is_mounted(settings.data_dir)
         self._started_at = time.monotonic()
         self._reads = 0  # all attempts to read the record
         self._failures = 0  # consecutive failed reads of the record
@@ -31,6 +42,9 @@ class Agent:
 
     def run(self) -> ExitCode:
         """Poll the record until there is something to do or the deadline passes. Act, and return the exit code."""
+        if not self._is_data_dir_visible:
+            self._log("warning", reason=NOT_MOUNTED, data_dir=self.settings.data_dir)
+
         logged_reason = None
         while True:
             decision, record = self.decide()
@@ -69,6 +83,7 @@ class Agent:
         """Return what to do, and the record if the peers file is to be written from it. Changes nothing."""
         result = self._read_record()
         local = disk.inspect(self.settings.data_dir, self.settings.peers_file, self._identity)
+        local = local._replace(is_data_dir_visible=self._is_data_dir_visible)
         if self.settings.is_proxy:
             decision = plan_proxy(result, has_own_peers_file=local.has_own_peers_file)
         else:

@@ -83,6 +83,7 @@ SETTINGS = {
     "ETCD_PEER_CN_CHECK": Setting("if on, accept only members' certificates on the peer port", "off", *_SWITCH),
 }
 _IGNORED = ("RETRY_TIMES", "ETCD_CURLOPTS")
+_CONTAINER_VARIABLE = "AGENT_IN_CONTAINER"  # the Dockerfile sets it
 
 
 class Settings:
@@ -92,6 +93,7 @@ class Settings:
         cluster_name: the Auto Scaling group; empty if it must be found by `group_tag`.
         deadline_s: how long to wait, in seconds; None means forever.
         ignored: variables of the bash container that are set but have no effect.
+        is_in_container: the agent runs in its image, and sees only the host's folders that are mounted.
         signer: the function that issues certificates.
         tls_source: the secret or parameter that holds the user's own certificates.
     """
@@ -120,6 +122,7 @@ class Settings:
 
         self.has_minimal_keys = values["ETCD_PEERS_KEYS"] != "all"  # the peers file then has only a few variables
         self.data_dir = Path(values["ETCD_DATA_DIR"])
+        self.is_in_container = _CONTAINER_VARIABLE in environ
         self.peers_file = Path(values["ETCD_PEERS_FILE"])
         self.backup_bucket = values["BACKUP_BUCKET"]
         self.deadline_s = float(values["AGENT_DEADLINE_S"]) or None  # 0 means no deadline

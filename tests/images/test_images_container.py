@@ -17,7 +17,7 @@ from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cdk.user_data import host_files
 from tests.images import engine as engines
 from tests.images.cloud import ADDRESS, Cloud, CloudServer
-from tests.images.conftest import ALONE
+from tests.images.conftest import ALONE, STARTED
 from tests.images.engine import IMAGE, Engine
 from tests.images.machine import Machine
 from tests.infra.stacks import HTTP, ROOT, TOOLS
@@ -70,7 +70,7 @@ def host(assembled: Callable[..., Machine], tmp_path: Path) -> Iterator[Host]:
     cloud = Cloud(ssm=[ALONE])
     server = CloudServer(cloud, machine.in_its_network)
     root = tmp_path / "host"
-    for folder in ("etc/sysconfig", "etc/etcd", "etc/etcd-aws-cluster", "var/lib/etcd"):
+    for folder in ("etc/sysconfig", "etc/etcd", "etc/etcd-aws-cluster", "opt/bin", "var/lib/etcd"):
         (root / folder).mkdir(parents=True)
     yield Host(root, machine.network, cloud)
     server.close()
@@ -94,6 +94,20 @@ def test_the_bash_containers_command_line_writes_the_same_keys(engine: Engine, h
         f"ETCD_NAME={INSTANCE}",
         f'ETCD_INITIAL_CLUSTER="{INSTANCE}=http://10.0.0.4:2380"',
     ]
+
+
+def test_a_started_member_needs_its_data_directory_mounted(engine: Engine, host: Host) -> None:
+    host.cloud.ssm = [STARTED]
+    options = ("-v", f"{host.root}/etc/sysconfig/:/etc/sysconfig/", "-e", "CLUSTER_NAME=etcd", *_ENDPOINT)
+
+    unmounted = engine.run(*options, IMAGE, network=host.network)
+    empty = engine.run(*options, "-v", f"{host.root}/var/lib/etcd/:/var/lib/etcd/", IMAGE, network=host.network)
+
+    assert unmounted.returncode == 19, unmounted.stderr
+    assert "is not mounted in this container" in unmounted.stderr
+    assert "gone" not in unmounted.stderr
+    assert empty.returncode == 16, empty.stderr
+    assert "its data is gone" in empty.stderr
 
 
 def test_the_image_runs_without_root_if_its_user_owns_the_folders(engine: Engine, host: Host) -> None:
@@ -128,6 +142,7 @@ def test_the_container_stops_on_sigterm(engine: Engine, host: Host) -> None:
 def test_flatcars_unit_has_all_that_the_agent_needs_and_no_more_rights(engine: Engine, host: Host) -> None:
     files = {file.path: file.text for file in host_files(read_settings(FLATCAR | HTTP), architecture="amd64")}
     environment = files["/etc/etcd-aws-cluster/agent.env"].replace("__REGION__", "us-east-1")
+    environment = environment.replace("__BACKUP_BUCKET__", "backups")
     (host.root / "etc/etcd-aws-cluster/agent.env").write_text(environment)
     # Data of an earlier member, in a directory that only etcd's user can read.
     log = host.root / "var/lib/etcd/data/member/wal/0000000000000000-0000000000000000.wal"
@@ -140,7 +155,7 @@ def test_flatcars_unit_has_all_that_the_agent_needs_and_no_more_rights(engine: E
     (command,) = (line for line in unit.splitlines() if line.startswith("ExecStartPre=+/usr/bin/docker "))
     words = shlex.split(command.removeprefix("ExecStartPre=+/usr/bin/docker run"))
     assert words[-1] == "etcd-aws-agent:installed"
-    own = ("/etc/sysconfig", "/etc/etcd", "/var/lib/etcd")
+    own = ("/etc/sysconfig", "/etc/etcd", "/opt/bin", "/var/lib/etcd")
     rooted = [f"{host.root}{word}" if word.startswith(own) else word for word in words[:-1]]
 
     done = engine.run(*rooted, *_ENDPOINT, IMAGE, network=host.network)

@@ -1,4 +1,4 @@
-"""A loopback HTTP server that answers like IMDSv2, Parameter Store and DescribeTags, from a script."""
+"""A loopback HTTP server that answers like IMDSv2, Parameter Store and Auto Scaling, from a script."""
 
 from __future__ import annotations
 
@@ -37,15 +37,28 @@ def ssm_error(code: str, status: int = 400, message: str = "") -> Scripted:
 
 
 def tags_page(tags: list[tuple[str, str, str]], next_token: str = "") -> Scripted:
-    members = "".join(
+    members = "".join(_tag_xml(*tag) for tag in tags)
+    return _page("DescribeTags", f"<Tags>{members}</Tags>", next_token)
+
+
+def groups_page(tags: list[tuple[str, str, str]], next_token: str = "") -> Scripted:
+    """Return a response of DescribeAutoScalingGroups, with one group for each tag."""
+    members = "".join(f"<member><Tags>{_tag_xml(*tag)}</Tags></member>" for tag in tags)
+    return _page("DescribeAutoScalingGroups", f"<AutoScalingGroups>{members}</AutoScalingGroups>", next_token)
+
+
+def _tag_xml(group: str, key: str, value: str) -> str:
+    return (
         f"<member><ResourceId>{escape(group)}</ResourceId><ResourceType>auto-scaling-group</ResourceType>"
         f"<Key>{escape(key)}</Key><Value>{escape(value)}</Value></member>"
-        for group, key, value in tags
     )
+
+
+def _page(operation: str, content: str, next_token: str) -> Scripted:
     more = f"<NextToken>{next_token}</NextToken>" if next_token else ""
     body = (
-        '<DescribeTagsResponse xmlns="http://autoscaling.amazonaws.com/doc/2011-01-01/"><DescribeTagsResult>'
-        f"<Tags>{members}</Tags>{more}</DescribeTagsResult></DescribeTagsResponse>"
+        f'<{operation}Response xmlns="http://autoscaling.amazonaws.com/doc/2011-01-01/">'
+        f"<{operation}Result>{content}{more}</{operation}Result></{operation}Response>"
     )
     return Scripted(200, body.encode())
 
@@ -62,7 +75,7 @@ class FakeAws:
     """Gives the answers of a script in order, and repeats the last one."""
 
     ssm: list[Scripted] = field(default_factory=lambda: [ssm_error("ParameterNotFound")])
-    tags: list[Scripted] = field(default_factory=lambda: [tags_page([])])
+    tags: list[Scripted] = field(default_factory=lambda: [groups_page([])])
     document: dict[str, Any] = field(
         default_factory=lambda: {"instanceId": INSTANCE, "privateIp": ADDRESS, "region": "us-east-1"}
     )

@@ -139,3 +139,19 @@ def test_a_wal_directory_without_logs_is_no_wal(host: Host) -> None:
     (host.data_dir / "member" / "wal").mkdir(parents=True)
 
     assert not inspect(host).has_wal
+
+
+@pytest.mark.parametrize(
+    ("path", "is_mounted"),
+    [("/var/lib/etcd", True), ("/var/lib/etcd/data", True), ("/my disk/data", True), ("/var/lib/etcd2", False)],
+)
+def test_a_path_is_mounted_if_it_is_in_any_mount_but_the_root(path, is_mounted, tmp_path, monkeypatch) -> None:
+    mounts = tmp_path / "mountinfo"
+    mounts.write_text(
+        "90 70 0:52 / / rw,relatime - overlay overlay rw\n"
+        "91 90 8:1 /var/lib/etcd /var/lib/etcd rw,relatime - ext4 /dev/sda1 rw\n"
+        "92 90 8:1 /var/lib/etcd2 /my\\040disk rw,relatime - ext4 /dev/sda1 rw\n"
+    )
+    monkeypatch.setattr(disk, "MOUNTS", mounts)
+
+    assert disk.is_mounted(Path(path)) is is_mounted

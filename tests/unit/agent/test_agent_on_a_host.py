@@ -9,7 +9,17 @@ from collections.abc import Callable
 import pytest
 
 from tests.unit.agent.conftest import Host
-from tests.unit.agent.fake_aws import INSTANCE, FakeAws, Scripted, form, parameter, ssm_error, tags_error, tags_page
+from tests.unit.agent.fake_aws import (
+    INSTANCE,
+    FakeAws,
+    Scripted,
+    form,
+    groups_page,
+    parameter,
+    ssm_error,
+    tags_error,
+    tags_page,
+)
 from tests.unit.agent.records import INITIAL_CLUSTER_TOKEN, a_record, an_entry, two_others
 
 LISTED = parameter(a_record(an_entry(), *two_others()))
@@ -290,8 +300,8 @@ def test_a_proxy_that_watches_keeps_the_last_good_file(
 def test_a_proxy_finds_the_group_by_the_exact_name_tag(host: Host, aws: FakeAws) -> None:
     tag = "etcd & friends"
     aws.tags = [
-        tags_page([("asg-1", "Name", tag + " 2"), ("asg-2", "Role", tag)], "more"),
-        tags_page([("asg-3", "Name", tag)]),
+        groups_page([("asg-1", "Name", tag + " 2"), ("asg-2", "Role", tag)], "more"),
+        groups_page([("asg-3", "Name", tag)]),
     ]
     aws.ssm = [UNLISTED]
     host.env.update(PROXY_ASG=tag, ASG_BY_TAG="true")
@@ -300,15 +310,46 @@ def test_a_proxy_finds_the_group_by_the_exact_name_tag(host: Host, aws: FakeAws)
 
     first, second, get_parameter = (body for _, body in aws.posts())
     assert form(first) == {
-        "Action": "DescribeTags",
+        "Action": "DescribeAutoScalingGroups",
         "Version": "2011-01-01",
-        "Filters.member.1.Name": "key",
-        "Filters.member.1.Values.member.1": "Name",
-        "Filters.member.2.Name": "value",
-        "Filters.member.2.Values.member.1": tag,
+        "Filters.member.1.Name": "tag:Name",
+        "Filters.member.1.Values.member.1": tag,
     }
     assert form(second)["NextToken"] == "more"
     assert json.loads(get_parameter)["Name"] == "/etcd-aws-cluster/asg-3/record"
+
+
+def test_a_proxy_that_may_only_describe_tags_is_denied_once(host: Host, aws: FakeAws) -> None:
+    aws.tags = [tags_error("AccessDenied", 403), tags_page([("asg-1", "Name", "etcd")])]
+    aws.ssm = [UNLISTED]
+    host.env.update(PROXY_ASG="etcd", ASG_BY_TAG="true")
+
+    assert host.run("--watch", "60", ends_after_s=600) is None
+
+    denied, *lookups = (form(body) for _, body in aws.posts() if body.startswith("Action="))
+    assert denied["Action"] == "DescribeAutoScalingGroups"
+    assert len(lookups) > 1
+    for lookup in lookups:
+        assert lookup == {
+            "Action": "DescribeTags",
+            "Version": "2011-01-01",
+            "Filters.member.1.Name": "key",
+            "Filters.member.1.Values.member.1": "Name",
+            "Filters.member.2.Name": "value",
+            "Filters.member.2.Values.member.1": "etcd",
+        }
+    assert host.values()["ETCD_PROXY"] == "on"
+
+
+def test_a_container_without_the_data_directory_does_not_report_lost_data(host: Host, aws: FakeAws, capsys) -> None:
+    aws.ssm = [STARTED]
+    host.env.update(AGENT_IN_CONTAINER="1", ETCD_DATA_DIR="/not-mounted/data")
+
+    assert host.run() == 19
+
+    warning, refusal = capsys.readouterr().err.splitlines()
+    assert "data_dir=/not-mounted/data" in warning
+    assert "is not mounted in this container" in refusal
 
 
 @pytest.mark.parametrize(
@@ -317,7 +358,12 @@ def test_a_proxy_finds_the_group_by_the_exact_name_tag(host: Host, aws: FakeAws)
 )
 def test_the_name_tag_must_match_exactly_one_group(host: Host, aws: FakeAws, tags: list[tuple[str, str, str]]) -> None:
     # A failure says nothing about the group.
-    aws.tags = [tags_error("Throttling", 400), tags_error("AccessDenied", 403), Scripted(502, b""), tags_page(tags)]
+    aws.tags = [
+        tags_error("Throttling", 400),
+        *[tags_error("AccessDenied", 403)] * 2,
+        Scripted(502, b""),
+        groups_page(tags),
+    ]
     host.env.update(PROXY_ASG="etcd", ASG_BY_TAG="1")
 
     assert host.run() == 4

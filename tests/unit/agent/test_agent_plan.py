@@ -49,12 +49,16 @@ SNAPSHOT = Snapshot("hourly.db", "v7", 1_700_000_000_000_000)
 RESTORING = parse_record(
     a_record(an_entry(), *two_others(), state="restoring", snapshot=SNAPSHOT._asdict()), parameter="p"
 )
+UNMOUNTED = disk()._replace(is_data_dir_visible=False)
 JOINER = record(an_entry(incarnation="8e9e05c52164694d"))
 
 
 @pytest.mark.parametrize(
     ("sentence", "reading", "local", "action", "facts"),
     [
+        ("started, data not mounted: refuses", STARTED, UNMOUNTED, Action.REFUSE, {"exit_code": ExitCode.CANNOT_WRITE}),
+        ("restoring, data not mounted: refuses", RESTORING, UNMOUNTED, Action.REFUSE, {"snapshot": None}),
+        ("first start, data not mounted: writes", JOINER, UNMOUNTED, Action.WRITE, {"state": "existing"}),
         ("no record: waits", Absent(), disk(), Action.WAIT, {"exit_code": ExitCode.NOT_LISTED_IN_TIME}),
         ("no record, an image's file: waits", Absent(), disk(wal=True), Action.WAIT, {}),
         ("no record, data and own file: local data decides", Absent(), disk(wal=True, own_file=True), Action.KEEP, {}),

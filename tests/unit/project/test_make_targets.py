@@ -65,3 +65,4 @@ def test_the_workflow_boots_real_hosts_each_night():
 
     assert job["if"] == WORKFLOW["nightly"]["if"]
     assert job["steps"][-1]["run"].endswith(" make hosts")
+    assert "install --yes podman runc" in job["steps"][-2]["run"]  # without them, the container's tests are skipped
