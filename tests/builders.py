@@ -30,6 +30,7 @@ from etcd_aws_cluster.core.policy import Policy
 from etcd_aws_cluster.core.polling import PollIntervals
 from etcd_aws_cluster.core.record import ClusterRecord, FinalSnapshot, RecordedMember, RecordState, Restore, Stored
 from etcd_aws_cluster.core.view import View
+from tests.stage_diagram import check_against_diagram
 
 NOW = 1_000_000.0
 CLUSTER = ClusterId(0xC1)
@@ -271,6 +272,7 @@ def decide(view: View, policy: Policy = POLICY) -> str:
     decision = plan(view, policy)
     if isinstance(decision, Act):
         check(view, decision.action)
+        check_against_diagram(view, decision.action)
     what = _describe_action(decision.action) if isinstance(decision, Act) else type(decision).__name__
     soon = " (soon)" if PollIntervals().after(view, policy, decision) else ""
     text = f"{what}: {decision.reason.name} {decision.detail}".strip() + soon

@@ -16,7 +16,7 @@ from typing import Any, TypeVar
 from unittest.mock import patch
 
 from etcd_aws_cluster.api.metrics import Metric
-from etcd_aws_cluster.api.restore import Phase
+from etcd_aws_cluster.api.stage import Purpose
 from etcd_aws_cluster.backup.divergence import find_divergence, take_diverged
 from etcd_aws_cluster.backup.final import report_final, take_final
 from etcd_aws_cluster.backup.replaced import ReplacedCluster
@@ -24,18 +24,23 @@ from etcd_aws_cluster.buckets.snapshots import as_time
 from etcd_aws_cluster.controller.reconcile import BackgroundTask, Reconciler, RunReport
 from etcd_aws_cluster.controller.tasks.hash_check import HashCheck
 from etcd_aws_cluster.controller.tasks.member_metrics import MetricsReader
+from etcd_aws_cluster.core.actions import Action
 from etcd_aws_cluster.core.errors import AwsError, SnapshotError
 from etcd_aws_cluster.core.health import CertificateEnds
+from etcd_aws_cluster.core.invariants import check
 from etcd_aws_cluster.core.model import EtcdAlarm, InstanceId, MemberId, MemberStatus, Result, Transition
 from etcd_aws_cluster.core.policy import Policy
 from etcd_aws_cluster.core.polling import PollIntervals
-from etcd_aws_cluster.core.record import ClusterRecord, FinalSnapshot, RecordedMember, RecordState
+from etcd_aws_cluster.core.record import ClusterRecord, FinalSnapshot, RecordedMember
+from etcd_aws_cluster.core.stage import has_cluster, is_forming, is_retired, stage_of
+from etcd_aws_cluster.core.view import View
 from etcd_aws_cluster.runtime.telemetry import Telemetry
 from tests.fakes.etcd_hosts import Cluster, endpoint_of
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_group import FakeGroup
 from tests.fakes.fake_membership import FakeEtcd
 from tests.fakes.fake_store import FakeStore
+from tests.stage_diagram import check_against_diagram
 
 RUN_S = 60
 POLL_INTERVALS = PollIntervals(etcd=timedelta(seconds=1))
@@ -113,7 +118,8 @@ class FakeBackups:
         report_final(self._store, self._find)
 
     def _find(self, record: ClusterRecord) -> FinalSnapshot:
-        if record.restore_progress and record.restore_progress.phase is Phase.SAVING:
+        saving = stage_of(record)
+        if saving.purpose is Purpose.RESTORE:
             take = partial(self.take, key="replaced.db")
             return ReplacedCluster(
                 record=record,
@@ -122,16 +128,16 @@ class FakeBackups:
                 take_verified=lambda member: (take(member), ()),
                 take_unverified=take,
             ).take_final_snapshot()
-        if record.is_lost:
+        if saving.purpose is Purpose.LOST_CLUSTER:
             if self.newest is None:
                 raise SnapshotError("there is no whole snapshot of this cluster")
             taken_at, version = self.newest
-            return FinalSnapshot(attempt=record.saving, key="hourly.db", version=version, taken_at=int(taken_at))
+            return FinalSnapshot(attempt=saving.attempt, key="hourly.db", version=version, taken_at=int(taken_at))
         endpoints = [endpoint_of(m.peer_urls[0]) for m in record.members]
         if sides := find_divergence(self._etcd, list(map(self._etcd.read, endpoints)), record):
             wrong, right = partial(self._take_side, "replaced.db"), partial(self._take_side, "manual.db")
-            return take_diverged(record.saving, sides, wrong, lambda member: (right(member), ()))
-        return take_final(record.saving, self._etcd, endpoints, lambda member: (self.take(member), ()))
+            return take_diverged(saving.attempt, sides, wrong, lambda member: (right(member), ()))
+        return take_final(saving.attempt, self._etcd, endpoints, lambda member: (self.take(member), ()))
 
     def _take_side(self, key: str, member: MemberStatus) -> Mapping[str, Any]:
         self.sides.append((key, member.endpoint))
@@ -206,6 +212,7 @@ class World:
         )
         try:
             with (
+                patch("etcd_aws_cluster.controller.reconcile.check", _check_with_diagram),
                 patch("etcd_aws_cluster.controller.reconcile.ThreadPoolExecutor", OneAfterTheOther),
                 patch("etcd_aws_cluster.controller.tasks.member_metrics.ThreadPoolExecutor", OneAfterTheOther),
             ):
@@ -270,9 +277,9 @@ class World:
 
     def _boot(self, instance_id: InstanceId, record: ClusterRecord | None) -> None:
         mine = _entry(record, instance_id)
-        if record is None or mine is None or record.state is RecordState.RETIRED:
+        if record is None or mine is None or is_retired(record):
             return
-        if record.state is RecordState.NEW:
+        if is_forming(record):
             urls = {str(m.instance): m.peer_urls[0] for m in record.members}
             self.etcd.start_new(instance_id, urls, token=record.token)
             if record.restore:
@@ -321,13 +328,18 @@ class World:
 
     def _check_released(self, instance_id: InstanceId) -> None:
         record = self.store.record
-        if record is None or record.state is not RecordState.EXISTING:
+        if not has_cluster(record):
             return
         clusters = (c for c in self.etcd.clusters if c.cluster_id == record.cluster_id)
         listed = {m.member_id: m for c in clusters for m in c.members.values()}
         names = {m.name for m in listed.values()} | {m.instance for m in record.members if m.member_id in listed}
         came_back = {*self.group.held(Transition.LAUNCHING), *self.group.in_service()}  # with a new root volume
         assert instance_id not in names - came_back, f"INV-5: {instance_id} was terminated as a member"
+
+
+def _check_with_diagram(view: View, action: Action) -> None:
+    check(view, action)
+    check_against_diagram(view, action)
 
 
 def _entry(record: ClusterRecord | None, instance_id: InstanceId) -> RecordedMember | None:

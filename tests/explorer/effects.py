@@ -6,6 +6,7 @@ import itertools
 from collections.abc import Iterator
 from typing import cast
 
+from etcd_aws_cluster.core.stage import as_successor_of
 from tests.explorer import store, world
 from tests.explorer.choices import choices, choices_of
 from tests.explorer.controller import called, decide, forget, with_at
@@ -263,7 +264,7 @@ def _claimed_head(state: State) -> Head:
     if not state.head.restoring.request:
         return state.claim
     claim, last = (record_of(head, (), Names(0)) for head in (state.claim, state.head))
-    return head_of(claim.as_successor_of(last))
+    return head_of(as_successor_of(last, claim))
 
 
 def _conclude(state: State, control: int, _target: int) -> tuple[State, str]:

@@ -51,7 +51,7 @@ RESTORING_BUGS = (
     Bug(
         "the next generation forgets that the restore of an earlier command is void",
         "this project",
-        core("publish.py", "ignored_at=previous.ignored_at", "ignored_at=0"),
+        core("stage.py", "ignored_at=previous.ignored_at", "ignored_at=0"),
         tests=(_REQUESTED, "-k", "stays_ignored"),
     ),
     # Acknowledged writes
@@ -127,7 +127,7 @@ RESTORING_BUGS = (
     _explored(
         "writes stay fenced after a restore has failed",
         _DELETED_CHECK,
-        core("planner.py", "    _Rule(scale_to_zero.resume_writes),\n", ""),
+        core("planner.py", "    _Rule(final_snapshot.resume_writes),\n", ""),
         "request-pause",
     ),
     _explored(
@@ -145,25 +145,25 @@ RESTORING_BUGS = (
     _explored(
         "a restore waits for ever for an instance without a member",
         _DELETED_CHECK,
-        _rule(" | frozenset(progress.strays)", ""),
+        core("stage.py", " | frozenset(progress.strays)", ""),
         "request-stray",
     ),
     _explored(
         "an earlier claim overwrites a restore that has begun",
         _EXPLORER,
-        core("record.py", "if previous.state is not RecordState.RETIRED or", "if True or"),
+        core("stage.py", "if not is_retired(previous) or", "if True or"),
         "request-second",
     ),
     Bug(
         "the store installs a claim without looking for a restore",
         _EXPLORER,
-        (Edit(AWS + "parameter_store.py", "claimed.as_successor_of(stored)", "claimed"),),
+        (Edit(AWS + "parameter_store.py", "as_successor_of(stored, claimed)", "claimed"),),
         tests=(_REQUESTED, "-k", "was_claimed"),
     ),
     _explored(
         "a restore is done although its cluster has other data",
         _ON_A_LAPTOP,
-        core("publish.py", " and restore.requested_at == progress.requested_at", ""),
+        core("stage.py", " and next_snapshot.requested_at == progress.requested_at", ""),
         "request-earlier",
     ),
     # The second check

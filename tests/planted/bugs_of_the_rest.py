@@ -113,8 +113,8 @@ OTHER_BUGS = (
         "etcd accepts writes again before the record says so",
         "a controller that is late ends the cluster",
         core(
-            "scale_to_zero.py",
-            "    if cluster.record.resuming != attempt:",
+            "final_snapshot.py",
+            "    if not has_announced_resume(cluster.record, attempt):",
             "    if False:",
         ),
         "night-two",
@@ -168,7 +168,7 @@ OTHER_BUGS = (
         "etcd-backup-restore: `new` when in doubt",
         core(
             "formation.py",
-            "    if record is None or record.state is not RecordState.RETIRED:\n        return None\n    survivors",
+            "    if not is_retired(record):\n        return None\n    survivors",
             "    if record is None or record:\n        return None\n    survivors",
         ),
         "generations",
@@ -178,7 +178,7 @@ OTHER_BUGS = (
     Bug(
         "a snapshot is restored again after the group was scaled to zero",
         "a request that stays in Parameter Store",
-        core("publish.py", "restored_at = previous.restore.requested_at if previous.restore else", "restored_at ="),
+        core("stage.py", "restored_at = record.restore.requested_at if record.restore else", "restored_at ="),
         "restored-1",
     ),
     Bug(
@@ -198,8 +198,8 @@ OTHER_BUGS = (
         "etcd-cloud-operator: forms a new cluster automatically",
         core(
             "formation.py",
-            "    record = view.stored.record\n    if record and record.state is not "
-            "RecordState.RETIRED:\n        return None\n\n    with_data",
+            "    record = view.stored.record\n    if record and not is_retired(record):"
+            "\n        return None\n\n    with_data",
             "    record = view.stored.record\n    if record and view.answering():\n"
             "        return None\n\n    with_data",
         ),
@@ -278,7 +278,7 @@ OTHER_BUGS = (
         (
             Edit(
                 AWS + "parameter_store.py",
-                "(stored.generation, stored.state) != (outcome.generation, RecordState.NEW)",
+                "stored.generation != outcome.generation or not is_forming(stored)",
                 "stored.generation != outcome.generation",
             ),
         ),

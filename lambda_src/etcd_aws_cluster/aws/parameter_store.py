@@ -14,7 +14,8 @@ from ..api.parameters import Parameter, overwrite, read_discard, read_pause, tim
 from ..api.payloads import SetupReport, Snapshot
 from ..api.restore import RestoreRequest
 from ..core.errors import AwsError, RecordError
-from ..core.record import ClusterRecord, FinalSnapshot, Pause, RecordState, Restore, Stored, snapshot_to_restore
+from ..core.record import ClusterRecord, FinalSnapshot, Pause, Restore, Stored, snapshot_to_restore
+from ..core.stage import as_successor_of, has_cluster, is_forming
 from .errors import aws_call, expect
 
 if TYPE_CHECKING:
@@ -121,13 +122,13 @@ class SsmRecordStore:
         stored = self._stored_record()
         if stored.generation >= claimed.generation:
             return stored
-        return self._write_over(stored, claimed.as_successor_of(stored))
+        return self._write_over(stored, as_successor_of(stored, claimed))
 
     def conclude(self, record: ClusterRecord) -> ClusterRecord:
         """Store ``record`` as the outcome of an attempt to form a cluster. Only the first outcome counts (INV-1).
 
         The outcome goes into a parameter that can be created only once. It then replaces the stored record, if that
-        record is of the same generation and still NEW. The call is safe to repeat after a failure.
+        record is of the same generation and still forming. The call is safe to repeat after a failure.
 
         Returns:
             The record that is now stored: this record, an earlier outcome's record, or a later record.
@@ -138,7 +139,7 @@ class SsmRecordStore:
         outcome = self._create_once(f"{self._prefix}/generations/{record.generation}/outcome", record)
 
         stored = self._stored_record()
-        if (stored.generation, stored.state) != (outcome.generation, RecordState.NEW):
+        if stored.generation != outcome.generation or not is_forming(stored):
             return stored
         return self._write_over(stored, outcome)
 
@@ -148,7 +149,7 @@ class SsmRecordStore:
         Each generation has two parameters: the record with which it began (its claim), and the outcome of its attempt
         to form. These are kept: batch 0, the two newest batches, and the first outcome of every batch.
         """
-        if record is None or record.state is not RecordState.EXISTING:
+        if not has_cluster(record):
             return
         batch = _batch_of(record.generation) - 2  # the newest batch that is old enough to delete
         if batch <= self._deleted_batch:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from ..core.errors import NameTakenError
 from ..core.model import INSTANCE_ID, InstanceId
-from ..core.record import RecordState
+from ..core.stage import has_cluster
 from ..core.view import View, recorded_membership
 from .errors import aws_call
 
@@ -70,7 +70,7 @@ def wanted_records(
 def _voter_addresses(view: View) -> dict[InstanceId, str]:
     """Return the address of each voter's instance. Instances that are leaving are omitted, unless all are leaving."""
     record = view.stored.record
-    if record is None or record.state is not RecordState.EXISTING:
+    if not has_cluster(record):
         return {}
     membership = recorded_membership(view)
     if membership is None:

@@ -14,8 +14,9 @@ from ..core.etcd_alarms import is_write_fence, write_fence
 from ..core.model import DataHash, MemberStatus
 from ..core.ports import EtcdApi, RecordStore
 from ..core.quorum import majority
-from ..core.record import ClusterRecord, FinalSnapshot, RecordState
+from ..core.record import ClusterRecord, FinalSnapshot
 from ..core.releases import remembers_checksums
+from ..core.stage import current_attempt, is_saving
 from ..runtime.members import best_member, retry_while
 from ..runtime.telemetry import logger
 from .inspection import UnusableSnapshotError
@@ -31,17 +32,14 @@ class MembersDifferError(SnapshotError):
 
 
 def report_final(store: RecordStore, find: Callable[[ClusterRecord], FinalSnapshot]) -> None:
-    """If the controller has requested a final snapshot, get one from ``find`` and store the result for the controller.
-
-    The controller requests a final snapshot by putting the attempt's number into the record's field ``saving``.
-    """
+    """If the record's stage is Saving, get a final snapshot from ``find``, and store the result for the controller."""
     stored = store.read()
     record = stored.record
-    if record is None or record.state is not RecordState.EXISTING or not record.saving:
+    if not is_saving(record):
         logger.info("no final snapshot is needed")
         return
 
-    attempt = record.saving
+    attempt = current_attempt(record)
     previous_result = stored.final_snapshot
     if previous_result and previous_result.attempt == attempt and previous_result.key:
         logger.info("the final snapshot is already stored")  # Lambda can deliver a request twice

@@ -13,14 +13,15 @@ import boto3.session
 from ..api import backup_operations as operations
 from ..api.metrics import Metric
 from ..api.payloads import Snapshot, TakenSnapshot
-from ..api.restore import Phase
 from ..api.snapshots import FINAL, MANUAL, REPLACED
+from ..api.stage import Purpose
 from ..aws.clients import read_clients
 from ..buckets.changes import ChangeBucket
 from ..buckets.metadata import Owner, owner_name
 from ..buckets.snapshots import SnapshotBucket
 from ..core.errors import AwsError, ClusterError
-from ..core.record import FinalSnapshot, RecordState
+from ..core.record import FinalSnapshot
+from ..core.stage import Saving, current_attempt, has_cluster, stage_of
 from ..runtime.connect import CLIENT_CONFIG, connect
 from ..runtime.members import best_member, read_members, voter_endpoints
 from ..runtime.settings import FunctionSettings
@@ -181,7 +182,7 @@ def _build(
 def _has_quorum(cluster: Connections, settings: FunctionSettings) -> bool:
     """Whether the cluster is running now, and has a quorum."""
     record = cluster.store.read().record
-    endpoints = voter_endpoints(record, settings.policy) if record and record.state is RecordState.EXISTING else ()
+    endpoints = voter_endpoints(record, settings.policy) if has_cluster(record) else ()
     return any(status.is_linearizable for status in read_members(cluster.etcd, endpoints))
 
 
@@ -275,25 +276,31 @@ def _find_final(
 
     Data that a restore or a repair is about to replace gets the S3 key ``REPLACED``, which no restore uses by default.
     """
-    attempt = record.saving  # identifies the controller's request for this final snapshot
-    is_for_restore = record.restore_progress and record.restore_progress.phase is Phase.SAVING
-    if is_for_restore:
-        return ReplacedCluster(
-            record=record,
-            etcd=cluster.etcd,
-            voters=voter_endpoints(record, settings.policy),
-            take_verified=partial(restores.inspector.take, cluster.etcd, key=REPLACED),
-            take_unverified=partial(restores.backups.take, cluster.etcd, key=REPLACED),
-        ).take_final_snapshot()
+    match stage_of(record):
+        case Saving(purpose=Purpose.RESTORE):
+            return ReplacedCluster(
+                record=record,
+                etcd=cluster.etcd,
+                voters=voter_endpoints(record, settings.policy),
+                take_verified=partial(restores.inspector.take, cluster.etcd, key=REPLACED),
+                take_unverified=partial(restores.backups.take, cluster.etcd, key=REPLACED),
+            ).take_final_snapshot()
+        case Saving(attempt, Purpose.LOST_CLUSTER):
+            newest, taken_at = restores.newest_of(record)
+            # If the data did not change for a while after the snapshot, report the end of that time instead.
+            unchanged_since, unchanged_until = cluster.store.unchanged()
+            if unchanged_since <= taken_at <= unchanged_until:
+                taken_at = int(unchanged_until)
+            return FinalSnapshot(attempt=attempt, key=newest["key"], version=newest["version"], taken_at=taken_at)
+        case _:
+            return _take_for_stop_or_repair(record, restores, cluster, settings)
 
-    if record.is_lost:
-        newest, taken_at = restores.newest_of(record)
-        # If the data did not change for a while after the snapshot, report the end of that time as the snapshot's time.
-        unchanged_since, unchanged_until = cluster.store.unchanged()
-        if unchanged_since <= taken_at <= unchanged_until:
-            taken_at = int(unchanged_until)
-        return FinalSnapshot(attempt=attempt, key=newest["key"], version=newest["version"], taken_at=taken_at)
 
+def _take_for_stop_or_repair(
+    record: ClusterRecord, restores: Restores, cluster: Connections, settings: FunctionSettings
+) -> FinalSnapshot:
+    """Take the snapshots that the members' data needs now. etcd may have found corruption since the attempt began."""
+    attempt = current_attempt(record)
     etcd = cluster.etcd
     endpoints = list(voter_endpoints(record, settings.policy))
     divergence = find_divergence(etcd, read_members(etcd, endpoints), record)

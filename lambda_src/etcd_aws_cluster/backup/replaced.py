@@ -16,6 +16,7 @@ from ..core.etcd_alarms import write_fence
 from ..core.model import InstanceId, MemberStatus
 from ..core.ports import EtcdApi
 from ..core.record import ClusterRecord, FinalSnapshot
+from ..core.stage import current_attempt
 from ..runtime.members import best_member, read_members
 from ..runtime.telemetry import logger
 from .divergence import data_differs, find_divergence
@@ -72,7 +73,7 @@ class ReplacedCluster:
     @property
     def _attempt_number(self) -> int:
         """The number that identifies the controller's current request for a final snapshot."""
-        return self.record.saving
+        return current_attempt(self.record)
 
     def _read(self) -> Sequence[MemberStatus]:
         return read_members(self.etcd, self.voters)

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 from aws_lambda_powertools.utilities.metadata import LambdaMetadataError, get_lambda_metadata
 
 from ..core.errors import AwsError, RecordError
-from ..core.record import ClusterRecord, RecordState
+from ..core.record import ClusterRecord
+from ..core.stage import has_cluster, is_forming
 from ..runtime.telemetry import logger
 
 if TYPE_CHECKING:
@@ -31,10 +32,9 @@ def existing_record(store: RecordStore) -> ClusterRecord | None:
         raise RecordError(stored.error)
 
     record = stored.record
-    if record is None or record.state is RecordState.EXISTING:
+    if record is None or has_cluster(record):
         return record
-    is_forming = record.state is not RecordState.RETIRED  # a retired cluster is stopped
-    if is_forming and time.time() - record.created_at > _MAX_FORMATION_S:
+    if is_forming(record) and time.time() - record.created_at > _MAX_FORMATION_S:
         # The cluster may be running without backups: if somebody deletes its record, the controller may write a new
         # record and try to form a second cluster.
         raise RecordError(

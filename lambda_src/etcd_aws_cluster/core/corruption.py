@@ -4,14 +4,15 @@ from collections import Counter
 from collections.abc import Collection, Iterable
 
 from ..api.snapshots import REPLACED
+from ..api.stage import Purpose
 from . import actions
 from .actions import Act, Decision, Reason, Refuse, Wait
 from .etcd_alarms import is_corruption
+from .final_snapshot import final_snapshot_error, final_snapshot_result, request_final_snapshot
 from .membership import give_up_learner, is_being_replaced, next_leader
 from .model import POOL_WAIT, DataHash, Instance, Lifecycle, Member, MemberId, MemberStatus, Transition
 from .quorum import majority
 from .record import ClusterRecord
-from .scale_to_zero import final_snapshot_error, final_snapshot_result, request_final_snapshot
 from .view import FormedCluster, Membership
 
 
@@ -140,19 +141,17 @@ def _replace_corrupt_voters(cluster: FormedCluster, corrupt_ids: frozenset[Membe
 def _save_all_data(cluster: FormedCluster) -> Decision | None:
     """Request snapshots of both the corrupt and the correct data. Return None once they are stored."""
     view = cluster.view
-    record = cluster.record
-    snapshot = final_snapshot_result(view, record)
+    snapshot = final_snapshot_result(view)
     # The backup function reports the corrupt data's S3 key, REPLACED, only after it has stored both snapshots.
     has_stored_both = snapshot.key == REPLACED
     if has_stored_both:
         return None
 
-    error = final_snapshot_error(view, record, snapshot)
+    error = final_snapshot_error(view, snapshot)
     if snapshot.key:  # any other key is an ordinary final snapshot, taken for example to scale the group to zero
         error = "the latest attempt stored only one snapshot, not both the corrupt and the correct data"
 
-    attempt = record.saving
-    next_step = request_final_snapshot(view, cluster.current, attempt, error, Reason.DATA_WRONG)
+    next_step = request_final_snapshot(view, cluster.current, Purpose.REPAIR, error)
     if next_step:
         return next_step
     if error:

@@ -23,7 +23,8 @@ from .model import (
 from .policy import Policy
 from .publish import adoption_record, current_record, initial_record, requested_restore, retire, unfulfilled_request
 from .quorum import majority
-from .record import ClusterRecord, RecordState
+from .record import ClusterRecord
+from .stage import has_cluster, is_forming, is_retired
 from .view import Membership, View, read_membership
 
 _CAN_HAVE_DATA = frozenset(
@@ -82,7 +83,7 @@ def abandon_dead_launches(view: View, _policy: Policy) -> Decision | None:
 def refuse_unusable_record(view: View, _policy: Policy) -> Decision | None:
     """Refuse all changes if the record is invalid. An invalid record must not be mistaken for a missing one."""
     record = view.stored.record
-    if record and record.state is RecordState.EXISTING and record.cluster_id is None:
+    if has_cluster(record) and record.cluster_id is None:
         return Refuse(reason=Reason.RECORD_UNUSABLE, detail="the record has the state 'existing' but no cluster_id")
     if view.stored.error:
         return Refuse(reason=Reason.RECORD_UNUSABLE, detail=view.stored.error)
@@ -92,11 +93,11 @@ def refuse_unusable_record(view: View, _policy: Policy) -> Decision | None:
 def retire_record_of_deleted_group(view: View, _policy: Policy) -> Decision | None:
     """Mark the record of a deleted group with the same name as shut down, once its instances are terminated."""
     record = view.stored.record
-    if record is None or record.state is RecordState.RETIRED or record.group_arn == view.group.arn:
+    if record is None or is_retired(record) or record.group_arn == view.group.arn:
         return None
     if _survivors(view, record):
         return None
-    return Act(action=retire(record, restore=None), reason=Reason.PREDECESSOR_DELETED, detail=record.group_arn)
+    return Act(action=retire(record, next_snapshot=None), reason=Reason.PREDECESSOR_DELETED, detail=record.group_arn)
 
 
 def finish_last_generation(view: View, _policy: Policy) -> Decision | None:
@@ -105,7 +106,7 @@ def finish_last_generation(view: View, _policy: Policy) -> Decision | None:
     Then wait until they are all terminated, because no new cluster may form before that (INV-1).
     """
     record = view.stored.record
-    if record is None or record.state is not RecordState.RETIRED:
+    if not is_retired(record):
         return None
     survivors = _survivors(view, record)
     if not survivors:
@@ -132,12 +133,12 @@ def adopt_running_cluster(view: View, _policy: Policy) -> Decision | None:
     # established() leaves out launching and terminating instances that never joined, because they may run an unrelated
     # etcd. They count only if no other instance responds.
     statuses = view.established() or view.answering()
-    if not statuses or (record and record.state is not RecordState.RETIRED):
+    if not statuses or (record and not is_retired(record)):
         return None
 
     sightings = sorted({_cluster_at_endpoint(status) for status in statuses})
     cluster_ids = {status.cluster_id for status in statuses}
-    was_shut_down = record is not None  # only a RETIRED record gets here, and then no cluster should be running
+    was_shut_down = record is not None  # only a retired record gets here, and then no cluster should be running
     if was_shut_down or len(cluster_ids) > 1:
         return Refuse(reason=Reason.FOREIGN_CLUSTER, detail=", ".join(sightings))
 
@@ -160,7 +161,7 @@ def form_cluster(view: View, policy: Policy) -> Decision | None:
     instances are released, and no instance may hold an earlier cluster's data.
     """
     record = view.stored.record
-    if record and record.state is not RecordState.RETIRED:
+    if record and not is_retired(record):
         return None
 
     with_data = [instance.instance_id for instance in view.group.instances if can_have_data(instance)]
@@ -195,7 +196,7 @@ def check_formation(view: View, policy: Policy) -> Decision | None:
     forming, instances that are not its members may terminate.
     """
     record = view.stored.record
-    if record is None or record.state is not RecordState.NEW:
+    if not is_forming(record):
         return None
     outcome = refuse_foreign_cluster(view, record) or conclude_if_formed(view, record)
     if outcome:

@@ -10,8 +10,9 @@ from .actions import Decision, Refuse
 from .etcd_alarms import is_corruption
 from .model import LAUNCHING, Lifecycle, MemberStatus
 from .quorum import majority, survives
-from .record import ClusterRecord, RecordState
+from .record import ClusterRecord
 from .restoring import is_stuck
+from .stage import has_cluster, is_recovering
 from .view import Membership, View, alarms_of, recorded_membership
 
 DEFAULT_QUOTA_BYTES = 2 * 1024**3
@@ -56,11 +57,10 @@ def measure(
     record = view.stored.record
     statuses = tuple(status for status in view.answering() if record and status.cluster_id == record.cluster_id)
     membership = recorded_membership(view)
-    is_being_restored_after_loss = record is not None and record.is_recovering
 
     values: dict[Metric, float] = {
         Metric.DESIRED_MEMBERS: view.group.desired,
-        Metric.QUORUM_LOST: is_being_restored_after_loss,
+        Metric.QUORUM_LOST: is_recovering(record),
         Metric.CHANGES_REFUSED: isinstance(decision, Refuse),
     }
     # DataNotSaved and RestoreStuck are published only during a problem. Their alarms treat missing data as healthy.
@@ -72,7 +72,7 @@ def measure(
     values[Metric.JOIN_DURATION] = max(waited_s, longest_wait(view))
 
     values |= _mismatch_metric(view, membership)
-    if record and record.state is RecordState.EXISTING:
+    if has_cluster(record):
         values |= _quorum_metrics(view, record, membership, statuses)
     values |= _zone_metric(view, membership)
     values |= _database_metrics(statuses, quota_bytes)
@@ -112,7 +112,7 @@ def _mismatch_metric(view: View, membership: Membership | None) -> dict[Metric, 
     group = view.group
     if membership is None:
         record = view.stored.record
-        may_have_cluster = view.stored.error or (record and record.state is RecordState.EXISTING)
+        may_have_cluster = view.stored.error or has_cluster(record)
         if may_have_cluster:
             return {}
         return {Metric.MEMBER_COUNT_MISMATCH: group.desired}

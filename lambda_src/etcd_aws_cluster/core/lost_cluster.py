@@ -1,16 +1,17 @@
 """The rule for a cluster whose instances are all terminated: restore the newest snapshot automatically."""
 
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
+from ..api.stage import Purpose
 from . import actions
 from .actions import Act, Decision, Reason, Refuse, Wait
+from .final_snapshot import final_snapshot_error, final_snapshot_result, request_final_snapshot
 from .formation import can_have_data
 from .model import Ec2State
 from .policy import Policy
-from .publish import discards_data, requested_restore, retire, without_timers
+from .publish import discards_data, requested_restore
 from .record import ClusterRecord, Restore
-from .scale_to_zero import final_snapshot_error, final_snapshot_result, request_final_snapshot
+from .stage import note_terminations, recover
 from .view import View
 
 MIN_RECOVERY_INTERVAL = timedelta(days=1)
@@ -59,10 +60,7 @@ def _record_terminations(view: View, record: ClusterRecord) -> Act | None:
     if not unrecorded:
         return None
 
-    terminated_since = {**terminated, **record.terminated_since}  # a recorded time is kept
-    # The record's other timers are dropped, because only one timer per member is sure to fit into it.
-    # saving=0 cancels any attempt at a final snapshot, since it began before these instances were known to be lost.
-    updated = replace(without_timers(record), terminated_since=terminated_since, saving=0)
+    updated = note_terminations(record, terminated)
     detail = ", ".join(sorted(unrecorded))
     return Act(action=actions.PublishRecord(updated), reason=Reason.INSTANCE_TERMINATED, detail=detail)
 
@@ -77,8 +75,7 @@ def _restore_newest(view: View, policy: Policy, record: ClusterRecord) -> Decisi
         recovered_at = _format_time(record.recovered_at)
         return _refuse(f"the cluster was already restored automatically at {recovered_at}, less than a day ago")
 
-    attempt = record.saving  # an attempt's number is the time at which it began
-    snapshot = final_snapshot_result(view, record)
+    snapshot = final_snapshot_result(view)
     if snapshot.key:
         taken_at = _format_time(snapshot.taken_at)
         lost_at = max(record.terminated_since.values())
@@ -86,12 +83,12 @@ def _restore_newest(view: View, policy: Policy, record: ClusterRecord) -> Decisi
         is_too_old = lost_at - snapshot.taken_at > max_snapshot_age_s
         if is_too_old:
             return _refuse(f"backups were overdue when the cluster was lost: the newest snapshot is from {taken_at}")
-        restore = Restore(key=snapshot.key, version=snapshot.version, requested_at=attempt)
-        action = retire(replace(record, recovered_at=attempt), restore)
+        restore = Restore(key=snapshot.key, version=snapshot.version, requested_at=snapshot.attempt)
+        action = actions.PublishRecord(recover(record, restore))
         return Act(action=action, reason=Reason.CLUSTER_LOST, detail=f"{snapshot.key} of {taken_at}")
 
-    error = final_snapshot_error(view, record, snapshot)
-    next_step = request_final_snapshot(view, record, attempt, error, Reason.CLUSTER_LOST)
+    error = final_snapshot_error(view, snapshot)
+    next_step = request_final_snapshot(view, record, Purpose.LOST_CLUSTER, error)
     if next_step:
         return next_step
     if error:

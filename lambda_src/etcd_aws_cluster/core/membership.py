@@ -16,7 +16,6 @@ from .actions import Act, Decision, Reason, Refuse, Wait
 from .formation import can_host, complete
 from .grace import is_grace_over
 from .model import Instance, Lifecycle, Member, MemberId, MemberStatus, Result, Transition
-from .publish import without_timers
 from .view import FormedCluster
 
 _MAX_LAG = 1000
@@ -48,7 +47,7 @@ def publish_members(cluster: FormedCluster) -> Decision | None:
 
     This comes before the next change of members, so that no host boots with a member list that is two changes old.
     """
-    if without_timers(cluster.current) == without_timers(cluster.record):
+    if cluster.current.without_timers() == cluster.record.without_timers():
         return None
     detail = cluster.current.initial_cluster()
     return Act(action=actions.PublishRecord(cluster.current), reason=Reason.MEMBERS_CHANGED, detail=detail)

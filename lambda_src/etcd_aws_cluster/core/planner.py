@@ -6,17 +6,18 @@ listed with ``is_blocking=False``.
 """
 
 from collections.abc import Callable
-from dataclasses import replace
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from . import actions, corruption, formation, lost_cluster, membership, restoring, scale_to_zero
+from ..api.stage import Purpose
+from . import actions, corruption, final_snapshot, formation, lost_cluster, membership, restoring, scale_to_zero
 from .actions import Act, Decision, Reason, Refuse, Settled, Wait
 from .defragmentation import defragment, disarm_no_space
 from .etcd_alarms import is_corruption
 from .policy import Policy
 from .publish import current_record
 from .record import ClusterRecord
+from .stage import begin_saving, current_attempt
 from .view import FormedCluster, View, read_membership, read_unstarted_voter
 
 
@@ -39,7 +40,7 @@ _WITHOUT_CLUSTER: tuple[Callable[[View, Policy], Decision | None], ...] = (
     formation.check_formation,
 )
 _IN_CLUSTER = (
-    _Rule(scale_to_zero.resume_writes),
+    _Rule(final_snapshot.resume_writes),
     _Rule(membership.disarm_alarm_of_snapshot),
     _Rule(membership.complete_finished_hooks),
     _Rule(membership.publish_members),
@@ -94,9 +95,9 @@ def plan(view: View, policy: Policy) -> Decision:
         )
 
     current = current_record(view, record, members)  # what the stored record should be by now
-    if any(map(is_corruption, members.alarms())):
-        # current_record resets the running snapshot attempt (saving), but the repair of the corruption may need it.
-        current = replace(current, saving=record.saving)
+    attempt = current_attempt(record)
+    if attempt and any(map(is_corruption, members.alarms())):
+        current = begin_saving(current, attempt, Purpose.REPAIR)  # the repair continues the attempt, whoever began it
     return _plan_in_cluster(FormedCluster(view=view, policy=policy, record=record, current=current, membership=members))
 
 

@@ -7,10 +7,10 @@ from types import MappingProxyType
 
 from ..api.parameters import RESTORE_VALIDITY
 from ..api.restore import Phase, RestoreProgress
-from . import actions
+from . import actions, stage
 from .model import POOL_WAIT, Instance, InstanceId, Lifecycle, Member, Transition
 from .policy import Policy
-from .record import URL, ClusterRecord, RecordedMember, RecordState, Restore
+from .record import URL, ClusterRecord, RecordedMember, Restore
 from .releases import minor_of
 from .revisions import lead_of, observed_lead, restored_lead
 from .view import Membership, View
@@ -58,8 +58,8 @@ def discards_data(view: View) -> bool:
 def initial_record(view: View, policy: Policy, instances: Iterable[Instance]) -> ClusterRecord:
     """Return the record with which these instances form a new cluster."""
     previous = view.stored.record
-    generation = previous.generation + 1 if previous else 1
     now = int(view.observed_at)
+    blank = stage.form(previous, group_arn=view.group.arn, now=now)
     by_id = sorted(instances, key=lambda instance: instance.instance_id)
 
     restore = _snapshot_to_start_from(view)
@@ -69,27 +69,13 @@ def initial_record(view: View, policy: Policy, instances: Iterable[Instance]) ->
     # How far the first revision is ahead of the number that revisions.py derives from the time.
     revision_lead = _restored_lead(view, restore) if restore else 0
 
-    record = ClusterRecord(
-        generation=generation,
-        group_arn=view.group.arn,
-        token=_token(view.group.arn, generation),
-        state=RecordState.NEW,
-        cluster_id=None,
-        created_at=now,
-        members=tuple(_initial_member(instance, policy, generation, now) for instance in by_id),
+    return replace(
+        blank,
+        members=tuple(_initial_member(instance, policy, blank.generation, now) for instance in by_id),
         restore=restore,
         restored_at=restored_at,
         revision_lead=revision_lead,
         restore_progress=_progress_of_next_generation(view, restore),
-    )
-    if previous is None:
-        return record
-    return replace(
-        record,
-        storage_version=previous.storage_version,
-        recovered_at=previous.recovered_at,
-        last_formed=previous.formed_generation,
-        ignored_at=previous.ignored_at,
     )
 
 
@@ -134,23 +120,7 @@ def _progress_of_next_generation(view: View, restore: Restore | None) -> Restore
     drops_restored_data = restore is None or restore == request_by_resizing
     if progress.phase is Phase.DONE and drops_restored_data:
         return None  # otherwise the command would report the restore as done, although its data is gone
-    return _failed_if_superseded(replace(progress, strays=()), restore)
-
-
-def _failed_if_superseded(progress: RestoreProgress | None, restore: Restore | None) -> RestoreProgress | None:
-    """Return the progress of a restore, marked as failed if the next cluster does not start from its snapshot.
-
-    ``restore`` names the snapshot that the next cluster starts from. It is None if that cluster starts empty.
-    """
-    if progress is None or not progress.is_running:
-        return progress
-
-    is_same_request = restore is not None and restore.requested_at == progress.requested_at
-    if is_same_request:
-        return progress
-
-    detail = "a later restore has superseded this restore, or the cluster's data was discarded or deleted"
-    return replace(progress, phase=Phase.FAILED, detail=detail)
+    return stage.failed_if_superseded(replace(progress, strays=()), restore)
 
 
 def _restored_lead(view: View, restore: Restore) -> int:
@@ -182,57 +152,30 @@ def _restored_lead(view: View, restore: Restore) -> int:
 
 def adoption_record(view: View, membership: Membership) -> ClusterRecord:
     """Return the first record of a cluster that is already running."""
-    blank = ClusterRecord(
-        generation=1,
-        group_arn=view.group.arn,
-        token=_token(view.group.arn, 1),
-        state=RecordState.EXISTING,
-        cluster_id=membership.cluster_id,
-        created_at=int(view.observed_at),
-        members=(),
-    )
+    blank = stage.adopt(membership.cluster_id, group_arn=view.group.arn, now=int(view.observed_at))
     return current_record(view, blank, membership)
 
 
 def current_record(view: View, previous: ClusterRecord, membership: Membership) -> ClusterRecord:
     """Return the record of a formed cluster as it should be now. It has exactly the members that etcd lists.
 
-    Fields that matter only while a cluster forms, or during a final snapshot (``saving``, ``resuming``), are reset. A
-    caller that still needs them sets them again.
+    Its stage is Running. A caller that needs another stage makes that transition afterwards.
     """
-    restored_at = previous.restore.requested_at if previous.restore else previous.restored_at
     # A lineage is an ID that changes when a member restarts or receives a copy of the database. These are the lineages
     # from the last comparison in which all members had the same data.
     lineages = view.same_data or previous.same_data
     member_ids = [member.member_id for member in membership.members]
 
     return replace(
-        previous,
-        state=RecordState.EXISTING,
-        cluster_id=membership.cluster_id,
-        restore=None,
-        restored_at=restored_at,
-        restore_progress=_progress_of_formed_cluster(previous),
-        last_formed=0,  # only needed until this generation has formed
+        stage.mark_running(previous, membership.cluster_id),
         ignored_at=_abandoned_request_time(view) or previous.ignored_at,
-        saving=0,
-        resuming=0,
         storage_version=_storage_version(membership) or previous.storage_version,
         revision_lead=_observed_lead(view, previous, membership),
         members=tuple(_entry(view, previous, membership, member) for member in membership.members),
         unresponsive_since=_timers(view, previous.unresponsive_since, _unresponsive_instances(view, membership)),
         leaving_since=_timers(view, previous.leaving_since, _leaving_instances(view, membership)),
-        terminated_since=MappingProxyType({}),
         same_data={member_id: lineages[member_id] for member_id in member_ids if member_id in lineages},
     ).as_stored()
-
-
-def _progress_of_formed_cluster(previous: ClusterRecord) -> RestoreProgress | None:
-    """Return the restore progress, marked as done if the restore was waiting for this cluster to form."""
-    progress = previous.restore_progress
-    if progress and progress.phase is Phase.REPLACING:
-        return replace(progress, phase=Phase.DONE, generation=previous.generation)
-    return progress
 
 
 def _abandoned_request_time(view: View) -> int | None:
@@ -248,20 +191,14 @@ def _abandoned_request_time(view: View) -> int | None:
     return request.requested_at if is_abandoned else None
 
 
-def retire(record: ClusterRecord, restore: Restore | None) -> actions.ConcludeFormation | actions.PublishRecord:
-    """Return the action that ends a generation for good. The next generation starts from ``restore``, or empty.
+def retire(record: ClusterRecord, next_snapshot: Restore | None) -> actions.ConcludeFormation | actions.PublishRecord:
+    """Return the action that ends a generation for good. The next one starts from ``next_snapshot``, or else empty."""
+    return publish_retired(record, stage.retire(record, next_snapshot))
 
-    The timers and the state of the final snapshot (``saving``, ``resuming``) are reset.
-    """
-    retired = replace(
-        without_timers(record),
-        state=RecordState.RETIRED,
-        restore=restore,
-        restore_progress=_failed_if_superseded(record.restore_progress, restore),
-        saving=0,
-        resuming=0,
-    )
-    if record.state is RecordState.NEW:
+
+def publish_retired(record: ClusterRecord, retired: ClusterRecord) -> actions.ConcludeFormation | actions.PublishRecord:
+    """Return the action that stores ``retired`` in place of ``record``."""
+    if stage.is_forming(record):
         # Another controller may be recording at this moment that the cluster has formed. Only the first outcome counts.
         return actions.ConcludeFormation(retired)
     return actions.PublishRecord(retired)
@@ -278,22 +215,6 @@ def _request_cutoff(view: View) -> int:
         return 0
     next_snapshot_chosen_at = record.restore.requested_at if record.restore else 0
     return max(record.restored_at, record.ignored_at, next_snapshot_chosen_at)
-
-
-def without_timers(record: ClusterRecord) -> ClusterRecord:
-    """Return the record without its timers and the last comparison of the members' data. No agent needs these."""
-    empty: Mapping[InstanceId, int] = MappingProxyType({})
-    return replace(record, unresponsive_since=empty, leaving_since=empty, terminated_since=empty, same_data={})
-
-
-def _token(group_arn: str, generation: int) -> str:
-    """Return the initial cluster token. The group's UUID makes it unique.
-
-    The ARN is ``arn:aws:autoscaling:region:account:autoScalingGroup:uuid:autoScalingGroupName/name``.
-    """
-    parts = group_arn.split(":")
-    uuid = parts[6] if len(parts) > 6 else group_arn  # noqa: PLR2004 - the seventh part, see above
-    return f"etcd-{uuid}-g{generation}"
 
 
 def _observed_lead(view: View, previous: ClusterRecord, membership: Membership) -> int | None:

@@ -12,15 +12,17 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 from ..api.restore import MAX_WAIT_TO_BEGIN, STUCK_AFTER, AcceptedLoss, Phase, RestoreProgress, RestoreRequest
+from ..api.stage import Purpose
 from . import actions
 from .actions import Act, Decision, Reason, Wait
 from .etcd_alarms import is_corruption, write_fence
+from .final_snapshot import final_snapshot_error, final_snapshot_result, next_attempt, request_final_snapshot
 from .formation import can_have_data, conclude_if_formed, refuse_foreign_cluster
 from .model import Ec2State, Instance, InstanceId, Lifecycle, MemberStatus
 from .policy import Policy
-from .publish import retire
-from .record import ClusterRecord, FinalSnapshot, RecordState, Restore
-from .scale_to_zero import final_snapshot_error, final_snapshot_result, next_attempt, request_final_snapshot
+from .publish import publish_retired
+from .record import ClusterRecord, FinalSnapshot, Restore
+from .stage import Replacing, begin_replacing, begin_restore, fail_restore, has_cluster, is_forming, stage_of
 from .view import View, alarms_of, recorded_membership
 
 _MAX_SAVING_TIME = timedelta(minutes=25)
@@ -86,27 +88,24 @@ def old_instances(record: ClusterRecord) -> frozenset[str]:
 
     They are the members' instances, and the ``strays``: instances that may hold data but have no recorded member.
     """
-    progress = record.restore_progress
-    if record.state is not RecordState.RETIRED or progress is None or progress.phase is not Phase.REPLACING:
-        return frozenset()
-    return frozenset(member.instance for member in record.members if member.instance) | frozenset(progress.strays)
+    stage = stage_of(record)
+    return stage.old_instances if isinstance(stage, Replacing) else frozenset()
 
 
 def _begin(view: View, record: ClusterRecord, request: RestoreRequest) -> Decision | None:
     """Note in the record that the restore has begun, and start an attempt to take the final snapshot."""
-    if record.state is not RecordState.EXISTING:
+    if not has_cluster(record):
         return _begin_without_cluster(view, record, request)
     if record.group_arn != view.group.arn or record.cluster_id is None:
         return None  # the record is from a deleted group, or is incomplete. Later rules handle that
 
-    progress = RestoreProgress(id=request.id, phase=Phase.SAVING, requested_at=request.requested_at)
-    begun = replace(record, restore_progress=progress, saving=next_attempt(view, record.saving))
+    begun = begin_restore(record, next_attempt(view), request_id=request.id, requested_at=request.requested_at)
     return Act(action=actions.PublishRecord(begun), reason=Reason.RESTORE_REQUESTED, detail=request.id)
 
 
 def _begin_without_cluster(view: View, record: ClusterRecord, request: RestoreRequest) -> Decision | None:
     """Make the next cluster start from the requested snapshot. A cluster that is still forming is abandoned."""
-    if record.state is RecordState.NEW:
+    if is_forming(record):
         conclusion = conclude_if_formed(view, record)
         if conclusion:
             return conclusion  # the cluster has formed and clients may have written to it, so it is not replaced
@@ -134,8 +133,8 @@ def _begin_without_cluster(view: View, record: ClusterRecord, request: RestoreRe
         strays=strays,
     )
     # The record may be from a deleted group with the same name. The restore runs only if it has this group's ARN.
-    begun = replace(record, restore_progress=progress, group_arn=view.group.arn)
-    return Act(action=retire(begun, _requested_snapshot(request)), reason=Reason.RESTORE_REQUESTED, detail=request.id)
+    replacing = begin_replacing(replace(record, group_arn=view.group.arn), progress, _requested_snapshot(request))
+    return Act(action=publish_retired(record, replacing), reason=Reason.RESTORE_REQUESTED, detail=request.id)
 
 
 def _end_old_cluster(view: View, record: ClusterRecord, progress: RestoreProgress) -> Decision:
@@ -159,13 +158,13 @@ def _end_old_cluster(view: View, record: ClusterRecord, progress: RestoreProgres
 
 def _save_old_data(view: View, record: ClusterRecord, request: RestoreRequest, progress: RestoreProgress) -> Decision:
     """Request the final snapshot and wait for it. Then end the old cluster, if the operator accepts what is lost."""
-    snapshot = final_snapshot_result(view, record)
+    snapshot = final_snapshot_result(view)
     if snapshot.key and _is_up_to_date(snapshot, _answering_voters(view, record)):
         progress = replace(progress, replaced=_name_of(snapshot))  # tells the operator where the replaced data is
         loss, detail = _possible_loss(view, record, snapshot)
         return _retire_if_loss_accepted(view, record, request, progress, loss=loss, detail=detail)
 
-    error = final_snapshot_error(view, record, snapshot)
+    error = final_snapshot_error(view, snapshot)
     if not error and view.observed_at - progress.requested_at >= _MAX_SAVING_TIME.total_seconds():
         error = "it took too long"
     if error:
@@ -174,8 +173,7 @@ def _save_old_data(view: View, record: ClusterRecord, request: RestoreRequest, p
 
     is_outdated = bool(snapshot.key)  # an up-to-date snapshot was handled above
     retry_reason = "the cluster has changed since the final snapshot, so a new snapshot is taken" if is_outdated else ""
-    attempt = record.saving
-    next_step = request_final_snapshot(view, record, attempt, retry_reason, Reason.RESTORE_SAVING)
+    next_step = request_final_snapshot(view, record, Purpose.RESTORE, retry_reason)
     return next_step or Wait(reason=Reason.RESTORE_SAVING, detail=retry_reason)
 
 
@@ -272,16 +270,15 @@ def _retire_old_cluster(view: View, request: RestoreRequest, progress: RestorePr
         raise AssertionError("a restore is running, but the controller's record is missing")
 
     strays = tuple(instance.instance_id for instance in _unrecorded_instances_with_data(view, record))
-    replacing = replace(progress, phase=Phase.REPLACING, strays=strays, detail=detail[:_MAX_DETAIL_CHARS])
-    action = retire(replace(record, restore_progress=replacing), _requested_snapshot(request))
+    progress = replace(progress, strays=strays, detail=detail[:_MAX_DETAIL_CHARS])
+    action = publish_retired(record, begin_replacing(record, progress, _requested_snapshot(request)))
     return Act(action=action, reason=Reason.RESTORE_REPLACING, detail=f"{progress.replaced} {detail}".strip())
 
 
 def _fail(record: ClusterRecord, progress: RestoreProgress, detail: str) -> Act:
     """Record that the restore has failed, and end its snapshot attempt. The old cluster is not retired."""
-    failed = replace(progress, phase=Phase.FAILED, detail=detail[:_MAX_DETAIL_CHARS])
-    action = actions.PublishRecord(replace(record, restore_progress=failed, saving=0))
-    return Act(action=action, reason=Reason.RESTORE_FAILED, detail=detail)
+    failed = fail_restore(record, replace(progress, detail=detail[:_MAX_DETAIL_CHARS]))
+    return Act(action=actions.PublishRecord(failed), reason=Reason.RESTORE_FAILED, detail=detail)
 
 
 def _terminate_old_instances(view: View, record: ClusterRecord) -> Decision | None:

@@ -1,21 +1,19 @@
 """The rules for a group that is deleted or scaled to zero. Scaling to zero keeps the data (decision 0024)."""
 
-from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from urllib.parse import urlsplit
 
-from . import actions
+from ..api.stage import Purpose
 from .actions import Act, Decision, Reason, Refuse, Settled, Wait
-from .etcd_alarms import is_corruption, is_write_fence, write_fence
+from .etcd_alarms import is_corruption, write_fence
+from .final_snapshot import SNAPSHOT_TIMEOUT, final_snapshot_error, final_snapshot_result, request_final_snapshot
 from .formation import complete, conclude_if_formed
 from .model import LEAVING, Result, Transition
 from .policy import Policy
 from .publish import current_record, discards_data, requested_restore, retire
-from .record import ClusterRecord, FinalSnapshot, RecordState, Restore
-from .view import FormedCluster, Membership, View, recorded_membership
-
-_SNAPSHOT_TIMEOUT = timedelta(minutes=16)
-"""The backup function runs for 15 minutes at most."""
+from .record import ClusterRecord, FinalSnapshot, Restore
+from .stage import current_attempt, is_forming, is_retired
+from .view import Membership, View, recorded_membership
 
 
 def release_empty_group(view: View, policy: Policy) -> Decision | None:
@@ -27,7 +25,7 @@ def release_empty_group(view: View, policy: Policy) -> Decision | None:
     if not _is_shutting_down(view):
         return None
     record = view.stored.record
-    if record and record.state is not RecordState.RETIRED:
+    if record and not is_retired(record):
         return _retire_cluster(view, policy, record)
 
     is_data_discarded = view.group.is_deleting or discards_data(view)
@@ -44,93 +42,11 @@ def release_empty_group(view: View, policy: Policy) -> Decision | None:
     return Settled(reason=Reason.GROUP_SHUTDOWN)
 
 
-def resume_writes(cluster: FormedCluster) -> Decision | None:
-    """Disarm a write fence that is no longer needed, for example because the group was scaled up again.
-
-    First announce the disarming in the record (``resuming``). A concurrent controller may be about to shut the cluster
-    down, trusting that writes are still blocked. After the announcement, its update of the record is ignored as stale.
-    """
-    fences = [alarm for alarm in cluster.membership.alarms() if is_write_fence(alarm)]
-    if not fences:
-        return None
-    fence = min(fences, key=lambda alarm: alarm.member_id)
-
-    attempt = fence.member_id % 2**32  # write_fence puts the snapshot attempt into the lower 32 bits
-    if cluster.record.resuming != attempt:
-        announcement = replace(cluster.current, resuming=attempt)
-        return Act(action=actions.PublishRecord(announcement), reason=Reason.WRITES_RESUMED)
-    return Act(action=actions.DisarmAlarm(fence), reason=Reason.WRITES_RESUMED)
-
-
 def is_saved(membership: Membership, snapshot: FinalSnapshot) -> bool:
     """Whether the snapshot has all data: every healthy voter still blocks writes, and is at the snapshot's revision."""
     fence = write_fence(snapshot.attempt)
     statuses = membership.healthy_statuses()
     return all(fence in (status.alarms or ()) and status.revision == snapshot.revision for status in statuses)
-
-
-def final_snapshot_result(view: View, record: ClusterRecord) -> FinalSnapshot:
-    """Return the backup function's report on the current attempt, or an empty report whose ``attempt`` is 0."""
-    snapshot = view.stored.final_snapshot
-    current_attempt = record.saving
-    if snapshot and snapshot.attempt == current_attempt:
-        return snapshot
-    return FinalSnapshot(attempt=0)
-
-
-def final_snapshot_error(view: View, record: ClusterRecord, snapshot: FinalSnapshot) -> str | None:
-    """Return why the current attempt has failed; None if it has succeeded or may still succeed."""
-    if snapshot.error:
-        return snapshot.error
-
-    # A report without an S3 key means that the backup function has started, but has stored nothing yet.
-    is_in_progress = snapshot.attempt and not snapshot.key
-    began_at = record.saving  # an attempt's number is the time at which it began
-    is_overdue = view.observed_at - began_at >= _SNAPSHOT_TIMEOUT.total_seconds()
-    if is_in_progress and is_overdue:
-        return "the snapshot took too long"
-    return None
-
-
-def request_final_snapshot(
-    view: View, current: ClusterRecord, attempt: int, error: str | None, reason: Reason
-) -> Act | None:
-    """Return the next step towards a final snapshot: record a new attempt, or call the backup function for it.
-
-    Each run makes at most one request. Return None if there is nothing more to do in this run.
-
-    Args:
-        current: The record as it should be now. A new attempt is stored in it.
-        attempt: The current attempt; 0 if there is none.
-        error: Why the current attempt has failed, if it has.
-    """
-    if not attempt:
-        return _begin_attempt(view, current, attempt, reason, detail="")
-    is_requested_in_this_run = view.asked_for == attempt
-    if is_requested_in_this_run:
-        return None
-    if error:
-        return _begin_attempt(view, current, attempt, reason, detail=error)
-
-    report = view.stored.final_snapshot
-    if report and report.attempt == attempt:
-        return None  # the backup function has already started on this attempt
-    return Act(action=actions.RequestLastSnapshot(attempt), reason=reason)
-
-
-def _begin_attempt(view: View, record: ClusterRecord, current_attempt: int, reason: Reason, *, detail: str) -> Act:
-    """Return the action that stores the number of a new attempt at a final snapshot in the record."""
-    begun = replace(record, saving=next_attempt(view, current_attempt))
-    return Act(action=actions.PublishRecord(begun), reason=reason, detail=detail)
-
-
-def next_attempt(view: View, current_attempt: int) -> int:
-    """Return the number of a new attempt at a final snapshot: the current time, but higher than any earlier number.
-
-    An earlier attempt may have begun in the same second. The number identifies the write fence, so it must be unique.
-    """
-    reported_attempt = view.stored.final_snapshot.attempt if view.stored.final_snapshot else 0
-    return max(int(view.observed_at), current_attempt + 1, reported_attempt + 1)
 
 
 def is_unwritten(membership: Membership) -> bool:
@@ -160,7 +76,7 @@ def _retire_cluster(view: View, policy: Policy, record: ClusterRecord) -> Decisi
         return Act(action=retire(record, None), reason=Reason.GROUP_SHUTDOWN)
 
     request = requested_restore(view)
-    if record.state is RecordState.NEW:
+    if is_forming(record):
         # A cluster that is still forming has no new data, so it needs no final snapshot. But it may have just formed.
         # Then it is recorded as formed instead, and a later call saves its data.
         retirement = Act(action=retire(record, request or record.restore), reason=Reason.GROUP_SHUTDOWN)
@@ -181,8 +97,8 @@ def _save_data(view: View, policy: Policy, record: ClusterRecord, membership: Me
 
     If no snapshot can be stored, the cluster is shut down only if nothing was ever written to it.
     """
-    attempt = record.saving
-    snapshot = final_snapshot_result(view, record)
+    attempt = current_attempt(record)
+    snapshot = final_snapshot_result(view)
     obstacle = _snapshot_obstacle(policy, membership)
     if attempt and snapshot.key and not obstacle and is_saved(membership, snapshot):
         restore = Restore(key=snapshot.key, version=snapshot.version, requested_at=attempt)
@@ -195,14 +111,14 @@ def _save_data(view: View, policy: Policy, record: ClusterRecord, membership: Me
     elif snapshot.key:
         error = "something was written after the snapshot"
     else:
-        error = final_snapshot_error(view, record, snapshot)
+        error = final_snapshot_error(view, snapshot)
     if error and is_unwritten(membership):
         return Act(action=retire(record, None), reason=Reason.NOTHING_TO_SAVE)
 
     # With an obstacle no attempt can succeed. The first attempt is still recorded, to note when the waiting began.
     if not attempt or not obstacle:
         current = current_record(view, record, membership)
-        next_step = request_final_snapshot(view, current, attempt, error, Reason.SAVING_DATA)
+        next_step = request_final_snapshot(view, current, Purpose.STOP, error)
         if next_step:
             return next_step
     return _wait_for_snapshot(view, policy, record, error)
@@ -210,13 +126,12 @@ def _save_data(view: View, policy: Policy, record: ClusterRecord, membership: Me
 
 def _wait_for_snapshot(view: View, policy: Policy, record: ClusterRecord, error: str | None) -> Wait | Refuse:
     """Wait for the final snapshot, or refuse if it has failed or is overdue. Report when the hooks time out."""
-    attempt_began_at = record.saving
-    waiting_since = min(record.leaving_since.values(), default=attempt_began_at)
+    waiting_since = min(record.leaving_since.values(), default=current_attempt(record))
     hook_deadline = datetime.fromtimestamp(waiting_since, UTC) + policy.longest_hook
     situation = error or "the snapshot is being taken"
     detail = f"{situation}. AWS delays the instances' termination until {hook_deadline:%Y-%m-%d %H:%M} UTC"
 
-    if error or view.seconds_since(waiting_since) >= _SNAPSHOT_TIMEOUT.total_seconds():
+    if error or view.seconds_since(waiting_since) >= SNAPSHOT_TIMEOUT.total_seconds():
         return Refuse(reason=Reason.DATA_NOT_SAVED, detail=detail)
     return Wait(reason=Reason.SAVING_DATA, detail=detail)
 

@@ -25,7 +25,8 @@ from .model import (
 )
 from .policy import Policy
 from .quorum import allows_add, majority, survives
-from .record import ClusterRecord, RecordState, Stored
+from .record import ClusterRecord, Stored
+from .stage import has_cluster, is_retired
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -264,9 +265,9 @@ def _possible_etcd_hosts(view: View) -> set[str | None]:
     """
     group = view.group
     record = view.stored.record
-    members = record.members if record and record.state is not RecordState.RETIRED else ()
+    members = record.members if record and not is_retired(record) else ()
     member_instances = {member.instance for member in members}
-    is_formed = record is not None and record.state is RecordState.EXISTING
+    is_formed = has_cluster(record)
 
     hosts: set[str | None] = set()
     for instance in group.instances:

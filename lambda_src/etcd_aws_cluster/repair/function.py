@@ -35,7 +35,7 @@ from ..core.defragmentation_memory import memory_shortage
 from ..core.errors import AwsError, ClusterError, EtcdError
 from ..core.health import DEFAULT_QUOTA_BYTES
 from ..core.model import MemberId
-from ..core.record import RecordState
+from ..core.stage import has_cluster, is_retired
 from ..core.view import alarms_of
 from ..history.keys import COMPACTED, Keys
 from ..history.search import HistorySearch
@@ -166,9 +166,9 @@ def _endpoints(cluster: Connections, settings: FunctionSettings) -> Sequence[str
     stored = cluster.store.read()
     if stored.error:
         raise RefusedError(f"{stored.error}. To repair that: etcd-aws repair-record {name}")
-    if stored.record and stored.record.state is RecordState.RETIRED:
+    if is_retired(stored.record):
         raise RefusedError(f"{name} is stopped. Start it first: etcd-aws start {name}")
-    if stored.record is None or stored.record.state is not RecordState.EXISTING:
+    if not has_cluster(stored.record):
         raise RefusedError(
             f"{name} is not running, according to the controller's record. If it is starting, wait until "
             f"etcd-aws status {name} reports that it is healthy. If somebody has deleted the record, run "

@@ -11,7 +11,8 @@ from ..api.parameters import Parameter
 from ..api.payloads import RecordReport
 from ..aws.errors import aws_call, expect
 from ..core.errors import RecordError
-from ..core.record import ClusterRecord, RecordState
+from ..core.record import ClusterRecord
+from ..core.stage import has_cluster, is_forming
 
 if TYPE_CHECKING:
     from mypy_boto3_ssm.client import SSMClient
@@ -44,7 +45,7 @@ def newest_good(outcomes: Iterable[Text], history: Iterable[Text]) -> ClusterRec
         except RecordError:
             continue
 
-        if record.state is not RecordState.EXISTING or record.cluster_id is None:
+        if not has_cluster(record) or record.cluster_id is None:
             continue
 
         # ``previous_version`` is the version that the writer had read. If that is not the version just before this
@@ -78,9 +79,9 @@ def record_problem(history: Sequence[Text], good: ClusterRecord | None) -> str |
             f"the record is outdated: it describes an earlier cluster (generation {record.generation}), which "
             f"generation {good.generation} has replaced"
         )
-    if record.state is RecordState.EXISTING and record.cluster_id is None:
+    if has_cluster(record) and record.cluster_id is None:
         return "the record is invalid: it describes a running cluster, but lacks etcd's cluster ID"
-    if good and record.state is RecordState.NEW and record.generation == good.generation:
+    if good and is_forming(record) and record.generation == good.generation:
         # The controller writes such a record after somebody has deleted the real one. It lacks later members.
         return "the record is outdated: it says that the cluster is still forming, but the cluster has already formed"
     return None

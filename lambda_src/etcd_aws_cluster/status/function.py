@@ -48,8 +48,8 @@ from ..core.planner import plan
 from ..core.policy import Policy
 from ..core.ports import Clock, EtcdApi, InstanceGroup, RecordStore
 from ..core.publish import current_record, discards_data
-from ..core.record import RecordState
 from ..core.restoring import running_restore
+from ..core.stage import has_cluster, is_retired
 from ..core.tokens import password_clients
 from ..core.view import View, alarms_of, recorded_membership
 from ..runtime.connect import CLIENT_CONFIG, SystemClock, connect
@@ -152,7 +152,7 @@ def _report_backup(s3: S3Client, store: SsmRecordStore, view: View, settings: Fu
 def _read_setup(store: SsmRecordStore, view: View) -> SetupReport | None:
     """Return the controller's report on users, authentication and DNS; None without a cluster or a readable report."""
     record = view.stored.record
-    if record is None or record.state is not RecordState.EXISTING:
+    if not has_cluster(record):
         return None
     return _read(partial(store.setup, record.generation))
 
@@ -201,7 +201,7 @@ def read_password_clients(ssm: SSMClient, settings: FunctionSettings) -> Sequenc
 def _recent_restore_or_start(view: View) -> float | None:
     """Return when a restore or a start created the running cluster, or None if none did so recently."""
     record = view.stored.record
-    if record is None or record.state is not RecordState.EXISTING:
+    if not has_cluster(record):
         return None
     # ``restored_at`` is 0 until the group's first stop or restore request. It dates a request or a snapshot, whereas
     # ``created_at`` is when the running cluster began to form.
@@ -245,7 +245,7 @@ def find_overdue(
         yield "ReconcileErrors" if runs_but_fails else "ControllerNotRunning"
 
     record = view.stored.record
-    if record is None or record.state is not RecordState.EXISTING:
+    if not has_cluster(record):
         return
     if not settings.backup_overdue or not backup or backup["error"]:
         return
@@ -413,7 +413,7 @@ def _members(view: View) -> Sequence[MemberRow] | None:
     The list is empty if there is no cluster. The result is None if the record is invalid.
     """
     record = view.stored.record
-    if record is None or record.state is RecordState.RETIRED:
+    if record is None or is_retired(record):
         return None if view.stored.error else []
 
     membership = recorded_membership(view)

@@ -7,17 +7,15 @@ from ..api.snapshots import FINAL
 from ..buckets.snapshots import as_time
 from ..core.etcd_alarms import is_corruption
 from ..core.publish import discards_data, requested_restore
-from ..core.record import RecordState
 from ..core.restoring import pending_request, running_restore
+from ..core.stage import has_cluster, is_retired, is_saving
 from ..core.view import View, alarms_of, recorded_membership
 
 
 def accepts_writes(view: View) -> bool:
     """Whether a quorum responds, no alarm blocks writes, and no final snapshot is about to block them."""
     record = view.stored.record
-    if record is None or record.state is not RecordState.EXISTING:
-        return False
-    if record.saving:  # the controller has requested a final snapshot
+    if not has_cluster(record) or is_saving(record):
         return False
 
     membership = recorded_membership(view)
@@ -52,7 +50,7 @@ def report_restore(view: View) -> RestoreReport | None:
 def report_final_snapshot(view: View) -> FinalSnapshotReport | None:
     """Return the final snapshot of a stopped cluster, or None unless the next start will restore that snapshot."""
     record = view.stored.record
-    if record is None or record.state is not RecordState.RETIRED:  # the cluster is not stopped
+    if not is_retired(record):
         return None
     if record.restore is None or discards_data(view):  # the next cluster starts empty
         return None

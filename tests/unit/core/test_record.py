@@ -10,7 +10,7 @@ import pytest
 from etcd_aws_cluster.api.restore import AcceptedLoss, Phase, RestoreProgress
 from etcd_aws_cluster.core.errors import RecordError
 from etcd_aws_cluster.core.model import ClusterId, InstanceId, MemberId
-from etcd_aws_cluster.core.publish import retire, without_timers
+from etcd_aws_cluster.core.publish import retire
 from etcd_aws_cluster.core.record import MAX_BYTES, MAX_ENTRY_BYTES, ClusterRecord, RecordState, Restore
 from tests.builders import a_cohort_record, a_member, a_record, a_recorded
 
@@ -129,7 +129,7 @@ def test_ten_members_with_all_clocks_and_a_restore_fit_a_standard_parameter(phas
         revision_lead=10**16,
         restore_progress=progress,
     )
-    lost = replace(without_timers(largest), terminated_since=dict.fromkeys(instances, now))
+    lost = replace(largest.without_timers(), terminated_since=dict.fromkeys(instances, now))
     snapshot = Restore(key="replaced.db", version="v" * 32, requested_at=now, revision=10**16)
     with_strays = replace(largest, restore_progress=replace(progress, strays=tuple(instances[:5])))
 

@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from ...core.record import ClusterRecord, RecordState
+from ...core.record import ClusterRecord
+from ...core.stage import has_cluster, is_forming
 from ...core.view import View
 
 
@@ -42,10 +43,10 @@ class FirstSnapshot:
 
 def _has_replaced(previous: ClusterRecord, record: ClusterRecord) -> bool:
     """Whether, since the previous record, a cluster has formed that replaces an earlier cluster of the same group."""
-    if record.state is not RecordState.EXISTING or record.group_arn != previous.group_arn:
+    if not has_cluster(record) or record.group_arn != previous.group_arn:
         return False
 
-    was_forming_from_snapshot = previous.state is RecordState.NEW and previous.restore is not None
+    was_forming_from_snapshot = is_forming(previous) and previous.restore is not None
     # A quick formation can begin and end between two observations. Then only the generation shows it.
     is_later_generation = record.generation > previous.generation
     return was_forming_from_snapshot or is_later_generation

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from ...api.payloads import SetupReport
-from ...core.record import RecordState
+from ...core.stage import has_cluster, is_saving
 from ...core.view import View, recorded_membership
 
 _NEW_CLUSTER_S = 3600
@@ -107,9 +107,9 @@ def _build_report(missing: Sequence[Missing]) -> SetupReport:
 def _generation_to_set_up(view: View) -> int | None:
     """Return the cluster's generation, or None while its users and DNS records cannot be set up.
 
-    That is the case without a cluster or a quorum, during a final snapshot (``record.saving``), and during a pause.
+    That is the case without a cluster or a quorum, during a final snapshot, and during a pause.
     """
     record = view.stored.record
-    if record is None or record.state is not RecordState.EXISTING or record.saving or view.is_paused:
+    if not has_cluster(record) or is_saving(record) or view.is_paused:
         return None
     return record.generation if recorded_membership(view) else None

@@ -14,7 +14,8 @@ from ...api.metrics import Metric
 from ...api.restore import Phase
 from ...core.errors import LOCKED_OUT, ClusterError, EtcdError, UserError
 from ...core.model import MemberStatus
-from ...core.record import ClusterRecord, RecordState
+from ...core.record import ClusterRecord
+from ...core.stage import is_forming, is_retired, is_saving
 from ...core.users import Call, plan_recovery, plan_users
 from ...core.view import View
 from ...etcd.users import RootApi, UserApi
@@ -86,14 +87,14 @@ class UserSync:
             UserError: Some users could not be set up. All the others have been.
         """
         record = view.stored.record
-        if record is None or record.state is RecordState.RETIRED:
+        if record is None or is_retired(record):
             return
         if record.generation != self._generation:
             self._forget_cluster(record.generation)
 
         voters = _voter_statuses(view, record)
         healthy_voter = next((voter for voter in voters if voter.is_linearizable), None)
-        may_change = not (view.is_paused or record.saving)  # saving is set while a final snapshot is being taken
+        may_change = not (view.is_paused or is_saving(record))
         takes_over = _users_to_take_over(view)  # restored users that declared clients of the same name may replace
 
         if healthy_voter:
@@ -262,7 +263,7 @@ def _users_to_take_over(view: View) -> Collection[str]:
         return ()
 
     progress = record.restore_progress
-    is_being_restored = record.state is RecordState.NEW and progress.phase is Phase.REPLACING
+    is_being_restored = is_forming(record) and progress.phase is Phase.REPLACING
     was_restored = progress.phase is Phase.DONE and progress.generation == record.generation
     is_recent = view.observed_at - record.created_at < _TAKEOVER_S
     if progress.id == request.id and (is_being_restored or was_restored) and is_recent:

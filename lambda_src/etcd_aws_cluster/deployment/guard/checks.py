@@ -13,8 +13,9 @@ from ...core.errors import AwsError, EtcdError, GroupGoneError
 from ...core.model import Group, Instance, InstanceId, Lifecycle
 from ...core.ports import RecordStore
 from ...core.quorum import survives
-from ...core.record import RecordState, Stored
+from ...core.record import Stored
 from ...core.releases import is_older_minor
+from ...core.stage import has_cluster
 from ...core.view import add_recorded_addresses
 from ...etcd.wire import Versions
 from .facts import DataDiffersError
@@ -186,7 +187,7 @@ def _problems_for_leaving_members(
     compatible. Their health and the group's size are not checked, because the deployment may be meant to fix those.
     """
     record = stored.record
-    if record is None or record.state is not RecordState.EXISTING:
+    if not has_cluster(record):
         return  # the record shows no existing cluster, so there are no old members to be compatible with
 
     running_templates = set()
@@ -217,7 +218,7 @@ def _data_version_problems(group: Group, stored: Stored, proposed_version: str, 
         return  # the next cluster starts empty
 
     # Either the record names the snapshot for the next cluster, or the current cluster has yet to be saved.
-    is_data_needed = record.restore or record.state is RecordState.EXISTING
+    is_data_needed = record.restore or has_cluster(record)
     if not is_data_needed:
         return
     is_downgrade = is_older_minor(proposed_version, deployed_version)

@@ -14,7 +14,8 @@ from ...core.errors import ClusterError, EtcdError
 from ...core.etcd_alarms import is_corruption
 from ...core.model import MemberStatus
 from ...core.ports import Clock, EtcdApi
-from ...core.record import RecordState, Stored
+from ...core.record import Stored
+from ...core.stage import has_cluster
 from ...core.users import Users
 from ...etcd.client import EtcdClient
 from ...etcd.users import UserApi
@@ -42,7 +43,7 @@ def is_rolling_back(session: boto3.session.Session, stack_id: str) -> bool | Non
 def read_voters(etcd: EtcdApi, stored: Stored, settings: FunctionSettings) -> Sequence[MemberStatus]:
     """Return the status of each recorded voter. There are none unless the record shows an existing cluster."""
     record = stored.record
-    if record is None or record.state is not RecordState.EXISTING:
+    if not has_cluster(record):
         return ()
     return read_members(etcd, voter_endpoints(record, settings.policy))
 

@@ -1,0 +1,104 @@
+"""The controller's side of the protocol for a final snapshot, whatever its purpose (decision 0024).
+
+1. The controller stores a new attempt in the record. The stage is now Saving.
+2. It calls the backup function, which reads the attempt and its purpose from the record.
+3. The backup function reports that it has started, and later the snapshot or an error. For a stop or a restore, it
+   first blocks writes with the attempt's write fence.
+4. The rule that needs the snapshot judges the report. If the cluster continues instead, the fence is disarmed.
+"""
+
+from datetime import timedelta
+
+from ..api.stage import Purpose
+from . import actions
+from .actions import Act, Decision, Reason
+from .etcd_alarms import is_write_fence
+from .record import ClusterRecord, FinalSnapshot
+from .stage import announce_resume, begin_saving, current_attempt, has_announced_resume
+from .view import FormedCluster, View
+
+SNAPSHOT_TIMEOUT = timedelta(minutes=16)
+"""The backup function runs for 15 minutes at most."""
+_REASONS = {
+    Purpose.STOP: Reason.SAVING_DATA,
+    Purpose.RESTORE: Reason.RESTORE_SAVING,
+    Purpose.REPAIR: Reason.DATA_WRONG,
+    Purpose.LOST_CLUSTER: Reason.CLUSTER_LOST,
+}
+
+
+def request_final_snapshot(view: View, current: ClusterRecord, purpose: Purpose, error: str | None) -> Act | None:
+    """Return the next step towards a final snapshot: record a new attempt, or call the backup function for it.
+
+    Each run makes at most one request. Return None if there is nothing more to do in this run.
+
+    Args:
+        current: The record as it should be now. A new attempt is stored in it.
+        error: Why the current attempt has failed, if it has.
+    """
+    attempt = current_attempt(view.stored.record)
+    if not attempt:
+        return _begin_attempt(view, current, purpose, detail="")
+    is_requested_in_this_run = view.asked_for == attempt
+    if is_requested_in_this_run:
+        return None
+    if error:
+        return _begin_attempt(view, current, purpose, detail=error)
+
+    has_started = final_snapshot_result(view).attempt == attempt
+    if has_started:
+        return None
+    return Act(action=actions.RequestLastSnapshot(attempt), reason=_REASONS[purpose])
+
+
+def _begin_attempt(view: View, current: ClusterRecord, purpose: Purpose, *, detail: str) -> Act:
+    begun = begin_saving(current, next_attempt(view), purpose)
+    return Act(action=actions.PublishRecord(begun), reason=_REASONS[purpose], detail=detail)
+
+
+def next_attempt(view: View) -> int:
+    """Return the number of a new attempt: the current time, but higher than any earlier number.
+
+    An earlier attempt may have begun in the same second. The number identifies the write fence, so it must be unique.
+    """
+    reported_attempt = view.stored.final_snapshot.attempt if view.stored.final_snapshot else 0
+    return max(int(view.observed_at), current_attempt(view.stored.record) + 1, reported_attempt + 1)
+
+
+def final_snapshot_result(view: View) -> FinalSnapshot:
+    """Return the backup function's report on the current attempt, or an empty report whose ``attempt`` is 0."""
+    snapshot = view.stored.final_snapshot
+    if snapshot and snapshot.attempt == current_attempt(view.stored.record):
+        return snapshot
+    return FinalSnapshot(attempt=0)
+
+
+def final_snapshot_error(view: View, snapshot: FinalSnapshot) -> str | None:
+    """Return why the attempt that ``snapshot`` reports on has failed; None if it has succeeded or may still succeed."""
+    if snapshot.error:
+        return snapshot.error
+
+    # A report without an S3 key means that the backup function has started, but has stored nothing yet.
+    is_in_progress = snapshot.attempt and not snapshot.key
+    is_overdue = view.observed_at - snapshot.attempt >= SNAPSHOT_TIMEOUT.total_seconds()
+    if is_in_progress and is_overdue:
+        return "the snapshot took too long"
+    return None
+
+
+def resume_writes(cluster: FormedCluster) -> Decision | None:
+    """Disarm a write fence that is no longer needed, for example because the group was scaled up again.
+
+    First announce the disarming in the record. A concurrent controller may be about to shut the cluster down, trusting
+    that writes are still blocked. After the announcement, its update of the record is ignored as stale.
+    """
+    fences = [alarm for alarm in cluster.membership.alarms() if is_write_fence(alarm)]
+    if not fences:
+        return None
+    fence = min(fences, key=lambda alarm: alarm.member_id)
+
+    attempt = fence.member_id % 2**32  # write_fence puts the snapshot attempt into the lower 32 bits
+    if not has_announced_resume(cluster.record, attempt):
+        announcement = announce_resume(cluster.current, attempt)
+        return Act(action=actions.PublishRecord(announcement), reason=Reason.WRITES_RESUMED)
+    return Act(action=actions.DisarmAlarm(fence), reason=Reason.WRITES_RESUMED)

@@ -1,0 +1,52 @@
+"""The diagram of the stages in docs/how-it-decides.md, as data."""
+
+import functools
+import re
+from pathlib import Path
+from typing import NamedTuple
+
+from etcd_aws_cluster.core.actions import Action
+from etcd_aws_cluster.core.record import ClusterRecord
+from etcd_aws_cluster.core.stage import stage_of
+from etcd_aws_cluster.core.view import View
+
+_PAGE = Path(__file__).parents[1] / "docs" / "how-it-decides.md"
+_ARROW = re.compile(r"(\w+)\S*(?: record\]\))? -->\|(.+)\| (\w+)")
+_SUBGRAPH = re.compile(r"subgraph (\w+)(.*?)\n    end", re.DOTALL)
+NO_RECORD = "NoRecord"
+
+
+class Arrow(NamedTuple):
+    """``transition`` is the name of a function in core/stage.py."""
+
+    source: str
+    transition: str
+    target: str
+
+
+@functools.cache
+def arrows() -> frozenset[Arrow]:
+    """Return the diagram's arrows. An arrow that begins at a box counts once for each stage in the box."""
+    page = _PAGE.read_text(encoding="utf-8")
+    boxes = {name: {source for source, _, _ in _ARROW.findall(body)} for name, body in _SUBGRAPH.findall(page)}
+
+    drawn = set()
+    for source, label, target in _ARROW.findall(page):
+        for transition in label.replace(" ", "_").split(",_"):
+            drawn |= {Arrow(stage, transition, target) for stage in boxes.get(source, {source})}
+    return frozenset(drawn)
+
+
+def node_of(record: ClusterRecord | None) -> str:
+    """Return the name of a record's stage in the diagram."""
+    return type(stage_of(record)).__name__ if record else NO_RECORD
+
+
+def check_against_diagram(view: View, action: Action) -> None:
+    """Fail if the action changes the stage in a way that the diagram does not show."""
+    if not hasattr(action, "record"):
+        return
+    source = node_of(view.stored.record)
+    target = node_of(action.record)
+    is_drawn = any((arrow.source, arrow.target) == (source, target) for arrow in arrows())
+    assert source == target or is_drawn, f"{_PAGE.name} has no arrow from {source} to {target}"
