@@ -30,7 +30,7 @@ from ..api.payloads import (
     Status,
     WindowReport,
 )
-from ..api.restore import HOSTS_CANNOT_RESTORE
+from ..api.stage import STOP_OBSTACLES, StopObstacle
 from ..api.version import VERSION
 from ..aws.alarms import firing_alarms
 from ..aws.autoscaling import AutoScalingInstanceGroup
@@ -58,7 +58,15 @@ from ..runtime.observe import Observer
 from ..runtime.settings import FunctionSettings
 from ..runtime.telemetry import Telemetry, logger
 from .backups import last_backup, oldest_and_newest, report_changes
-from .lifecycle import accepts_writes, obstacle_to_final_snapshot, report_final_snapshot, report_restore
+from .lifecycle import (
+    accepts_writes,
+    obstacle_to_final_snapshot,
+    report_final_snapshot,
+    report_purpose,
+    report_restore,
+    report_stage,
+    report_stop_error,
+)
 from .window import report_window
 
 if TYPE_CHECKING:
@@ -105,6 +113,7 @@ def handle(_event: object, _context: LambdaContext) -> Status:
 
     setup = _read_setup(cluster.store, view)
     window = _report_window(session, view, settings)
+    stop_obstacle = problem_of_size_zero(settings, cluster.group) or obstacle_to_final_snapshot(view)
 
     status = describe(view, settings)
     status = add_alarms(status, [*detected_alarms, *firing_in_cloudwatch])
@@ -123,8 +132,8 @@ def handle(_event: object, _context: LambdaContext) -> Status:
         "last_run_error": last_failure.error if last_failure else None,
         "log_group": settings.controller_log,
         "group": _read(cluster.group.interventions),  # such as suspended processes and protected instances
-        # Why the group must not be scaled to 0 now; empty if that is safe.
-        "size_zero": problem_of_size_zero(settings, cluster.group) or obstacle_to_final_snapshot(view) or "",
+        "size_zero": STOP_OBSTACLES[stop_obstacle] if stop_obstacle else "",
+        "size_zero_code": stop_obstacle,
         "backup": backup,
         "changes": report_changes(changes, view.stored.record) if changes else None,
         "stack_version": VERSION,
@@ -302,6 +311,9 @@ def describe(view: View, settings: FunctionSettings) -> Status:
         "cluster": settings.cluster_name,
         "observed_at": as_time(view.observed_at),
         "well": is_healthy,
+        "stage": report_stage(view),
+        "saving_for": report_purpose(view),
+        "stop_error": report_stop_error(decision),
         "voters": voters,
         "healthy_voters": healthy_voters,
         "failure_tolerance": measured.get(Metric.FAILURE_TOLERANCE),
@@ -361,21 +373,15 @@ def _recent_recovery(view: View) -> float | None:
     return None
 
 
-def problem_of_size_zero(settings: FunctionSettings, group: AutoScalingInstanceGroup) -> str | None:
+def problem_of_size_zero(settings: FunctionSettings, group: AutoScalingInstanceGroup) -> StopObstacle | None:
     """Return why the group should not be scaled to 0, or None if the cluster would get its data back afterwards."""
     if not settings.policy.has_backups:
-        return (
-            "the cluster has no backups, so its data cannot be saved, and the controller would keep its "
-            "instances running"
-        )
+        return StopObstacle.NO_BACKUPS
     if not settings.hosts_can_restore:
-        return HOSTS_CANNOT_RESTORE
+        return StopObstacle.HOSTS_CANNOT_RESTORE
     # ``retains`` is whether AWS keeps an instance whose data was not saved. None means that this is unknown.
     if settings.group_is_attached and _read(group.retains) is False:
-        return (
-            "the Auto Scaling group has no policy to retain instances, so AWS would terminate the instances even if "
-            "the final snapshot failed (docs/attach.md#size-0)"
-        )
+        return StopObstacle.INSTANCES_NOT_RETAINED
     return None
 
 

@@ -1,15 +1,51 @@
-"""What the status reports about the end and the beginning of a cluster: a restore, a stop, and the write fence."""
+"""What the status reports about a cluster's lifecycle: its stage, a restore, a stop, and the write fence."""
 
 from __future__ import annotations
 
 from ..api.payloads import FinalSnapshotReport, RestoreReport
 from ..api.snapshots import FINAL
+from ..api.stage import Purpose, StageName, StopObstacle
 from ..buckets.snapshots import as_time
+from ..core.actions import Act, Decision, Reason
 from ..core.etcd_alarms import is_corruption
+from ..core.formation import can_have_data
 from ..core.publish import discards_data, requested_restore
 from ..core.restoring import pending_request, running_restore
-from ..core.stage import has_cluster, is_retired, is_saving
+from ..core.stage import Replacing, Saving, Stopped, has_cluster, is_retired, is_saving, stage_of
 from ..core.view import View, alarms_of, recorded_membership
+
+
+def report_stage(view: View) -> StageName | None:
+    """Return the record's stage, or None if the record does not describe what the group runs.
+
+    Between two clusters, the group's size decides: the cluster is stopped only if no other is about to form.
+    """
+    record = view.stored.record
+    stage = stage_of(record)
+    if record and stage and not isinstance(stage, Replacing | Stopped):
+        return stage.name if record.group_arn == view.group.arn else None
+
+    may_have_cluster = view.stored.error or view.answering() or any(map(can_have_data, view.group.instances))
+    if record is None and may_have_cluster:
+        return None
+    if view.group.desired == 0:
+        return StageName.STOPPED
+    return StageName.REPLACING if running_restore(view) else StageName.FORMING
+
+
+def report_purpose(view: View) -> Purpose | None:
+    """Return why the controller needs a final snapshot; None unless the stage is Saving."""
+    stage = stage_of(view.stored.record)
+    return stage.purpose if isinstance(stage, Saving) else None
+
+
+def report_stop_error(decision: Decision) -> str | None:
+    """Return why the final snapshot of a stop has failed or is overdue; None if it may still succeed."""
+    # The action that begins another attempt has the previous attempt's error as its detail.
+    is_retrying = decision.reason is Reason.SAVING_DATA and isinstance(decision, Act) and bool(decision.detail)
+    if is_retrying or decision.reason is Reason.DATA_NOT_SAVED:
+        return decision.detail
+    return None
 
 
 def accepts_writes(view: View) -> bool:
@@ -67,17 +103,17 @@ def report_final_snapshot(view: View) -> FinalSnapshotReport | None:
     return FinalSnapshotReport(key=snapshot.key, version=snapshot.version, skipped=snapshot.skipped)
 
 
-def obstacle_to_final_snapshot(view: View) -> str | None:
+def obstacle_to_final_snapshot(view: View) -> StopObstacle | None:
     """Return why stopping the cluster now would not preserve its data, or None if nothing stands in the way."""
     # `etcd-aws restore` sends a request to the controller. Up to release 0.4.0, it scales the group to 0 itself.
     is_restore_requested = pending_request(view)
     is_old_style_restore_starting = requested_restore(view) and view.group.desired > 0
     if is_restore_requested or is_old_style_restore_starting or running_restore(view):
-        return "a restore is replacing the data"
+        return StopObstacle.RESTORE_RUNNING
     if discards_data(view):
         return None  # an operator has chosen not to keep the data
 
     if any(is_corruption(alarm) for alarm in alarms_of(view.answering())):
         # The instances would keep waiting for the snapshot, and would be unable to return to service.
-        return "the members have different data, so the final snapshot would fail (etcd-aws explain Corrupt)"
+        return StopObstacle.DATA_DIFFERS
     return None

@@ -13,6 +13,7 @@ from etcd_aws_cluster.api import backup_operations as operations
 from etcd_aws_cluster.api.names import parameter_prefix
 from etcd_aws_cluster.api.payloads import SetupReport
 from etcd_aws_cluster.api.snapshots import choose
+from etcd_aws_cluster.api.stage import STOP_OBSTACLES
 from etcd_aws_cluster.backup.unfenced import take_of_best_remaining
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.record import RecordState
@@ -98,7 +99,8 @@ class Operated:
             cluster_name="etcd", parameter_prefix="", launch_hook_name="", terminate_hook_name="", policy=world.policy
         )
         status = status_function.add_setup(status_function.describe(view, settings), self.setup)
-        return status | {"size": 3, "size_zero": obstacle_to_final_snapshot(view) or ""}
+        obstacle = obstacle_to_final_snapshot(view)
+        return status | {"size": 3, "size_zero": STOP_OBSTACLES.get(obstacle, ""), "size_zero_code": obstacle}
 
     # The backup function
 

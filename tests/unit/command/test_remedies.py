@@ -81,3 +81,4 @@ def test_the_status_function_reports_that_a_corrupt_cluster_must_not_be_stopped(
 
     stack.corrupt(0, 1)
     assert "different data" in status_function.handle({}, stack.context)["size_zero"]
+    assert status_function.handle({}, stack.context)["size_zero_code"] == "data-differs"

@@ -195,10 +195,10 @@ def test_status_warns_if_scaling_to_0_would_lose_the_data(capsys: pytest.Capture
         autoscaling=SESSION.client("autoscaling"), ec2=SESSION.client("ec2"), name="etcd", hook_names={}
     )
     for settings, problem in (
-        ({"policy": {"has_backups": False}}, "the cluster has no backups"),
-        ({"hosts_can_restore": False}, "new instances could not restore the data"),
+        ({"policy": {"has_backups": False}}, "no-backups"),
+        ({"hosts_can_restore": False}, "hosts-cannot-restore"),
     ):
-        assert problem_of_size_zero(read(**settings), attached).startswith(problem)
+        assert problem_of_size_zero(read(**settings), attached) == problem
     assert problem_of_size_zero(read(), attached) is None
     shown = printed(capsys, status(formed()) | {"size_zero": "the cluster has no backups"})
     assert "Do not set the group's size to 0: the cluster has no backups" in shown

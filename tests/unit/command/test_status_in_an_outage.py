@@ -125,7 +125,7 @@ def test_a_corrupt_cluster_must_not_be_stopped_unless_its_data_is_discarded():
 
     world.damage(world.group.in_service()[0])
     view = observed(world)
-    assert "different data" in obstacle_to_final_snapshot(view)
+    assert obstacle_to_final_snapshot(view) == "data-differs"
 
     discarded = replace(view, stored=replace(view.stored, discard_until=view.observed_at + 60))
     assert obstacle_to_final_snapshot(discarded) is None
