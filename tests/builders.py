@@ -68,7 +68,7 @@ def an_instance(
         ec2_state=Ec2State(ec2),
         private_ip=ip(n) if address == "" else address,
         launched_at=NOW - age_s,
-        is_healthy=is_healthy,
+        is_healthy_in_group=is_healthy,
     )
 
 
@@ -238,7 +238,7 @@ def saving(
     last: FinalSnapshot | None = LAST,
     stopped: Iterable[int] = (1, 2, 3),
     revision: int = 9,
-    restore: Restore | None = None,
+    resize_request: Restore | None = None,
     discard_until: float = 0,
     asked: bool = False,
 ) -> View:
@@ -250,16 +250,16 @@ def saving(
         view,
         stored=replace(
             view.stored,
-            record=replace(record, saving=attempt) if record else None,
+            record=replace(record, snapshot_attempt=attempt) if record else None,
             final_snapshot=last,
-            restore=restore,
+            resize_request=resize_request,
             discard_until=discard_until,
         ),
         statuses=tuple(
             replace(s, revision=revision, alarms=alarms if s.member_id in members else frozenset())
             for s in view.statuses
         ),
-        asked_for=attempt if asked else 0,
+        requested_attempt=attempt if asked else 0,
     )
 
 
@@ -309,7 +309,7 @@ def _describe_record(record: ClusterRecord) -> str:
     waits = (
         f"{i} {what} for {NOW - since:.0f} s" for what, all_since in timers.items() for i, since in all_since.items()
     )
-    attempts = {"saving": record.saving, "resuming": record.resuming}
+    attempts = {"saving": record.snapshot_attempt, "resuming": record.unfencing_attempt}
     notes = [f"{what} {attempt - NOW:+.0f} s" for what, attempt in attempts.items() if attempt]
-    notes += [f"restores {record.restore.key} {record.restore.version}"] if record.restore else []
+    notes += [f"restores {record.next_snapshot.key} {record.next_snapshot.version}"] if record.next_snapshot else []
     return "; ".join([f"{record.state.value}: {', '.join(members)}", *waits, *notes])

@@ -302,7 +302,7 @@ class Deployed:
             created_at=int(self.clock.now()),
             members=tuple(replace(a_recorded(member), instance=member.name) for member in members),
             storage_version="3.5",
-            same_data=dict(zip(self.cluster.members, lineages, strict=True)),
+            matching_lineages=dict(zip(self.cluster.members, lineages, strict=True)),
         )
         self.store.parameters["record"] = record.to_json()
 

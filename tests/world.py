@@ -43,7 +43,7 @@ from tests.fakes.fake_store import FakeStore
 from tests.stage_diagram import check_against_diagram
 
 RUN_S = 60
-POLL_INTERVALS = PollIntervals(etcd=timedelta(seconds=1))
+POLL_INTERVALS = PollIntervals(max_delay=timedelta(seconds=1))
 """Real runs read etcd ten times as often. These hosts act at once, so more reads would find nothing new."""
 
 
@@ -208,7 +208,7 @@ class World:
             is_setup_unfinished=self.is_setup_unfinished,
             certificates=lambda: self.certificates,
             defragmented=self.defragmented,
-            same_data=self.hash_check.same_data,
+            matching_lineages=self.hash_check.matching_lineages,
         )
         try:
             with (
@@ -282,8 +282,10 @@ class World:
         if is_forming(record):
             urls = {str(m.instance): m.peer_urls[0] for m in record.members}
             self.etcd.start_new(instance_id, urls, token=record.token)
-            if record.restore:
-                self.etcd.cluster_of(instance_id).data |= self.backups.stored.get(record.restore.version, frozenset())
+            if record.next_snapshot:
+                self.etcd.cluster_of(instance_id).data |= self.backups.stored.get(
+                    record.next_snapshot.version, frozenset()
+                )
         else:
             self.etcd.start(instance_id, mine.peer_urls[0])
 

@@ -54,7 +54,7 @@ class Cluster:
         members = {self.etcd.endpoint(name): status for name, status in self.read().items()}
         view = replace(a_view(), statuses=tuple(members.values()))
         check.compare(view, {endpoint: self.client.read_metrics(endpoint) for endpoint in members})
-        return check.same_data
+        return check.matching_lineages
 
     def count_checks(self) -> int:
         """Return how often a leader has found that the data of all members are the same."""
@@ -93,7 +93,7 @@ def test_a_changed_byte_in_a_database_file_raises_an_alarm(cluster: Cluster, *, 
     check = HashCheck(cluster.client)
     assert not cluster.compare(check)
     cluster.write_and_compact(VALUE)
-    same_data = dict(eventually(lambda: cluster.compare(check)))
+    matching_lineages = dict(eventually(lambda: cluster.compare(check)))
     eventually(cluster.count_checks)
     assert {status.alarms for status in cluster.read().values()} == {frozenset()}
 
@@ -108,7 +108,7 @@ def test_a_changed_byte_in_a_database_file_raises_an_alarm(cluster: Cluster, *, 
     record = a_view().stored.record
     assert record
     statuses = [with_hash(cluster.client, each) for each in cluster.read().values()]
-    assert corrupt_voter_ids(replace(record, same_data=same_data), statuses) == {status.member_id}
+    assert corrupt_voter_ids(replace(record, matching_lineages=matching_lineages), statuses) == {status.member_id}
     assert not corrupt_voter_ids(record, statuses), "without the earlier comparison two members may be copies"
 
 

@@ -147,7 +147,7 @@ def test_a_snapshot_above_the_quota_is_refused(cluster):
 @pytest.mark.parametrize("cluster", V3[1:], indirect=True)
 def test_the_functions_have_to_be_able_to_log_in(cluster):
     without_users = inspector(cluster, user="root:secret").stored(cluster.snapshot())
-    assert (without_users.login, "Authentication is disabled" in without_users.notes[0]) == ("", True)
+    assert (without_users.login_problem, "Authentication is disabled" in without_users.notes[0]) == ("", True)
     for name in ("root", "bob"):
         cluster.call("/auth/user/add", name=name, password="secret")
     cluster.call("/auth/user/grant", user="root", role="root")
@@ -164,14 +164,14 @@ def test_the_functions_have_to_be_able_to_log_in(cluster):
         assert reason in problem
         assert "etcd:etcd_user_secret_arn" in problem
     found = inspector(cluster, user="root:secret").stored(snapshot)
-    assert (found.login, found.skipped, found.keys) == ("", [], 100)
+    assert (found.login_problem, found.skipped, found.keys) == ("", [], 100)
 
     for user in ("etcd-aws:secret", "root:rotated"):
         found = inspector(cluster, user=user, can_recover_login=True).stored(snapshot)
-        assert (found.login, found.skipped, found.keys) == ("", [], 100)
+        assert (found.login_problem, found.skipped, found.keys) == ("", [], 100)
     cluster.call("/auth/user/add", name="etcd-aws", password="made by hand")
     found = inspector(cluster, user="etcd-aws:secret", can_recover_login=True).stored(cluster.snapshot())
-    assert "a hand-made user etcd-aws" in found.login
+    assert "a hand-made user etcd-aws" in found.login_problem
     assert found.foreign_users.keys() == {"root", "bob", "etcd-aws"}
 
 

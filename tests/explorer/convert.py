@@ -136,10 +136,10 @@ def record_of(head: Head, nodes: Sequence[Node], names: Names) -> ClusterRecord:
         cluster_id=ClusterId(head.cluster) if head.cluster else None,
         created_at=_time(head.is_overdue),
         revision_lead=10**16,  # no observation raises it. tests/unit/core/test_revisions.py covers it
-        restore=request_of(head.restores),
+        next_snapshot=request_of(head.restores),
         restored_at=moment_of(head.restored),
-        saving=moment_of(head.saving),
-        resuming=moment_of(head.resuming),
+        snapshot_attempt=moment_of(head.saving),
+        unfencing_attempt=moment_of(head.resuming),
         recovered_at=moment_of(head.recovered),
         restore_progress=_progress_of(head.restoring, [names.instance(i) for i, e, _ in entries if e.is_stray]),
         last_formed=head.last_formed,
@@ -263,10 +263,10 @@ def head_of(record: ClusterRecord) -> Head:
         state=state,
         cluster=record.cluster_id or 0,
         is_overdue=int(record.created_at < NOW) if state == NEW else 0,
-        restores=int(record.restore.version) if record.restore else 0,
+        restores=int(record.next_snapshot.version) if record.next_snapshot else 0,
         restored=number_of(record.restored_at),
-        saving=number_of(record.saving),
-        resuming=number_of(record.resuming),
+        saving=number_of(record.snapshot_attempt),
+        resuming=number_of(record.unfencing_attempt),
         recovered=number_of(record.recovered_at),
         restoring=_restoring_of(record.restore_progress),
         last_formed=record.last_formed,
@@ -312,7 +312,7 @@ def group_of(
             ec2_state=EC2[s.ec2],
             private_ip=None if s.ec2 in (ENDED, UNSEEN, UNDESCRIBED) else names.address(i, is_twin=nodes[i].is_twin),
             launched_at=launched_at,
-            is_healthy=bool(s.is_healthy),
+            is_healthy_in_group=bool(s.is_healthy),
         )
         for i, s in enumerate(seen)
         if s.lifecycle != UNLISTED

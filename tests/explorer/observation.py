@@ -189,7 +189,7 @@ def view_of(observation: Observation, names: Names) -> View:
     record = record_of(observation.head, nodes, names) if observation.head.state != NO_RECORD else None
     if record:
         compared = (names.member(i, f.listed.incarnation) for i, f in enumerate(facts) if f.is_compared)
-        record = replace(record, same_data=dict.fromkeys(sorted(compared), "own"))
+        record = replace(record, matching_lineages=dict.fromkeys(sorted(compared), "own"))
     by_endpoint: dict[str, MemberStatus] = {}
     for i, fact in enumerate(facts):
         if fact.reading != SILENT:
@@ -208,7 +208,7 @@ def view_of(observation: Observation, names: Names) -> View:
         abandoned={i for i, bits in done if bits & ABANDONED},
         unhealthy={i for i, bits in done if bits & SET_UNHEALTHY},
         transfer_failed=bool(observation.transfer_failed),
-        asked_for=moment_of(observation.asked_for),
+        requested_attempt=moment_of(observation.asked_for),
     )
     seen = View(
         observed_at=float(NOW + observation.clock),
@@ -217,7 +217,7 @@ def view_of(observation: Observation, names: Names) -> View:
         stored=Stored(
             record=record,
             initial_cluster=plain,
-            restore=request_of(observation.requested),
+            resize_request=request_of(observation.requested),
             pause=Pause(until=NOW * 2) if observation.is_paused else Pause(),
             final_snapshot=_final_snapshot(observation, names) if observation.last else None,
             restore_request=typed_request_of(observation.request, observation.head) if observation.request else None,
@@ -249,7 +249,7 @@ def _final_snapshot(observation: Observation, names: Names) -> FinalSnapshot:
             revision=1 + saved,
             is_fenced=observation.last_kind != UNFENCED,
             unread=tuple(names.instance(i) for i, fact in enumerate(observation.facts) if fact.is_unread),
-            doubt="a page is damaged" if observation.last_kind == DOUBTED else "",
+            verification_error="a page is damaged" if observation.last_kind == DOUBTED else "",
         )
     if observation.differs:
         return FinalSnapshot(attempt=moment_of(attempt), key=REPLACED, version=restore.version)

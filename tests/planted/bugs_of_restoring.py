@@ -76,7 +76,7 @@ RESTORING_BUGS = (
     _explored(
         "a restore trusts a snapshot that has failed verification",
         _DELETED_CHECK,
-        _rule("if snapshot.doubt:", "if False:"),
+        _rule("if snapshot.verification_error:", "if False:"),
         "request-1",
     ),
     _explored(

@@ -126,7 +126,7 @@ OTHER_BUGS = (
         "after a failed wake-up the last generation never had data",
         core(
             "formation.py",
-            "        action=retire(record, record.restore),",
+            "        action=retire(record, record.next_snapshot),",
             "        action=retire(record, None),",
         ),
         "night-1",
@@ -178,7 +178,9 @@ OTHER_BUGS = (
     Bug(
         "a snapshot is restored again after the group was scaled to zero",
         "a request that stays in Parameter Store",
-        core("stage.py", "restored_at = record.restore.requested_at if record.restore else", "restored_at ="),
+        core(
+            "stage.py", "restored_at = record.next_snapshot.requested_at if record.next_snapshot else", "restored_at ="
+        ),
         "restored-1",
     ),
     Bug(
@@ -338,7 +340,7 @@ OTHER_BUGS = (
         (
             Edit(
                 TOP + "controller/reconcile.py",
-                "                self.clock.sleep(self.poll_intervals.aws.total_seconds())\n",
+                "                self.clock.sleep(self.poll_intervals.aws_cache_time.total_seconds())\n",
                 "                pass\n",
             ),
         ),
@@ -390,7 +392,7 @@ OTHER_BUGS = (
         "a repair by a plain majority vote",
         core(
             "corruption.py",
-            "return status.lineage == record.same_data.get(status.member_id)",
+            "return status.lineage == record.matching_lineages.get(status.member_id)",
             "return True",
         ),
         "damaged-copy",

@@ -244,11 +244,14 @@ def stored() -> Promises:
     from etcd_aws_agent.render import peers_file  # noqa: PLC0415
     from etcd_aws_agent.settings import Settings  # noqa: PLC0415
     from etcd_aws_cluster.aws.route53 import Domain, wanted_records  # noqa: PLC0415
-    from etcd_aws_cluster.core.record import RecordState, Restore  # noqa: PLC0415
+    from etcd_aws_cluster.core.record import ClusterRecord, RecordState  # noqa: PLC0415
     from tests.builders import a_member, a_record, a_view  # noqa: PLC0415
 
     existing = replace(a_record([a_member(n) for n in (1, 2, 3)]), previous_version=1, restored_at=1)
-    restoring = replace(existing, state=RecordState.NEW, restore=Restore(key="hourly.db", version="1", requested_at=1))
+    # Read from JSON, because the names of the record's fields differ between releases.
+    snapshot = {"key": "hourly.db", "version": "1", "requested_at": 1, "revision": 1}
+    document = json.loads(existing.to_json()) | {"state": "restoring", "snapshot": snapshot}
+    restoring = ClusterRecord.from_json(json.dumps(document))
     parsed = [json.loads(record.to_json()) for record in (existing, restoring)]
     yield "parameter record", sorted({key for record in parsed for key in _keys(record)})
     yield "closed", [f"record.schema={parsed[0]['schema']}"]

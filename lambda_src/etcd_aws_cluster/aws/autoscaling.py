@@ -406,7 +406,7 @@ def _instance(entry: InstanceTypeDef, described: _Described) -> Instance:
         ec2_state=_ec2_state(entry["InstanceId"], described),
         private_ip=private_ip,
         launched_at=launched_at,
-        is_healthy=entry["HealthStatus"].lower() == "healthy",
+        is_healthy_in_group=entry["HealthStatus"].lower() == "healthy",
         launch_template=_template(entry),
         zone=entry["AvailabilityZone"],
         instance_type=entry.get("InstanceType", ""),

@@ -35,6 +35,10 @@ class RunFailure(NamedTuple):
     error: str
 
 
+_REPORT_KEYS = {"skipped_checks": "skipped", "verification_error": "doubt"}
+"""The fields of ``FinalSnapshot`` that are stored under another name."""
+
+
 class SsmRecordStore:
     """Stores the record.
 
@@ -53,11 +57,9 @@ class SsmRecordStore:
     def read(self) -> Stored:
         """Return the newest valid record, the plain member list, the final snapshot, and the operators' requests.
 
-        ``restore`` is a restore request in the format of releases up to 0.4.0, and ``restore_request`` is one in the
-        current format. ``discard`` is an operator's permission to lose the cluster's data: it was given at
-        ``discarded_at``, and expires at ``discard_until``. An invalid record is reported in the field ``error``.
+        An invalid record is reported in the field ``error``.
         """
-        newest_record, initial_cluster, restore, pause, final_snapshot, discard, restore_request = self._read(
+        newest_record, initial_cluster, resize_request, pause, final_snapshot, discard, restore_request = self._read(
             Parameter.RECORD,
             Parameter.INITIAL_CLUSTER,
             Parameter.RESTORE,
@@ -68,15 +70,15 @@ class SsmRecordStore:
         )
         member_list = initial_cluster["Value"] if initial_cluster else None
         discard_until = read_discard(discard["Value"], discard["LastModifiedDate"]) if discard else 0
-        discarded_at = discard["LastModifiedDate"].timestamp() if discard else 0
+        discard_requested_at = discard["LastModifiedDate"].timestamp() if discard else 0
         stored = Stored(
             record=None,
             initial_cluster=member_list,
-            restore=_restore(restore),
+            resize_request=_resize_request(resize_request),
             pause=_pause(pause),
             final_snapshot=_final_snapshot(final_snapshot),
             discard_until=discard_until,
-            discarded_at=int(discarded_at),
+            discard_requested_at=int(discard_requested_at),
             restore_request=_restore_request(restore_request),
         )
         if newest_record is None:
@@ -87,7 +89,7 @@ class SsmRecordStore:
         except RecordError as error:
             return replace(stored, error=str(error))
 
-        if record.created_at > discarded_at:
+        if record.created_at > discard_requested_at:
             discard_until = 0  # the discard was meant for an earlier cluster's data
         return replace(stored, record=record, has_stale_write=has_stale_write, discard_until=discard_until)
 
@@ -275,7 +277,8 @@ class SsmRecordStore:
 
     def write_final_snapshot(self, snapshot: FinalSnapshot) -> None:
         """Store the progress or the result of the final snapshot, for the controller to read."""
-        self._overwrite(Parameter.FINAL_SNAPSHOT, json.dumps(asdict(snapshot)))
+        document = {_REPORT_KEYS.get(name, name): value for name, value in asdict(snapshot).items()}
+        self._overwrite(Parameter.FINAL_SNAPSHOT, json.dumps(document))
 
     def discard_data(self, until: datetime, reason: str) -> None:
         """Until the given time, let the group become empty without a final snapshot. The next cluster starts empty."""
@@ -371,7 +374,7 @@ def _is_stale(record: ClusterRecord, version: int) -> bool:
     return record.previous_version not in {None, version - 1}
 
 
-def _restore(parameter: ParameterTypeDef | None) -> Restore | None:
+def _resize_request(parameter: ParameterTypeDef | None) -> Restore | None:
     """Parse a restore request in the format that ``etcd-aws`` wrote up to release 0.4.0.
 
     An invalid request is returned with an empty key, not as None. With None, an empty cluster would form.
@@ -410,8 +413,8 @@ def _final_snapshot(parameter: ParameterTypeDef | None) -> FinalSnapshot | None:
         return None
     try:
         document = json.loads(parameter["Value"])
-        known_fields = {field.name: document[field.name] for field in fields(FinalSnapshot) if field.name in document}
-        snapshot = FinalSnapshot(**known_fields)
+        keys = {field.name: _REPORT_KEYS.get(field.name, field.name) for field in fields(FinalSnapshot)}
+        snapshot = FinalSnapshot(**{name: document[key] for name, key in keys.items() if key in document})
         return replace(snapshot, unread=tuple(snapshot.unread))
     except (ValueError, TypeError, RecursionError):
         return None

@@ -80,8 +80,7 @@ def _voter_addresses(view: View) -> dict[InstanceId, str]:
     all_addresses = {}
     staying_addresses = {}
     for instance in view.group.instances:
-        is_shutting_down_or_gone = instance.ec2_state.is_ending
-        if instance.instance_id not in voter_instance_ids or is_shutting_down_or_gone or not instance.private_ip:
+        if instance.instance_id not in voter_instance_ids or instance.ec2_state.is_ending or not instance.private_ip:
             continue
         all_addresses[instance.instance_id] = instance.private_ip
         if not view.is_leaving(instance):  # a leaving instance still runs, but its member is about to be removed

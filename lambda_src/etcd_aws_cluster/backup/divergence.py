@@ -92,4 +92,6 @@ def take_diverged(
     reported = incorrect_snapshots[-1]
 
     _, _, skipped = take_from_any_member(divergence.correct, take_correct)
-    return FinalSnapshot(attempt=attempt, key=reported["key"], version=reported["version"], skipped=" ".join(skipped))
+    return FinalSnapshot(
+        attempt=attempt, key=reported["key"], version=reported["version"], skipped_checks=" ".join(skipped)
+    )

@@ -86,7 +86,7 @@ def take_final(attempt: int, etcd: EtcdApi, endpoints: Sequence[str], take: Take
     sources, skipped_comparison = _with_data_of_majority(etcd, fenced, len(endpoints))
     source, snapshot, skipped_checks = take_from_any_member(sources, take)
     all_skipped_checks = " ".join([*skipped_comparison, *skipped_checks])
-    return replace(stored_as(attempt, snapshot), revision=source.revision, skipped=all_skipped_checks)
+    return replace(stored_as(attempt, snapshot), revision=source.revision, skipped_checks=all_skipped_checks)
 
 
 def stored_as(attempt: int, snapshot: TakenSnapshot) -> FinalSnapshot:

@@ -76,7 +76,7 @@ class Findings:
 
     Attributes:
         problem: Why no cluster can start on the snapshot.
-        login: Why the functions would be unable to log in to the restored cluster.
+        login_problem: Why the functions would be unable to log in to the restored cluster.
         quota: Why the restored cluster would accept no writes.
         revision: An upper bound for the snapshot's revision.
         corrupt_members: The member IDs in the snapshot's CORRUPT alarms. They do not fail the inspection, because such
@@ -86,7 +86,7 @@ class Findings:
     """
 
     problem: str = ""
-    login: str = ""
+    login_problem: str = ""
     quota: str = ""
     skipped: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
@@ -101,7 +101,7 @@ class Findings:
 
         A login or quota risk, which a setting can fix, is a problem only if a running cluster would be replaced.
         """
-        risks = [risk for risk in (self.login, self.quota) if risk]
+        risks = [risk for risk in (self.login_problem, self.quota) if risk]
         problem = self.problem
         if not problem and is_running:
             problem = ". ".join(risks)
@@ -284,7 +284,7 @@ class Inspector:
                 cause = f"it has no user {own_users[0].name} with the role root"
             else:
                 cause = "it has authentication enabled, but the controller has no user configured"
-            findings.login = self._login_problem(
+            findings.login_problem = self._login_problem(
                 f"{cause}, so the Lambda functions would be unable to log in to the restored cluster"
             )
         return root_users
@@ -340,7 +340,7 @@ class Inspector:
                 if not error.is_wrong_user:
                     raise CannotRunError(f"it did not respond: {error}") from error
                 if not self._can_recover_login(database):
-                    findings.login = self._login_problem(
+                    findings.login_problem = self._login_problem(
                         "the Lambda functions' etcd user has a different password in the snapshot than in "
                         "the controller's secret"
                     )

@@ -93,7 +93,7 @@ class ReplacedCluster:
             revision=max(status.revision or 0 for status in sources),
             is_fenced=False,
             unread=unresponsive_voters,  # these may have newer data than the snapshot
-            skipped=warning,  # this field tells the operator why the snapshot was not verified
+            skipped_checks=warning,
         )
 
     def _take_after_failed_verification(self, statuses: Sequence[MemberStatus], failure: str) -> FinalSnapshot:
@@ -108,7 +108,7 @@ class ReplacedCluster:
         return replace(
             stored_as(self._attempt_number, snapshot),
             revision=member.revision,
-            doubt=failure[:_MAX_FAILURE_CHARS],  # this field tells the operator why the verification failed
+            verification_error=failure[:_MAX_FAILURE_CHARS],
         )
 
 

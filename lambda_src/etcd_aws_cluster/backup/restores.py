@@ -75,8 +75,7 @@ class Restores:
 
         findings = self.inspector.stored(info.snapshot)
         verdict = findings.verdict(is_running=is_running)
-        manages_users = bool(self.inspector.settings.own_user_secret)
-        if manages_users and not verdict["problem"]:
+        if self.inspector.settings.manages_users and not verdict["problem"]:
             try:
                 verdict["users"] = describe_users(findings.foreign_users, self.inspector.clients())
             except AwsError as error:
@@ -157,7 +156,6 @@ def _require_restorable(snapshot: Snapshot, findings: Findings) -> None:
 
     A database above the quota is acceptable.
     """
-    login_problem = findings.login
-    problem = findings.problem or login_problem
+    problem = findings.problem or findings.login_problem
     if problem:
         raise SnapshotError(f"{name_of(snapshot)} cannot be restored: {problem}")

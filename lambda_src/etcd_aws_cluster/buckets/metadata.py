@@ -85,7 +85,7 @@ class Owner(NamedTuple):
         # Releases up to 0.3.0 store the cluster's ID, but no owner.
         cluster_id = info.metadata.get("cluster-id")
         record = self.record()
-        if record and record.restore and record.restore.version == info.snapshot["version"]:
+        if record and record.next_snapshot and record.next_snapshot.version == info.snapshot["version"]:
             return ""  # the snapshot that this cluster is to be restored from counts as its own
         if not cluster_id:
             return "an upload"  # the backup function always stores the ID, so somebody else has put the file there

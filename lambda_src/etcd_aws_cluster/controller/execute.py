@@ -72,7 +72,7 @@ class ActionExecutor:
 
     def _request_final_snapshot(self, attempt: int) -> None:
         """Request the final snapshot from the backup function. If that fails, store the error as the result."""
-        self.observer.memory.asked_for = attempt  # so that this run does not request the same attempt again
+        self.observer.memory.requested_attempt = attempt  # so that this run does not request the same attempt again
         try:
             self.backups.request_final()
         except AwsError as error:

@@ -70,7 +70,7 @@ class Reconciler:
         certificates: Returns when the controller's own certificates expire.
         defragmented: Members whose defragmentation was started. Lambda keeps this in memory for some hours, so a
             database that does not shrink is not defragmented again in every run.
-        same_data: The result of the last comparison by ``tasks.hash_check``.
+        matching_lineages: The result of the last comparison by ``tasks.hash_check``.
     """
 
     members: EtcdApi
@@ -86,7 +86,7 @@ class Reconciler:
     quota_bytes: int = DEFAULT_QUOTA_BYTES
     certificates: Callable[[], CertificateEnds] = CertificateEnds
     defragmented: dict[MemberId, float] = field(default_factory=dict)
-    same_data: Mapping[MemberId, str] = field(default_factory=dict)
+    matching_lineages: Mapping[MemberId, str] = field(default_factory=dict)
 
     def run(self, time_left: Callable[[], float]) -> RunReport:
         """Work until nothing is left to do, or until ``time_left()`` (seconds) is down to the shutdown margin.
@@ -104,13 +104,13 @@ class Reconciler:
                 store=self.store,
                 clock=self.clock,
                 policy=self.policy,
-                aws_max_age=self.poll_intervals.aws,
+                aws_max_age=self.poll_intervals.aws_cache_time,
                 executor=pool,
                 may_recount=True,  # it may make a member with a full database recount its free pages
             )
             # These two dictionaries outlive the run, so they are shared and not copied.
             observer.memory.defragmented = self.defragmented
-            observer.memory.same_data = self.same_data
+            observer.memory.matching_lineages = self.matching_lineages
 
             executor = ActionExecutor(
                 members=self.members,
@@ -168,7 +168,7 @@ class Reconciler:
                 self.telemetry.warning("AWS call failed, trying again", error, Metric.RECONCILE_ERRORS)
                 # The failed call may have taken effect. Let the observer's cache expire, so that it reads AWS
                 # again before the next action (INV-6).
-                self.clock.sleep(self.poll_intervals.aws.total_seconds())
+                self.clock.sleep(self.poll_intervals.aws_cache_time.total_seconds())
                 continue
             steps += 1
             consecutive_failures = 0
@@ -202,8 +202,7 @@ class Reconciler:
     def _has_time_to_retry(self, attempt_began_at: float, time_left: Callable[[], float]) -> bool:
         """Whether a retry would finish before the shutdown margin if it took as long as the failed attempt."""
         attempt_s = self.clock.monotonic() - attempt_began_at
-        pause_before_retry = self.poll_intervals.aws
-        reserved = self.poll_intervals.shutdown_margin + pause_before_retry
+        reserved = self.poll_intervals.shutdown_margin + self.poll_intervals.aws_cache_time
         return time_left() > reserved.total_seconds() + attempt_s
 
     def _run_background_tasks_if_time_allows(self, view: View, time_left: Callable[[], float]) -> None:

@@ -99,7 +99,7 @@ def build(settings: FunctionSettings, session: boto3.session.Session) -> Control
         background_tasks=tasks,
         is_setup_unfinished=setup.is_unfinished,
         certificates=get_certificate_expiries,
-        same_data=hash_check.same_data,
+        matching_lineages=hash_check.matching_lineages,
     )
 
     def run(time_left: Callable[[], float]) -> RunReport:
@@ -142,7 +142,7 @@ def _cluster_tasks(
         tasks.append(BackgroundTask("hook check", lambda _view: cluster.group.check_hooks()))
 
     users = _user_sync(settings, session, cluster, telemetry)
-    if settings.own_user_secret:  # set only if the controller manages etcd's users
+    if settings.manages_users:
         tasks.append(BackgroundTask("users", users.run))
         checks.append(users.missing)
 

@@ -90,11 +90,11 @@ def _are_comparable(left: DataHash, right: DataHash) -> bool:
 def _has_own_data(record: ClusterRecord, status: MemberStatus) -> bool:
     """Whether the member has neither restarted nor received a database copy since all members' data last matched.
 
-    Either event changes the member's ``lineage``. The record's ``same_data`` has the lineages from the last match.
+    Either event changes the member's ``lineage``.
     """
     if not status.member_id or not status.lineage:
         return False
-    return status.lineage == record.same_data.get(status.member_id)
+    return status.lineage == record.matching_lineages.get(status.member_id)
 
 
 def _hash_of(membership: Membership, member: Member) -> DataHash | None:
@@ -125,8 +125,7 @@ def _replace_corrupt_voters(cluster: FormedCluster, corrupt_ids: frozenset[Membe
     departing_voters = [voter for voter in corrupt_voters if _is_departing(cluster, instances[voter])]
     next_voter = min(departing_voters or corrupt_voters, key=lambda voter: voter.member_id)
     instance = instances[next_voter]
-    can_store_snapshots = cluster.policy.has_backups
-    if instance is None or not can_store_snapshots or not cluster.can_remove(next_voter):
+    if instance is None or not cluster.policy.has_backups or not cluster.can_remove(next_voter):
         return None
 
     leader = cluster.membership.leader

@@ -78,7 +78,8 @@ def _can_spare_a_voter(cluster: FormedCluster) -> bool:
     membership = cluster.membership
     # An instance's is_healthy is Auto Scaling's flag. The group is about to replace an unhealthy instance.
     is_changing = any(
-        instance.lifecycle in LAUNCHING | LEAVING or not instance.is_healthy for instance in view.group.instances
+        instance.lifecycle in LAUNCHING | LEAVING or not instance.is_healthy_in_group
+        for instance in view.group.instances
     )
     if view.is_paused or is_changing or membership.count_unresponsive() > 0:
         return False

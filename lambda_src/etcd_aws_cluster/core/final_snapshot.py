@@ -39,7 +39,7 @@ def request_final_snapshot(view: View, current: ClusterRecord, purpose: Purpose,
     attempt = current_attempt(view.stored.record)
     if not attempt:
         return _begin_attempt(view, current, purpose, detail="")
-    is_requested_in_this_run = view.asked_for == attempt
+    is_requested_in_this_run = view.requested_attempt == attempt
     if is_requested_in_this_run:
         return None
     if error:

@@ -203,7 +203,7 @@ def check_formation(view: View, policy: Policy) -> Decision | None:
         return outcome
 
     timeout = policy.formation_timeout
-    if record.restore:
+    if record.next_snapshot:
         timeout = max(timeout, _RESTORE_TIMEOUT)
     is_overdue = view.seconds_since(record.created_at) >= timeout.total_seconds()
     survivor_count = len(_survivors(view, record))
@@ -232,7 +232,7 @@ def _give_up(view: View, record: ClusterRecord, survivor_count: int) -> Decision
         return Refuse(reason=Reason.UNRESPONSIVE_IN_SERVICE, detail=", ".join(outsiders_with_data))
 
     return Act(
-        action=retire(record, record.restore),  # the next attempt starts from the same snapshot, if there is one
+        action=retire(record, record.next_snapshot),  # the next attempt starts from the same snapshot, if there is one
         reason=Reason.FORMATION_FAILED,
         detail=f"{survivor_count} of {len(record.members)} instances are alive",
     )

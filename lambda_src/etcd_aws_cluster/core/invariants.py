@@ -121,13 +121,12 @@ def _check_forming(view: View, record: ClusterRecord) -> None:
 def _check_resuming(view: View, alarm: EtcdAlarm) -> None:
     """Check that a write fence is disarmed only after the decision to resume writes is stored in the record.
 
-    The write fence is the alarm that blocks writes for a final snapshot. The record's ``resuming`` is the number of the
-    snapshot attempt whose fence may be disarmed, or 0.
+    The write fence is the alarm that blocks writes for a final snapshot.
     """
     if not is_write_fence(alarm):
         return
-    resuming = view.stored.record.resuming if view.stored.record else 0
-    is_decision_stored = alarm == write_fence(resuming)
+    attempt = view.stored.record.unfencing_attempt if view.stored.record else 0
+    is_decision_stored = alarm == write_fence(attempt)
     _require(is_decision_stored, 9, "writes would resume before the decision to unblock them is stored in the record")
 
 
@@ -148,16 +147,20 @@ def _check_initial_data(view: View, record: ClusterRecord) -> None:
 
     If the previous data was discarded or belongs to another group, the new generation must start empty instead.
     """
-    is_requested_by_operator = record.restore is not None and record.restore == view.stored.restore
+    is_requested_by_operator = record.next_snapshot is not None and record.next_snapshot == view.stored.resize_request
     if is_requested_by_operator:
         return
 
     previous = view.stored.record
     if previous is not None and previous.group_arn == view.group.arn and not discards_data(view):
         # The previous generation's last record names the snapshot with its data, if it had any.
-        _require(record.restore == previous.restore, 9, "the new cluster would not have the previous cluster's data")
+        _require(
+            record.next_snapshot == previous.next_snapshot,
+            9,
+            "the new cluster would not have the previous cluster's data",
+        )
     else:
-        _require(record.restore is None, 9, "the new cluster should start empty, but would restore a snapshot")
+        _require(record.next_snapshot is None, 9, "the new cluster should start empty, but would restore a snapshot")
 
 
 def _check_overwriting(view: View, action: actions.ConcludeFormation | actions.PublishRecord) -> None:
@@ -200,18 +203,20 @@ def _check_beginning(view: View, record: ClusterRecord) -> None:
 def _changes_only_restore_progress(previous: ClusterRecord | None, record: ClusterRecord) -> bool:
     """Whether the new record differs from the previous one only in a running restore's state, which needs no quorum.
 
-    That state is ``restore_progress``, and ``saving``, the number of the current attempt to take a final snapshot.
+    That state is ``restore_progress`` and ``snapshot_attempt``.
     """
     if previous is None or previous.state is not RecordState.EXISTING or record.restore_progress is None:
         return False
 
-    # ``saving`` also changes for snapshots that are unrelated to a restore, such as the one before scaling to zero.
+    # The attempt also changes for snapshots that are unrelated to a restore, such as the one before scaling to zero.
     is_restore_taking_snapshot = record.restore_progress.phase is Phase.SAVING
     has_restore_advanced = record.restore_progress != previous.restore_progress
     if not (is_restore_taking_snapshot or has_restore_advanced):
         return False
 
-    with_previous_state = replace(record, restore_progress=previous.restore_progress, saving=previous.saving)
+    with_previous_state = replace(
+        record, restore_progress=previous.restore_progress, snapshot_attempt=previous.snapshot_attempt
+    )
     return with_previous_state == previous
 
 
@@ -266,7 +271,7 @@ def _check_retiring(view: View, record: ClusterRecord) -> None:
         is_departing = is_recorded_as_terminated or _is_leaving_or_terminated(view, member.instance)
         _require(is_departing, 1, f"the cluster would be shut down, but {member.instance} is not leaving")
 
-    is_requested_restore = record.restore is not None and record.restore == view.stored.restore
+    is_requested_restore = record.next_snapshot is not None and record.next_snapshot == view.stored.resize_request
     is_other_group = previous.group_arn != view.group.arn
     if is_requested_restore or is_other_group or discards_data(view):
         return  # the next cluster does not need this cluster's data
@@ -295,7 +300,7 @@ def _check_replacing(view: View, previous: ClusterRecord, record: ClusterRecord)
     if request is None or progress is None or progress.id != request.id or progress.phase != Phase.SAVING:
         raise InvariantViolationError("INV-12: no restore of this cluster has begun")
 
-    restore = record.restore
+    restore = record.next_snapshot
     is_requested = restore is not None and restore.key == request.key and restore.version == request.version
     _require(is_requested, 12, "the new cluster would not start from the requested snapshot")
 
@@ -306,8 +311,7 @@ def _check_replacing(view: View, previous: ClusterRecord, record: ClusterRecord)
         return
 
     snapshot = view.stored.final_snapshot
-    current_attempt = previous.saving
-    if snapshot is None or not snapshot.key or snapshot.attempt != current_attempt:
+    if snapshot is None or not snapshot.key or snapshot.attempt != previous.snapshot_attempt:
         raise InvariantViolationError("INV-12: the cluster has no final snapshot")
 
     membership = read_membership(view, previous.cluster_id) if previous.cluster_id is not None else None
@@ -323,28 +327,26 @@ def _check_automatic_restore(view: View, previous: ClusterRecord, record: Cluste
     No instance may still have data, the previous automatic restore must be at least a day old, and the record must name
     the snapshot that the backup function has selected for this restore.
     """
-    are_all_members_terminated = previous.is_lost
     may_other_instance_have_data = any(
         instance.instance_id not in previous.terminated_since and can_have_data(instance)
         for instance in view.group.instances
     )
-    is_all_data_gone = are_all_members_terminated and not may_other_instance_have_data and not view.answering()
+    is_all_data_gone = previous.are_all_members_terminated and not may_other_instance_have_data and not view.answering()
     _require(is_all_data_gone, 11, "an instance may have newer data than the snapshot")
 
     interval_s = record.recovered_at - previous.recovered_at
     is_allowed_again = interval_s >= MIN_RECOVERY_INTERVAL.total_seconds()
     _require(is_allowed_again, 11, "the previous automatic restore was less than a day ago")
 
-    # Each attempt to restore is identified by its start time. If the snapshot was selected for the current attempt,
-    # that time is in all of snapshot.attempt, restore.requested_at, previous.saving and record.recovered_at.
-    restore = record.restore
+    # The time at which the attempt began identifies both its snapshot and the automatic restore.
+    restore = record.next_snapshot
     snapshot = view.stored.final_snapshot
     is_reported_snapshot = (
         restore is not None
         and snapshot is not None
         and (restore.requested_at, restore.key, restore.version) == (snapshot.attempt, snapshot.key, snapshot.version)
     )
-    is_current_attempt = previous.saving == record.recovered_at
+    is_current_attempt = previous.snapshot_attempt == record.recovered_at
     _require(is_reported_snapshot and is_current_attempt, 11, "the record would not name the newest snapshot")
 
 
@@ -354,16 +356,16 @@ def _check_final_snapshot(view: View, previous: ClusterRecord, record: ClusterRe
     A cluster that was never written to, and so is still at revision 1, needs no snapshot.
     """
     membership = _require_quorum(view)
-    restore = record.restore
+    restore = record.next_snapshot
     if restore is None:
         was_never_written = all(status.revision == 1 for status in membership.healthy_statuses())
         _require(was_never_written, 9, "the data of the cluster would be lost")
         return
 
     snapshot = view.stored.final_snapshot
-    current_attempt = previous.saving  # 0 if no final snapshot was requested
-    expected = (current_attempt, restore.key, restore.version)
-    if snapshot is None or not current_attempt or (snapshot.attempt, snapshot.key, snapshot.version) != expected:
+    attempt = previous.snapshot_attempt
+    expected = (attempt, restore.key, restore.version)
+    if snapshot is None or not attempt or (snapshot.attempt, snapshot.key, snapshot.version) != expected:
         raise InvariantViolationError("INV-9: the record would not name the cluster's final snapshot")
     _require(_is_unchanged_since(membership, snapshot), 9, "etcd may have accepted writes after its final snapshot")
 
@@ -444,7 +446,7 @@ def _check_removal(view: View, membership: Membership, change: actions.RemoveMem
     instance = view.group.find(instance_id)
     is_leaving = instance is not None and view.is_leaving(instance)
     # Auto Scaling replaces an instance that is marked unhealthy. That mark alone is no reason to remove a good voter.
-    is_marked_unhealthy = instance is not None and not instance.is_healthy
+    is_marked_unhealthy = instance is not None and not instance.is_healthy_in_group
     may_voter_be_faulty = not is_healthy or _has_corruption_alarm(membership)
     is_being_replaced = is_marked_unhealthy and may_voter_be_faulty
     _require(is_leaving or is_gone or is_being_replaced, 4, "the voter's instance is neither leaving nor gone")

@@ -25,8 +25,7 @@ def recover_lost_cluster(view: View, policy: Policy, record: ClusterRecord) -> D
     controller notes it in the record.
     https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_DescribeInstances.html
     """
-    are_automatic_restores_enabled = bool(policy.oldest_recovery)
-    if not are_automatic_restores_enabled:
+    if not policy.restores_lost_cluster:
         return None
     update = _record_terminations(view, record)
     if update:
@@ -36,7 +35,7 @@ def recover_lost_cluster(view: View, policy: Policy, record: ClusterRecord) -> D
         instance.instance_id not in record.terminated_since and can_have_data(instance)
         for instance in view.group.instances
     )
-    if not record.is_lost or may_have_data_left or view.answering():
+    if not record.are_all_members_terminated or may_have_data_left or view.answering():
         return None
     if view.is_paused or discards_data(view) or requested_restore(view):
         return None  # an operator is already handling the cluster

@@ -95,8 +95,8 @@ def replace_terminated_instances(cluster: FormedCluster) -> Decision | None:
     """Mark an instance unhealthy if EC2 is terminating it. The group would only notice at its next health check."""
     group = cluster.view.group
     for instance in group.instances:
-        group_sees_it_as_healthy = instance.lifecycle is Lifecycle.IN_SERVICE and instance.is_healthy
-        if group_sees_it_as_healthy and group.ec2_state(instance.instance_id).is_ending:
+        is_in_service = instance.lifecycle is Lifecycle.IN_SERVICE
+        if is_in_service and instance.is_healthy_in_group and group.ec2_state(instance.instance_id).is_ending:
             action = actions.MarkUnhealthy(instance.instance_id)
             return Act(action=action, reason=Reason.INSTANCE_TERMINATED, detail=instance.instance_id)
     return None
@@ -188,8 +188,7 @@ def replace_unresponsive_instances(cluster: FormedCluster) -> Decision | None:
         instance = cluster.view.group.find(instance_id)
         if instance is None or not _has_exceeded_grace(cluster, instance):
             continue
-        is_marked_for_replacement = not instance.is_healthy  # Auto Scaling's health status, not etcd's
-        if is_marked_for_replacement:
+        if not instance.is_healthy_in_group:
             continue
         if _waits_for_its_turn(cluster, instance):
             return Wait(reason=Reason.ONE_AT_A_TIME, detail=f"before {instance_id} is replaced")
@@ -279,7 +278,7 @@ def _remove_voter_to_replace(cluster: FormedCluster) -> Decision | None:
     """
     for voter in cluster.membership.voters:
         instance = cluster.view.group.find(cluster.owner(voter))
-        if instance is None or instance.is_healthy:  # Auto Scaling has not marked the instance for replacement
+        if instance is None or instance.is_healthy_in_group:
             continue
         if _has_exceeded_grace(cluster, instance) and cluster.can_remove(voter):
             return _remove(cluster, voter, _reason_to_replace(cluster, instance))
@@ -400,7 +399,7 @@ def _has_reached_terminate_hook(cluster: FormedCluster, member: Member) -> bool:
 def is_being_replaced(cluster: FormedCluster, instance: Instance) -> bool:
     """Whether Auto Scaling has marked an instance in service as unhealthy, but is not terminating it yet."""
     is_terminating = cluster.view.group.ec2_state(instance.instance_id).is_ending
-    return not instance.is_healthy and instance.lifecycle is Lifecycle.IN_SERVICE and not is_terminating
+    return not instance.is_healthy_in_group and instance.lifecycle is Lifecycle.IN_SERVICE and not is_terminating
 
 
 def next_leader(cluster: FormedCluster, besides: Collection[MemberId] = ()) -> Member | None:

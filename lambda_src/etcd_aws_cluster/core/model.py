@@ -128,7 +128,7 @@ class Instance:
         lifecycle_raw: The lifecycle state exactly as AWS reports it.
         private_ip: The address of the primary network interface; None until EC2 shows one.
         launched_at: Epoch seconds.
-        is_healthy: The group's HealthStatus. It does not reflect etcd's health.
+        is_healthy_in_group: The group's HealthStatus.
         launch_template: ID and version, such as ``lt-0abc:3``; empty if the instance has none.
         zone: The availability zone.
     """
@@ -139,7 +139,7 @@ class Instance:
     ec2_state: Ec2State
     private_ip: str | None
     launched_at: float
-    is_healthy: bool = True
+    is_healthy_in_group: bool = True
     launch_template: str = ""
     zone: str = ""
     instance_type: str = ""

@@ -29,6 +29,11 @@ class Policy:
     longest_hook: timedelta = timedelta(hours=48)
     oldest_recovery: timedelta = timedelta(0)
 
+    @property
+    def restores_lost_cluster(self) -> bool:
+        """Whether automatic restores are enabled."""
+        return bool(self.oldest_recovery)
+
     def peer_url(self, host: str) -> str:
         """Return the peer URL of the etcd on a host."""
         return f"{self.peer_scheme}://{_url_host(host)}:{self.peer_port}"

@@ -23,13 +23,13 @@ class PollIntervals(NamedTuple):
     """How often a run observes, and when it stops.
 
     Attributes:
-        etcd: The longest delay between two observations while the controller waits for etcd.
-        aws: How long a response from AWS is cached, and the delay after a failed AWS call.
+        max_delay: The longest delay between two observations while the controller waits for etcd.
+        aws_cache_time: How long a response from AWS is cached, and the delay after a failed AWS call.
         shutdown_margin: The time reserved at the end of a run for heartbeats, metrics and a call that hangs.
     """
 
-    etcd: timedelta = timedelta(milliseconds=100)
-    aws: timedelta = timedelta(seconds=2)
+    max_delay: timedelta = timedelta(milliseconds=100)
+    aws_cache_time: timedelta = timedelta(seconds=2)
     shutdown_margin: timedelta = timedelta(seconds=10)
 
     def after(self, view: View, policy: Policy, decision: Decision, lasted_s: float = 0) -> timedelta | None:
@@ -44,14 +44,12 @@ class PollIntervals(NamedTuple):
         is_stuck = isinstance(decision, Refuse) and lasted_s >= _MAX_REFUSAL_S
         if is_stuck or not _may_end_soon(view, policy, decision):
             # The run ends, unless it has to retry a failed call to complete a lifecycle action.
-            retry_delay = self.aws
-            return retry_delay if view.has_hooks_to_retry else None
+            return self.aws_cache_time if view.has_hooks_to_retry else None
 
         delay = max(timedelta(seconds=lasted_s) * _DELAY_AS_SHARE_OF_WAIT, _MIN_DELAY)
         if isinstance(decision, Refuse) or decision.reason.polling is Polling.WITH_BACKOFF:
             return delay
-        max_delay = self.etcd
-        return min(delay, max_delay)
+        return min(delay, self.max_delay)
 
 
 def _may_end_soon(view: View, policy: Policy, decision: Decision) -> bool:

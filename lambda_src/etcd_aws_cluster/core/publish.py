@@ -27,7 +27,7 @@ def unfulfilled_request(view: View) -> Restore | None:
 
     Up to release 0.4.0, that command writes its request, and then scales the group to zero and back.
     """
-    request = view.stored.restore
+    request = view.stored.resize_request
     if request and request.requested_at > _request_cutoff(view):
         return request
     return None
@@ -48,11 +48,9 @@ def requested_restore(view: View) -> Restore | None:
 def discards_data(view: View) -> bool:
     """Whether an operator, or the deletion of the stack, has asked to discard the cluster's data."""
     progress = view.stored.record.restore_progress if view.stored.record else None
-    discard_requested_at = view.stored.discarded_at
-    if progress and progress.is_running and progress.requested_at >= discard_requested_at:
+    if progress and progress.is_running and progress.requested_at >= view.stored.discard_requested_at:
         return False  # a running restore overrides an earlier request to discard the data
-    discard_request_expires_at = view.stored.discard_until
-    return view.observed_at < discard_request_expires_at
+    return view.observed_at < view.stored.discard_until
 
 
 def initial_record(view: View, policy: Policy, instances: Iterable[Instance]) -> ClusterRecord:
@@ -62,20 +60,20 @@ def initial_record(view: View, policy: Policy, instances: Iterable[Instance]) ->
     blank = stage.form(previous, group_arn=view.group.arn, now=now)
     by_id = sorted(instances, key=lambda instance: instance.instance_id)
 
-    restore = _snapshot_to_start_from(view)
+    snapshot = _snapshot_to_start_from(view)
     # Restore requests up to the time restored_at are obsolete. With a snapshot, that time advances once the cluster
     # has formed. For an empty cluster it is set now, so that an obsolete request is not carried out later.
-    restored_at = previous.restored_at if previous and restore else _request_cutoff(view)
+    restored_at = previous.restored_at if previous and snapshot else _request_cutoff(view)
     # How far the first revision is ahead of the number that revisions.py derives from the time.
-    revision_lead = _restored_lead(view, restore) if restore else 0
+    revision_lead = _restored_lead(view, snapshot) if snapshot else 0
 
     return replace(
         blank,
         members=tuple(_initial_member(instance, policy, blank.generation, now) for instance in by_id),
-        restore=restore,
+        next_snapshot=snapshot,
         restored_at=restored_at,
         revision_lead=revision_lead,
-        restore_progress=_progress_of_next_generation(view, restore),
+        restore_progress=_progress_of_next_generation(view, snapshot),
     )
 
 
@@ -87,7 +85,7 @@ def _snapshot_to_start_from(view: View) -> Restore | None:
 
     previous = view.stored.record
     if previous and previous.group_arn == view.group.arn and not discards_data(view):
-        return previous.restore
+        return previous.next_snapshot
     return None
 
 
@@ -106,8 +104,8 @@ def _initial_member(instance: Instance, policy: Policy, generation: int, now: in
     )
 
 
-def _progress_of_next_generation(view: View, restore: Restore | None) -> RestoreProgress | None:
-    """Return the restore progress to carry over into a generation that starts from ``restore``.
+def _progress_of_next_generation(view: View, snapshot: Restore | None) -> RestoreProgress | None:
+    """Return the restore progress to carry over into a generation that starts from ``snapshot``.
 
     Its list of old instances without a member (``strays``) is cleared: by now, these instances hold no data.
     """
@@ -116,29 +114,28 @@ def _progress_of_next_generation(view: View, restore: Restore | None) -> Restore
         return None
 
     # A request to restore by resizing the group has no progress in the record, so it is not the restore in `progress`.
-    request_by_resizing = view.stored.restore
-    drops_restored_data = restore is None or restore == request_by_resizing
+    drops_restored_data = snapshot is None or snapshot == view.stored.resize_request
     if progress.phase is Phase.DONE and drops_restored_data:
         return None  # otherwise the command would report the restore as done, although its data is gone
-    return stage.failed_if_superseded(replace(progress, strays=()), restore)
+    return stage.failed_if_superseded(replace(progress, strays=()), snapshot)
 
 
-def _restored_lead(view: View, restore: Restore) -> int:
+def _restored_lead(view: View, snapshot: Restore) -> int:
     """Return the revision lead of a cluster that starts from a snapshot now.
 
     A restored cluster's first revision is a number derived from the time, plus this lead (``revisions.py``). It has to
     exceed the revisions of both the previous cluster and the snapshot.
     """
     previous = view.stored.record
-    request = view.stored.restore  # from a command that restores by resizing the group
+    request = view.stored.resize_request
     final = view.stored.final_snapshot
     previous_lead = previous.revision_lead if previous else None
 
-    if restore.revision is not None:
-        snapshot_revision: int | None = restore.revision
-    elif request and request == restore:  # the same snapshot: equality ignores the revision
+    if snapshot.revision is not None:
+        snapshot_revision: int | None = snapshot.revision
+    elif request and request == snapshot:  # the same snapshot: equality ignores the revision
         snapshot_revision = request.revision
-    elif final and restore == Restore(key=final.key, version=final.version, requested_at=final.attempt):
+    elif final and snapshot == Restore(key=final.key, version=final.version, requested_at=final.attempt):
         # This is the previous cluster's own snapshot. If its revision is unknown, previous_lead alone is enough.
         snapshot_revision = final.revision or 0
         # Releases up to 0.3.0 record no lead. Derive it from the final snapshot, after which nothing was written.
@@ -161,9 +158,7 @@ def current_record(view: View, previous: ClusterRecord, membership: Membership) 
 
     Its stage is Running. A caller that needs another stage makes that transition afterwards.
     """
-    # A lineage is an ID that changes when a member restarts or receives a copy of the database. These are the lineages
-    # from the last comparison in which all members had the same data.
-    lineages = view.same_data or previous.same_data
+    lineages = view.matching_lineages or previous.matching_lineages
     member_ids = [member.member_id for member in membership.members]
 
     return replace(
@@ -174,7 +169,7 @@ def current_record(view: View, previous: ClusterRecord, membership: Membership) 
         members=tuple(_entry(view, previous, membership, member) for member in membership.members),
         unresponsive_since=_timers(view, previous.unresponsive_since, _unresponsive_instances(view, membership)),
         leaving_since=_timers(view, previous.leaving_since, _leaving_instances(view, membership)),
-        same_data={member_id: lineages[member_id] for member_id in member_ids if member_id in lineages},
+        matching_lineages={member_id: lineages[member_id] for member_id in member_ids if member_id in lineages},
     ).as_stored()
 
 
@@ -213,7 +208,7 @@ def _request_cutoff(view: View) -> int:
     record = view.stored.record
     if record is None:
         return 0
-    next_snapshot_chosen_at = record.restore.requested_at if record.restore else 0
+    next_snapshot_chosen_at = record.next_snapshot.requested_at if record.next_snapshot else 0
     return max(record.restored_at, record.ignored_at, next_snapshot_chosen_at)
 
 

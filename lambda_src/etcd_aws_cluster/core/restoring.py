@@ -119,8 +119,8 @@ def _begin_without_cluster(view: View, record: ClusterRecord, request: RestoreRe
     earlier = running_restore(view)
     if earlier:
         replaced = earlier.replaced
-    elif record.restore:
-        replaced = f"{record.restore.key}@{record.restore.version}"
+    elif record.next_snapshot:
+        replaced = f"{record.next_snapshot.key}@{record.next_snapshot.version}"
     else:
         replaced = ""
     strays = earlier.strays if earlier else ()
@@ -231,8 +231,8 @@ def _possible_loss(view: View, record: ClusterRecord, snapshot: FinalSnapshot) -
             AcceptedLoss.UNSAVED_DATA,
             f"Some instances run another cluster, whose data is not in the final snapshot: {foreign.detail}",
         )
-    if snapshot.doubt:
-        return AcceptedLoss.UNSAVED_DATA, f"The final snapshot failed verification: {snapshot.doubt}"
+    if snapshot.verification_error:
+        return AcceptedLoss.UNSAVED_DATA, f"The final snapshot failed verification: {snapshot.verification_error}"
 
     unread = _unread_instances(view, record, snapshot)
     if unread:
@@ -240,8 +240,7 @@ def _possible_loss(view: View, record: ClusterRecord, snapshot: FinalSnapshot) -
             f"There was no quorum, and {', '.join(unread)} could not be read. "
             "The final snapshot may lack the newest writes."
         )
-    skipped_checks = snapshot.skipped
-    return AcceptedLoss.LATER_WRITES, skipped_checks  # the least loss, which every restore implies
+    return AcceptedLoss.LATER_WRITES, snapshot.skipped_checks  # the least loss, which every restore implies
 
 
 def _retire_if_loss_accepted(

@@ -36,8 +36,10 @@ def release_empty_group(view: View, policy: Policy) -> Decision | None:
     if release:
         return release
 
-    if record and record.restore and not is_data_discarded:
-        detail = f"it will start from the snapshot {record.restore.key} (S3 version {record.restore.version})"
+    if record and record.next_snapshot and not is_data_discarded:
+        detail = (
+            f"it will start from the snapshot {record.next_snapshot.key} (S3 version {record.next_snapshot.version})"
+        )
         return Settled(reason=Reason.GROUP_SHUTDOWN, detail=detail)
     return Settled(reason=Reason.GROUP_SHUTDOWN)
 
@@ -79,7 +81,7 @@ def _retire_cluster(view: View, policy: Policy, record: ClusterRecord) -> Decisi
     if is_forming(record):
         # A cluster that is still forming has no new data, so it needs no final snapshot. But it may have just formed.
         # Then it is recorded as formed instead, and a later call saves its data.
-        retirement = Act(action=retire(record, request or record.restore), reason=Reason.GROUP_SHUTDOWN)
+        retirement = Act(action=retire(record, request or record.next_snapshot), reason=Reason.GROUP_SHUTDOWN)
         return conclude_if_formed(view, record) or retirement
     if view.is_paused:
         return None  # the cluster keeps running
@@ -102,8 +104,7 @@ def _save_data(view: View, policy: Policy, record: ClusterRecord, membership: Me
     obstacle = _snapshot_obstacle(policy, membership)
     if attempt and snapshot.key and not obstacle and is_saved(membership, snapshot):
         restore = Restore(key=snapshot.key, version=snapshot.version, requested_at=attempt)
-        skipped_checks = snapshot.skipped
-        detail = f"{snapshot.key} {snapshot.version} {skipped_checks}".rstrip()
+        detail = f"{snapshot.key} {snapshot.version} {snapshot.skipped_checks}".rstrip()
         return Act(action=retire(record, restore), reason=Reason.DATA_SAVED, detail=detail)
 
     if obstacle:

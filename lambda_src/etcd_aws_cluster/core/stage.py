@@ -119,26 +119,26 @@ def stage_of(record: ClusterRecord | None) -> Stage | None:
     if record is None:
         return None
     if record.state is RecordState.NEW:
-        return Forming(record.restore)
+        return Forming(record.next_snapshot)
     if record.state is RecordState.RETIRED:
         return _stage_of_retired(record)
     return _stage_of_cluster(record)
 
 
 def _stage_of_cluster(record: ClusterRecord) -> Running | Saving | Resuming | Lost:
-    if record.saving:
-        return Saving(record.saving, record.saving_for or _purpose_in_earlier_release(record))
-    if record.is_lost:
+    if record.snapshot_attempt:
+        return Saving(record.snapshot_attempt, record.snapshot_purpose or _purpose_in_earlier_release(record))
+    if record.are_all_members_terminated:
         return Lost()
-    if record.resuming:
-        return Resuming(record.resuming)
+    if record.unfencing_attempt:
+        return Resuming(record.unfencing_attempt)
     return Running()
 
 
 def _stage_of_retired(record: ClusterRecord) -> Replacing | Stopped:
     progress = record.restore_progress
     if progress is None or progress.phase is not Phase.REPLACING:
-        return Stopped(record.restore)
+        return Stopped(record.next_snapshot)
     member_instances = frozenset(member.instance for member in record.members if member.instance)
     return Replacing(member_instances | frozenset(progress.strays))
 
@@ -151,7 +151,7 @@ def _purpose_in_earlier_release(record: ClusterRecord) -> Purpose:
     """
     if record.restore_progress and record.restore_progress.phase is Phase.SAVING:
         return Purpose.RESTORE
-    if record.is_lost:
+    if record.are_all_members_terminated:
         return Purpose.LOST_CLUSTER
     return Purpose.STOP if record.leaving_since else Purpose.REPAIR
 
@@ -178,7 +178,9 @@ def is_saving(record: ClusterRecord | None) -> TypeGuard[ClusterRecord]:
 
 def is_recovering(record: ClusterRecord | None) -> bool:
     """Whether ``recover`` has chosen the next snapshot, and the new cluster has not formed yet."""
-    return record is not None and record.restore is not None and record.restore.requested_at == record.recovered_at
+    if record is None or record.next_snapshot is None:
+        return False
+    return record.next_snapshot.requested_at == record.recovered_at
 
 
 def current_attempt(record: ClusterRecord | None) -> int:
@@ -189,7 +191,7 @@ def current_attempt(record: ClusterRecord | None) -> int:
 
 def has_announced_resume(record: ClusterRecord, attempt: int) -> bool:
     """Whether the attempt's write fence may be disarmed. A repair can be saving with a later attempt meanwhile."""
-    return record.resuming == attempt
+    return record.unfencing_attempt == attempt
 
 
 # The transitions
@@ -225,7 +227,7 @@ def adopt(cluster_id: ClusterId, *, group_arn: str, now: int) -> ClusterRecord:
 
 def mark_running(record: ClusterRecord, cluster_id: ClusterId) -> ClusterRecord:
     """Note that the cluster has a quorum and needs no final snapshot. A restore that was waiting for it is done."""
-    restored_at = record.restore.requested_at if record.restore else record.restored_at
+    restored_at = record.next_snapshot.requested_at if record.next_snapshot else record.restored_at
     progress = record.restore_progress
     if progress and progress.phase is Phase.REPLACING:
         progress = replace(progress, phase=Phase.DONE, generation=record.generation)
@@ -234,20 +236,20 @@ def mark_running(record: ClusterRecord, cluster_id: ClusterId) -> ClusterRecord:
         record,
         state=RecordState.EXISTING,
         cluster_id=cluster_id,
-        restore=None,
+        next_snapshot=None,
         restored_at=restored_at,
         restore_progress=progress,
         last_formed=0,
-        saving=0,
-        saving_for=None,
-        resuming=0,
+        snapshot_attempt=0,
+        snapshot_purpose=None,
+        unfencing_attempt=0,
         terminated_since=MappingProxyType({}),
     )
 
 
 def begin_saving(record: ClusterRecord, attempt: int, purpose: Purpose) -> ClusterRecord:
     """Begin an attempt at a final snapshot, in place of any earlier attempt."""
-    return replace(record, saving=attempt, saving_for=purpose)
+    return replace(record, snapshot_attempt=attempt, snapshot_purpose=purpose)
 
 
 def begin_restore(record: ClusterRecord, attempt: int, *, request_id: str, requested_at: int) -> ClusterRecord:
@@ -258,12 +260,14 @@ def begin_restore(record: ClusterRecord, attempt: int, *, request_id: str, reque
 
 def fail_restore(record: ClusterRecord, progress: RestoreProgress) -> ClusterRecord:
     """End a restore and its attempt at the final snapshot. The old cluster continues."""
-    return replace(record, restore_progress=replace(progress, phase=Phase.FAILED), saving=0, saving_for=None)
+    return replace(
+        record, restore_progress=replace(progress, phase=Phase.FAILED), snapshot_attempt=0, snapshot_purpose=None
+    )
 
 
 def announce_resume(record: ClusterRecord, attempt: int) -> ClusterRecord:
     """Announce that the attempt's write fence is about to be disarmed. ``record`` is marked as running already."""
-    return replace(record, resuming=attempt)
+    return replace(record, unfencing_attempt=attempt)
 
 
 def note_terminations(record: ClusterRecord, terminated_since: Mapping[InstanceId, int]) -> ClusterRecord:
@@ -273,7 +277,7 @@ def note_terminations(record: ClusterRecord, terminated_since: Mapping[InstanceI
     only one timer per member is sure to fit into the record.
     """
     earliest_times = {**terminated_since, **record.terminated_since}
-    return replace(record.without_timers(), terminated_since=earliest_times, saving=0, saving_for=None)
+    return replace(record.without_timers(), terminated_since=earliest_times, snapshot_attempt=0, snapshot_purpose=None)
 
 
 def retire(record: ClusterRecord, next_snapshot: Restore | None) -> ClusterRecord:
@@ -281,11 +285,11 @@ def retire(record: ClusterRecord, next_snapshot: Restore | None) -> ClusterRecor
     return replace(
         record.without_timers(),
         state=RecordState.RETIRED,
-        restore=next_snapshot,
+        next_snapshot=next_snapshot,
         restore_progress=failed_if_superseded(record.restore_progress, next_snapshot),
-        saving=0,
-        saving_for=None,
-        resuming=0,
+        snapshot_attempt=0,
+        snapshot_purpose=None,
+        unfencing_attempt=0,
     )
 
 
@@ -313,7 +317,7 @@ def as_successor_of(previous: ClusterRecord, claimed: ClusterRecord) -> ClusterR
         return claimed  # no restore is waiting for a new cluster
     if claimed.restore_progress and claimed.restore_progress.id == progress.id:
         return claimed  # this generation was created for that restore
-    return replace(claimed, state=RecordState.RETIRED, restore=previous.restore, restore_progress=progress)
+    return replace(claimed, state=RecordState.RETIRED, next_snapshot=previous.next_snapshot, restore_progress=progress)
 
 
 def failed_if_superseded(progress: RestoreProgress | None, next_snapshot: Restore | None) -> RestoreProgress | None:

@@ -44,8 +44,8 @@ class View:
         failed_hosts: Instances that fail EC2's system status check. Only read if they have no healthy voter.
         defragmented: The members that the controller remembers defragmenting, and how many compactions each had run
             by then.
-        asked_for: The attempt for which this run has requested a final snapshot; 0 if there is none.
-        same_data: The new value for the record's ``same_data``; empty if nothing new is known.
+        requested_attempt: The attempt for which this run has requested a final snapshot; 0 if there is none.
+        matching_lineages: The new value for the record's ``matching_lineages``; empty if nothing new is known.
         dns_name: The cluster's DNS name; empty if it has none.
     """
 
@@ -61,8 +61,8 @@ class View:
     hosts_up: frozenset[InstanceId] = frozenset()
     failed_hosts: frozenset[InstanceId] = frozenset()
     defragmented: Mapping[MemberId, float] = field(default_factory=dict)
-    asked_for: int = 0
-    same_data: Mapping[MemberId, str] = field(default_factory=dict)
+    requested_attempt: int = 0
+    matching_lineages: Mapping[MemberId, str] = field(default_factory=dict)
     dns_name: str = ""
 
     @property

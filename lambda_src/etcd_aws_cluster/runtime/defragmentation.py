@@ -29,8 +29,7 @@ def needs_recount(status: MemberStatus) -> bool:
     """Whether a full database's used size should be recounted, as it may include pages that a compaction freed."""
     is_out_of_space = is_full(status) and not has_room(status)  # it has a NOSPACE alarm, and its file is too large
     has_compacted = status.compact_revision > 0
-    is_busy = status.is_occupied  # with a snapshot or a defragmentation
-    return is_out_of_space and has_compacted and not is_busy
+    return is_out_of_space and has_compacted and not status.is_occupied
 
 
 def with_recounted_size(members: EtcdApi, status: MemberStatus) -> MemberStatus:

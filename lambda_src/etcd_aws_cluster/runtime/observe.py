@@ -41,9 +41,9 @@ class Memory:
         unhealthy: Instances that the group was told to replace.
         refusals: How many changes have failed at each endpoint.
         longest_wait_s: The longest wait of a launching instance or a learner in this run.
-        asked_for: The attempt for which this run has requested a final snapshot.
+        requested_attempt: The attempt for which this run has requested a final snapshot.
         defragmented: Members that were defragmented, also by earlier runs, and have not become smaller.
-        same_data: The new value for the record's ``same_data``; empty if nothing new is known.
+        matching_lineages: The new value for the record's ``matching_lineages``; empty if nothing new is known.
     """
 
     completed: set[LifecycleAction] = field(default_factory=set)
@@ -54,9 +54,9 @@ class Memory:
     refusals: Counter[str] = field(default_factory=Counter)
     transfer_failed: bool = False
     longest_wait_s: float = 0.0
-    asked_for: int = 0
+    requested_attempt: int = 0
     defragmented: dict[MemberId, float] = field(default_factory=dict)
-    same_data: Mapping[MemberId, str] = field(default_factory=dict)
+    matching_lineages: Mapping[MemberId, str] = field(default_factory=dict)
 
     def add_to(self, view: View) -> View:
         """Return the view, updated with what this run of the controller has done, which AWS may not show yet."""
@@ -70,14 +70,14 @@ class Memory:
             abandoned=frozenset(self.abandoned),
             transfer_failed=self.transfer_failed,  # a transfer of leadership
             defragmented=dict(self.defragmented),
-            asked_for=self.asked_for,  # the attempt for which a final snapshot was requested
-            same_data=dict(self.same_data),  # the result of comparing the members' checksums
+            requested_attempt=self.requested_attempt,
+            matching_lineages=dict(self.matching_lineages),
         )
 
     def _with_marked_health(self, instance: Instance) -> Instance:
         """Return the instance as unhealthy if this run has told Auto Scaling so, which AWS may not show yet."""
         if instance.instance_id in self.unhealthy:
-            return replace(instance, is_healthy=False)
+            return replace(instance, is_healthy_in_group=False)
         return instance
 
 

@@ -117,9 +117,14 @@ class FunctionSettings:
         return frozenset(Metric) if self.has_dashboard else frozenset(Metric) - DASHBOARD_ONLY
 
     @property
+    def manages_users(self) -> bool:
+        """Whether the controller manages etcd's users."""
+        return bool(self.own_user_secret)
+
+    @property
     def can_recover_login(self) -> bool:
         """Whether the functions can fall back to a certificate for root if their password is rejected."""
-        return bool(self.own_user_secret and self.signer) and self.policy.client_scheme == "https"
+        return self.manages_users and bool(self.signer) and self.policy.client_scheme == "https"
 
     @classmethod
     def from_environment(cls, environment: Mapping[str, str] = os.environ) -> Self:

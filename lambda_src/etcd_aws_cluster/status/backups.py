@@ -36,8 +36,8 @@ def oldest_and_newest(
     own_versions = set()
     if reported:
         own_versions.add(reported["version"])
-    if record and record.restore:
-        own_versions.add(record.restore.version)
+    if record and record.next_snapshot:
+        own_versions.add(record.next_snapshot.version)
     newest = next((snapshot for snapshot in snapshots if snapshot["version"] in own_versions), None)
 
     # An imported snapshot never counts as the oldest: a restore to a time does not use it, and it may be unverified.

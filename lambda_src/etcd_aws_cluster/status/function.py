@@ -201,8 +201,7 @@ def has_authentication(etcd: EtcdClient, view: View) -> bool | None:
 
 def read_password_clients(ssm: SSMClient, settings: FunctionSettings) -> Sequence[str] | None:
     """Return the declared clients that may log in with a password, or None if they are unknown."""
-    stack_manages_users = bool(settings.own_user_secret)
-    if not stack_manages_users:
+    if not settings.manages_users:
         return None
     return _read(lambda: password_clients(read_clients(ssm, settings.cluster_name, settings.clients)))
 

@@ -88,7 +88,7 @@ def report_final_snapshot(view: View) -> FinalSnapshotReport | None:
     record = view.stored.record
     if not is_retired(record):
         return None
-    if record.restore is None or discards_data(view):  # the next cluster starts empty
+    if record.next_snapshot is None or discards_data(view):  # the next cluster starts empty
         return None
 
     snapshot = view.stored.final_snapshot
@@ -96,11 +96,10 @@ def report_final_snapshot(view: View) -> FinalSnapshotReport | None:
     if snapshot is None or snapshot.key != FINAL:
         return None
 
-    # ``record.restore`` names the snapshot for the next start. For a final snapshot, its ``requested_at`` holds the
-    # number of the attempt that stored the snapshot.
-    if (snapshot.attempt, snapshot.version) != (record.restore.requested_at, record.restore.version):
+    # A final snapshot's ``requested_at`` is the attempt that stored it.
+    if (snapshot.attempt, snapshot.version) != (record.next_snapshot.requested_at, record.next_snapshot.version):
         return None
-    return FinalSnapshotReport(key=snapshot.key, version=snapshot.version, skipped=snapshot.skipped)
+    return FinalSnapshotReport(key=snapshot.key, version=snapshot.version, skipped=snapshot.skipped_checks)
 
 
 def obstacle_to_final_snapshot(view: View) -> StopObstacle | None:

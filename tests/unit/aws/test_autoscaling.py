@@ -141,7 +141,7 @@ def test_an_unrecognized_ec2_state_is_reported_as_unknown(aws: Aws) -> None:
 def test_the_health_status_of_the_group_is_read(aws: Aws, word: str, is_healthy: bool) -> None:  # noqa: FBT001
     instance = aws.one_instance(asg_instance(A, health=word), ec2_instance(A, "10.0.0.4"))
 
-    assert instance.is_healthy is is_healthy
+    assert instance.is_healthy_in_group is is_healthy
 
 
 def test_all_pages_of_a_warm_pool_are_read(aws: Aws) -> None:

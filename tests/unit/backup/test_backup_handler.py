@@ -89,7 +89,7 @@ class BackupFunction(Deployed):
 
     def request_final_snapshot(self):
         """Do what the controller does before the group becomes empty, and return the function's report."""
-        self.change_record(saving=ATTEMPT)
+        self.change_record(snapshot_attempt=ATTEMPT)
         self.invoke({"last": True})
         return self.store.read().final_snapshot
 
@@ -503,7 +503,7 @@ def test_a_snapshot_without_an_owner_is_used_in_a_shared_bucket_only_if_the_reco
     with pytest.raises(NoSuchSnapshotError):
         backup.invoke({"list": True, "select": {}})
 
-    backup.change_record(restore=Restore(key="last.db", version=earlier["version"], requested_at=1))
+    backup.change_record(next_snapshot=Restore(key="last.db", version=earlier["version"], requested_at=1))
     assert backup.invoke({"list": True, "select": {}})["snapshot"] == earlier
 
     current = backup.add_snapshot("daily.db", owner="")

@@ -61,7 +61,7 @@ def preferred():
 def test_the_final_snapshot_has_the_data_of_a_majority(wrong):
     final = Etcd(*("b" if index == wrong else "a" for index in range(3))).final()
     assert final.version != wrong
-    assert not final.skipped
+    assert not final.skipped_checks
 
 
 @pytest.mark.parametrize("checksums", ["abc", ("a", "b", None)])
@@ -76,8 +76,8 @@ def test_a_comparison_that_cannot_run_is_reported_and_does_not_block_the_final_s
     etcd.skipped = ["etcd was not started."]
     final = etcd.final()
     assert final.key
-    assert "were not compared" in final.skipped
-    assert "etcd was not started." in final.skipped
+    assert "were not compared" in final.skipped_checks
+    assert "etcd was not started." in final.skipped_checks
 
 
 def test_a_snapshot_that_fails_the_inspection_is_replaced_by_another_members():
@@ -126,7 +126,7 @@ def test_corruption_is_repaired_only_with_a_verified_snapshot_of_the_right_data(
 
     etcd.unusable, etcd.skipped = set(), ["a check"]
     final = take_diverged(SAVING, Divergence(right, [wrong]), lambda _: {"key": "k", "version": "v"}, etcd.take)
-    assert (final.key, final.version, final.skipped) == ("k", "v", "a check")
+    assert (final.key, final.version, final.skipped_checks) == ("k", "v", "a check")
 
 
 def test_the_repair_snapshot_fails_with_a_reason_if_no_member_has_incorrect_data():

@@ -21,7 +21,7 @@ from etcd_aws_cluster.snapshot.mvcc import StoredUser
 from etcd_aws_cluster.status.backups import oldest_and_newest
 from tests.builders import CLUSTER, SAVING, a_member, a_record, iid
 
-LOST = replace(a_record([a_member(1)]), saving=SAVING, terminated_since={iid(1): SAVING})
+LOST = replace(a_record([a_member(1)]), snapshot_attempt=SAVING, terminated_since={iid(1): SAVING})
 NAME = "1/eu-west-1/orders"
 OURS = {"owner": NAME, "cluster-id": f"{CLUSTER:x}"}
 THEIRS = OURS | {"owner": "1/eu-west-1/users"}
@@ -48,7 +48,7 @@ def restores(*objects, **findings):
     """Return the restores of a bucket. ``findings`` has the inspections by version; other snapshots pass."""
     backups = SnapshotBucket(S3(*objects), "bucket", Owner(NAME))
     inspector = SimpleNamespace(stored=lambda snapshot: findings.get(snapshot["version"], Findings(keys=7)))
-    inspector.settings = SimpleNamespace(own_user_secret="")
+    inspector.settings = SimpleNamespace(manages_users=False)
     return Restores(backups, RestorePoints(backups, None), inspector)
 
 
@@ -70,7 +70,7 @@ def restores(*objects, **findings):
     ],
 )
 def test_the_origin_of_a_snapshot(metadata, has_own_bucket, named, origin):
-    record = replace(LOST, restore=Restore(key="last.db", version=named, requested_at=1) if named else None)
+    record = replace(LOST, next_snapshot=Restore(key="last.db", version=named, requested_at=1) if named else None)
     owner = Owner(NAME, has_own_bucket, lambda: record)
     assert owner.origin_of(SnapshotInfo({"version": "v1"}, metadata)) == origin
 
@@ -101,7 +101,7 @@ def test_a_skipped_check_or_a_full_database_does_not_stop_an_automatic_restore()
     ("found", "reason"),
     [
         (Findings(problem="damaged"), "no usable snapshot of this cluster: .*damaged"),
-        (Findings(login="no root"), "root"),
+        (Findings(login_problem="no root"), "root"),
     ],
 )
 def test_an_automatic_restore_reports_why_it_has_no_snapshot(found, reason):
@@ -134,7 +134,7 @@ def test_an_older_command_cannot_restore_another_owners_snapshot_by_accident():
     assert not found.check(snapshot, is_running=False, any_origin=True)["problem"]
 
 
-@pytest.mark.parametrize("found", [Findings(login="no root"), Findings(quota="too large")])
+@pytest.mark.parametrize("found", [Findings(login_problem="no root"), Findings(quota="too large")])
 def test_a_login_or_quota_risk_blocks_only_the_restore_of_a_running_cluster(found):
     restore = restores(("daily.db", 5, OURS), v5=found)
     (snapshot,) = restore.list()
@@ -150,7 +150,8 @@ def test_the_restore_test_takes_the_newest_own_snapshot():
 
 
 @pytest.mark.parametrize(
-    "found", [Findings(problem="reason"), Findings(login="reason"), Findings(trial_error=CannotRunError("reason"))]
+    "found",
+    [Findings(problem="reason"), Findings(login_problem="reason"), Findings(trial_error=CannotRunError("reason"))],
 )
 def test_the_restore_test_fails_unless_etcd_has_served_the_snapshot(found):
     with pytest.raises((SnapshotError, CannotRunError), match="reason"):
@@ -192,7 +193,7 @@ def test_old_frequent_snapshots_are_listed_once_per_hour():
 def test_a_check_compares_the_snapshots_users_with_the_declared_clients():
     users = {"shop": StoredUser(is_root=True, has_password=True)}
     parts = restores(("manual.db", 1, OURS), v1=Findings(foreign_users=users))
-    parts.inspector.settings.own_user_secret = "secret"
+    parts.inspector.settings.manages_users = True
     parts.inspector.clients = lambda: [Client(user="shop", read=["/shop/"]), Client(user="bank", admin=True)]
     (snapshot,) = parts.backups.list()
 

@@ -102,7 +102,7 @@ def test_a_request_is_carried_out_once(world):
     world.live(minutes=3)
     scale(world, 0, minutes=1)
     scale(world, 3)
-    assert [claim.restore and claim.restore.key for claim in world.store.claims.values()] == [
+    assert [claim.next_snapshot and claim.next_snapshot.key for claim in world.store.claims.values()] == [
         None,
         "manual.db",
         "last.db",

@@ -25,13 +25,13 @@ def test_the_next_cluster_starts_with_the_requested_snapshot() -> None:
     replace_all(world)
 
     claim, record = world.store.claims[2], world.store.record
-    assert claim.restore
-    assert (claim.restore.key, claim.restore.version) == ("hourly.db", "v7")
+    assert claim.next_snapshot
+    assert (claim.next_snapshot.key, claim.next_snapshot.version) == ("hourly.db", "v7")
     document = json.loads(claim.to_json())
     assert document["state"] == "restoring", "agents that cannot restore must not start an empty member"
     assert document["snapshot"]["revision"] > world.clock.now() * 1_000_000 - 3600 * 1_000_000
     assert record
-    assert (record.state, record.restore, record.restored_at) == (RecordState.EXISTING, None, at)
+    assert (record.state, record.next_snapshot, record.restored_at) == (RecordState.EXISTING, None, at)
     assert len(world.in_service()) == 3
 
 
@@ -41,7 +41,7 @@ def test_a_request_is_carried_out_once() -> None:
     replace_all(world)
     replace_all(world)
 
-    newest = world.store.claims[3].restore
+    newest = world.store.claims[3].next_snapshot
     assert newest
     assert (newest.key, newest.version) == ("last.db", "v1"), "the request was used again, which loses later writes"
 

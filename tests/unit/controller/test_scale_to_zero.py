@@ -141,7 +141,7 @@ def test_a_restore_request_lets_instances_terminate_without_a_snapshot_and_then_
     assert running(world) == 0
     world.clock.advance(timedelta(hours=9))
     scale(world, 3)
-    restored = world.store.claims[2].restore
+    restored = world.store.claims[2].next_snapshot
     assert restored
     assert (restored.key, restored.version) == ("hourly.db", "v7")
 
@@ -248,11 +248,11 @@ def test_a_new_group_with_the_same_name_starts_empty() -> None:
     scale(world, 0)
     record = world.store.record
     assert record
-    assert record.restore
+    assert record.next_snapshot
     world.store.write(replace(record, group_arn="arn:aws:autoscaling:eu-west-1:1:autoScalingGroup:0:another"))
     scale(world, 3)
     assert len(world.in_service()) == 3
-    assert world.store.claims[2].restore is None
+    assert world.store.claims[2].next_snapshot is None
 
 
 def test_a_late_write_cannot_end_a_cluster_that_accepts_writes_again() -> None:

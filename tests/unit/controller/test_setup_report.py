@@ -97,7 +97,7 @@ def test_a_report_about_all_clients_fits_into_a_parameter_and_begins_with_the_co
     [
         pytest.param(a_view(no_record=True), id="no record"),
         pytest.param(a_view(record=a_cohort_record([1, 2, 3])), id="forming"),
-        pytest.param(a_view(record=replace(a_record(MEMBERS), saving=SAVING)), id="stopping"),
+        pytest.param(a_view(record=replace(a_record(MEMBERS), snapshot_attempt=SAVING)), id="stopping"),
         pytest.param(a_view(silent=[1, 2]), id="no quorum"),
         pytest.param(paused(a_view()), id="paused"),
     ],

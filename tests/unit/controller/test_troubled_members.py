@@ -192,7 +192,7 @@ def compared(size: int = 3) -> World:
     world = formed(size)
     world.live(minutes=4)
     assert world.store.record
-    assert len(world.store.record.same_data) == size
+    assert len(world.store.record.matching_lineages) == size
     return world
 
 
@@ -291,7 +291,7 @@ def test_an_hourly_snapshot_has_the_right_data_or_is_kept_apart_from_the_good_on
     assert chosen(record) == (everywhere, "hourly.db")
     world.damage(damaged)
     assert chosen(record) == (everywhere - {endpoint(world, damaged)}, "hourly.db")
-    assert chosen(replace(record, same_data={})) == (everywhere, "replaced.db")
+    assert chosen(replace(record, matching_lineages={})) == (everywhere, "replaced.db")
 
 
 def test_no_member_joins_or_is_replaced_while_the_members_data_differ() -> None:
@@ -354,14 +354,14 @@ def test_a_record_that_has_no_room_for_the_comparison_is_not_written_in_each_run
     world = formed(7)
     record = world.store.record
     assert record
-    record = replace(record, same_data={})
+    record = replace(record, matching_lineages={})
     fill = "x" * ((MAX_BYTES - len(record.to_json()) - 20) // (2 * len(record.members)))  # written twice for each
     members = tuple(replace(m, incarnation=m.incarnation + fill) for m in record.members)
     world.store.write(replace(record, members=members))
     world.live(minutes=6)
     settled = world.store.record
     assert settled
-    assert not settled.same_data
+    assert not settled.matching_lineages
     world.live(minutes=6)
     assert world.store.record == settled
     assert len(world.store.parameters.versions["record"]) == settled.previous_version
@@ -372,7 +372,7 @@ def test_a_snapshot_from_before_the_corruption_does_not_count_as_having_all_data
     world = compared()
     record, attempt = world.store.record, int(world.clock.now())
     assert record
-    world.store.write(replace(record, saving=attempt))
+    world.store.write(replace(record, snapshot_attempt=attempt))
     world.store.write_final_snapshot(FinalSnapshot(attempt=attempt, key="last.db", version="v1", revision=1))
     world.damage(voter(world, leads=False))
     world.live(minutes=8)

@@ -396,7 +396,7 @@ def test_a_user_that_could_not_be_set_up_is_pending():
 
 def test_a_restored_cluster_does_not_inherit_the_setup_state_of_its_predecessor():
     controller = imported(is_enabled=False)
-    controller.task.run(controller.view(saving=SAVING))
+    controller.task.run(controller.view(snapshot_attempt=SAVING))
     assert "the stack's etcd users and roles are not set up yet" in controller.task.missing(controller.view()).pending
 
 
@@ -574,7 +574,9 @@ def test_a_new_generation_gets_the_current_passwords(is_enabled):
     assert "password of etcd-aws" in controller.rights_of("etcd-aws")
 
 
-@pytest.mark.parametrize("facts", [{"pause_until": NOW + 60}, {"saving": SAVING}, {"state": RecordState.RETIRED}])
+@pytest.mark.parametrize(
+    "facts", [{"pause_until": NOW + 60}, {"snapshot_attempt": SAVING}, {"state": RecordState.RETIRED}]
+)
 def test_nothing_changes_during_a_pause_or_while_the_cluster_stops(facts):
     controller = Controller(SHOP)
     controller.run(**facts)

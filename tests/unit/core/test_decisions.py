@@ -1570,12 +1570,12 @@ SCALE_TO_ZERO: list[Row] = [
     ),
     (
         "a request to restore another snapshot releases the instances without a quorum",
-        saving(a_view(terminating(1, 2, 3), desired=0, silent=[2, 3]), restore=ASKED_FOR),
+        saving(a_view(terminating(1, 2, 3), desired=0, silent=[2, 3]), resize_request=ASKED_FOR),
         "PublishRecord(retired: i-01, i-02, i-03; restores daily.db v7): GROUP_SHUTDOWN",
     ),
     (
         "an invalid request to restore does not release the instances",
-        saving(GOING, last=None, restore=replace(ASKED_FOR, key="")),
+        saving(GOING, last=None, resize_request=replace(ASKED_FOR, key="")),
         f"RequestLastSnapshot({SAVING:x}): SAVING_DATA",
     ),
     (
@@ -1590,7 +1590,7 @@ SCALE_TO_ZERO: list[Row] = [
     ),
     (
         "a cluster that has not formed keeps the data that it was to restore",
-        no_etcd(terminating(1, 2, 3), desired=0, record=replace(INITIAL, restore=ASKED_FOR)),
+        no_etcd(terminating(1, 2, 3), desired=0, record=replace(INITIAL, next_snapshot=ASKED_FOR)),
         "ConcludeFormation(retired: i-01 unstarted, i-02 unstarted, i-03 unstarted; restores daily.db v7): GROUP_SHUTDOWN",
     ),
     (
@@ -1605,12 +1605,12 @@ SCALE_TO_ZERO: list[Row] = [
     ),
     (
         "the write fence is disarmed once the record has announced it",
-        saving(a_view(record=replace(a_record(VOTERS), resuming=SAVING)), attempt=0),
+        saving(a_view(record=replace(a_record(VOTERS), unfencing_attempt=SAVING)), attempt=0),
         f"DisarmAlarm(EtcdAlarm(member_id={write_fence(SAVING).member_id}, kind='CORRUPT')): WRITES_RESUMED",
     ),
     (
         "resuming is removed from the record when the alarm is gone",
-        a_view(record=replace(a_record(VOTERS), resuming=SAVING)),
+        a_view(record=replace(a_record(VOTERS), unfencing_attempt=SAVING)),
         "PublishRecord(existing: i-01, i-02, i-03): MEMBERS_CHANGED i-01=peer-1,i-02=peer-2,i-03=peer-3",
     ),
 ]

@@ -55,7 +55,7 @@ UNSTARTED = a_member(4, started=False)
 GOING = a_view([an_instance(n, "Terminating:Wait") for n in (1, 2, 3)], desired=0)
 LAST_DATA = Restore(key=LAST.key, version=LAST.version, requested_at=SAVING)
 REQUEST = Restore(key="daily.db", version="v7", requested_at=SAVING + 1)
-WITH_DATA = replace(a_cohort_record([7], state="retired"), restore=LAST_DATA)
+WITH_DATA = replace(a_cohort_record([7], state="retired"), next_snapshot=LAST_DATA)
 POOLED = an_instance(4, "Warmed:Pending:Wait")
 
 
@@ -74,11 +74,11 @@ def requested(view: View, progress: RestoreProgress | None = None, **changes: ob
 
 
 def beginning(view: View) -> tuple[View, Action]:
-    return view, PublishRecord(replace(view.stored.record, restore_progress=BEGUN, saving=SAVING))
+    return view, PublishRecord(replace(view.stored.record, restore_progress=BEGUN, snapshot_attempt=SAVING))
 
 
 def replacing(view: View, snapshot: Restore = REQUEST) -> tuple[View, Action]:
-    record = replace(view.stored.record, state=RecordState.RETIRED, restore=snapshot, restore_progress=REPLACING)
+    record = replace(view.stored.record, state=RecordState.RETIRED, next_snapshot=snapshot, restore_progress=REPLACING)
     return view, PublishRecord(record)
 
 
@@ -114,7 +114,7 @@ def without_instances(record: ClusterRecord) -> ClusterRecord:
     return replace(record, members=tuple(replace(m, instance=None) for m in record.members))
 
 
-RECOVERED = replace(a_record(THREE, state="retired"), restore=LAST_DATA, recovered_at=SAVING)
+RECOVERED = replace(a_record(THREE, state="retired"), next_snapshot=LAST_DATA, recovered_at=SAVING)
 NOTED = replace(a_record(THREE), terminated_since={iid(1): int(NOW)})
 
 BROKEN: list[tuple[str, View, Action]] = [
@@ -125,7 +125,7 @@ BROKEN: list[tuple[str, View, Action]] = [
     (
         "INV-11: .* newest snapshot",
         lost(1, 2, 3),
-        PublishRecord(replace(RECOVERED, restore=REQUEST)),
+        PublishRecord(replace(RECOVERED, next_snapshot=REQUEST)),
     ),
     (
         "INV-9: the data of the cluster would be lost",
@@ -135,22 +135,22 @@ BROKEN: list[tuple[str, View, Action]] = [
     (
         "INV-9: .* not name the cluster's final snapshot",
         saving(GOING, last=None),
-        PublishRecord(replace(a_record(THREE, state="retired"), restore=LAST_DATA)),
+        PublishRecord(replace(a_record(THREE, state="retired"), next_snapshot=LAST_DATA)),
     ),
     (
         "INV-9: .* not name the cluster's final snapshot",
         saving(GOING, attempt=SAVING + 1),
-        PublishRecord(replace(a_record(THREE, state="retired"), restore=LAST_DATA)),
+        PublishRecord(replace(a_record(THREE, state="retired"), next_snapshot=LAST_DATA)),
     ),
     (
         "INV-9: .* not name the cluster's final snapshot",
         saving(GOING),
-        PublishRecord(replace(a_record(THREE, state="retired"), restore=REQUEST)),
+        PublishRecord(replace(a_record(THREE, state="retired"), next_snapshot=REQUEST)),
     ),
     (
         "INV-9: etcd may have accepted writes after its final snapshot",
         saving(GOING, stopped=(1, 2)),
-        PublishRecord(replace(a_record(THREE, state="retired"), restore=LAST_DATA)),
+        PublishRecord(replace(a_record(THREE, state="retired"), next_snapshot=LAST_DATA)),
     ),
     (
         "INV-9: .* not have the previous cluster's data",
@@ -160,7 +160,7 @@ BROKEN: list[tuple[str, View, Action]] = [
     (
         "INV-9: .* should start empty",
         blank(record=WITH_DATA, elsewhere={7: "terminated"}, arn="arn:another"),
-        FormCluster(replace(a_cohort_record([1, 2, 3], generation=2), restore=LAST_DATA)),
+        FormCluster(replace(a_cohort_record([1, 2, 3], generation=2), next_snapshot=LAST_DATA)),
     ),
     (
         "INV-9: writes would resume",
@@ -425,7 +425,7 @@ ALLOWED: list[tuple[str, View, Action]] = [
     (
         "a formed cluster is retired when each of its instances is leaving or terminated",
         saving(a_view(LEAVING[2:], elsewhere={1: "terminated", 2: "shutting-down"})),
-        PublishRecord(replace(a_record(THREE, state="retired"), restore=LAST_DATA)),
+        PublishRecord(replace(a_record(THREE, state="retired"), next_snapshot=LAST_DATA)),
     ),
     (
         "a formed cluster is retired without a snapshot if nothing was ever written",
@@ -439,19 +439,19 @@ ALLOWED: list[tuple[str, View, Action]] = [
     ),
     (
         "a formed cluster is retired without a final snapshot if an operator restores another one",
-        saving(GOING, last=None, restore=REQUEST),
-        PublishRecord(replace(a_record(THREE, state="retired"), restore=REQUEST)),
+        saving(GOING, last=None, resize_request=REQUEST),
+        PublishRecord(replace(a_record(THREE, state="retired"), next_snapshot=REQUEST)),
     ),
     ("it is noted without a quorum that an instance is terminated", lost(ec2="terminated"), PublishRecord(NOTED)),
     ("a lost cluster is retired with its newest snapshot", lost(1, 2, 3), PublishRecord(RECOVERED)),
     (
         "a new generation has the previous generation's data",
         blank(record=WITH_DATA, elsewhere={7: "terminated"}),
-        FormCluster(replace(a_cohort_record([1, 2, 3], generation=2), restore=LAST_DATA)),
+        FormCluster(replace(a_cohort_record([1, 2, 3], generation=2), next_snapshot=LAST_DATA)),
     ),
     (
         "writes resume once the record has announced it",
-        a_view(record=replace(a_record(THREE), resuming=SAVING)),
+        a_view(record=replace(a_record(THREE), unfencing_attempt=SAVING)),
         DisarmAlarm(write_fence(SAVING)),
     ),
     (

@@ -25,7 +25,7 @@ def test_pauses_after_refusals_have_no_limit() -> None:
 
 
 def test_an_interval_can_be_shorter_than_the_shortest_pause() -> None:
-    assert PollIntervals(etcd=timedelta(milliseconds=10)).after(a_view(), POLICY, EXPECTED, 0) == timedelta(
+    assert PollIntervals(max_delay=timedelta(milliseconds=10)).after(a_view(), POLICY, EXPECTED, 0) == timedelta(
         milliseconds=10
     )
 
@@ -48,4 +48,4 @@ def test_a_run_ends_when_nothing_is_left_to_wait_for(decision: Decision, lasted_
 
 def test_a_run_continues_to_retry_a_hook_after_a_failed_call() -> None:
     view = replace(a_view(), has_hooks_to_retry=True)
-    assert PollIntervals().after(view, POLICY, Settled()) == PollIntervals().aws
+    assert PollIntervals().after(view, POLICY, Settled()) == PollIntervals().aws_cache_time

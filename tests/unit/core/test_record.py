@@ -26,7 +26,7 @@ def shortest(record: ClusterRecord) -> str:
 def test_a_record_survives_a_round_trip_through_json() -> None:
     formed = a_record([a_member(1), a_member(2, learner=True)], unresponsive={1: 5}, leaving={2: 7})
     without_instances = replace(formed, members=tuple(replace(m, instance=None) for m in formed.members))
-    compared = replace(formed, storage_version="3.7", same_data={MemberId(2**64 - 1): "179800963731-1"})
+    compared = replace(formed, storage_version="3.7", matching_lineages={MemberId(2**64 - 1): "179800963731-1"})
     for record in (formed, without_instances, a_cohort_record([1, 2, 3]), compared):
         assert ClusterRecord.from_json(record.to_json()) == record
 
@@ -54,13 +54,13 @@ def test_the_old_keys_life_and_follows_still_work() -> None:
 
 
 def test_optional_keys_are_left_out_of_a_full_record() -> None:
-    record = replace(a_record([a_member(1), a_member(2)]), same_data={MemberId(1): "179800963731-1"})
-    without = replace(record, same_data={})
+    record = replace(a_record([a_member(1), a_member(2)]), matching_lineages={MemberId(1): "179800963731-1"})
+    without = replace(record, matching_lineages={})
     almost = replace(record, token="t" * (MAX_BYTES - len(without.to_json()) + len(record.token)))
-    assert almost.to_json() == replace(almost, same_data={}).to_json()
+    assert almost.to_json() == replace(almost, matching_lineages={}).to_json()
     assert '"life"' in almost.to_json()
     full = replace(record, token="t" * (MAX_BYTES - len(shortest(without)) + len(record.token)))
-    assert full.to_json() == shortest(replace(full, same_data={}))
+    assert full.to_json() == shortest(replace(full, matching_lineages={}))
 
 
 def test_nine_unresponsive_members_fit_a_standard_parameter() -> None:
@@ -121,8 +121,8 @@ def test_ten_members_with_all_clocks_and_a_restore_fit_a_standard_parameter(phas
         leaving_since=dict.fromkeys(instances[5:], now),
         previous_version=999_999_999,
         restored_at=now,
-        saving=now,
-        resuming=now,
+        snapshot_attempt=now,
+        unfencing_attempt=now,
         recovered_at=now,
         ignored_at=now,
         storage_version="3.10",

@@ -18,13 +18,13 @@ NOW = 1_798_000_000
 MICROSECONDS = NOW * 10**6
 YEAR_S = 365 * 86400
 SNAPSHOT = Restore(key="last.db", version="v1", requested_at=NOW - 10)
-RETIRED = replace(a_record([a_member(1)], state="retired"), restore=SNAPSHOT, created_at=NOW - 100)
+RETIRED = replace(a_record([a_member(1)], state="retired"), next_snapshot=SNAPSHOT, created_at=NOW - 100)
 
 
 def restored(lead, *, request=None, final=None, last=RETIRED):
     """Return the revision that an agent reads."""
     view = a_view(record=replace(last, revision_lead=lead)) if last else a_view(no_record=True)
-    view = replace(view, observed_at=NOW, stored=replace(view.stored, restore=request, final_snapshot=final))
+    view = replace(view, observed_at=NOW, stored=replace(view.stored, resize_request=request, final_snapshot=final))
     text = initial_record(view, Policy(), [an_instance(1)]).to_json()
     assert ClusterRecord.from_json(text).to_json() == text, "a record that is written again must keep its revision"
     return parse_record(text, parameter="record").snapshot.revision

@@ -32,7 +32,7 @@ RESUMING = stage.announce_resume(RUNNING, SAVING)
 LOST = stage.note_terminations(RUNNING, ALL_TERMINATED)
 STOPPED = stage.retire(RUNNING, SNAPSHOT)
 REPLACING = stage.begin_replacing(RUNNING, PROGRESS, SNAPSHOT)
-FORMING_FOR_RESTORE = replace(FORMING, restore=SNAPSHOT, restore_progress=REPLACING.restore_progress)
+FORMING_FOR_RESTORE = replace(FORMING, next_snapshot=SNAPSHOT, restore_progress=REPLACING.restore_progress)
 NOT_SAVING = [RUNNING, RESUMING, LOST]
 RESTORING = [begin_restore(record) for record in NOT_SAVING]
 
@@ -121,7 +121,7 @@ MAY_READ_RAW_FIELDS = {
     CORE / "record.py",
     CORE.parent / "api" / "record_summary.py",
 }
-RAW_FIELDS = {"saving", "saving_for", "resuming"}
+RAW_FIELDS = {"snapshot_attempt", "snapshot_purpose", "unfencing_attempt"}
 STORED_STATES = {"new", "restoring", "existing", "retired"}
 
 
@@ -140,8 +140,8 @@ def uses_raw_stage(node):
     "code",
     [
         "from .record import RecordState",
-        "if record.saving: pass",
-        "replace(record, resuming=0)",
+        "if record.snapshot_attempt: pass",
+        "replace(record, unfencing_attempt=0)",
         "record.state == 'retired'",
         "document['state'] in {'new', 'restoring'}",
     ],

@@ -60,7 +60,7 @@ def stop(deployed):
     """Stop the cluster with a final snapshot of 100 MiB, on which the next cluster starts."""
     deployed.terminate_all()
     restore = Restore(key="last.db", version="final", requested_at=1)
-    deployed.change_record(state=RecordState.RETIRED, restore=restore)
+    deployed.change_record(state=RecordState.RETIRED, next_snapshot=restore)
     deployed.store.write_last_backup({"time": "", "key": "last.db", "version": "final", "bytes": 100 * MIB})
 
 
@@ -329,7 +329,7 @@ def test_a_quota_below_the_final_snapshot_is_refused_unless_the_data_is_discarde
 
 def test_the_size_of_a_snapshot_that_will_not_be_restored_does_not_count(deployed):
     stop(deployed)
-    deployed.change_record(restore=Restore(key="daily.db", version="smaller", requested_at=1))
+    deployed.change_record(next_snapshot=Restore(key="daily.db", version="smaller", requested_at=1))
     assert refusal(deployed, new(quota_mib="64")) == ACCEPTED
 
 

@@ -46,7 +46,7 @@ def _has_replaced(previous: ClusterRecord, record: ClusterRecord) -> bool:
     if not has_cluster(record) or record.group_arn != previous.group_arn:
         return False
 
-    was_forming_from_snapshot = is_forming(previous) and previous.restore is not None
+    was_forming_from_snapshot = is_forming(previous) and previous.next_snapshot is not None
     # A quick formation can begin and end between two observations. Then only the generation shows it.
     is_later_generation = record.generation > previous.generation
     return was_forming_from_snapshot or is_later_generation

@@ -15,23 +15,21 @@ class HashCheck:
     remembers its checksum after a compaction, so a comparison costs only one request per member.
 
     Attributes:
-        same_data: The lineage of each voter, if the last comparison found the same data on all voters. The controller
-            copies this into its record.
+        matching_lineages: The lineage of each voter, if the last comparison found the same data on all voters. The
+            planner copies this into the record.
     """
 
     def __init__(self, etcd: EtcdApi) -> None:
-        self.same_data: dict[MemberId, str] = {}  # the result of compare(), which the planner copies into the record
+        self.matching_lineages: dict[MemberId, str] = {}
         self._etcd = etcd
         # For each endpoint, the first metrics since the member last restarted or received a database copy.
         self._first_metrics: dict[str, MemberMetrics] = {}
         self._latest_metrics: Mapping[str, MemberMetrics] = {}
 
     def compare(self, view: View, metrics: Mapping[str, MemberMetrics]) -> None:
-        """Compare the voters' checksums. If they match, put each voter's lineage into ``self.same_data``.
+        """Compare the voters' checksums. If they match, put each voter's lineage into ``self.matching_lineages``.
 
-        A lineage is an ID that changes when a member restarts or receives a copy of the leader's database. The
-        planner later copies ``self.same_data`` to ``record.same_data``. After a match, the checksums are compared again
-        only when a lineage has changed.
+        After a match, the checksums are compared again only when a lineage has changed.
         """
         previous = self._latest_metrics
         self._latest_metrics = metrics
@@ -39,16 +37,16 @@ class HashCheck:
 
         lineages, voters = _lineages_and_voters(view, metrics)
         record = view.stored.record
-        if record is None or record.same_data == lineages:
-            self.same_data.clear()  # there is nothing to add to the record
+        if record is None or record.matching_lineages == lineages:
+            self.matching_lineages.clear()  # there is nothing to add to the record
             return
-        if self.same_data and self.same_data == lineages:
+        if self.matching_lineages and self.matching_lineages == lineages:
             return  # the result is waiting to be recorded
 
-        self.same_data.clear()
+        self.matching_lineages.clear()
         has_all_voters = bool(voters) and lineages.keys() == voters
         if has_all_voters and self._checksums_match(metrics, previous):
-            self.same_data.update(lineages)
+            self.matching_lineages.update(lineages)
 
     def _keep_first_metrics(self, metrics: Mapping[str, MemberMetrics]) -> None:
         """Keep, for each endpoint, the first reading since the member last restarted or received a database copy."""

@@ -218,7 +218,7 @@ def _data_version_problems(group: Group, stored: Stored, proposed_version: str, 
         return  # the next cluster starts empty
 
     # Either the record names the snapshot for the next cluster, or the current cluster has yet to be saved.
-    is_data_needed = record.restore or has_cluster(record)
+    is_data_needed = record.next_snapshot or has_cluster(record)
     if not is_data_needed:
         return
     is_downgrade = is_older_minor(proposed_version, deployed_version)

@@ -50,7 +50,7 @@ def read_voters(etcd: EtcdApi, stored: Stored, settings: FunctionSettings) -> Se
 
 def saved_snapshot_bytes(store: SsmRecordStore, stored: Stored) -> int:
     """Return the size of the snapshot from which the next cluster starts, or 0 if there is none or it is unknown."""
-    restore = stored.record.restore if stored.record else None
+    restore = stored.record.next_snapshot if stored.record else None
     last_backup = store.last_backup()
     if not restore or not last_backup:
         return 0
