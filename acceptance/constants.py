@@ -29,7 +29,9 @@ QUIET_S = 20
 """The controller counts as idle after this time without a log event."""
 EVENT_S = 120
 """An event must start the controller within this time."""
+CONSOLE_LINES = 30
+"""How much of an instance's console output the report shows."""
 LATER = "acceptance/later"
 """A key that is written after a snapshot, so it is gone when that is restored."""
 
-CLEAN_UP_HINT = "To delete it, run: make acceptance ARGS=--clean-up"
+CLEAN_UP_HINT = "To delete what is left, run: make acceptance ARGS=--clean-up"

@@ -11,18 +11,21 @@ import sys
 import time
 from base64 import b64decode, b64encode
 from collections import Counter
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 
 import boto3.session
 from botocore.exceptions import ClientError
 
+from acceptance.clean_up import delete_each
 from acceptance.constants import (
     BROKEN,
     CLONE,
     COMMAND_S,
+    CONSOLE_LINES,
     LATER,
     PATIENCE_S,
     POLL_S,
@@ -33,7 +36,8 @@ from acceptance.constants import (
 from acceptance.elsewhere import Elsewhere
 from acceptance.names import CLIENT_STACK, NAME, OPERATOR_ROLE, PLAIN, STACK
 from acceptance.permissions import missing_log_events
-from etcd_aws_cluster.api.names import backup_name
+from acceptance.stacks import stack_exists
+from etcd_aws_cluster.api.names import backup_name, parameter_prefix, stack_name
 
 
 class Driver:
@@ -42,9 +46,10 @@ class Driver:
     Args:
         session: Of boto3.
         overrides: Changes to the settings of ``etcd-aws init --production``, as CDK context.
+        folder: Where commands run.
     """
 
-    def __init__(self, session: boto3.session.Session, overrides: Mapping[str, str]) -> None:
+    def __init__(self, session: boto3.session.Session, overrides: Mapping[str, str], folder: Path = CLONE) -> None:
         self._autoscaling = session.client("autoscaling")
         self._cloudformation = session.client("cloudformation")
         self._cloudwatch = session.client("cloudwatch")
@@ -59,6 +64,7 @@ class Driver:
         self._ssm = session.client("ssm")
         self._sts = session.client("sts")
         self._overrides = overrides
+        self._folder = folder
         self._settings: Mapping[str, Any] = {}
         self._written: set[str] = set()
 
@@ -68,13 +74,7 @@ class Driver:
         return self._cloudformation.describe_stacks(StackName=name)["Stacks"][0]
 
     def _exists(self, stack: str) -> bool:
-        try:
-            self._stack(stack)
-        except ClientError as error:
-            if "does not exist" not in str(error):
-                raise
-            return False
-        return True
+        return stack_exists(self._cloudformation, stack)
 
     def _outputs(self, stack: str = STACK) -> Mapping[str, str]:
         return {each["OutputKey"]: each["OutputValue"] for each in self._stack(stack)["Outputs"]}
@@ -102,6 +102,52 @@ class Driver:
         if self._stack(stack)["EnableTerminationProtection"]:
             self._cloudformation.update_termination_protection(StackName=stack, EnableTerminationProtection=False)
         self._run("etcd-aws", "destroy", cluster, f"--stack={stack}", "--yes", "--force")
+
+    def _delete_cluster(self, cluster: str, *stacks: str) -> None:
+        """Delete a cluster's stack, which has one of these names, and then what outlives the stack on purpose."""
+        for stack in filter(self._exists, stacks):
+            self._force_destroy(cluster, stack)
+        delete_each(
+            {
+                f"the backups of {cluster}": lambda: self._delete_backups(stacks),
+                f"the parameters of {cluster}": lambda: self._delete_parameters(cluster),
+                f"the logs of {cluster}": lambda: self._delete_logs(cluster),
+            }
+        )
+
+    def _delete_backups(self, stacks: Collection[str]) -> None:
+        for bucket in self._s3.buckets.all():
+            if _is_backup_bucket(bucket, stacks):
+                bucket.Policy().delete()  # it lets nobody delete snapshots
+                bucket.object_versions.delete()
+                bucket.delete()
+
+    def _delete_parameters(self, cluster: str) -> None:
+        paginator = self._ssm.get_paginator("get_parameters_by_path")
+        pages = paginator.paginate(Path=parameter_prefix(cluster), Recursive=True)
+        for name in list(pages.search("Parameters[].Name")):
+            self._ssm.delete_parameters(Names=[name])  # unlike delete_parameter, this accepts a deleted one
+
+    def _delete_logs(self, cluster: str) -> None:
+        pages = self._logs.get_paginator("describe_log_groups").paginate(logGroupNamePattern=cluster)
+        for name in list(pages.search("logGroups[].logGroupName")):
+            if re.search(r"Log[0-9A-F]{8}\b", name):  # CloudFormation has named it after its logical id
+                self._logs.delete_log_group(logGroupName=name)
+
+    def _console_output(self, cluster: str) -> Iterator[str]:
+        """Yield the last lines that a cluster's two newest instances have printed, to show why booting failed."""
+        in_group: Any = {"Name": "tag:aws:autoscaling:groupName", "Values": [cluster]}
+        try:
+            reservations = self._ec2.describe_instances(Filters=[in_group])["Reservations"]
+            instances = [instance for reservation in reservations for instance in reservation["Instances"]]
+            # The newest instance may not have printed anything yet.
+            for instance in sorted(instances, key=lambda instance: instance["LaunchTime"])[-2:]:
+                instance_id = instance["InstanceId"]
+                output = self._ec2.get_console_output(InstanceId=instance_id, Latest=True).get("Output", "")
+                yield f"the end of the console output of {instance_id}:"
+                yield from output.splitlines()[-CONSOLE_LINES:]
+        except ClientError as error:
+            yield f"the console output cannot be read: {error}"
 
     def _delete_client(self) -> None:
         """Delete the client's stack, which uses the cluster's subnet and security group."""
@@ -161,9 +207,9 @@ class Driver:
     # -- commands -----------------------------------------------------------------------------------------------------
 
     def _write_settings(self, changes: Mapping[str, Any]) -> None:
-        config = json.loads((CLONE / "cdk.json").read_bytes())
+        config = json.loads((self._folder / "cdk.json").read_bytes())
         config["context"] = {**self._settings, **changes}
-        (CLONE / "cdk.json").write_text(json.dumps(config, indent=2), encoding="utf-8")
+        (self._folder / "cdk.json").write_text(json.dumps(config, indent=2), encoding="utf-8")
 
     def _deploy(self, changes: Mapping[str, Any] | None = None, *options: str) -> None:
         self._write_settings(changes or {})
@@ -177,13 +223,13 @@ class Driver:
 
     def _deploy_plain(self, settings: Mapping[str, str]) -> set[str]:
         """Deploy the second cluster, wait until it is healthy, and return its instances."""
-        (CLONE / "etcd.json").write_text(json.dumps(settings), encoding="utf-8")
+        (self._folder / "etcd.json").write_text(json.dumps(settings), encoding="utf-8")
         printed = self._run("etcd-aws", "template", PLAIN, stdout=subprocess.PIPE)
         print(printed, flush=True)
         (command,) = re.findall("aws cloudformation deploy .*", printed)
         self._run(*shlex.split(command))
 
-        self._wait(lambda: _status_problem(PLAIN, 1), PATIENCE_S)
+        self._wait(lambda: status_problem(PLAIN, 1), PATIENCE_S)
         (group,) = self._autoscaling.describe_auto_scaling_groups(AutoScalingGroupNames=[PLAIN])["AutoScalingGroups"]
         return {each["InstanceId"] for each in group["Instances"] if each["LifecycleState"] == "InService"}
 
@@ -200,7 +246,8 @@ class Driver:
 
     def _run(self, *command: str, **options: Any) -> str:
         print("$", *command, flush=True)
-        done = subprocess.run(command, cwd=CLONE, check=False, text=True, timeout=COMMAND_S, **options)
+        self._folder.mkdir(parents=True, exist_ok=True)
+        done = subprocess.run(command, cwd=self._folder, check=False, text=True, timeout=COMMAND_S, **options)
         if done.returncode:
             raise subprocess.CalledProcessError(done.returncode, " ".join(command[:2]))
         return str(done.stdout)
@@ -253,7 +300,7 @@ class Driver:
             return states
         if running := [each["Status"] for each in self._refreshes() if "EndTime" not in each]:
             return f"the instance refresh is {running[0]}"
-        return _status_problem(NAME, size)
+        return status_problem(NAME, size)
 
     def _unusable(self) -> str:
         """Have the client in the VPC write a key and read all, in one transaction."""
@@ -296,7 +343,8 @@ class Driver:
         return str(found["Reservations"][0]["Instances"][0]["PrivateIpAddress"])
 
 
-def _status_problem(cluster: str, size: int) -> str:
+def status_problem(cluster: str, size: int) -> str:
+    """Return why ``etcd-aws status`` does not show a ready cluster of this size."""
     done = subprocess.run(["etcd-aws", "status", cluster, "--output=json"], capture_output=True, text=True, check=False)
     return problem_in(json.loads(done.stdout), size) if done.stdout else f"no status: {done.stderr.strip()}"
 
@@ -316,3 +364,18 @@ def put_request(key: str) -> Mapping[str, Any]:
 def encoded(text: str) -> str:
     """Return a string in base64, as etcd's JSON gateway expects it."""
     return b64encode(text.encode()).decode()
+
+
+def _is_backup_bucket(bucket: Any, stacks: Collection[str]) -> bool:  # noqa: ANN401 - boto3's resource
+    """Whether one of these stacks has created the bucket."""
+    if bucket.name.startswith(tuple(f"{stack}-backups" for stack in stacks)):
+        return True
+    if not bucket.name.startswith(stack_name("etcd")):
+        return False
+
+    # CloudFormation shortens the stack's name in a bucket's name, but not in its tag.
+    try:
+        tags = {tag["Key"]: tag["Value"] for tag in bucket.Tagging().tag_set}
+    except ClientError:  # it has none, or it is somebody else's
+        return False
+    return tags.get("aws:cloudformation:stack-name") in stacks

@@ -11,7 +11,9 @@ from typing import Any, TypeVar
 import boto3.session
 from botocore.exceptions import ClientError
 
+from acceptance.clean_up import delete_each
 from acceptance.report import Step
+from acceptance.stacks import creation_failure, stack_exists
 from etcd_aws.commands.destroy.command import DestroyCommand
 from etcd_aws.errors import CommandError
 from etcd_aws_cdk.settings.model import Settings
@@ -46,6 +48,8 @@ def nothing(event, context):
     return ""
 """
 POLL_S, PATIENCE_S, WRITES = 2, 900, 20
+_MAX_SIZE = 3
+_REREAD_S = 0.1
 _MANAGED_POLICY = "arn:${AWS::Partition}:iam::aws:policy/service-role/AWSLambdaVPCAccessExecutionRole"
 _STS = "https://sts.${AWS::Region}.${AWS::URLSuffix}"
 _IMAGE = "/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-arm64"
@@ -108,9 +112,7 @@ class First:
         status = self._finish_deployment()
         yield f"AWS: {status} after {time.monotonic() - began:.0f} s"
         if status != "CREATE_COMPLETE":
-            events = self._formation.describe_stack_events(StackName=self._stack_id)["StackEvents"]
-            failed = [each for each in events if each["ResourceStatus"] == "CREATE_FAILED"]
-            raise RuntimeError(failed[-1]["ResourceStatusReason"] if failed else status)
+            raise RuntimeError(creation_failure(self._formation, self._stack_id) or status)
 
     def sign(self) -> Iterator[str]:
         """Can the curl of Amazon Linux 2023 sign a request? New hosts download the agent with it."""
@@ -154,7 +156,8 @@ class First:
             except ClientError as error:
                 found = f"{error.response['Error']['Code']}: {error.response['Error']['Message']}"
             yield f"AWS, to {call}: {found}"
-            different += [] if words in found else [f"{call} lacks {words!r}"]
+            if words not in found:
+                different.append(f"{call} lacks {words!r}")
         if different:
             raise RuntimeError(", ".join(different))
 
@@ -182,15 +185,26 @@ class First:
             raise RuntimeError("the warm-up does not help, so BackupUnproven may fire in a cluster's first hour")
 
     def read_what_was_written(self) -> Iterator[str]:
-        """How soon does Parameter Store show a write?"""
-        yield "expected: at once"
-        name, longest = f"/{NAME}", 0.0
-        for number in range(WRITES):
-            self._ssm.put_parameter(Name=name, Value=str(number), Type="String", Overwrite=True)
-            began = time.monotonic()
-            while self._ssm.get_parameters(Names=[name])["Parameters"][0]["Value"] != str(number):
-                longest = time.monotonic() - began
-        yield f"AWS: at once, {WRITES} times" if not longest else f"AWS: after up to {longest:.2f} s"
+        """How soon do Parameter Store and Auto Scaling show a write? Commands must expect the previous value."""
+        yield "expected: within some seconds"
+        name = f"/{NAME}"
+
+        def write_parameter(value: int) -> None:
+            self._ssm.put_parameter(Name=name, Value=str(value), Type="String", Overwrite=True)
+
+        def read_parameter() -> int | None:
+            parameters = self._ssm.get_parameters(Names=[name])["Parameters"]
+            return int(parameters[0]["Value"]) if parameters else None
+
+        def write_max_size(value: int) -> None:
+            self._autoscaling.update_auto_scaling_group(AutoScalingGroupName=NAME, MaxSize=value)
+
+        def read_max_size() -> int:
+            (group,) = self._autoscaling.describe_auto_scaling_groups(AutoScalingGroupNames=[NAME])["AutoScalingGroups"]
+            return group["MaxSize"]
+
+        yield f"AWS, Parameter Store: {_late_reads(write_parameter, read_parameter)}"
+        yield f"AWS, Auto Scaling: {_late_reads(write_max_size, read_max_size)}"
 
     def terminate_at_once(self) -> Iterator[str]:
         """Does TerminateInstanceInAutoScalingGroup end an instance at once if the group launches before terminating?"""
@@ -230,15 +244,27 @@ class First:
         yield f"AWS: yes, after {time.monotonic() - began:.0f} s"
 
     def clean_up(self) -> Iterator[str]:
-        """Delete what is left."""
-        self._ssm.delete_parameters(Names=[f"/{NAME}", _ADVANCED])
+        """Delete what the questions have left."""
+        delete_each(
+            {
+                f"the parameters /{NAME}*": lambda: self._ssm.delete_parameters(Names=[f"/{NAME}", _ADVANCED]),
+                f"the stack {NAME}": self._delete_stack,
+                f"the logs of {NAME}": self._delete_logs,
+            }
+        )
+        yield "nothing is left"
+
+    def _delete_stack(self) -> None:
         try:
             DestroyCommand(self._session, NAME, stack=NAME, ask=False, force=True).run()
         except CommandError:
-            with suppress(ClientError):  # there is no stack
-                self._formation.describe_stacks(StackName=NAME)
+            if stack_exists(self._formation, NAME):
                 raise
-        yield "nothing is left"
+
+    def _delete_logs(self) -> None:
+        logs = self._session.client("logs")
+        for group in logs.describe_log_groups(logGroupNamePrefix=f"/aws/lambda/{NAME}-")["logGroups"]:
+            logs.delete_log_group(logGroupName=group["logGroupName"])
 
     def _request(self, instance_type: str) -> Any:  # noqa: ANN401 - for boto3
         return {
@@ -307,6 +333,26 @@ class First:
                 raise TimeoutError(f"waited {PATIENCE_S} s for {what}")
             time.sleep(POLL_S)
         return found
+
+
+def _late_reads(write: Callable[[int], None], read: Callable[[], int | None]) -> str:
+    """Write several values, and describe how long reads returned an earlier one."""
+    delays = []
+    for value in reversed(range(_MAX_SIZE, _MAX_SIZE + WRITES)):  # ends with the template's value
+        write(value)
+        began = time.monotonic()
+        is_late = False
+        while read() != value:
+            if time.monotonic() - began > PATIENCE_S:
+                raise TimeoutError(f"a write was not visible after {PATIENCE_S} s")
+            is_late = True
+            time.sleep(_REREAD_S)
+        if is_late:
+            delays.append(time.monotonic() - began)
+
+    if not delays:
+        return f"at once, {WRITES} times"
+    return f"{len(delays)} of {WRITES} writes were late, by up to {max(delays):.2f} s"
 
 
 def template(instance_type: str) -> str:
@@ -401,7 +447,7 @@ def template(instance_type: str) -> str:
             "Properties": {
                 "AutoScalingGroupName": NAME,
                 "MinSize": "1",
-                "MaxSize": "3",
+                "MaxSize": str(_MAX_SIZE),
                 "DesiredCapacity": "1",
                 "VPCZoneIdentifier": [{"Ref": "Subnet"}],
                 "LaunchTemplate": {

@@ -9,6 +9,10 @@ Step = Callable[[], Iterator[str] | None]
 """Its docstring is its title. It yields what it has found, and raises an exception if it fails."""
 
 
+class NotTriedError(Exception):
+    """This computer or this account lacks what a step needs. The step has not failed."""
+
+
 class Report:
     """The outcome of each step.
 
@@ -22,14 +26,20 @@ class Report:
         self.is_interrupted = False
 
     def run(self, step: Step) -> bool:
-        """Run a step, and note its time and what it has found. Return whether it has passed."""
-        began, facts, passed = time.monotonic(), list[str](), False
+        """Run a step, and note its time and what it has found. Return False if it has failed."""
+        began = time.monotonic()
+        facts = []
+        passed = False
         print(f"\n== {step.__doc__}", flush=True)
         try:
             for fact in step() or ():
                 print(fact, flush=True)
                 facts.append(fact)
             passed = True
+        except NotTriedError as reason:
+            print(f"NOT TRIED: {reason}", flush=True)
+            self.lines += [f"{'NOT TRIED':21}{step.__doc__}", f"{'':21}{reason}"]
+            return True
         except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001 - whatever happens, the stack must be deleted
             facts.append(f"{type(error).__name__}: {error}")
             print(facts[-1], flush=True)

@@ -10,12 +10,11 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Iterator
-from typing import Any
 
-from botocore.exceptions import BotoCoreError, ClientError
+from botocore.exceptions import ClientError
 
+from acceptance.clean_up import delete_each
 from acceptance.constants import (
-    CLEAN_UP_HINT,
     CLIENT,
     CLONE,
     COMMAND_S,
@@ -32,17 +31,20 @@ from acceptance.constants import (
     SIZE,
 )
 from acceptance.driver import Driver, encoded, put_request
-from acceptance.names import NAME, OPERATOR_ROLE, PLAIN, STACK
+from acceptance.names import CLIENT_STACK, NAME, OPERATOR_ROLE, PLAIN, STACK
 from acceptance.permissions import missing_log_events, use_own_session
+from acceptance.report import NotTriedError
 from acceptance.window import open_window
 from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cdk.settings.rules import read_settings
-from etcd_aws_cluster.api.names import parameter_prefix, stack_name
+from etcd_aws_cluster.api.names import stack_name
 from etcd_aws_cluster.api.parameters import Parameter
 
 
 class Acceptance(Driver):
     """The steps. They yield what AWS did where its documentation leaves that open."""
+
+    _why_no_copy = "the copy was not deployed"
 
     def deploy(self) -> Iterator[str]:
         """Deploy three members with etcd-aws init and cdk deploy."""
@@ -54,7 +56,11 @@ class Acceptance(Driver):
         self._write_settings({})
         if not self._exists("CDKToolkit"):  # an existing one may be customized
             self._run("npx", "cdk", "bootstrap")
-        self._deploy()
+        try:
+            self._deploy()
+        except subprocess.SubprocessError:
+            yield from self._console_output(NAME)
+            raise
         yield f"when cdk deploy ended, the group had {self._states()}"
         yield f"warnings of the preflight check: {self._outputs()['PreflightWarnings']}"
 
@@ -122,11 +128,10 @@ class Acceptance(Driver):
             raise RuntimeError(f"expected {other} in a new launch template, on which the rollback relies")
         yield "the schedule's call has updated the stack, and CloudFormation has replaced the launch template"
 
-    def connect(self) -> Iterator[str]:
+    def connect(self) -> None:
         """Reach etcd through Session Manager as the operator, who may not log in to a host."""
         if not all(map(shutil.which, ("aws", "session-manager-plugin", "etcdctl"))):
-            yield "NOT TRIED: this needs the AWS CLI, its Session Manager plugin and etcdctl on the PATH"
-            return
+            raise NotTriedError("this needs the AWS CLI, its Session Manager plugin and etcdctl on the PATH")
         key = min(self._written)
         if key not in self._as_operator("connect", NAME, "--", "etcdctl", "get", key):
             raise RuntimeError(f"etcdctl did not find {key}")
@@ -212,17 +217,29 @@ class Acceptance(Driver):
         self._run("etcd-aws", "restore", NAME, "--yes", "--force")
         self._settle(SIZE)
 
-    def protect(self) -> Iterator[str]:
-        """Deploy a KMS key, tags and a copy in another region, and restore from that copy."""
-        old, added = self._instances(), self._elsewhere.create(OPERATOR_ROLE)
-        self._deploy({**added, "etcd:tags": "purpose=acceptance"})
-        self._settings = {**self._settings, **added, "etcd:tags": "purpose=acceptance"}
+    def protect(self) -> None:
+        """Deploy a KMS key and tags, and a copy in another region if the account allows that."""
+        old = self._instances()
+        added = {**self._elsewhere.create_key(), "etcd:tags": "purpose=acceptance"}
+        try:
+            added |= self._elsewhere.create_copy(OPERATOR_ROLE)
+        except NotTriedError as reason:
+            self._why_no_copy = str(reason)
+
+        self._deploy(added)
+        self._settings = {**self._settings, **added}
         self._settle(SIZE, without=old)
+
+    def restore_from_copy(self) -> Iterator[str]:
+        """Restore from the copy in another region."""
+        if "etcd:backup_copy" not in self._settings:
+            raise NotTriedError(self._why_no_copy)
+
         self._run("etcd-aws", "backup", NAME)
         began = time.monotonic()
         self._wait(self._copy_lag, PATIENCE_S)
         yield f"S3 replicated an encrypted snapshot within {time.monotonic() - began:.0f} s"
-        self._restore_from(f"s3://{added['etcd:backup_copy']}/manual.db")
+        self._restore_from(f"s3://{self._settings['etcd:backup_copy']}/manual.db")
 
     def log_with_the_key(self) -> Iterator[str]:
         """See that the controller still writes its log, which the KMS key now encrypts."""
@@ -252,8 +269,7 @@ class Acceptance(Driver):
     def use_plain_template(self) -> Iterator[str]:
         """Create, update and delete a second cluster with etcd-aws template and the commands that it prints."""
         if not shutil.which("aws"):
-            yield "NOT TRIED: this needs the AWS CLI on the PATH"
-            return
+            raise NotTriedError("this needs the AWS CLI on the PATH")
 
         shared = {key: value for key, value in self._overrides.items() if key not in {*FIXED, "etcd:vpc_cidr"}}
         settings = {**as_context(), **shared, "etcd:size": "1", "etcd:vpc_id": self._network()["VpcId"]}
@@ -290,30 +306,21 @@ class Acceptance(Driver):
 
     def clean_up(self) -> Iterator[str]:
         """Delete what is left, also after a failed step."""
-        try:
-            self._delete_client()
-            # Releases up to 0.4.0 named the stack after the cluster.
-            for cluster, stack in ((PLAIN, stack_name(PLAIN)), (NAME, STACK), (NAME, NAME)):
-                if self._exists(stack):
-                    self._force_destroy(cluster, stack)
-        except (subprocess.SubprocessError, BotoCoreError, ClientError) as error:
-            raise RuntimeError(f"the stack {STACK} may still cost money ({error}). {CLEAN_UP_HINT}") from error
+        notes: list[str] = []
 
-        # These outlive the stack on purpose.
-        for bucket in filter(_is_backup_bucket, self._s3.buckets.all()):
-            bucket.Policy().delete()  # it lets nobody delete snapshots
-            bucket.object_versions.delete()
-            bucket.delete()
-        for cluster in (NAME, PLAIN):
-            parameters = self._ssm.get_paginator("get_parameters_by_path")
-            pages = parameters.paginate(Path=parameter_prefix(cluster), Recursive=True)
-            for name in list(pages.search("Parameters[].Name")):
-                self._ssm.delete_parameter(Name=name)
-        logs = self._logs.get_paginator("describe_log_groups").paginate(logGroupNamePattern=NAME)
-        for name in [each["logGroupName"] for page in logs for each in page["logGroups"]]:
-            if re.search(r"Log[0-9A-F]{8}\b", name):  # CloudFormation has named it after its logical id
-                self._logs.delete_log_group(logGroupName=name)
-        self._elsewhere.delete()
+        def delete_elsewhere() -> None:
+            notes.extend(self._elsewhere.delete(is_key_in_use=self._exists(STACK)))
+
+        delete_each(
+            {
+                f"the stack {CLIENT_STACK}": self._delete_client,
+                f"the cluster {PLAIN}": lambda: self._delete_cluster(PLAIN, stack_name(PLAIN)),
+                # Releases up to 0.4.0 named the stack after the cluster.
+                f"the cluster {NAME} and its KMS key": lambda: self._delete_cluster(NAME, STACK, NAME),
+                "the roles, the key and the copy": delete_elsewhere,
+            }
+        )
+        yield from notes
         yield "deleted its backups, parameters and logs too. CDKToolkit and the buckets with the uploaded code stay"
 
 
@@ -327,19 +334,3 @@ def _make_clone() -> None:
     config = json.loads((ROOT / "cdk.json").read_bytes())
     config["context"] = {key: value for key, value in config["context"].items() if not key.startswith("etcd:")}
     (CLONE / "cdk.json").write_text(json.dumps(config), encoding="utf-8")
-
-
-def _is_backup_bucket(bucket: Any) -> bool:  # noqa: ANN401 - boto3's resource
-    """Whether one of this program's clusters has created the bucket."""
-    stacks = (STACK, stack_name(PLAIN), NAME)
-    if bucket.name.startswith(tuple(f"{stack}-backups" for stack in stacks)):
-        return True
-    if not bucket.name.startswith(stack_name("etcd")):
-        return False
-
-    # CloudFormation shortens the stack's name in a bucket's name, but not in its tag.
-    try:
-        tags = {tag["Key"]: tag["Value"] for tag in bucket.Tagging().tag_set}
-    except ClientError:  # it has none, or it is somebody else's
-        return False
-    return tags.get("aws:cloudformation:stack-name") in stacks

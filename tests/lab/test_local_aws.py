@@ -11,6 +11,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from acceptance.__main__ import answer
+from acceptance.boot import Boot
 from acceptance.first import First
 from etcd_aws.commands.destroy.command import DestroyCommand
 from etcd_aws.errors import CommandError
@@ -284,18 +285,24 @@ def test_destroy_deletes_a_stack_whose_deletion_hangs_or_has_failed(lab: Lab, is
     assert_nothing_is_left(lab)
 
 
+@pytest.mark.timeout(1500)  # it deploys a cluster too
 def test_the_first_acceptance_checks_find_only_the_memory_limit_of_a_new_account(
     lab: Lab, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     for name, value in aws_environment(lab.state.aws_endpoint).items():
         monkeypatch.setenv(name, value)
-    for module in ("acceptance.first.POLL_S", "etcd_aws.commands.destroy.command._POLL_S"):
+    for module in ("acceptance.first.POLL_S", "acceptance.driver.POLL_S", "etcd_aws.commands.destroy.command._POLL_S"):
         monkeypatch.setattr(module, 0.1)
-    settings = read_settings({**function_platform(), "etcd:vpc_cidr": lab.state.cidr})
+    overrides = {
+        **function_platform(),
+        "etcd:vpc_cidr": lab.state.cidr,
+        "etcd:dns_zone_name": "",  # functions in the lab do not use its DNS
+    }
+    session = boto3.session.Session()
     usual = lab.control.tell("/account")
     lab.control.tell("/account", function_memory_mib=512, free_plan=True)
     try:
-        assert answer(First(boto3.session.Session(), settings)) == 1
+        assert answer(Boot(session, overrides), First(session, read_settings(overrides))) == 1
     finally:
         lab.control.tell("/account", **usual)
     report = capsys.readouterr().out
@@ -304,6 +311,7 @@ def test_the_first_acceptance_checks_find_only_the_memory_limit_of_a_new_account
     ], report
     assert "less than or equal to 512. Set etcd:function_memory_mib" in report
     assert "AWS: ValidationError (botocore " in report
+    assert "AWS: yes. Warnings of the preflight check" in report
     assert "AWS: CREATE_COMPLETE" in report
     assert "AWS: yes (curl " in report
     assert "it reached its terminate hook" in report

@@ -8,6 +8,7 @@ import pytest
 
 from acceptance import __main__ as acceptance
 from acceptance.driver import problem_in
+from acceptance.report import NotTriedError
 
 NAMES = [name for name in vars(acceptance.Acceptance) if not name.startswith("_")]
 STEPS = [name for name in NAMES if name != "recover"]
@@ -32,7 +33,6 @@ def run(monkeypatch, tmp_path):
         for name in NAMES:
             monkeypatch.setattr(acceptance.Acceptance, name, step(name))
         monkeypatch.setattr(acceptance, "FOLDER", tmp_path)
-        monkeypatch.setattr(acceptance, "CLONE", tmp_path / "clone")
         monkeypatch.setattr("signal.signal", lambda *_: None)
         monkeypatch.setattr("sys.argv", ["acceptance", "--yes"])
         monkeypatch.setattr("boto3.session.Session", MagicMock())
@@ -55,13 +55,31 @@ def test_it_goes_on_after_a_failed_step_if_the_cluster_is_healthy_again(run):
 def test_without_a_healthy_cluster_it_still_lists_the_alarms_and_deletes_everything(run, tmp_path):
     code, ran = run(refresh=TimeoutError(), recover=TimeoutError())
     assert (code, ran[ran.index("recover") + 1 :]) == (1, ["list_alarms", "destroy", "clean_up"])
-    assert "skipped              clone\n" in (tmp_path / "report.txt").read_text()
+    assert "skipped              patch\n" in (tmp_path / "report.txt").read_text()
 
 
 @pytest.mark.parametrize(("step", "error"), [("deploy", RuntimeError()), ("resize", KeyboardInterrupt())])
 def test_after_a_failed_deployment_or_ctrl_c_it_only_cleans_up(run, step, error):
     code, ran = run(**{step: error})
     assert (code, ran[ran.index(step) + 1 :]) == (1, ["clean_up"])
+
+
+def test_the_restores_come_right_after_the_deployment(run):
+    _, ran = run()
+    assert ran[:6] == ["deploy", "check_alarms", "export_and_import", "restore", "clone", "stop_and_start"]
+
+
+def test_a_step_that_was_not_tried_is_reported_and_fails_nothing(run, tmp_path):
+    code, ran = run(restore_from_copy=NotTriedError("no second region"))
+    assert (code, sorted(ran)) == (0, sorted(STEPS))
+    report = (tmp_path / "report.txt").read_text()
+    assert "NOT TRIED            restore_from_copy\n                     no second region\n" in report
+
+
+def test_it_says_beforehand_how_long_the_credentials_must_last(run, capsys):
+    run()
+    before_first_step = capsys.readouterr().out.partition("== deploy")[0]
+    assert "must last 5 hours" in before_first_step
 
 
 def test_it_waits_for_members_and_never_for_an_alarm():
