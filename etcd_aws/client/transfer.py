@@ -35,6 +35,8 @@ from etcd_aws_cluster.api.snapshots import (
     choose,
     name_of,
 )
+from etcd_aws_cluster.core.errors import SnapshotError
+from etcd_aws_cluster.snapshot.mvcc import remove_write_fence
 
 from ..clock import Clock
 from ..console import say
@@ -49,7 +51,6 @@ from ..files.unpack import (
     require_space,
     temporary_file,
 )
-from ..files.write_fence import UnreadableDatabaseError, remove_write_fence
 from ..progress_bar import progress_bar
 from .backups import BackupClient, RestorePoint, Snapshot
 
@@ -107,7 +108,7 @@ class Transfers:
                     raise CommandError(f"{snapshot.name} is damaged: its checksum is wrong")
                 try:
                     remove_write_fence(file)
-                except UnreadableDatabaseError:  # export it anyway, because somebody may want to repair it
+                except SnapshotError:  # export it anyway, because somebody may want to repair it
                     say(f"Warning: the database in {snapshot.name} is damaged. It is exported as it is.", sys.stderr)
             partial.chmod(0o600)
             partial.replace(path)

@@ -17,6 +17,7 @@ from typing import IO, NamedTuple, cast
 from rich.filesize import decimal
 
 from etcd_aws_cluster.snapshot.bolt_meta import Meta
+from etcd_aws_cluster.snapshot.checksum import DIGEST_BYTES
 
 from ..errors import CommandError
 from ..progress_bar import progress_bar
@@ -29,7 +30,6 @@ _NAMED_ZIP_ENTRIES = 5
 _ZIP_IS_ENCRYPTED = 0x1
 _ZIP_METHODS = {zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED}
 """Python unpacks the other methods without a limit on memory."""
-_DIGEST_BYTES = 32
 _CHUNK_BYTES = 1024**2
 _EXPECTED = "Expected an etcd snapshot or a copy of member/snap/db, either uncompressed or in a zip or gzip file"
 _NO_CHECKSUM = (
@@ -50,7 +50,7 @@ class LocalSnapshot(NamedTuple):
 def is_snapshot(head: bytes, size: int) -> bool:
     """Whether a file has the layout of a snapshot: a database followed by a checksum. The checksum is not verified."""
     meta = current_meta(head)
-    return meta is not None and size == meta.database_bytes + _DIGEST_BYTES
+    return meta is not None and size == meta.database_bytes + DIGEST_BYTES
 
 
 def refuse_early(name: str, head: bytes, size: int) -> None:
@@ -124,8 +124,8 @@ class _TrailingChecksum:
     def update(self, chunk: bytes) -> None:
         """Hash the next chunk, but hold back the stream's last 32 bytes so far, because they may be the checksum."""
         pending = self.last_bytes + chunk
-        self._digest.update(pending[:-_DIGEST_BYTES])
-        self.last_bytes = pending[-_DIGEST_BYTES:]
+        self._digest.update(pending[:-DIGEST_BYTES])
+        self.last_bytes = pending[-DIGEST_BYTES:]
 
     @property
     def is_right(self) -> bool:
@@ -203,7 +203,7 @@ def _write_snapshot(name: str, content: IO[bytes], output: IO[bytes]) -> LocalSn
     chunk = content.read(HEAD_BYTES)
     meta = _require_database(name, chunk)
     _require_within_size_limit(name, meta.database_bytes)
-    require_space(meta.database_bytes + _DIGEST_BYTES)
+    require_space(meta.database_bytes + DIGEST_BYTES)
 
     # A database begins with two meta pages, and the one with the higher transaction number is current. In a live file
     # that can be either page, but our verification reads only the first. So do as etcd does in a snapshot: write the

@@ -36,9 +36,6 @@ KEPT_DAYS = {HOURLY: 2, DAILY: 35, MANUAL: 35, REPLACED: 35, FINAL: 35, ASSEMBLE
 COPY_TAG = ("copy", "true")
 """S3 replicates the snapshots with this tag to ``etcd:backup_copy``."""
 
-WRITE_FENCE_PREFIX = int.from_bytes(b"stop", "big")
-"""The upper 32 bits of the member ID in the CORRUPT alarm that blocks writes for a final snapshot."""
-
 WRITTEN_MEANWHILE = 10**6
 """How far a snapshot's real revision can exceed the one in its metadata, which is read just before the snapshot."""
 

@@ -1,7 +1,9 @@
 """Distinguishes etcd's real alarms from write fences, the alarms that this project raises to block writes."""
 
-from ..api.snapshots import WRITE_FENCE_PREFIX
 from .model import EtcdAlarm, MemberId
+
+_WRITE_FENCE_PREFIX = int.from_bytes(b"stop", "big")
+"""The upper 32 bits of the member ID in the CORRUPT alarm that blocks writes for a final snapshot."""
 
 
 def write_fence(attempt: int) -> EtcdAlarm:
@@ -10,13 +12,13 @@ def write_fence(attempt: int) -> EtcdAlarm:
     The alarm carries a made-up member ID that contains the attempt's number. A disarmed fence is never raised again, so
     an armed fence proves that nothing has been written since it was raised.
     """
-    return EtcdAlarm(MemberId(WRITE_FENCE_PREFIX << 32 | attempt), "CORRUPT")
+    return EtcdAlarm(MemberId(_WRITE_FENCE_PREFIX << 32 | attempt), "CORRUPT")
 
 
 def is_write_fence(alarm: EtcdAlarm) -> bool:
     """Whether a CORRUPT alarm was only raised to block writes, and does not indicate corruption."""
     # Such an alarm carries a made-up member ID, whose upper 32 bits are a fixed prefix.
-    return alarm.kind == "CORRUPT" and alarm.member_id >> 32 == WRITE_FENCE_PREFIX
+    return alarm.kind == "CORRUPT" and alarm.member_id >> 32 == _WRITE_FENCE_PREFIX
 
 
 def is_corruption(alarm: EtcdAlarm) -> bool:

@@ -1,8 +1,8 @@
 """Reads and writes snapshot files. Such a file is a bbolt database, followed by its SHA-256.
 
-The database has named buckets, and each bucket is a B+tree of sorted pairs. This module never modifies a file: it
-reads one, or writes a new one. docs/contributing/decisions/0028-changes.md explains why etcd is not used for this.
-The format: https://github.com/etcd-io/bbolt/tree/v1.4.3/internal/common
+The database has named buckets, and each bucket is a B+tree of sorted pairs. This module reads a file, writes a
+new one, or removes a few keys in place. docs/contributing/decisions/0028-changes.md explains why etcd is not used
+for this. The format: https://github.com/etcd-io/bbolt/tree/v1.4.3/internal/common
 """
 
 from __future__ import annotations
@@ -10,8 +10,9 @@ from __future__ import annotations
 import hashlib
 import math
 import os
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import IO
+import sys
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import IO, NamedTuple
 
 from ..core.errors import SnapshotError
 from .bolt_meta import (
@@ -52,20 +53,30 @@ class DamagedError(SnapshotError):
         super().__init__(f"its database is damaged: {what}")
 
 
+class _Page(NamedTuple):
+    """A page with its overflow pages, and where it begins in the file."""
+
+    content: bytes
+    offset: int
+
+
 class Reader:
     """Reads a snapshot file, and validates every offset and length that it follows.
 
     A valid checksum does not prove that the database is intact: etcd computes it over whatever is on its disk.
 
+    Attributes:
+        buckets: The names of all buckets.
+
     Raises:
         SnapshotError: The checksum is wrong, or the part that is read is corrupt.
     """
 
-    def __init__(self, file: IO[bytes]) -> None:
+    def __init__(self, file: IO[bytes], *, verify_checksum: bool = True) -> None:
         """Verify the SHA-256 at the end of the file and the first meta page, and read the list of buckets."""
         self._file = file
         self._size = file.seek(0, os.SEEK_END) - DIGEST_BYTES
-        if self._size < META_BYTES or _sha256(file, self._size) != file.read():
+        if self._size < META_BYTES or (verify_checksum and _sha256(file, self._size) != file.read()):
             raise SnapshotError("its checksum is wrong: it is damaged, or not a snapshot")
 
         # In a snapshot, both meta pages point to the same root.
@@ -79,72 +90,85 @@ class Reader:
             )
 
         self.page_bytes = meta.page_bytes
-        buckets = self._walk(self._page(meta.root), expected_flags=_IS_BUCKET, visited=set())
-        self._buckets = dict(self._check_order(buckets))
-
-    @property
-    def buckets(self) -> Sequence[bytes]:
-        """The names of all buckets."""
-        return list(self._buckets)
+        self._root = self._page(meta.root)
+        self.buckets: Sequence[bytes] = [name for name, _ in self._pairs_below(self._root, _IS_BUCKET)]
 
     def pairs(self, bucket: bytes, *, only_last: bool = False) -> Iterator[Pair]:
         """Yield a bucket's keys and values, sorted by key. With ``only_last``, read only the highest key."""
-        stored_bucket = self._buckets.get(bucket, b"")
-        if len(stored_bucket) < BUCKET_HEADER.size:
-            raise DamagedError(f"it has no bucket {bucket!r}")
+        return self._pairs_below(self._bucket_root(bucket), expected_flags=0, only_last=only_last)
 
-        root_number, _ = BUCKET_HEADER.unpack_from(stored_bucket)
-        # A small bucket is stored inline: its only page follows its header.
-        root_page = self._page(root_number) if root_number else stored_bucket[BUCKET_HEADER.size :]
-        return self._check_order(self._walk(root_page, expected_flags=0, visited=set(), only_last=only_last))
+    def remove_keys(self, bucket: bytes, is_removed: Callable[[bytes], bool]) -> None:
+        """Remove some keys from a bucket. Only the pages that list them and the file's checksum change.
 
-    @staticmethod
-    def _check_order(pairs: Iterable[Pair]) -> Iterator[Pair]:
-        """Yield the pairs, and raise an error unless their keys ascend."""
+        The file must be open for writing. If the bucket is damaged, nothing is written.
+        """
+        listings = {}
+        for leaf, offsets in self._leaves(self._bucket_root(bucket), visited=set()):
+            keys = (key for key, _, _ in _elements(leaf, offsets, expected_flags=0))
+            kept = [offset for offset, key in zip(offsets, keys, strict=True) if not is_removed(key)]
+            if len(kept) < len(offsets):
+                listings[leaf.offset] = _listing_only(leaf, kept)
+        if not listings:
+            return
+
+        for offset, listing in listings.items():
+            self._file.seek(offset)
+            self._file.write(listing)
+        digest = _sha256(self._file, self._size)
+        self._file.seek(self._size)
+        self._file.write(digest)
+        self._file.flush()
+
+    def _bucket_root(self, bucket: bytes) -> _Page:
+        for leaf, offsets in self._leaves(self._root, visited=set()):
+            for name, value, value_start in _elements(leaf, offsets, _IS_BUCKET):
+                if name != bucket or len(value) < BUCKET_HEADER.size:
+                    continue
+                root_number, _ = BUCKET_HEADER.unpack_from(value)
+                if root_number:
+                    return self._page(root_number)
+                # A small bucket is stored inline: its only page follows its header.
+                return _Page(value[BUCKET_HEADER.size :], leaf.offset + value_start + BUCKET_HEADER.size)
+        raise DamagedError(f"it has no bucket {bucket!r}")
+
+    def _pairs_below(self, root: _Page, expected_flags: int, *, only_last: bool = False) -> Iterator[Pair]:
+        """Yield the pairs of a tree, and raise an error unless their keys ascend."""
         previous_key = b""
-        for key, value in pairs:
-            if key <= previous_key:
-                raise DamagedError("its keys are out of order")
-            previous_key = key
-            yield key, value
+        for leaf, offsets in self._leaves(root, visited=set(), only_last=only_last):
+            for key, value, _ in _elements(leaf, offsets, expected_flags):
+                if key <= previous_key:
+                    raise DamagedError("its keys are out of order")
+                previous_key = key
+                yield key, value
 
-    def _walk(
-        self, page: bytes, expected_flags: int, visited: set[int], depth: int = 0, *, only_last: bool = False
-    ) -> Iterator[Pair]:
-        """Yield the pairs in the tree below a page.
+    def _leaves(
+        self, page: _Page, visited: set[int], depth: int = 0, *, only_last: bool = False
+    ) -> Iterator[tuple[_Page, range]]:
+        """Yield each leaf of the tree below a page, with the offsets of its elements.
 
         Args:
-            expected_flags: The flags of every pair: ``_IS_BUCKET`` in the tree that lists the buckets, and otherwise 0.
             visited: Collects the page numbers, to detect a cycle.
-            only_last: Follow only the last element of each page, and so yield only the highest key.
+            only_last: Follow only the last element of each page, and so reach only the highest key.
         """
         # The padding makes a truncated page fail the checks below, instead of failing to unpack.
-        number, kind, count, _ = PAGE_HEADER.unpack_from(page.ljust(PAGE_HEADER.size, b"\0"))
+        number, kind, count, _ = PAGE_HEADER.unpack_from(page.content.ljust(PAGE_HEADER.size, b"\0"))
         elements_end = PAGE_HEADER.size + count * _ELEMENT_BYTES
-        is_malformed = kind not in {BRANCH_PAGE, LEAF_PAGE} or elements_end > len(page)
+        is_malformed = kind not in {BRANCH_PAGE, LEAF_PAGE} or elements_end > len(page.content)
         if is_malformed or number in visited or depth > _MAX_LEVELS:
             raise DamagedError(f"page {number} is invalid")
         visited.add(number)
 
-        element_offsets = range(PAGE_HEADER.size, elements_end, _ELEMENT_BYTES)
+        offsets = range(PAGE_HEADER.size, elements_end, _ELEMENT_BYTES)
         if only_last:
-            element_offsets = element_offsets[-1:]
-        for offset in element_offsets:
-            if kind == BRANCH_PAGE:
-                _, _, child_number = BRANCH_ELEMENT.unpack_from(page, offset)
-                yield from self._walk(self._page(child_number), expected_flags, visited, depth + 1, only_last=only_last)
-                continue
+            offsets = offsets[-1:]
+        if kind == LEAF_PAGE:
+            yield page, offsets
+            return
+        for offset in offsets:
+            _, _, child_number = BRANCH_ELEMENT.unpack_from(page.content, offset)
+            yield from self._leaves(self._page(child_number), visited, depth + 1, only_last=only_last)
 
-            flags, distance_to_key, key_bytes, value_bytes = LEAF_ELEMENT.unpack_from(page, offset)
-            key_start = offset + distance_to_key
-            value_start = key_start + key_bytes
-            value_end = value_start + value_bytes
-            if flags != expected_flags or value_end > len(page):
-                raise DamagedError(f"page {number} has an invalid element")
-            yield page[key_start:value_start], page[value_start:value_end]
-
-    def _page(self, number: int) -> bytes:
-        """Return a page together with its overflow pages."""
+    def _page(self, number: int) -> _Page:
         offset = number * self.page_bytes
         page = self._read(offset, self.page_bytes)
         stored_number, _, _, overflow_pages = PAGE_HEADER.unpack_from(page)
@@ -152,13 +176,45 @@ class Reader:
             raise DamagedError(f"page {number} has the wrong page number in its header")
 
         if overflow_pages:
-            return self._read(offset, (1 + overflow_pages) * self.page_bytes)
-        return page
+            page = self._read(offset, (1 + overflow_pages) * self.page_bytes)
+        return _Page(page, offset)
 
     def _read(self, offset: int, size: int) -> bytes:
         if offset + size > self._size or size > _MAX_PAGE_BYTES:
             raise DamagedError("a page is too long, or lies beyond the end of the file")
+        if sys.platform == "win32":  # the command runs there too, and Windows has no pread
+            self._file.seek(offset)
+            return self._file.read(size)
         return os.pread(self._file.fileno(), size, offset)
+
+
+def _elements(leaf: _Page, offsets: range, expected_flags: int) -> Iterator[tuple[bytes, bytes, int]]:
+    """Yield the key and the value of these elements of a leaf, and the value's offset in the leaf.
+
+    Args:
+        expected_flags: The flags of every element: ``_IS_BUCKET`` in the tree that lists the buckets, and otherwise 0.
+    """
+    content = leaf.content
+    for offset in offsets:
+        flags, distance_to_key, key_bytes, value_bytes = LEAF_ELEMENT.unpack_from(content, offset)
+        key_start = offset + distance_to_key
+        value_start = key_start + key_bytes
+        value_end = value_start + value_bytes
+        if flags != expected_flags or value_end > len(content):
+            number, *_ = PAGE_HEADER.unpack_from(content)
+            raise DamagedError(f"page {number} has an invalid element")
+        yield content[key_start:value_start], content[value_start:value_end], value_start
+
+
+def _listing_only(leaf: _Page, offsets: Sequence[int]) -> bytes:
+    """Return a new beginning for a leaf, which lists only these elements. Keys and values stay where they are."""
+    number, kind, _, overflow_pages = PAGE_HEADER.unpack_from(leaf.content)
+    listing = PAGE_HEADER.pack(number, kind, len(offsets), overflow_pages)
+    for offset in offsets:
+        flags, distance_to_key, key_bytes, value_bytes = LEAF_ELEMENT.unpack_from(leaf.content, offset)
+        moved_by = offset - len(listing)  # the distance is counted from the element
+        listing += LEAF_ELEMENT.pack(flags, distance_to_key + moved_by, key_bytes, value_bytes)
+    return listing
 
 
 def write(file: IO[bytes], buckets: Mapping[bytes, Iterable[Pair]], page_bytes: int) -> None:

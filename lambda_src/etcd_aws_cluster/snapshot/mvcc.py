@@ -15,7 +15,7 @@ from struct import Struct
 from typing import IO, Any, NamedTuple
 
 from ..core.errors import SnapshotError
-from ..core.etcd_alarms import is_corruption
+from ..core.etcd_alarms import is_corruption, is_write_fence
 from ..core.model import EtcdAlarm, MemberId
 from ..etcd.protobuf import BYTES, ProtobufError, decode, encode, read_number
 from . import bolt
@@ -329,6 +329,19 @@ def _read_user(message: bytes) -> StoredUser:
         is_root=(_USER_ROLE, memoryview(b"root")) in fields,
         has_password=any(field == _USER_PASSWORD and value for field, value in fields),
     )
+
+
+def remove_write_fence(file: IO[bytes]) -> None:
+    """Remove the write fence from a snapshot, so that plain etcd accepts writes after restoring it. Other alarms stay.
+
+    The caller has verified the file's checksum.
+
+    Raises:
+        SnapshotError: The snapshot's alarms cannot be read. The file is unchanged.
+    """
+    database = bolt.Reader(file, verify_checksum=False)
+    if _ALARMS in database.buckets:
+        database.remove_keys(_ALARMS, lambda message: is_write_fence(_read_alarm(message)))
 
 
 def _read_alarm(message: bytes) -> EtcdAlarm:
