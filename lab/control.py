@@ -6,7 +6,10 @@ import contextlib
 import json
 import urllib.error
 import urllib.request
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from lab.local_aws.habits.model import Strike
 
 _ANSWER_S = 60.0
 
@@ -46,6 +49,11 @@ class Control:
         """How often each action of AWS was called, by IAM's name of it."""
         found: dict[str, int] = self._call("/calls", None)
         return found
+
+    def strikes(self) -> list[Strike]:
+        """What AWS's bad habits have done, oldest first."""
+        strikes: list[Strike] = self._call("/habits", None)
+        return strikes
 
     def permissions(self) -> list[dict[str, Any]]:
         """Each ``role``, ``action`` and ``resource`` of a call that was checked, and whether it was ``allowed``."""

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 from etcd_aws_cluster.api.names import backup_name
 from lab import clock, processes
 from lab.control import ControlError
+from lab.local_aws.habits.model import Habit
 from lab.observed import Observed
 from lab.paths import LabError
 
@@ -22,10 +23,30 @@ if TYPE_CHECKING:
 
 
 _EVENT_EACH_S: Final = 5.0
+USUAL_HABITS: Final = frozenset(Habit) - {Habit.STUCK_TERMINATIONS}
+"""No cluster forms while an instance of the one before it is ``shutting-down``, so that habit would block a restore."""
 
 
 class FaultInjection(Observed):
     """A lab whose hosts, disks, links, clocks and controller can fail."""
+
+    # -- AWS ----------------------------------------------------------------------------------------------------------
+
+    def enable_bad_habits(
+        self, seed: int, habits: Iterable[Habit] = USUAL_HABITS, *, max_failures_in_a_row: int = 1
+    ) -> None:
+        """Let AWS be late, slow and sometimes fail, for the functions, the hosts and ``etcd-aws``.
+
+        Args:
+            seed: decides which calls, instances and functions are struck.
+            habits: exactly these are enabled.
+            max_failures_in_a_row: of one caller's calls of one action. With 1, a caller that retries once succeeds.
+        """
+        self._tell("/habits", seed=seed, habits=sorted(habits), max_failures_in_a_row=max_failures_in_a_row)
+
+    def disable_bad_habits(self) -> None:
+        """Let AWS be prompt and reliable again. Instances that were stuck terminate."""
+        self._tell("/habits")
 
     # -- hosts --------------------------------------------------------------------------------------------------------
 

@@ -24,7 +24,7 @@ from lab.loopback_only import sealed
 from lab.old_group import OldGroup, old_group
 from lab.paths import CACHE, DEFAULT_DIRECTORY, ETCDS, ROOT, LabError
 from lab.proxies import proxy_group
-from lab.settings import OPERATOR_ROLE, with_lab_client
+from lab.settings import OPERATOR_ROLE, OPERATOR_SESSION, with_lab_client
 from lab.setup import agent_bundle, ministack_python
 from lab.site import LabState, free_cidr
 from lab.starter import AWS_LOG, Starter, can_mount
@@ -304,7 +304,7 @@ class Lab(FaultInjection):
 
     def operator_environment(self, role: str = OPERATOR_ROLE) -> dict[str, str]:
         """Return environment variables with the credentials of a role, by default the administrator's."""
-        return sealed({**os.environ, **self._as_client(role)})
+        return sealed({**os.environ, **self._as_client(role, OPERATOR_SESSION)})
 
     def refresh(self, **preferences: Any) -> str:
         """Start an instance refresh and return its id. By default it launches before it terminates."""

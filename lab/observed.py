@@ -17,6 +17,7 @@ from lab.control import Control
 from lab.deployment import ACCOUNT, aws_environment
 from lab.etcdctl import Etcdctl
 from lab.hosts.user_data import environment_file
+from lab.local_aws.habits.model import OBSERVER_SESSION
 from lab.paths import LabError
 from lab.settings import OPERATOR_ROLE
 from lab.site import LabState
@@ -87,7 +88,7 @@ class Observed:
             "SecretAccessKey": environment["AWS_SECRET_ACCESS_KEY"],
         }
         if role_arn:
-            assumed = self.client("sts").assume_role(RoleArn=role_arn, RoleSessionName="lab")
+            assumed = self.client("sts").assume_role(RoleArn=role_arn, RoleSessionName=OBSERVER_SESSION)
             keys = assumed["Credentials"]
         with _SESSION_LOCK:
             return _session().client(
@@ -146,10 +147,10 @@ class Observed:
         except secrets.exceptions.ResourceNotFoundException:
             return ""
 
-    def _as_client(self, role: str = ROLE) -> dict[str, str]:
-        """The variables of a program that has a role, by default that of the lab's client."""
+    def _as_client(self, role: str = ROLE, session: str = OBSERVER_SESSION) -> dict[str, str]:
+        """The variables of a program that has a role, by default the lab's client, which the bad habits spare."""
         arn = f"arn:aws:iam::{ACCOUNT}:role/{role}"
-        keys = self.client("sts").assume_role(RoleArn=arn, RoleSessionName="lab")["Credentials"]
+        keys = self.client("sts").assume_role(RoleArn=arn, RoleSessionName=session)["Credentials"]
         return {
             **aws_environment(self.state.aws_endpoint),
             "AWS_ACCESS_KEY_ID": keys["AccessKeyId"],

@@ -13,6 +13,7 @@ if TYPE_CHECKING:
 
 OPERATOR_ROLE: Final = "lab-operator"
 """The administrator's IAM role. The lab creates it with the permissions of an account's administrator."""
+OPERATOR_SESSION: Final = "lab"
 
 
 def _production() -> dict[str, str]:

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from .faults import Faults
     from .fleet import Ec2Fleet
     from .function import Function
+    from .habits.service import BadHabits
     from .journal import Journal
     from .new_account import Limits
     from .orders import Orders
@@ -38,6 +39,7 @@ class Control:
         computers: the hosts.
         journal: what happened.
         faults: injected failures of AWS calls.
+        habits: what AWS does wrong unasked.
         function: the function's processes.
         orders: what the hosts' process is to do.
         recorder: which role called what.
@@ -54,6 +56,7 @@ class Control:
         computers: Computers,
         journal: Journal,
         faults: Faults,
+        habits: BadHabits,
         function: Function,
         orders: Orders,
         recorder: Recorder,
@@ -66,6 +69,7 @@ class Control:
         self._computers = computers
         self._journal = journal
         self._faults = faults
+        self._habits = habits
         self._function = function
         self._orders = orders
         self._recorder = recorder
@@ -87,13 +91,15 @@ class Control:
                 return self._computers.listing(after, wait)
             case "/calls":
                 return self._faults.calls
+            case "/habits":
+                return self._habits.strikes
             case "/permissions":
                 return self._recorder.calls()
             case "/orders":
                 return self._orders.after(after, wait)
         raise KeyError(path)
 
-    def post(self, path: str, request: dict[str, Any]) -> Any:  # noqa: ANN401, C901  # JSON; one case a path
+    def post(self, path: str, request: dict[str, Any]) -> Any:  # noqa: ANN401, C901, PLR0912  # JSON; one case a path
         """Handle a request to change something.
 
         Raises:
@@ -106,6 +112,8 @@ class Control:
                 return self._change_account(request)
             case ["alarms"]:
                 return self._alarms.start()
+            case ["habits"]:
+                self._habits.enable(request)
             case ["transitions"]:
                 self._journal.add(request)
             case ["pace"]:

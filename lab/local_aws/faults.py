@@ -15,7 +15,9 @@ from xml.sax.saxutils import escape
 
 Response = tuple[int, dict[str, str], bytes]
 Handler = Callable[..., Awaitable[Response]]
-_REST_XML: Final = frozenset({"route53"})
+CLOSED_CONNECTION: Final = 599
+"""A fault with this status sends no response, and closes the connection (``closed_connections.py``)."""
+_REST_XML: Final = frozenset({"route53", "s3"})
 _QUERY: Final = "application/x-www-form-urlencoded"
 
 
@@ -87,7 +89,7 @@ def _signal(process: int, number: signal.Signals) -> None:
 
 
 def failure(fault: Fault, service: str, headers: Mapping[str, str]) -> Response:
-    """An error in the format of the request's protocol: XML of EC2, of REST or of the query protocol, or JSON."""
+    """An error in the format of the request's protocol: XML of EC2, S3, REST or the query protocol, or JSON."""
     message = "The lab lets this call fail."
     if service not in _REST_XML and not headers.get("content-type", "").startswith(_QUERY):
         body = json.dumps({"__type": fault.code, "message": message}).encode()
@@ -95,6 +97,8 @@ def failure(fault: Fault, service: str, headers: Mapping[str, str]) -> Response:
     error = f"<Code>{escape(fault.code)}</Code><Message>{message}</Message>"
     if service == "ec2":
         text = f"<Response><Errors><Error>{error}</Error></Errors><RequestID>{uuid.uuid4()}</RequestID></Response>"
+    elif service == "s3":
+        text = f"<Error>{error}</Error>"
     else:
         error = f"<Error><Type>Sender</Type>{error}</Error><RequestId>{uuid.uuid4()}</RequestId>"
         text = f"<ErrorResponse>{error}</ErrorResponse>"

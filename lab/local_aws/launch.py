@@ -71,7 +71,7 @@ def main() -> None:
         run()
 
 
-def assemble(metadata_port: int) -> Control:
+def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement for each part
     """Build the simulator and its surroundings, and put them into MiniStack."""
     from ministack import app  # noqa: PLC0415  # reads the environment on import
     from ministack.core.iam_actions import extract_iam_action  # noqa: PLC0415
@@ -80,6 +80,7 @@ def assemble(metadata_port: int) -> Control:
 
     from . import (  # noqa: PLC0415  # these import MiniStack
         authorization,
+        closed_connections,
         cloudformation,
         downloads,
         ec2_api,
@@ -100,6 +101,7 @@ def assemble(metadata_port: int) -> Control:
     from .alarms import Alarms  # noqa: PLC0415
     from .fleet import Ec2Fleet  # noqa: PLC0415
     from .function import Function  # noqa: PLC0415
+    from .habits.service import BadHabits  # noqa: PLC0415
 
     def scope() -> contextlib.AbstractContextManager[None]:
         held: contextlib.AbstractContextManager[None] = request_scope(ACCOUNT, REGION)
@@ -150,9 +152,12 @@ def assemble(metadata_port: int) -> Control:
     alarms.install()
     schedules.start(simulator, scope)
     schedules.hold_rules(faults.held_rules)
+    closed_connections.install()
+    habits = BadHabits(simulator, computers, scope)
+    habits.install()
     handlers = app.SERVICE_HANDLERS
-    for service in handlers:
-        handlers[service] = function.wrap(faults.wrap(service, handlers[service], extract_iam_action))
+    for service, handler in handlers.items():
+        handlers[service] = function.wrap(faults.wrap(service, habits.wrap(service, handler), extract_iam_action))
     with scope():
         images.install()
     simulator.start()
@@ -162,6 +167,7 @@ def assemble(metadata_port: int) -> Control:
         computers=computers,
         journal=journal,
         faults=faults,
+        habits=habits,
         function=function,
         orders=Orders(),
         recorder=recorder,

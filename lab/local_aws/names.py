@@ -19,6 +19,7 @@ _NAMES: Final[dict[str, tuple[str, ...]]] = {
     "ministack.core.iam_evaluator": (
         "AuthError",
         "EvalContext",
+        "_gather_role_policies",
         "enforce",
         "evaluate_resource_policy",
         "pin_request_origin",
@@ -66,8 +67,8 @@ _NAMES: Final[dict[str, tuple[str, ...]]] = {
     "ministack.services.route53": ("_records", "_zones"),
     "ministack.services.s3": ("_buckets", "_error", "_get_object", "_parse_range"),
     "ministack.services.secretsmanager": ("_put_secret_value", "_resolve", "_resource_policies"),
-    "ministack.services.ssm": ("_parameters", "_put_parameter", "_reserved_name_error"),
-    "ministack.services.sts": ("register_session",),
+    "ministack.services.ssm": ("_parameters", "_put_parameter", "_reserved_name_error", "_select_parameter"),
+    "ministack.services.sts": ("_sessions", "register_session"),
     "ministack.services.cloudformation.provisioners": (
         "_REPLACING_PROPERTIES",
         "_RESOURCE_HANDLERS",

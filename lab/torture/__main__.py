@@ -29,8 +29,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return 0
     seeds = options.only or range(options.first, options.first + options.seeds)
     ground = CommandGround if options.commands else Ground
+    make_ground = partial(ground, keep_all=options.keep, bad_habits=not options.no_habits)
     began, results = time.monotonic(), []
-    for result in pool.run(list(seeds), options.labs, partial(ground, keep_all=options.keep)):
+    for result in pool.run(list(seeds), options.labs, make_ground):
         results.append(result)
         print(report.line(result), flush=True)
         if options.out:
@@ -47,6 +48,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--first", type=int, default=1, metavar="SEED", help="the first seed (default: 1)")
     parser.add_argument("--only", type=int, action="append", metavar="SEED", help="run only this seed (repeatable)")
     parser.add_argument("--labs", type=int, default=2, metavar="N", help="how many labs at once (default: 2)")
+    parser.add_argument("--no-habits", action="store_true", help="let AWS be prompt and reliable, except for faults")
     parser.add_argument("--keep", action="store_true", help="keep the logs of seeds that passed, too")
     parser.add_argument("--out", type=Path, metavar="FILE", help="add one JSON line a seed to this file")
     parser.add_argument("--show", type=int, metavar="SEED", help="print a seed's schedule, and do nothing")

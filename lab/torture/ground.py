@@ -67,9 +67,11 @@ class Ground:
     Args:
         folder: keeps the lab; no two grounds share one.
         keep_all: keep the logs of each seed below ``kept``, not only those of failed ones below ``failed``.
+        bad_habits: whether AWS is late, slow and sometimes fails.
     """
 
-    def __init__(self, folder: Path, *, keep_all: bool = False) -> None:
+    def __init__(self, folder: Path, *, keep_all: bool = False, bad_habits: bool = False) -> None:
+        self._bad_habits = bad_habits
         self._folder = folder
         self._keep_all = keep_all
         self._lab: Lab | None = None
@@ -98,7 +100,7 @@ class Ground:
             self._settings = settings
             self._lab = self._up()
         self._seeds_run += 1
-        trial = Trial(self._lab, schedule, write_pause_s)
+        trial = Trial(self._lab, schedule, write_pause_s, bad_habits=self._bad_habits)
         result = trial.run()
         if not result.passed or self._keep_all:
             instances = trial.roster.all() if trial.roster else []

@@ -23,6 +23,7 @@ from lab.control import ControlError
 from lab.history import Restore
 from lab.kv import FAILURES, Kv
 from lab.paths import ROOT, LabError
+from lab.torture import claims
 from lab.torture.faults import NEW_CLUSTER, Kind, Variant
 
 if TYPE_CHECKING:
@@ -33,6 +34,7 @@ if TYPE_CHECKING:
     from lab.torture.backups import Backups
     from lab.torture.faults import Applied
     from lab.torture.roster import Roster
+    from lab.torture.schedule import Schedule
 
 ERRORS: Final = (LabError, ControlError, ClientError, BotoCoreError, OSError)
 OPERATED: Final = NEW_CLUSTER | {Kind.SCALED, Kind.STANDBY, Kind.PROTECTED, Kind.PAUSED, Kind.CORRUPTED}
@@ -57,18 +59,20 @@ class Operator:
         roster: its instances.
         history: of the clients. The restores are added to it.
         backups: those of this seed.
-        size: the desired capacity at the start.
+        schedule: the faults and events of this seed.
 
     Attributes:
         transcript: each ``etcd-aws`` command with its output.
+        false_claims: the errors of commands that what happened contradicts.
     """
 
-    def __init__(self, lab: Lab, roster: Roster, history: History, backups: Backups, size: int) -> None:
+    def __init__(self, lab: Lab, roster: Roster, history: History, backups: Backups, schedule: Schedule) -> None:
         self._lab = lab
         self._roster = roster
         self._history = history
         self._backups = backups
-        self._size = size
+        self._size = schedule.size
+        self._has_resize = schedule.has(Kind.SCALED, Kind.STOPPED, Kind.STANDBY)
         self._group = {"AutoScalingGroupName": lab.state.cluster}
         self._is_stopped = False
         self._first_snapshot: dict[str, Any] = {}
@@ -79,6 +83,7 @@ class Operator:
         self._threads: list[threading.Thread] = []
         self._failures: list[str] = []
         self.transcript: list[str] = []
+        self.false_claims: list[str] = []
 
     def prepare(self, *, compare: bool) -> None:
         """Take the snapshot that a restore can go back to.
@@ -131,13 +136,36 @@ class Operator:
         for thread in self._threads:
             thread.join()
 
-    def run_restore(self, when: str) -> None:
-        """Run the restore command once.
+    def restore(self, when: str) -> None:
+        """Run the restore command until it succeeds, and judge the errors of the attempts before.
 
         Raises:
-            LabError: it failed.
+            OperatorError: it kept failing.
         """
-        self._command("restore", when, "--yes", "--force")
+        errors: list[tuple[str, int]] = []  # each with the number of requests after its attempt
+
+        def attempt() -> None:
+            earlier_requests = len(self._requests())
+            try:
+                self._command("restore", when, "--yes", "--force")
+            except LabError as error:
+                if self._blames_nobody(str(error)):
+                    self.false_claims.append(f"nobody has interfered, but {error}")
+                elif (requests := len(self._requests())) > earlier_requests:
+                    errors.append((str(error), requests))
+                raise
+
+        self._repeat("the restore", attempt)
+
+        # If no later attempt has made a request, then the failed attempt's request has restored the cluster.
+        requests = len(self._requests())
+        for error, requests_then in errors:
+            if requests_then == requests and not claims.may_precede_success(error):
+                self.false_claims.append(f"its restore has succeeded, but {error}")
+
+    def _blames_nobody(self, output: str) -> bool:
+        """Whether an error blames an interference that this seed does not have. No seed has two restores at once."""
+        return not self._has_resize and (claims.blames_a_resize(output) or claims.blames_a_restore(output))
 
     # -- the group ----------------------------------------------------------------------------------------------------
 
@@ -255,7 +283,7 @@ class Operator:
     def _restore(self, applied: Applied) -> None:
         when, until, revision = self._choose_restore_point(applied.fault.what)
         known, backed_up = len(self._requests()), self._backups.newest_before(until)
-        self._repeat("the restore", lambda: self.run_restore(when))
+        self.restore(when)
 
         # A command that has failed is repeated, and may then make a second request.
         requests = self._requests()[known:]

@@ -17,7 +17,8 @@ def line(result: Result) -> str:
     verdict = "passed" if result.passed else f"FAILED: {result.problems[0][:300]}"
     return (
         f"seed {result.seed:4}  size {result.size}  {result.seconds:5.1f} s  {result.writes:5} writes  "
-        f"gap {result.longest_gap_s:5.2f} s  {result.replaced} replaced  {result.settings}  {verdict}  [{faults}]"
+        f"gap {result.longest_gap_s:5.2f} s  {result.replaced} replaced  {result.strikes} bad habits  "
+        f"{result.settings}  {verdict}  [{faults}]"
     )
 
 

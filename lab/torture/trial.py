@@ -19,7 +19,8 @@ from lab.history import History, Read, Restore, Seen, Write, foreign_clusters, l
 from lab.paths import LabError, etcd_version
 from lab.torture import checker
 from lab.torture.backups import Backups
-from lab.torture.faults import RESTORES, Applied, Kind
+from lab.torture.faults import NEW_CLUSTER, RESTORES, Applied, Kind
+from lab.torture.habits import SeedHabits
 from lab.torture.inject import Injector
 from lab.torture.operator import Operator
 from lab.torture.roster import Roster
@@ -59,6 +60,7 @@ class Result:
         rolled_back: acknowledged writes inside of such a window.
         verified: snapshots that continuous backup has verified.
         timed_out_runs: runs of the controller that its timeout ended.
+        strikes: how often a bad habit of AWS has struck.
         load: the machine's load average when it ended.
     """
 
@@ -78,6 +80,7 @@ class Result:
     longest_gap_s: float = 0.0
     replaced: int = 0
     timed_out_runs: int = 0
+    strikes: int = 0
     load: float = 0.0
     problems: list[str] = field(default_factory=list)
 
@@ -94,9 +97,11 @@ class Trial:
         lab: a lab with its stack deployed; its group may have any size.
         schedule: the faults to inject.
         write_pause_s: between two writes of a client.
+        bad_habits: whether AWS is late, slow and sometimes fails.
     """
 
-    def __init__(self, lab: Lab, schedule: Schedule, write_pause_s: float = WRITE_PAUSE_S) -> None:
+    def __init__(self, lab: Lab, schedule: Schedule, write_pause_s: float, *, bad_habits: bool) -> None:
+        self._habits = SeedHabits(lab, schedule.seed, is_wanted=bad_habits)
         self._lab = lab
         self._write_pause_s = write_pause_s
         self._schedule = schedule
@@ -111,7 +116,7 @@ class Trial:
         """Run the seed. Errors are reported in the result, not raised."""
         began = time.monotonic()
         try:
-            with _in_background(self._send_events_until):
+            with in_background(self._send_events_until):
                 self._run()
         except Exception as error:  # noqa: BLE001  # a seed that could not be judged has failed, and the next one is run
             self.result.problems.append(f"{type(error).__name__}: {error}")
@@ -123,6 +128,7 @@ class Trial:
         result.writes, result.failures, result.reads = len(history.writes), history.failures, len(history.reads)
         result.timed_out_runs, result.load = checker.timed_out_runs(self.log), round(os.getloadavg()[0], 1)
         result.rolled_back, result.verified = result.writes - len(history.durable_writes()), self._backups.verified
+        result.strikes = len(self._habits.strikes())
         result.longest_gap_s = round(history.longest_gap_s(), 2)
         if self.roster is not None:
             result.replaced = len(self.roster.all()) - max(self._schedule.size, self._schedule.desired)
@@ -137,10 +143,11 @@ class Trial:
         roster = self.roster = Roster(lab, lab.newest_transition(), "https" if schedule.uses_tls else "http")
         clients = Clients(roster.urls, lab.tls, writers=_WRITERS, pause_s=self._write_pause_s)
         self.history = clients.history
-        operator = Operator(lab, roster, self.history, self._backups, schedule.size)
+        operator = Operator(lab, roster, self.history, self._backups, schedule)
         self._commands = operator.transcript
         injector = Injector(lab, roster, operator)
         try:
+            self._habits.enable(stuck_terminations=not _needs_new_cluster(schedule))
             began = time.monotonic()
             at_once = [each for each in schedule.faults if schedule.from_formation and each.at_s == 0]
             for fault in at_once:
@@ -148,7 +155,7 @@ class Trial:
             self._set_capacity(schedule.size)
             if not schedule.from_formation:
                 lab.wait_for(lambda: self._is_healthy(schedule.size), _FORM_S, "the cluster to form")
-            with _in_background(lambda ended: self._serve_until(ended, clients)), _in_background(self._back_up_until):
+            with in_background(lambda ended: self._serve_until(ended, clients)), in_background(self._back_up_until):
                 if not schedule.from_formation:
                     self._prepare(operator)
                     began = time.monotonic()
@@ -156,6 +163,7 @@ class Trial:
                 injector.run(rest, began=began, lasts_s=PHASE_S)
                 lost_at = next((each.at for each in injector.done if each.fault.ranks and schedule.loses_majority), 0.0)
                 injector.undo_all(keep_lost_links=True)
+                self._habits.end_stuck_terminations()
                 undone = time.monotonic()
                 if schedule.loses_majority:
                     self._watch_the_refusal(injector, lost_at, epoch_ms)
@@ -169,9 +177,12 @@ class Trial:
                 self.result.problems += checker.too_few_requests(self.history, since=began, until=recovered)
                 if not schedule.loses_majority:
                     self._wait_for_clients()
+            self._habits.disable()
             self._check_data(clients, operator, injector.done, epoch_ms)
         finally:
             operator.abort()
+            self._habits.disable()
+            self.result.problems += operator.false_claims
             self.result.applied = [_as_json(each) for each in injector.done]
             injector.undo_all()
             with contextlib.suppress(Exception):  # only for the reader of a failed seed
@@ -347,7 +358,8 @@ class Trial:
         lab.etcd_aws("backup")
         for instance_id in lab.instances():
             lab.kill(instance_id)
-        operator.run_restore("latest")
+        with self._habits.enabled():
+            operator.restore("latest")
         lost = lost_writes(there, clients.kept(), shown=None)
         self.result.lost += len(lost)
         self.result.problems += [f"after the restore: {each}" for each in lost]
@@ -397,7 +409,8 @@ class Trial:
 
         if self._schedule.seed % 2 == 0:  # otherwise only chance would decide whether a backup exists yet
             self._backups.delete_all()
-        operator.run_restore("latest")
+        with self._habits.enabled():
+            operator.restore("latest")
         lost = lost_writes(stored, clients.kept(), shown=None)
         self.result.lost += len(lost)
         self.result.problems += some(f"after the restore from a survivor: {each}" for each in lost)
@@ -420,14 +433,20 @@ class Trial:
             "schedule.txt": str(self._schedule),
             "result.json": json.dumps(asdict(self.result), indent=1),
             "function.log": "\n".join(self.log),
+            "habits.log": self._habits.log(),
             "commands.log": "\n".join(self._commands),
             "journal.jsonl": "\n".join(map(json.dumps, journal)),
             "history.jsonl": "\n".join(json.dumps({type(each).__name__: asdict(each)}) for each in history),
         }
 
 
+def _needs_new_cluster(schedule: Schedule) -> bool:
+    """Whether a cluster has to form during the faults. An instance that stays ``shutting-down`` would block that."""
+    return schedule.from_formation or schedule.loses_majority or schedule.has(*NEW_CLUSTER)
+
+
 @contextlib.contextmanager
-def _in_background(work: Callable[[threading.Event], None]) -> Iterator[None]:
+def in_background(work: Callable[[threading.Event], None]) -> Iterator[None]:
     """Run work in a thread during the ``with`` block; the event is set when the block ends."""
     ended = threading.Event()
     thread = threading.Thread(target=work, args=(ended,), daemon=True)

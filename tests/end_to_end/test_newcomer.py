@@ -20,7 +20,7 @@ from lab import Lab
 from lab.deployment import ACCOUNT, function_platform
 from lab.loopback_only import sealed
 from lab.paths import CACHE, ROOT
-from lab.settings import OPERATOR_ROLE
+from lab.settings import OPERATOR_ROLE, OPERATOR_SESSION
 from lab.setup import cdk_command
 from tests.end_to_end import session_manager
 from tests.end_to_end.aws_cli import aws_cli
@@ -55,8 +55,8 @@ def clone(folder):
 
 def signed_in(lab, home):
     """Write the files of ``aws login``, and return variables without credentials."""
-    variables = lab._as_client(OPERATOR_ROLE)
-    session = f"arn:aws:sts::{ACCOUNT}:assumed-role/{OPERATOR_ROLE}/lab"
+    variables = lab._as_client(OPERATOR_ROLE, OPERATOR_SESSION)
+    session = f"arn:aws:sts::{ACCOUNT}:assumed-role/{OPERATOR_ROLE}/{OPERATOR_SESSION}"
     credentials = {
         "accessKeyId": variables.pop("AWS_ACCESS_KEY_ID"),
         "secretAccessKey": variables.pop("AWS_SECRET_ACCESS_KEY"),

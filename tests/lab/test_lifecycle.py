@@ -9,6 +9,8 @@ from typing import Any, NamedTuple
 import pytest
 
 from lab.local_aws.autoscaling.ports import ApiError
+from lab.local_aws.habits.model import Habit, Habits
+from lab.local_aws.habits.slow_instances import MAX_DELAY_S, SlowInstances
 from tests.lab.simulated import LAUNCH_HOOK, RETAIN, TERMINATE_HOOK, SimulatedGroup
 
 HOOKS = (LAUNCH_HOOK, TERMINATE_HOOK)
@@ -303,3 +305,21 @@ def test_deleting_the_launch_hook_abandons_waiting_launches(simulated: Simulated
     waiting(simulated)
     simulated.call("DeleteLifecycleHook", LifecycleHookName="etcd-launch")
     assert simulated.states() == {"i-0001": "Terminating"}
+
+
+def test_slow_instances_launch_and_terminate_at_different_times_within_the_limit(simulated):
+    habits = Habits()
+    habits.enable(habits=[Habit.SLOW_INSTANCES], seed=1)
+    simulated.scaling.pace.delay_s = SlowInstances(habits, has_failed=lambda _: False).delay_s
+
+    simulated.create(size=9)
+    simulated.pass_time(2)
+    assert set(simulated.states().values()) == {"Pending", "InService"}
+    simulated.pass_time(MAX_DELAY_S)
+    assert set(simulated.states().values()) == {"InService"}
+
+    simulated.call("SetDesiredCapacity", DesiredCapacity=0)
+    simulated.pass_time(3)
+    assert 0 < len(simulated.states()) < 9
+    simulated.pass_time(MAX_DELAY_S)
+    assert not simulated.states()

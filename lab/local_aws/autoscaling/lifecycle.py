@@ -132,7 +132,7 @@ class Lifecycle:
                 if not self._wait(group, instance, TERMINATING, now):
                     self._shut_down(group, instance, now)
             case State.TERMINATING_PROCEED | State.WARMED_TERMINATING_PROCEED:
-                if now - instance.since >= self._pace.terminate_s:
+                if now - instance.since >= self._pace.terminate_s + self._pace.delay_s(instance):
                     self._remove(group, instance, now)
             case _:
                 pass
@@ -163,7 +163,7 @@ class Lifecycle:
         if self._fleet.state(instance.instance_id) in _GONE:
             self.terminate(group, instance, now, "EC2 terminated the instance while it was launching")
             return
-        if now - instance.since < self._pace.launch_s:
+        if now - instance.since < self._pace.launch_s + self._pace.delay_s(instance):
             return
         self._fleet.set_state(instance.instance_id, "running")
         if not (instance.runs_hooks and self._wait(group, instance, LAUNCHING, now)):

@@ -7,7 +7,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
 if TYPE_CHECKING:
-    from .model import Group
+    from collections.abc import Callable
+
+    from .model import Group, Instance
 
 
 class ApiError(Exception):
@@ -88,6 +90,10 @@ class Outbox(Protocol):
         """Note a change of lifecycle state."""
 
 
+def _no_delay(_instance: Instance) -> float:
+    return 0.0
+
+
 @dataclass
 class Pace:
     """How long things take, in seconds. On AWS it is minutes; nothing in the life cycle depends on it.
@@ -98,6 +104,7 @@ class Pace:
             as documented; else an instance can be one too many.
         health_data_s: how long a refresh waits for a new instance in service, which on AWS "has insufficient data to
             evaluate its health with Amazon EC2" for a minute or two.
+        delay_s: how much longer than ``launch_s`` or ``terminate_s`` one instance needs.
     """
 
     launch_s: float = 0.2
@@ -106,3 +113,4 @@ class Pace:
     rebalance_s: float = math.inf
     cancel_s: float = math.inf
     health_data_s: float = 0.0
+    delay_s: Callable[[Instance], float] = _no_delay

@@ -3,6 +3,9 @@
 A command that exits with 0 claims that its result held at some moment while it ran. Claims about data are checked
 always, because neither a snapshot nor the data that a cluster began with changes later. Claims about the present, such
 as "accepts writes", are checked only if no other command could have changed that before the check.
+
+A command that fails makes claims too: that its operation has failed, or that somebody has interfered. It may always
+say that it does not know the outcome.
 """
 
 from __future__ import annotations
@@ -12,6 +15,8 @@ import re
 from typing import TYPE_CHECKING, Final
 
 from lab.history import some
+from lab.local_aws.habits.model import MAX_READ_LAG_S
+from lab.torture import claims
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -21,8 +26,10 @@ if TYPE_CHECKING:
 
 _ENDS_A_CLUSTER: Final = frozenset({"restore", "stop"})
 _BEGINS_A_CLUSTER: Final = frozenset({"restore", "start"})
+_CHANGES_INSTANCES: Final = frozenset({"restore", "stop", "start", "refresh"})
 _CLAIMS_WRITES: Final = frozenset({"restore", "start", "refresh", "status"})
 _CONTINUED: Final = re.compile(r"Continuing the restore, with the data of ([\d:T-]+)")
+_ELECTION_TIMEOUT_S: Final = 1.0
 _TIME_PRECISION_S: Final = 1.0
 _DISCOVERY_S: Final = 5.0  # the clients find a new cluster some time after it has formed
 
@@ -33,6 +40,8 @@ def judge(evidence: Evidence) -> list[str]:
     for run in evidence.runs:
         if run.exit_code == 0:
             problems += [f"{run} exited with 0, but {problem}" for problem in _false_claims(evidence, run)]
+        elif run.has_failed and (truth := _refute_error(evidence, run)):
+            problems.append(f"{run} failed, but {truth}: {claims.error_message(run.output)}")
 
     problems += _unexplained_clusters(evidence)
     problems += some(f"lost: {write.key} is in no cluster and no named snapshot" for write in lost_writes(evidence))
@@ -65,6 +74,60 @@ def _false_claims(evidence: Evidence, run: Run) -> Iterator[str]:
         yield from _false_stop(evidence, run)
     elif run.arguments == ("backup",):
         yield from _false_backup(evidence, run)
+
+
+def _refute_error(evidence: Evidence, run: Run) -> str | None:
+    """Return the fact that contradicts the error of a command, or None if the error may be true."""
+    rivals = _rivals(evidence, run)
+    earlier_rivals = [rival for rival in rivals if rival.began < run.ended]
+
+    # Only a running process resizes the group, whereas the controller continues the restore of a killed one.
+    if claims.blames_a_resize(run.output) and all(rival.ended + MAX_READ_LAG_S < run.began for rival in earlier_rivals):
+        return "nobody has resized the group"
+    if claims.blames_a_restore(run.output) and not any(rival.command in _ENDS_A_CLUSTER for rival in earlier_rivals):
+        return "no other restore has interfered"
+
+    if any(began < run.acts_until and run.began < ended for began, ended in evidence.host_losses):
+        return None
+    return _refute_failure(evidence, run, rivals)
+
+
+def _refute_failure(evidence: Evidence, run: Run, rivals: list[Run]) -> str | None:
+    """Return the fact that contradicts a command's failure. No host has died meanwhile."""
+    if claims.denies_quorum(run.output) and not rivals and _was_served_throughout(evidence, run):
+        return "the cluster has accepted writes all the time"
+    if run.command in _CHANGES_INSTANCES and run.has_taken_effect and not rivals:
+        return None if claims.admits_doubt(run.output) else "its operation was carried out"
+
+    # Another restore may bring back the same data, and a stop may end the restored cluster while this command waits.
+    is_disturbed = any(rival.command in _ENDS_A_CLUSTER for rival in rivals)
+    if claims.denies_success(run.output) and not is_disturbed and _has_restored(evidence, run):
+        return "a new cluster has the announced data"
+    return None
+
+
+def _rivals(evidence: Evidence, run: Run) -> list[Run]:
+    """Return the other commands that could change instances while this one was at work, or a late read before."""
+    return [
+        other
+        for other in _others(evidence, run)
+        if other.command in _CHANGES_INSTANCES
+        and other.began < run.acts_until
+        and run.began < other.acts_until + MAX_READ_LAG_S
+    ]
+
+
+def _was_served_throughout(evidence: Evidence, run: Run) -> bool:
+    """Whether the clients' writes during a command had no gap in which an election would fit."""
+    acknowledged = sorted(write.ended for write in evidence.writes if run.began < write.ended < run.ended)
+    moments = [run.began, *acknowledged, run.ended]
+    return all(later - earlier < _ELECTION_TIMEOUT_S for earlier, later in itertools.pairwise(moments))
+
+
+def _has_restored(evidence: Evidence, run: Run) -> bool:
+    announcement = run.announcement()
+    clusters = [cluster for cluster in evidence.clusters if run.began < cluster.first_seen < run.acts_until]
+    return announcement is not None and any(_begins_with(evidence, cluster, announcement) for cluster in clusters)
 
 
 def _overlaps(evidence: Evidence, run: Run, commands: frozenset[str]) -> bool:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 if TYPE_CHECKING:
     from lab.history import Write
 
+_INTERRUPTED: Final = 130
 _NAME: Final = re.compile(r"\w+\.db@[\w:+.-]*\w")
 _STOPPED_WITH: Final = re.compile(r"snapshot (\w+\.db) \(S3 version (\S+)\)")
 _TABLE_ROW: Final = re.compile(r"^(\d{4}-\S+) .* (\w+\.db)$", re.MULTILINE)
@@ -38,6 +39,7 @@ class Run:
         asked_until: The time that a restore was asked to go back to.
         writable: The ID of the cluster that accepted a write right after the command; None if none did.
         probed_at: When that attempt was over.
+        has_taken_effect: Whether it has failed, but other instances or none were running after its round.
     """
 
     arguments: tuple[str, ...]
@@ -49,11 +51,22 @@ class Run:
     asked_until: float | None = None
     writable: int | None = None
     probed_at: float = math.inf
+    has_taken_effect: bool = False
 
     @property
     def command(self) -> str:
         """The subcommand."""
         return self.arguments[0]
+
+    @property
+    def was_killed(self) -> bool:
+        """Whether a signal has ended it."""
+        return self.exit_code is not None and (self.exit_code < 0 or self.exit_code == _INTERRUPTED)
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether it has ended with an error of its own."""
+        return bool(self.exit_code) and not self.was_killed
 
     @property
     def restore_point(self) -> str | None:

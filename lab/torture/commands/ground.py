@@ -27,9 +27,11 @@ class CommandGround:
     Args:
         folder: keeps the lab; no two grounds share one.
         keep_all: keep the logs of seeds that passed, too.
+        bad_habits: whether AWS is late, slow and sometimes fails.
     """
 
-    def __init__(self, folder: Path, *, keep_all: bool = False) -> None:
+    def __init__(self, folder: Path, *, keep_all: bool = False, bad_habits: bool = False) -> None:
+        self._bad_habits = bad_habits
         self._folder = folder
         self._keep_all = keep_all
         self._lab: Lab | None = None
@@ -47,7 +49,7 @@ class CommandGround:
             LabError: no lab could be started.
         """
         self._lab = self._lab or self._up()
-        trial = CommandTrial(self._lab, Plan.of(seed))
+        trial = CommandTrial(self._lab, Plan.of(seed), bad_habits=self._bad_habits)
         result = trial.run()
 
         if not result.passed or self._keep_all:
@@ -63,6 +65,7 @@ class CommandGround:
         lab.start()
         try:
             lab.deploy(SETTINGS)
+            lab.configure_controller(shutdown_margin_s=5)  # or a run would have no time to repeat a failed call
             lab.wait_in_service(SIZE, _FORMATION_TIMEOUT_S)
         except BaseException:
             lab.down()

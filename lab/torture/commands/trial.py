@@ -18,6 +18,7 @@ from etcd_aws.client.health import health, is_restoring
 from etcd_aws_cluster.api.names import status_name
 from lab.clients import Clients
 from lab.control import ControlError
+from lab.local_aws.habits.model import MAX_READ_LAG_S
 from lab.paths import LabError, etcd_version
 from lab.torture.backups import Backups
 from lab.torture.checker import unexpected_errors
@@ -25,9 +26,12 @@ from lab.torture.commands import checker, terminal
 from lab.torture.commands.evidence import Evidence, Run
 from lab.torture.commands.plan import SETTINGS_NAME, SIZE, Action
 from lab.torture.commands.witness import Witness
-from lab.torture.trial import Result
+from lab.torture.habits import SeedHabits
+from lab.torture.trial import Result, in_background
 
 if TYPE_CHECKING:
+    import threading
+
     from etcd_aws_cluster.api.payloads import Status
     from lab import Lab
     from lab.torture.commands.plan import HostLoss, Kill, Plan, Round, Step
@@ -38,8 +42,8 @@ _PATIENCE_AFTER_HOST_LOSS_S: Final = 25.0
 _PAUSE_S: Final = 3.0
 _POLL_S: Final = 0.7
 _EVENT_EACH_S: Final = 5.0
-_KILL_ATTEMPTS: Final = 3
-_INTERRUPTED: Final = 130
+_ATTEMPTS: Final = 4
+"""How often the operator runs a command that has to succeed. AWS's bad habits may let it fail."""
 
 
 class CommandTrial:
@@ -47,9 +51,11 @@ class CommandTrial:
 
     Args:
         lab: a lab with a healthy cluster.
+        bad_habits: whether AWS is late, slow and sometimes fails.
     """
 
-    def __init__(self, lab: Lab, plan: Plan) -> None:
+    def __init__(self, lab: Lab, plan: Plan, *, bad_habits: bool) -> None:
+        self._habits = SeedHabits(lab, plan.seed, is_wanted=bad_habits)
         self._lab = lab
         self._plan = plan
         self._dice = random.Random(plan.seed)  # noqa: S311 - no secret
@@ -77,6 +83,7 @@ class CommandTrial:
 
         history = self._clients.history
         result.applied = [{"kind": _summary(run), "problem": ""} for run in self._evidence.runs]
+        result.strikes = len(self._habits.strikes())
         result.seconds = round(time.time() - began, 1)
         result.writes = len(history.writes)
         result.longest_gap_s = round(history.longest_gap_s(), 2)
@@ -100,16 +107,22 @@ class CommandTrial:
             "schedule.txt": str(self._plan),
             "result.json": json.dumps(asdict(self.result), indent=1),
             "function.log": "\n".join(self._log),
+            "habits.log": self._habits.log(),
             "commands.log": "\n".join(commands),
             "evidence.json": json.dumps(asdict(self._evidence), default=sorted),
         }
 
     def _operate(self) -> None:
-        with self._clients, self._witness:
+        with self._clients, self._witness, self._habits.enabled(), in_background(self._send_events_until):
             self._kill_a_restore(self._plan.killed_restore)
             for round_ in self._plan.rounds:
-                self._play(round_)
-            self._recover()
+                status = self._play(round_)
+            self._recover(status)
+
+    def _send_events_until(self, ended: threading.Event) -> None:
+        """Play the controller's schedule, but without the wait of a minute after a run that has failed."""
+        while not ended.wait(_EVENT_EACH_S):
+            self._lab.send_scheduled_event()
 
     def _judge(self) -> None:
         evidence = self._evidence
@@ -124,28 +137,33 @@ class CommandTrial:
 
     def _kill_a_restore(self, step: Step) -> None:
         """Kill a restore of the running cluster. A cluster must then serve, although no further command is run."""
-        for _ in range(_KILL_ATTEMPTS):
+        for _ in range(_ATTEMPTS):
             self._require_success("backup")
             self._first_backup_at = math.ceil(time.time())
+            instances = set(self._lab.instances())
             run = self._perform(step)
 
             self._settle()
+            self._note_effect([run], instances)
             self._wait_for_clients()
             self._run("status")
-            if _was_killed(run):
+            if run.was_killed:
                 return
-            if run.exit_code:
+            if run.exit_code and not self._habits.is_wanted:
                 raise LabError(f"{run} failed on a healthy cluster: {run.output}")
             step = replace(step, kill=replace(step.kill, after_s=0.0) if step.kill else None)
-        raise LabError(f"the restore ended {_KILL_ATTEMPTS} times before it could be killed")
+        raise LabError(f"the restore ended {_ATTEMPTS} times before it could be killed")
 
-    def _play(self, round_: Round) -> None:
+    def _play(self, round_: Round) -> Status:
+        """Run the commands of a round, and return the status after the cluster has settled."""
+        instances = set(self._lab.instances())
         with ThreadPoolExecutor(len(round_.steps)) as operators:
             performances = [operators.submit(self._perform, step) for step in round_.steps]
             if round_.host_loss:
                 self._kill_hosts(round_.host_loss)
         runs = [performance.result() for performance in performances]
-        self._settle()
+        status = self._settle()
+        self._note_effect(runs, instances)
 
         # An operator whose command has not finished looks what has become of it. The status has only the last restore.
         unfinished = [run for run in runs if run.exit_code and run.command in {"restore", "stop"}]
@@ -153,12 +171,19 @@ class CommandTrial:
             self._run("status")
         if unfinished and sum(run.command == "restore" for run in runs) > 1:
             self._run("backup", "--list")
+        return status
 
-    def _recover(self) -> None:
+    def _note_effect(self, runs: list[Run], earlier_instances: set[str]) -> None:
+        """Note for the commands that have failed whether the instances have changed nevertheless."""
+        has_changed = set(self._lab.instances()) != earlier_instances
+        for run in runs:
+            run.has_taken_effect = run.has_failed and has_changed
+
+    def _recover(self, status: Status) -> None:
         """Do what the status advises, until the cluster serves."""
-        if health(self._status()) == "stopped":
+        if health(status) == "stopped":
             self._require_success("start")
-        elif _has_no_quorum(self._status()):
+        elif _has_no_quorum(status):
             self._end_host_loss()
             self._require_success("restore", "--yes", "--force")
         self._settle()
@@ -222,9 +247,11 @@ class CommandTrial:
         return [name for run in runs if run.arguments == ("backup",) for name in run.snapshots()][-1]
 
     def _require_success(self, *arguments: str) -> None:
-        run = self._run(*arguments)
-        if run.exit_code:
-            raise LabError(f"{run} ended with {run.exit_code}: {run.output}")
+        for _ in range(_ATTEMPTS if self._habits.is_wanted else 1):
+            run = self._run(*arguments)
+            if run.exit_code == 0:
+                return
+        raise LabError(f"{run} ended with {run.exit_code}: {run.output}")
 
     def _run(self, *arguments: str, kill: Kill | None = None) -> Run:
         run = Run(arguments=arguments, began=time.monotonic())
@@ -256,16 +283,13 @@ class CommandTrial:
 
         self._lab.wait_for(is_read_or_gone, _TIMEOUT_S, "the keys of the restored cluster")
 
-    def _settle(self) -> None:
-        """Wait until the controller has done all that it can do without an operator."""
-        next_event_at = time.monotonic() + _EVENT_EACH_S
+    def _settle(self) -> Status:
+        """Wait until the controller has done all that it can do without an operator, and return the status then."""
+        if self._habits.is_wanted:  # the status function's reads may not show yet what the last command has written
+            time.sleep(MAX_READ_LAG_S)
 
         def settled_status() -> Status | None:
-            nonlocal next_event_at
             time.sleep(_POLL_S)
-            if time.monotonic() > next_event_at:  # the controller's schedule, but without the wait of a minute
-                self._lab.send_scheduled_event()
-                next_event_at = time.monotonic() + _EVENT_EACH_S
 
             # A status costs much more processor time than this look at the group.
             if self._hosts_lost_at is None and set(self._lab.instances().values()) - {"InService"}:
@@ -276,8 +300,9 @@ class CommandTrial:
             return status if is_lost or health(status) == "stopped" or _is_ready(status) else None
 
         status = self._lab.wait_for(settled_status, _TIMEOUT_S, "the cluster to serve, or to be stopped or lost")
-        if status is None or is_restoring(status):  # the restore of a stopped cluster takes effect at its start
-            return
+        assert status is not None  # noqa: S101 - for the type checker
+        if is_restoring(status):  # the restore of a stopped cluster takes effect at its start
+            return status
 
         # The checker explains a new cluster only by commands that were still acting when the clients found it.
         if _is_ready(status):
@@ -287,6 +312,7 @@ class CommandTrial:
             run.acts_until = min(run.acts_until, time.monotonic())
         if not _has_no_quorum(status):
             self._end_host_loss()
+        return status
 
     def _wait_for_clients(self) -> None:
         writes = self._clients.history.writes
@@ -298,11 +324,14 @@ class CommandTrial:
         self._lab.wait_for(is_served, _TIMEOUT_S, "the cluster to accept the clients' writes")
 
     def _status(self) -> Status:
-        response = self._lab.client("lambda").invoke(FunctionName=status_name(self._lab.state.cluster), Payload="{}")
-        status: Status = json.load(response["Payload"])
-        if "FunctionError" in response:
-            raise LabError(f"the status function failed: {status}")
-        return status
+        """Invoke the status function. The habits spare this call, but not the calls of the function."""
+        function = status_name(self._lab.state.cluster)
+        for _ in range(_ATTEMPTS):
+            response = self._lab.client("lambda").invoke(FunctionName=function, Payload="{}")
+            status: Status = json.load(response["Payload"])
+            if "FunctionError" not in response:
+                return status
+        raise LabError(f"the status function failed: {status}")
 
 
 def _is_ready(status: Status) -> bool:
@@ -321,12 +350,8 @@ def _has_no_quorum(status: Status) -> bool:
     return status["plan"]["reason"] == "QUORUM_LOST"
 
 
-def _was_killed(run: Run) -> bool:
-    return run.exit_code is not None and (run.exit_code < 0 or run.exit_code == _INTERRUPTED)
-
-
 def _summary(run: Run) -> str:
-    if not _was_killed(run):
+    if not run.was_killed:
         return f"{run.command} {run.exit_code}"
     if run.command == "restore":
         return f"restore killed at its {terminal.last_phase(run.output)}"

@@ -159,6 +159,74 @@ def test_a_start_that_goes_back_to_an_earlier_restore_is_noticed(evidence):
     assert has_problem(evidence, "cluster c has neither the data")
 
 
+def fail(run, error):
+    run.exit_code = 2
+    run.output += f"etcd-aws: {error}\n"
+    run.has_taken_effect = True
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        f"the restore has not succeeded: the status is unknown\nTo go back to the data from before: {REPLACED}",
+        "etcd-status-etcd cannot be called: An error occurred (ServiceException)",
+    ],
+)
+def test_an_error_of_a_restore_that_was_carried_out_is_noticed(evidence, error):
+    fail(evidence.runs[1], error)
+    assert has_problem(evidence, "failed, but its operation was carried out")
+
+    evidence.host_losses.append((21, 23))
+    assert checker.judge(evidence) == []
+
+
+def test_a_command_may_say_that_it_does_not_know(evidence):
+    fail(evidence.runs[1], "the outcome is unknown. The restore continues. To watch it: etcd-aws status etcd")
+    assert checker.judge(evidence) == []
+
+
+def test_a_command_may_fail_if_nothing_has_changed(evidence):
+    evidence.runs.append(replace(killed("stop --yes", 60, "etcd-aws: etcd was not stopped"), exit_code=2))
+    assert checker.judge(evidence) == []
+
+
+def test_a_restore_that_denies_its_success_is_noticed_although_a_start_overlaps(evidence):
+    fail(evidence.runs[1], "the restore has not succeeded")
+    evidence.runs.append(killed("start", 21))
+    assert has_problem(evidence, "failed, but a new cluster has the announced data")
+
+
+def test_a_command_may_blame_somebody_only_if_another_command_has_changed_instances(evidence):
+    fail(evidence.runs[3], "somebody has stopped etcd meanwhile")
+    evidence.runs.append(killed("backup", 41))
+    assert has_problem(evidence, "failed, but nobody has resized the group")
+
+    evidence.runs.append(replace(killed("stop --yes", 41), acts_until=46))
+    assert checker.judge(evidence) == []
+
+
+def test_a_restore_that_waits_for_a_start_excuses_no_blame(evidence):
+    evidence.runs.append(replace(killed("restore --yes", 35), acts_until=46))
+    fail(evidence.runs[3], "somebody has stopped etcd meanwhile")
+    fail(evidence.runs[4], "another request has replaced this restore")
+    evidence.runs[4].began = 39
+    evidence.runs[4].ended = 39.5
+    assert has_problem(evidence, "failed, but no other restore has interfered")
+
+    evidence.runs[4].began = 35
+    evidence.runs[4].ended = 36
+    assert has_problem(evidence, "failed, but nobody has resized the group")
+
+
+def test_a_command_must_not_deny_the_quorum_of_a_cluster_that_accepts_writes(evidence):
+    evidence.runs.append(killed("backup", 60))
+    fail(evidence.runs[4], "the cluster has no quorum")
+    assert checker.judge(evidence) == []
+
+    evidence.writes.append(write("d", STARTED, 60.5))
+    assert has_problem(evidence, "failed, but the cluster has accepted writes")
+
+
 def test_a_crash_is_noticed(evidence):
     evidence.runs.append(killed("status", 60, "Traceback (most recent call last):\nKeyError: 'id'"))
     assert has_problem(evidence, "crashed")

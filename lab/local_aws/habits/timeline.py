@@ -1,0 +1,33 @@
+"""The recent values of something, for reads that lag behind."""
+
+from __future__ import annotations
+
+import copy
+import time
+from collections import deque
+from typing import Final, Generic, TypeVar
+
+_T = TypeVar("_T")
+_KEPT_S: Final = 60.0
+
+
+class Timeline(Generic[_T]):
+    """The values of the last minute. Times are monotonic. Not thread-safe: callers need a lock."""
+
+    def __init__(self, first: _T) -> None:
+        self._changes = deque([(time.monotonic(), copy.deepcopy(first))])
+
+    def note(self, value: _T) -> None:
+        """Record the present value."""
+        now = time.monotonic()
+        if value != self._changes[-1][1]:
+            self._changes.append((now, copy.deepcopy(value)))
+        while len(self._changes) > 1 and self._changes[1][0] < now - _KEPT_S:
+            self._changes.popleft()
+
+    def at(self, moment: float) -> _T:
+        """Return the value at a moment, or the oldest value if the moment is before it."""
+        for changed_at, value in reversed(self._changes):
+            if changed_at <= moment:
+                return value
+        return self._changes[0][1]
