@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from botocore.config import Config
+from botocore.exceptions import ClientError, ConnectionClosedError
 from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
@@ -80,11 +81,16 @@ def signed_credentials(session: boto3.session.Session, signer: str, *, as_root: 
     )
     request = x509.CertificateSigningRequestBuilder().subject_name(x509.Name([])).sign(key, hashes.SHA256())
     csr = request.public_bytes(serialization.Encoding.PEM).decode()
+    payload = json.dumps({"csr": csr, "proof": proof(session, csr), "root": as_root})
 
     with aws_call("Invoke", signer):
-        response = session.client("lambda", config=_SIGNER_CONFIG).invoke(
-            FunctionName=signer, Payload=json.dumps({"csr": csr, "proof": proof(session, csr), "root": as_root})
-        )
+        functions = session.client("lambda", config=_SIGNER_CONFIG)
+        try:
+            response = functions.invoke(FunctionName=signer, Payload=payload)
+        except (ClientError, ConnectionClosedError):
+            # Without a certificate, all members look unresponsive. botocore's own retry would also repeat a call that
+            # has timed out, for which a run has no time.
+            response = functions.invoke(FunctionName=signer, Payload=payload)
         result = json.loads(response["Payload"].read())
 
     if "FunctionError" in response:

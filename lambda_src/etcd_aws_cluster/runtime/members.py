@@ -61,13 +61,16 @@ class NoQuorumError(EtcdError):
     """No member can confirm that its data is current. ``statuses`` holds each member's response."""
 
     def __init__(self, statuses: Sequence[MemberStatus]) -> None:
-        if statuses:
-            # Only the last part of each error, without duplicates. `etcd-aws status` shows the errors in full.
-            causes = dict.fromkeys(status.error.rpartition(": ")[2] for status in statuses if status.error)
-            detail = "; ".join(causes) or "no member is healthy"
-            message = f"the cluster has no quorum ({detail}). For the remedy: etcd-aws explain QuorumLost"
-        else:
+        # Only the last part of each error, without duplicates. `etcd-aws status` shows the errors in full.
+        causes = dict.fromkeys(status.error.rpartition(": ")[2] for status in statuses if status.error)
+        detail = "; ".join(causes) or "no member is healthy"
+
+        if not statuses:
             message = "no voter is known to be running. Check the cluster with: etcd-aws status"
+        elif any(status.raft_index or status.reports_no_leader for status in statuses):
+            message = f"the cluster has no quorum ({detail}). For the remedy: etcd-aws explain QuorumLost"
+        else:  # the cluster may be healthy, if this function has got no certificate or password
+            message = f"no member could be read ({detail}). Check the cluster with: etcd-aws status"
         super().__init__(message)
         self.statuses = statuses
 

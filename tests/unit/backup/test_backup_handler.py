@@ -289,7 +289,7 @@ def test_a_function_without_an_administrators_password_gets_no_certificate_for_r
 
 def test_without_any_member_there_is_nothing_to_save(backup):
     backup.kill(0, 1, 2)
-    with pytest.raises(EtcdError, match="the cluster has no quorum"):
+    with pytest.raises(EtcdError, match="no member could be read"):
         backup.invoke({"take": "replaced", "without_quorum": True})
 
 
@@ -395,7 +395,7 @@ def test_only_the_schedule_uses_the_raft_index_as_the_auth_revision_of_etcd_3_4(
 def test_an_outage_is_published_as_missing_changes_and_a_stop_is_not(backup):
     backup.configure(changes_bucket="changes")
     backup.kill(0, 1, 2)
-    assert "the cluster has no quorum" in backup.invoke(STORE_CHANGES)["error"]
+    assert "no member could be read" in backup.invoke(STORE_CHANGES)["error"]
     assert backup.metrics == {"ChangesStored": 0}
 
     backup.change_record(state=RecordState.RETIRED)

@@ -37,6 +37,14 @@ def test_without_a_quorum_no_snapshot_is_taken() -> None:
         best_member([])
 
 
+def test_a_function_that_can_read_no_member_does_not_claim_that_the_quorum_is_lost():
+    unread = MemberStatus(endpoint=LEADER.endpoint, error="the controller has no certificate: Rate exceeded")
+    with pytest.raises(EtcdError, match=r"^no member could be read \(Rate exceeded\)"):
+        best_member([unread] * 3)
+    with pytest.raises(EtcdError, match=r"^the cluster has no quorum"):
+        best_member([unread, unread, replace(unread, reports_no_leader=True)])
+
+
 def test_a_member_in_the_functions_own_zone_is_preferred_unless_it_would_slow_down_the_leader_for_long() -> None:
     zone = {LEADER.endpoint}
     assert best_member([LEADER, FOLLOWER, OTHER], {OTHER.endpoint}).member_id == mid(3)

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import io
 import json
 import tempfile
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from botocore.exceptions import ClientError, ConnectionClosedError, ReadTimeoutError
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
@@ -18,7 +21,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from etcd_aws_cluster.certificates.ca import CaGeneration, Subject, key_pem, member, new_key, pem
 from etcd_aws_cluster.core.errors import AwsError, CertificateError, ClusterError
 from etcd_aws_cluster.core.health import CertificateEnds
-from etcd_aws_cluster.runtime.client_tls import ClientTls, TlsCredentials, given_credentials
+from etcd_aws_cluster.runtime.client_tls import ClientTls, TlsCredentials, given_credentials, signed_credentials
 from tests.fakes.fake_clock import FakeClock
 from tests.pki import credentials
 
@@ -191,3 +194,31 @@ def test_the_key_is_in_a_private_file_for_a_moment_only(tmp_path: Path, monkeypa
     Renewed().tls()
     assert modes == [0o600]
     assert not list(tmp_path.iterdir())
+
+
+THROTTLED = ClientError({"Error": {"Code": "TooManyRequestsException", "Message": "Rate exceeded"}}, "Invoke")
+
+
+def sign_after(monkeypatch, *errors):
+    """Request a certificate from a signer whose first invocations fail with these errors."""
+    remaining = list(errors)
+
+    def invoke(**_):
+        if remaining:
+            raise remaining.pop(0)
+        return {"Payload": io.StringIO(json.dumps({"ca": BUNDLE, "certificate": "signed"}))}
+
+    monkeypatch.setattr("etcd_aws_cluster.runtime.client_tls.proof", lambda *_: "")
+    session = SimpleNamespace(client=lambda *_, **__: SimpleNamespace(invoke=invoke))
+    return signed_credentials(session, "etcd-signer")
+
+
+@pytest.mark.parametrize("error", [THROTTLED, ConnectionClosedError(endpoint_url="lambda")])
+def test_one_failed_invocation_of_the_signer_is_repeated(monkeypatch, error):
+    assert sign_after(monkeypatch, error).certificate == "signed"
+
+
+@pytest.mark.parametrize("errors", [[THROTTLED, THROTTLED], [ReadTimeoutError(endpoint_url="lambda")]])
+def test_a_second_failure_and_a_timeout_of_the_signer_are_not_repeated(monkeypatch, errors):
+    with pytest.raises(AwsError, match="Invoke for etcd-signer failed"):
+        sign_after(monkeypatch, *errors)
