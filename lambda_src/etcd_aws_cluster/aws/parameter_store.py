@@ -14,7 +14,7 @@ from ..api.parameters import Parameter, overwrite, read_discard, read_pause, tim
 from ..api.payloads import SetupReport, Snapshot
 from ..api.restore import RestoreRequest
 from ..core.errors import AwsError, RecordError
-from ..core.record import ClusterRecord, FinalSnapshot, Pause, Restore, Stored, snapshot_to_restore
+from ..core.record import ClusterRecord, FinalSnapshot, Pause, Restore, Stored, skip_stale_writes, snapshot_to_restore
 from ..core.stage import as_successor_of, has_cluster, is_forming
 from .errors import aws_call, expect
 
@@ -181,7 +181,7 @@ class SsmRecordStore:
             RecordError: The record is too long.
         """
         version = self._overwrite(Parameter.RECORD, record.to_json())
-        if _is_stale(record, version):  # Parameter Store has accepted the write, but readers skip this version
+        if record.is_stale_write(version):  # Parameter Store has accepted the write, but readers skip this version
             raise AwsError(
                 f"PutParameter for {self._record_name} came too late and has no effect: another writer had "
                 "changed the record since it was read"
@@ -305,19 +305,14 @@ class SsmRecordStore:
         A stale write is one whose writer had not read the version before it. The returned record has the parameter's
         newest version as ``previous_version``, ready for the next write.
         """
-        parameter = newest
-        record = _parse(parameter)
-        while _is_stale(record, parameter["Version"]):
-            if parameter["Version"] == 1:
-                raise RecordError(
-                    f"parameter {self._record_name} is invalid: its record claims to follow version "
-                    f"{record.previous_version}, but the parameter has no earlier version"
-                )
-            parameter = self._get_required(f"{self._record_name}:{parameter['Version'] - 1}")
-            record = _parse(parameter)
+        newest_version = newest["Version"]
+        newest_record = _parse(newest)
 
-        has_stale_write = parameter is not newest
-        return replace(record, previous_version=newest["Version"]), has_stale_write
+        def read_version(version: int) -> ClusterRecord:
+            return _parse(self._get_required(f"{self._record_name}:{version}"))
+
+        record = skip_stale_writes(self._record_name, newest_record, newest_version, read_version)
+        return replace(record, previous_version=newest_version), record is not newest_record
 
     def _create(self, name: str, record: ClusterRecord) -> bool:
         """Create a parameter with this record. Return False if the parameter already exists."""
@@ -364,14 +359,6 @@ class SsmRecordStore:
 def _batch_of(generation: int) -> int:
     """Return the number of a generation's batch, the group in which it is deleted. Generations 1 to 10 are batch 0."""
     return (generation - 1) // _BATCH
-
-
-def _is_stale(record: ClusterRecord, version: int) -> bool:
-    """Whether the record, which is stored as ``version``, has overwritten a version that its writer had not read.
-
-    ``previous_version`` is the version that the writer had read. A record written by hand has none, and is never stale.
-    """
-    return record.previous_version not in {None, version - 1}
 
 
 def _resize_request(parameter: ParameterTypeDef | None) -> Restore | None:

@@ -139,8 +139,7 @@ def _stage_of_retired(record: ClusterRecord) -> Replacing | Stopped:
     progress = record.restore_progress
     if progress is None or progress.phase is not Phase.REPLACING:
         return Stopped(record.next_snapshot)
-    member_instances = frozenset(member.instance for member in record.members if member.instance)
-    return Replacing(member_instances | frozenset(progress.strays))
+    return Replacing(record.member_instances | frozenset(progress.strays))
 
 
 def _purpose_in_earlier_release(record: ClusterRecord) -> Purpose:

@@ -48,10 +48,7 @@ def newest_good(outcomes: Iterable[Text], history: Iterable[Text]) -> ClusterRec
         if not has_cluster(record) or record.cluster_id is None:
             continue
 
-        # ``previous_version`` is the version that the writer had read. If that is not the version just before this
-        # one, the writer worked from outdated data. An outcome has no version, so it is not checked.
-        is_stale_write = text.version and record.previous_version not in {None, text.version - 1}
-        if is_stale_write:
+        if text.version and record.is_stale_write(text.version):  # an outcome has no version
             continue
 
         if newest is None or record.generation >= newest.generation:
