@@ -145,6 +145,9 @@ def _end_old_cluster(view: View, record: ClusterRecord, progress: RestoreProgres
     if view.is_paused:
         return _fail(record, progress, "an operator has paused the controller")
 
+    # boto3 writes the request again if a response is lost, which gives the same request a later time.
+    request = replace(request, requested_at=progress.requested_at)
+
     obstacle = _termination_obstacle(view, record, has_quorum=recorded_membership(view) is not None)
     if obstacle:
         return _fail(record, progress, obstacle)

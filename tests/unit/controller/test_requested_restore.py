@@ -544,3 +544,16 @@ def test_a_restore_is_not_done_any_more_once_an_earlier_command_has_replaced_its
     scale(world, 3)
     assert world.data() >= OTHER_BACKUP
     assert progress(world) is None
+
+
+def test_a_request_that_is_written_again_after_it_has_begun_is_carried_out_once(world):
+    world.backups.failures = [None]  # so that the final snapshot takes more than one run
+    request = request_restore(world)
+    world.run(run_s=12)
+    assert progress(world).phase is Phase.SAVING
+
+    submit(world, request)
+    world.live(minutes=6)
+
+    assert is_restored(world, request)
+    assert world.store.record.generation == 2
