@@ -14,6 +14,26 @@ class NotFoundError(CommandError):
     """A part of the cluster does not exist. Most often the cluster's name or the region is wrong."""
 
 
+class InconclusiveError(CommandError):
+    """The command has got no answer: a call has failed, or a wait has timed out. That proves nothing about the cluster.
+
+    Attributes:
+        is_transient: Whether another attempt may succeed.
+    """
+
+    def __init__(self, message: str, *, is_transient: bool = False) -> None:
+        super().__init__(message)
+        self.is_transient = is_transient
+
+
+class TentativeError(CommandError):
+    """An observation that a late read could explain. It ends a wait only if it lasts."""
+
+
+class OperationFailedError(CommandError):
+    """An operation is known to have failed. Only this error justifies advice on how to undo the operation."""
+
+
 def with_remedy(error: BaseException) -> str:
     """Return the error's message. If its cause is missing credentials or a missing permission, add what to do."""
     cause: BaseException | None = error

@@ -141,9 +141,10 @@ class BackupClient:
         """Take a snapshot now.
 
         Raises:
-            CommandError: No snapshot was taken. The message has the function's reason.
+            CommandError: No snapshot was taken, or the function has not responded.
         """
-        return _snapshot(self._take(operations.TakeSnapshot("manual")))
+        taken = self._function.invoke(**operations.TakeSnapshot("manual").event())
+        return _snapshot(self._require_snapshot(taken))
 
     def take_final(self, kind: Literal["manual", "replaced"] = "replaced") -> ReplacedData:
         """Take a snapshot of data that is to be replaced, even if the cluster has lost its quorum.
@@ -155,7 +156,8 @@ class BackupClient:
         Raises:
             CommandError: No snapshot was taken. The message has the function's reason.
         """
-        taken = self._take(operations.TakeSnapshot(kind, without_quorum=True))
+        # A lost response can cause a second snapshot here. That is better than continuing without a snapshot.
+        taken = self._require_snapshot(self._call(operations.TakeSnapshot(kind, without_quorum=True)))
         return ReplacedData(
             snapshot=_snapshot(taken),
             has_quorum=taken.get("has_quorum", True),
@@ -166,10 +168,9 @@ class BackupClient:
         )
 
     def _call(self, operation: operations.Operation) -> Any:  # noqa: ANN401 - each operation has its own type
-        return self._function.invoke(**operation.event())
+        return self._function.query(**operation.event())
 
-    def _take(self, operation: operations.TakeSnapshot) -> payloads.TakenSnapshot:
-        taken: payloads.TakenSnapshot = self._call(operation)
+    def _require_snapshot(self, taken: payloads.TakenSnapshot) -> payloads.TakenSnapshot:
         if not taken["bytes"]:  # the function reports 0 bytes if the cluster is not running
             raise NotRunningError(
                 f"cannot take a snapshot of {self._cluster}: it is stopped, or has not formed yet. "

@@ -10,22 +10,28 @@ from typing import Any
 
 import boto3.session
 from botocore.config import Config
-from botocore.exceptions import ClientError, ConnectionClosedError, ReadTimeoutError
+from botocore.exceptions import ClientError, HTTPClientError
 
 from etcd_aws_cluster.api.names import status_name
 from etcd_aws_cluster.api.payloads import Status
 
 from ..clock import SYSTEM_CLOCK, Clock
 from ..console import say
-from ..errors import CommandError, NotFoundError
+from ..errors import CommandError, InconclusiveError, NotFoundError
+from .retries import is_transient, retry
 
 # A snapshot of several gigabytes takes minutes, and a retry would take a second snapshot.
 _LONG_TIMEOUT_NO_RETRIES = Config(read_timeout=900, retries={"total_max_attempts": 1})
+_SHORT_TIMEOUT_NO_RETRIES = Config(read_timeout=90, retries={"total_max_attempts": 1})
+"""The status function runs for at most a minute."""
 _WAKE_UP_TIMEOUT_S = 300
 _RETRY_INTERVAL_S = 10
+_QUERY_TIMEOUT_S = 10
+_NOT_READY = frozenset({"ResourceNotReadyException", "ResourceConflictException", "TooManyRequestsException"})
+"""With these errors, Lambda has not started the function."""
 
 
-class FunctionFailedError(CommandError):
+class FunctionFailedError(InconclusiveError):
     """A function was started, and has failed or not responded.
 
     Attributes:
@@ -33,7 +39,7 @@ class FunctionFailedError(CommandError):
     """
 
     def __init__(self, message: str, error_type: str | None = None) -> None:
-        super().__init__(message)
+        super().__init__(message, is_transient=True)
         self.error_type = error_type
 
 
@@ -44,11 +50,21 @@ class Function:
         log: The end of the log of its most recent invocation.
     """
 
-    def __init__(self, session: boto3.session.Session, name: str, clock: Clock = SYSTEM_CLOCK) -> None:
+    def __init__(
+        self,
+        session: boto3.session.Session,
+        name: str,
+        clock: Clock = SYSTEM_CLOCK,
+        config: Config = _LONG_TIMEOUT_NO_RETRIES,
+    ) -> None:
         self._clock = clock
-        self._lambda = session.client("lambda", config=_LONG_TIMEOUT_NO_RETRIES)
+        self._lambda = session.client("lambda", config=config)
         self._name = name
-        self.log = ""  # the end of the log of the most recent invocation
+        self.log = ""
+
+    def query(self, **event: object) -> Any:  # noqa: ANN401 - JSON
+        """Invoke the function with an event that is safe to repeat, and retry briefly if AWS or the network fails."""
+        return retry(lambda: self.invoke(**event), self._clock, timeout_s=_QUERY_TIMEOUT_S, may_retry=_is_fault_of_aws)
 
     def invoke(self, **event: object) -> Any:  # noqa: ANN401 - JSON
         """Invoke the function, and return its decoded response.
@@ -58,22 +74,32 @@ class Function:
         """
         try:
             response = self._invoke(json.dumps(event))
-        except self._lambda.exceptions.ResourceNotFoundException as error:
-            raise NotFoundError(
-                f"there is no function {self._name} in {self._lambda.meta.region_name}. Check the cluster's name and "
-                "the region. If both are right, the stack was deployed without this function: deploy it again"
-            ) from error
-        except ClientError as error:  # the function is disabled, its subnets are full, or its role has changed
-            raise CommandError(f"{self._name} cannot be called: {error}") from error
-        except (ConnectionClosedError, ReadTimeoutError) as error:
+            payload = response["Payload"].read()
+        except ClientError as error:
+            raise self._explain(error) from error
+        except HTTPClientError as error:
             # Firewalls and NAT gateways drop a connection that is idle for minutes.
-            raise FunctionFailedError(f"{self._name} did not respond, and may still be running: {error}") from error
+            raise self._no_response(error) from error
 
         self.log = b64decode(response.get("LogResult", "")).decode(errors="replace")
-        result = json.loads(response["Payload"].read())
+        result = json.loads(payload)
         if "FunctionError" in response:
             raise FunctionFailedError(f"{self._name} failed: {result.get('errorMessage')}", result.get("errorType"))
         return result
+
+    def _explain(self, error: ClientError) -> CommandError:
+        if error.response["Error"]["Code"] == "ResourceNotFoundException":
+            return NotFoundError(
+                f"there is no function {self._name} in {self._lambda.meta.region_name}. Check the cluster's name and "
+                "the region. If both are right, the stack was deployed without this function: deploy it again"
+            )
+        if error.response["Error"]["Code"] == "ServiceException":  # Lambda may have started the function
+            return self._no_response(error)
+        # The function is disabled, its subnets are full, or its role has changed.
+        return InconclusiveError(f"{self._name} cannot be called: {error}", is_transient=is_transient(error))
+
+    def _no_response(self, error: Exception) -> FunctionFailedError:
+        return FunctionFailedError(f"{self._name} did not respond, and may still be running: {error}")
 
     def _invoke(self, event: str) -> Any:  # noqa: ANN401 - boto3's response
         """Invoke the function, and retry while it is not ready.
@@ -81,21 +107,25 @@ class Function:
         AWS needs minutes to reactivate a function that was disabled, or idle for weeks:
         https://docs.aws.amazon.com/lambda/latest/dg/functions-states.html
         """
-        errors = self._lambda.exceptions
         for _ in range(_WAKE_UP_TIMEOUT_S // _RETRY_INTERVAL_S):
             try:
                 return self._lambda.invoke(FunctionName=self._name, Payload=event, LogType="Tail")
-            except (
-                errors.ResourceNotReadyException,
-                errors.ResourceConflictException,
-                errors.TooManyRequestsException,
-            ):
+            except ClientError as error:
+                if error.response["Error"]["Code"] not in _NOT_READY:
+                    raise
                 say(f"The Lambda function {self._name} is not ready or is busy. Retrying.", file=sys.stderr)
                 self._clock.sleep(_RETRY_INTERVAL_S)
         # The last attempt lets its error propagate.
         return self._lambda.invoke(FunctionName=self._name, Payload=event, LogType="Tail")
 
 
+def _is_fault_of_aws(error: Exception) -> bool:
+    """Whether an invocation has failed because of AWS or the network. The function's own errors would only recur."""
+    if isinstance(error, FunctionFailedError):
+        return error.error_type in {None, "AwsError"}
+    return is_transient(error)
+
+
 def status_reader(session: boto3.session.Session, cluster: str, clock: Clock) -> Callable[[], Status]:
     """Return a callable that fetches the cluster's current status from the status function."""
-    return Function(session, status_name(cluster), clock).invoke
+    return Function(session, status_name(cluster), clock, _SHORT_TIMEOUT_NO_RETRIES).query

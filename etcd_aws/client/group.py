@@ -2,14 +2,73 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Iterator, Mapping
-from typing import Any
+from functools import partial
+from typing import Any, NamedTuple
 
+from boto3.session import Session
+
+from ..clock import Clock
 from ..errors import NotFoundError
+from .retries import MAX_READ_LAG_S, make_change, reread
 
 _LAUNCH_AND_TERMINATE = ("Launch", "Terminate")
 REPLACING = (*_LAUNCH_AND_TERMINATE, "HealthCheck", "ReplaceUnhealthy", "AZRebalance")
 """The processes of a group that replace failed instances, and spread them over its zones."""
+
+
+class Size(NamedTuple):
+    """The capacity of an Auto Scaling group."""
+
+    minimum: int
+    desired: int
+
+
+class Group:
+    """A group that a command reads and resizes. A read that is older than the command's own resize is ignored.
+
+    Attributes:
+        api: boto3's client for Auto Scaling.
+    """
+
+    def __init__(self, session: Session, name: str, clock: Clock) -> None:
+        self.api = session.client("autoscaling")
+        self._name = name
+        self._clock = clock
+        self._desired: int | None = None
+        self._desired_before_resize: int | None = None
+        self._resized_at = -math.inf
+
+    def read(self) -> Mapping[str, Any]:
+        """Return the group as AWS describes it.
+
+        Raises:
+            NotFoundError: The group does not exist.
+        """
+        group = reread(
+            lambda: describe_group(self.api, self._name),
+            self._clock,
+            may_be_late=lambda group: group["DesiredCapacity"] == self._desired_before_resize,
+            for_s=self._resized_at + MAX_READ_LAG_S - self._clock.monotonic(),
+        )
+        self._desired = group["DesiredCapacity"]
+        return group
+
+    def resize(self, size: Size) -> None:
+        """Set the size of a group that has been read before."""
+        update = partial(
+            self.api.update_auto_scaling_group,
+            AutoScalingGroupName=self._name,
+            MinSize=size.minimum,
+            DesiredCapacity=size.desired,
+        )
+        make_change(update, self._clock, self._name)
+
+        if size.desired != self._desired:
+            self._desired_before_resize = self._desired
+            self._desired = size.desired
+            self._resized_at = self._clock.monotonic()
 
 
 def describe_group(autoscaling: Any, cluster: str) -> Mapping[str, Any]:  # noqa: ANN401 - boto3's client

@@ -8,11 +8,16 @@ from typing import Any, NamedTuple
 import boto3.session
 
 from etcd_aws_cdk.settings.text import read_seconds
-from etcd_aws_cluster.api.parameters import MAX_PAUSE, Parameter, overwrite, read_pause, timed_request
+from etcd_aws_cluster.api.parameters import MAX_PAUSE, Parameter, read_pause, timed_request
 
 from ..clock import Clock
 from ..errors import CommandError
 from .group import describe_group
+from .retries import (
+    USUAL_READ_LAG_S,
+    reread,
+    write_parameter,
+)
 
 
 class Pause(NamedTuple):
@@ -42,7 +47,7 @@ def pause(session: boto3.session.Session, cluster: str, duration: str, reason: s
 
     ssm = session.client("ssm")
     previous_pause = current_pause(ssm, cluster, clock)
-    overwrite(ssm, Parameter.PAUSE.of(cluster), timed_request(until, reason))
+    write_parameter(ssm, cluster, Parameter.PAUSE, timed_request(until, reason), clock)
 
     lines = [
         f"{cluster} is paused until {_show(until)}. This takes effect within a minute.",
@@ -66,14 +71,24 @@ def resume(session: boto3.session.Session, cluster: str, clock: Clock) -> str:
         CommandError: There is no such cluster.
     """
     ssm = session.client("ssm")
-    active_pause = current_pause(ssm, cluster, clock)
+    active_pause = expected_pause(ssm, cluster, clock)
     if active_pause is None:
         describe_group(session.client("autoscaling"), cluster)  # raises an error if there is no such cluster
         return f"{cluster} is not paused."
 
     # Set the pause's end to now instead of deleting the parameter: the controller restarts its timeouts from that time.
-    overwrite(ssm, Parameter.PAUSE.of(cluster), timed_request(_now(clock), active_pause.reason))
+    write_parameter(ssm, cluster, Parameter.PAUSE, timed_request(_now(clock), active_pause.reason), clock)
     return f"{cluster} was {active_pause}\nThe controller resumes within a minute."
+
+
+def expected_pause(ssm: Any, cluster: str, clock: Clock) -> Pause | None:  # noqa: ANN401 - boto3's client
+    """Return the pause that is in effect, even if it has only just been written; None if there is none."""
+    return reread(
+        lambda: current_pause(ssm, cluster, clock),
+        clock,
+        may_be_late=lambda pause: pause is None,
+        for_s=USUAL_READ_LAG_S,
+    )
 
 
 def current_pause(ssm: Any, cluster: str, clock: Clock) -> Pause | None:  # noqa: ANN401 - boto3's client

@@ -1,22 +1,33 @@
-"""Waits for a cluster, and shows the operator its progress and the reasons for delays."""
+"""Waits for a cluster, and shows the operator its progress and the reasons for delays.
+
+One observation is never a verdict. A poll that fails is repeated, and so is a poll that raises a ``TentativeError``.
+"""
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from typing import TypeVar
 
 from botocore.exceptions import BotoCoreError, ClientError
 
 from etcd_aws_cluster.api.payloads import Status
 
 from ..clock import Clock
-from ..errors import CommandError
+from ..console import say
+from ..errors import CommandError, InconclusiveError, TentativeError
 from .health import unhealthy_members
+from .retries import FAILED_CALL, MAX_READ_LAG_S, retry
 
 _MIN_POLL_INTERVAL_S = 0.2
 _MAX_POLL_INTERVAL_S = 5.0
 _EXPLAIN_INTERVAL_S = 20
 _TIMEOUT_S = 45 * 60
 """The controller abandons a restore after 30 minutes, and instances need some minutes to launch before that."""
+_CONFIRM_INTERVAL_S = 2
+
+T = TypeVar("T")
 
 
 class Progress:
@@ -38,14 +49,14 @@ class Progress:
         """Call ``poll`` until it returns ``until``. Print each new value. If the value stays the same, print why.
 
         Raises:
-            CommandError: The timeout has passed.
+            InconclusiveError: The timeout has passed. ``observe`` has the other errors.
         """
         started_at = self.clock.monotonic()
         reported_at = started_at
         reported_value = None
         reported_reasons: list[str] = []
 
-        value = poll()
+        value = self.observe(poll)
         while value != until:
             now = self.clock.monotonic()
             if value != reported_value:
@@ -58,13 +69,30 @@ class Progress:
 
             elapsed_s = now - started_at
             if elapsed_s >= self._timeout_s:
-                raise CommandError(
+                raise InconclusiveError(
                     f"gave up after {self._timeout_s // 60} minutes. {label}: {value} (expected: {until})"
                 )
             self.clock.sleep(_poll_interval_s(elapsed_s))
-            value = poll()
+            value = self.observe(poll)
 
         self._say(f"{label}: {until}")
+
+    def observe(self, poll: Callable[[], T]) -> T:
+        """Return the result of one poll, despite transient errors and late reads.
+
+        Raises:
+            TentativeError: The poll has kept raising this error for longer than a read can be late.
+            InconclusiveError, BotoCoreError, ClientError: A call has been refused, or has kept failing for minutes.
+        """
+        first_seen: dict[str, float] = {}
+        while True:
+            polled_at = self.clock.monotonic()
+            try:
+                return retry(poll, self.clock)
+            except TentativeError as error:
+                if polled_at - first_seen.setdefault(str(error), polled_at) >= MAX_READ_LAG_S:
+                    raise
+            self.clock.sleep(_CONFIRM_INTERVAL_S)
 
     def _report_new_reasons(self, previous_reasons: list[str]) -> list[str]:
         """Print the reasons for the delay that are new, and return all current reasons."""
@@ -80,6 +108,26 @@ class Progress:
             return list(_reasons(self._read_status()))
         except (CommandError, BotoCoreError, ClientError) as error:
             return [f"The reason is unknown: {error}"]
+
+
+@contextmanager
+def unfinished(consequence: str) -> Iterator[None]:
+    """Report what becomes of an operation if the command ends in the ``with`` block without knowing its outcome.
+
+    That happens if the operator presses Ctrl-C, if AWS keeps failing or refuses a call, or if a wait times out.
+    """
+    try:
+        yield
+    except KeyboardInterrupt:
+        say(f"\n{consequence}", file=sys.stderr)
+        raise
+    except FAILED_CALL as error:
+        raise CommandError(f"the outcome is unknown: {error}\n{consequence}") from error
+
+
+def continues(operation: str, cluster: str) -> AbstractContextManager[None]:
+    """Return ``unfinished`` for an operation that Auto Scaling and the controller complete on their own."""
+    return unfinished(f"The {operation} continues without this command. To watch it: etcd-aws status {cluster}")
 
 
 def _poll_interval_s(elapsed_s: float) -> float:

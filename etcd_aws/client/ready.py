@@ -7,7 +7,7 @@ from typing import Any
 
 from etcd_aws_cluster.api.payloads import Status
 
-from ..errors import CommandError
+from ..errors import OperationFailedError, TentativeError
 from .group import in_service
 from .health import is_restoring, status_hint
 from .progress import Progress
@@ -16,6 +16,10 @@ _BLOCKING_ALARMS = {"NOSPACE": "its database is full", "CORRUPT": "its members h
 _MAX_WITHOUT_QUORUM_S = 60
 _MAX_SETUP_S = 180
 """How long to wait for users and DNS: three runs of the controller."""
+
+
+class _NotWritableError(OperationFailedError, TentativeError):
+    """An alarm of etcd blocks all writes."""
 
 
 class Readiness:
@@ -87,9 +91,9 @@ class Readiness:
         group = self._read_group()
         name = group["AutoScalingGroupName"]
         if group["DesiredCapacity"] == 0:
-            raise CommandError(f"somebody has stopped {name} meanwhile. To start it: etcd-aws start {name}")
+            raise TentativeError(f"somebody has stopped {name} meanwhile. To start it: etcd-aws start {name}")
         if group["DesiredCapacity"] != size:
-            raise CommandError(f"somebody has resized {name} meanwhile. {status_hint(name)}")
+            raise TentativeError(f"somebody has resized {name} meanwhile. {status_hint(name)}")
         return group
 
     def require_quorum(self, status: Status) -> None:
@@ -97,7 +101,7 @@ class Readiness:
         if status["plan"]["reason"] != "QUORUM_LOST":
             self._first_seen.pop("no quorum", None)  # reset the timer
         elif self._has_lasted("no quorum", _MAX_WITHOUT_QUORUM_S):
-            raise CommandError(f"{status['cluster']} has lost its quorum. {status_hint(status['cluster'])}")
+            raise OperationFailedError(f"{status['cluster']} has lost its quorum. {status_hint(status['cluster'])}")
 
     def _remaining_step(self, status: Status) -> str | None:
         """Return what a cluster with healthy members still waits for, or None if the wait is over.
@@ -132,7 +136,7 @@ def require_writable(status: Status) -> None:
     for alarm in status.get("etcd_alarms", ()):
         cause = _BLOCKING_ALARMS.get(alarm["kind"])
         if cause and not _is_launching(status):
-            raise CommandError(f"{name} is running, but accepts no writes, because {cause}. {status_hint(name)}")
+            raise _NotWritableError(f"{name} is running, but accepts no writes, because {cause}. {status_hint(name)}")
 
 
 def _is_launching(status: Status) -> bool:

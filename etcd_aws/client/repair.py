@@ -16,6 +16,8 @@ from ..errors import CommandError
 from .backups import BackupClient
 from .functions import Function
 
+_READING_STEPS = frozenset({"look", "usage", "changes", "lost", "record"})
+
 
 class CompactedError(CommandError):
     """etcd has compacted the requested revision."""
@@ -32,7 +34,8 @@ class _Steps:
 
         def call(**arguments: object) -> object:
             """Invoke the repair function with ``{step: arguments}``, and raise the problem that it reports, if any."""
-            result = self._function.invoke(**{step: arguments})
+            invoke = self._function.query if step in _READING_STEPS else self._function.invoke
+            result = invoke(**{step: arguments})
             if problem := result.get("problem"):
                 error_type = CompactedError if result.get("is_compacted") else CommandError
                 raise error_type(problem)

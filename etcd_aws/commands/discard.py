@@ -7,9 +7,10 @@ from datetime import UTC, datetime
 
 from boto3.session import Session
 
-from etcd_aws_cluster.api.parameters import MAX_DISCARD, Parameter, overwrite, timed_request
+from etcd_aws_cluster.api.parameters import MAX_DISCARD, Parameter, timed_request
 
 from ..client.group import describe_group
+from ..client.retries import write_parameter
 from ..console import Consent, say
 from ..subcommand import CLUSTER, YES, command
 
@@ -22,9 +23,8 @@ def discard(session: Session, options: Namespace) -> None:
     consent.confirm(f"This allows {cluster} to lose all its data. Type the cluster's name to continue: ")
 
     until = datetime.fromtimestamp(options.clock.now(), UTC) + MAX_DISCARD
-    overwrite(
-        session.client("ssm"), Parameter.DISCARD.of(cluster), timed_request(until, "an operator resets the cluster")
-    )
+    request = timed_request(until, "an operator resets the cluster")
+    write_parameter(session.client("ssm"), cluster, Parameter.DISCARD, request, options.clock)
 
     stop_first = "set the group's size to 0, wait until its instances are gone, and " if size else ""
     say(

@@ -14,6 +14,7 @@ from etcd_aws_cluster.api.handlers import Handler
 
 from ..client.functions import Function
 from ..client.pause import current_pause
+from ..client.retries import make_change
 from ..console import say
 from ..errors import CommandError, NotFoundError
 from ..subcommand import CLUSTER, command
@@ -33,7 +34,7 @@ def enable(session: Session, options: Namespace) -> None:
 
     disabled_parts = list(_disabled_parts(session, function_name))
     for part in disabled_parts:
-        part.enable()
+        make_change(part.enable, options.clock, cluster)
         say(f"{part.description}. It is enabled again.")
     if not disabled_parts:
         say("Nothing was disabled.")

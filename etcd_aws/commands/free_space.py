@@ -14,8 +14,10 @@ from rich.filesize import decimal
 from etcd_aws_cluster.api.alarms import DATABASE_ALARM_PERCENT
 from etcd_aws_cluster.api.payloads import SpaceReport, Usage
 
-from ..client.pause import current_pause, pause, resume
+from ..client.pause import current_pause, expected_pause, pause, resume
+from ..client.progress import unfinished
 from ..client.repair import RepairClient
+from ..client.retries import retry
 from ..console import say
 from ..subcommand import CLUSTER, WITHOUT_SNAPSHOT, YES, command, switch
 
@@ -117,6 +119,13 @@ def _paused(repair: RepairClient) -> Iterator[None]:
     try:
         yield
     finally:
-        remaining_pause = current_pause(ssm, repair.cluster, repair.clock)
-        if remaining_pause and remaining_pause.reason == _OWN_PAUSE_REASON:
-            resume(repair.session, repair.cluster, repair.clock)
+        with unfinished(
+            f"The controller may stay paused for an hour. To end the pause: etcd-aws resume {repair.cluster}"
+        ):
+            retry(lambda: _end_own_pause(repair), repair.clock)
+
+
+def _end_own_pause(repair: RepairClient) -> None:
+    remaining_pause = expected_pause(repair.session.client("ssm"), repair.cluster, repair.clock)
+    if remaining_pause and remaining_pause.reason == _OWN_PAUSE_REASON:
+        resume(repair.session, repair.cluster, repair.clock)

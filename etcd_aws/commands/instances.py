@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from boto3.session import Session
+from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.names import ACTIVE_REFRESH_STATES
 from etcd_aws_cluster.api.payloads import Status
@@ -14,13 +15,14 @@ from etcd_aws_cluster.api.snapshots import FINAL
 from etcd_aws_cluster.core.tokens import restart_notice
 
 from ..client.functions import status_reader
-from ..client.group import describe_group, termination_blockers
+from ..client.group import Group, Size, termination_blockers
 from ..client.health import health, is_restoring, status_hint
-from ..client.progress import Progress
+from ..client.progress import Progress, continues
 from ..client.ready import Readiness, lacks_authentication, require_writable, setup_gaps
+from ..client.retries import make_change
 from ..clock import Clock
 from ..console import Consent, say
-from ..errors import CommandError
+from ..errors import CommandError, InconclusiveError, TentativeError
 from ..subcommand import CLUSTER, YES, command, option
 from ..times import to_minute
 
@@ -57,29 +59,33 @@ def stop(session: Session, options: Namespace) -> None:
     configured_size = cluster.status.get("size")  # etcd:size, which start uses by default
     if size not in {0, configured_size}:
         how_to_start += f" --size {size}"
-    status = _wait_until_stopped(cluster, how_to_start)
     had_cluster = cluster.status["voters"] is not None  # cluster.status is from before the wait
-    _report_stop(cluster, status, expects_snapshot=had_cluster and not has_discard_request)
-    say(f"To start it: {how_to_start}")
+    with continues("stop", cluster.name):
+        status = _wait_until_stopped(cluster, how_to_start, expects_snapshot=had_cluster and not has_discard_request)
 
-
-def _report_stop(cluster: _Cluster, status: Status, *, expects_snapshot: bool) -> None:
-    """Print the outcome of a stop. Raise an error if a final snapshot was expected, and the status has none."""
-    detail = status["plan"]["detail"]
-    outcome = f"{cluster.name} is stopped: {detail}" if detail else f"{cluster.name} is stopped"
-    if expects_snapshot and not _has_final_snapshot(status):
-        # If the next cluster has a snapshot to start from, the detail names it.
-        consequence = "" if detail else ", so it will start empty"
-        raise CommandError(
-            f"{outcome}\nThe cluster will not start from a final snapshot{consequence}. Either somebody ran "
-            "etcd-aws restore or etcd-aws discard during the stop, or the cluster never had data. To see its "
-            f"snapshots: etcd-aws backup {cluster.name} --list"
-        )
-
-    say(outcome)
+    say(_describe_stop(status))
     final_snapshot = status.get("final_snapshot")
     if final_snapshot and final_snapshot["skipped"]:
         say(f"Skipped checks: {final_snapshot['skipped']}")
+    say(f"To start it: {how_to_start}")
+
+
+def _describe_stop(status: Status) -> str:
+    detail = status["plan"]["detail"]
+    return f"{status['cluster']} is stopped: {detail}" if detail else f"{status['cluster']} is stopped"
+
+
+def _require_final_snapshot(status: Status) -> None:
+    """Raise an error unless a stopped cluster will start from its final snapshot."""
+    if _has_final_snapshot(status):
+        return
+    # If the next cluster has a snapshot to start from, the detail names it.
+    consequence = "" if status["plan"]["detail"] else ", so it will start empty"
+    raise TentativeError(
+        f"{_describe_stop(status)}\nThe cluster will not start from a final snapshot{consequence}. Either somebody ran "
+        "etcd-aws restore or etcd-aws discard during the stop, or the cluster never had data. To see its "
+        f"snapshots: etcd-aws backup {status['cluster']} --list"
+    )
 
 
 def _refuse_unsafe_stop(cluster: _Cluster) -> None:
@@ -100,7 +106,7 @@ def _refuse_unsafe_stop(cluster: _Cluster) -> None:
         )
 
 
-def _wait_until_stopped(cluster: _Cluster, how_to_start: str) -> Status:
+def _wait_until_stopped(cluster: _Cluster, how_to_start: str, *, expects_snapshot: bool) -> Status:
     """Wait until no instance is left, and return the status at that moment.
 
     Raises:
@@ -117,8 +123,12 @@ def _wait_until_stopped(cluster: _Cluster, how_to_start: str) -> Status:
                 f"{status['plan']['detail']}\nTo cancel the stop: {how_to_start}"
             )
         if cluster.read_group()["DesiredCapacity"]:
-            raise CommandError(f"{cluster.name} is not stopped, because somebody has started or restored it meanwhile")
+            raise TentativeError(
+                f"{cluster.name} is not stopped, because somebody has started or restored it meanwhile"
+            )
         cluster.readiness.require_quorum(status)
+        if expects_snapshot and not status["instances"]:
+            _require_final_snapshot(status)
         return len(status["instances"])
 
     cluster.progress.wait("Instances left", count_instances, until=0)
@@ -158,8 +168,9 @@ def start(session: Session, options: Namespace) -> None:
         cluster.resize(size)
 
     require_writable(cluster.status)  # no member can join a corrupt cluster, so the wait might never end
-    cluster.readiness.wait_for_instances(size)
-    status = cluster.wait_until_ready(size)
+    with continues("start", cluster.name):
+        cluster.readiness.wait_for_instances(size)
+        status = cluster.wait_until_ready(size)
 
     if was_stopped or status.get("resumed_at"):  # resumed_at is set after a recent start or restore
         notice = restart_notice(status)  # about clients that may need a restart
@@ -180,15 +191,36 @@ def refresh(session: Session, options: Namespace) -> None:
         _refuse_unsafe_refresh(cluster)
         say(f"This replaces all instances of {cluster.name}. Each new member joins before an old one leaves.")
         Consent(cluster.name, ask=not options.yes).agree()
-        refresh_id = cluster.autoscaling.start_instance_refresh(
-            AutoScalingGroupName=cluster.name,
-            Preferences={"MinHealthyPercentage": 100, "MaxHealthyPercentage": 100, "SkipMatching": False},
-        )["InstanceRefreshId"]
+        refresh_id = _start_refresh(cluster, previous_id=latest_refresh.get("InstanceRefreshId"))
 
     # Instances are replaced one by one, so the timeout grows with their number.
     progress = Progress(cluster.read_status, say, options.clock, timeout_factor=size or 1)
-    progress.wait("Instances replaced", lambda: _refresh_progress(cluster, refresh_id), until="100 %")
-    cluster.wait_until_ready(size)
+    with continues("instance refresh", cluster.name):
+        progress.wait("Instances replaced", lambda: _refresh_progress(cluster, refresh_id), until="100 %")
+        cluster.wait_until_ready(size)
+
+
+def _start_refresh(cluster: _Cluster, previous_id: str | None) -> str:
+    """Start an instance refresh, and return its ID. If another has started since ``previous_id``, return that one's."""
+
+    def start_once() -> str:
+        # An earlier attempt may have started the refresh, and lost the response.
+        newest_id = cluster.latest_refresh().get("InstanceRefreshId")
+        if newest_id and newest_id != previous_id:
+            return str(newest_id)
+
+        try:
+            response = cluster.autoscaling.start_instance_refresh(
+                AutoScalingGroupName=cluster.name,
+                Preferences={"MinHealthyPercentage": 100, "MaxHealthyPercentage": 100, "SkipMatching": False},
+            )
+        except ClientError as error:
+            if error.response["Error"]["Code"] != "InstanceRefreshInProgress":
+                raise
+            raise InconclusiveError("AWS does not list the running instance refresh yet", is_transient=True) from error
+        return response["InstanceRefreshId"]
+
+    return make_change(start_once, cluster.progress.clock, cluster.name)
 
 
 def _refuse_unsafe_refresh(cluster: _Cluster) -> None:
@@ -225,9 +257,10 @@ class _Cluster:
 
     def __init__(self, session: Session, name: str, clock: Clock) -> None:
         self.name = name
-        self.autoscaling = session.client("autoscaling")
+        self._group = Group(session, name, clock)
+        self.autoscaling = self._group.api
         self.read_status = status_reader(session, name, clock)
-        self.status = self.read_status()  # status and group do not update themselves
+        self.status = self.read_status()
         self.group = self.read_group()
         self.progress = Progress(self.read_status, say, clock)
         self.readiness = Readiness(self.progress, self.read_group, self.read_status)
@@ -253,7 +286,7 @@ class _Cluster:
             raise CommandError("\n".join([problem, *blockers]))
 
     def resize(self, size: int) -> None:
-        self.autoscaling.update_auto_scaling_group(AutoScalingGroupName=self.name, MinSize=size, DesiredCapacity=size)
+        self._group.resize(Size(size, size))
 
     def latest_refresh(self, **filters: Any) -> Mapping[str, Any]:
         """Return the group's newest instance refresh that matches the filters, or an empty mapping."""
@@ -261,7 +294,7 @@ class _Cluster:
         return next(iter(response["InstanceRefreshes"]), {})
 
     def read_group(self) -> Mapping[str, Any]:
-        return describe_group(self.autoscaling, self.name)
+        return self._group.read()
 
     def wait_until_ready(self, size: int) -> Status:
         """Wait for the members, authentication and DNS, and print the outcome.

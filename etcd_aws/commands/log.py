@@ -13,6 +13,7 @@ from etcd_aws_cluster.api.payloads import Status
 
 from ..client.functions import status_reader
 from ..client.health import health, status_hint
+from ..client.retries import retry
 from ..clock import Clock
 from ..console import say
 from ..errors import CommandError
@@ -48,7 +49,7 @@ def log(session: Session, options: Namespace) -> None:
 
     while options.follow:
         options.clock.sleep(_POLL_S)
-        problems = controller_log.new_problems()
+        problems = retry(controller_log.new_problems, options.clock)
         if not problems:
             continue
         if is_json:
@@ -79,10 +80,10 @@ class ControllerLog:
 
     def new_problems(self) -> list[str]:
         """Return the warnings and errors that no earlier call has returned, oldest first."""
-        since = self._since
-        self._since = self._clock.now() - _OVERLAP_S
-        pages = self._paginator.paginate(logGroupName=self.group, startTime=int(since) * 1000)
+        queried_at = self._clock.now()
+        pages = self._paginator.paginate(logGroupName=self.group, startTime=int(self._since) * 1000)
         lines = [event["message"] for page in pages for event in page["events"]]
+        self._since = queried_at - _OVERLAP_S
 
         new_lines = [line for line in lines if line not in self._previous_lines]
         self._previous_lines = set(lines)

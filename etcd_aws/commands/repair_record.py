@@ -10,6 +10,7 @@ from etcd_aws_cluster.api.parameters import Parameter, overwrite
 
 from ..client.group import describe_group
 from ..client.repair import RepairClient
+from ..client.retries import make_change
 from ..console import say
 from ..errors import CommandError
 from ..subcommand import CLUSTER, YES, command
@@ -70,8 +71,23 @@ def repair_record(repair: RepairClient) -> None:
         "up to date within a minute."
     )
     repair.consent.agree()
-    if repair.steps.record()["record"] != report["record"]:
-        raise CommandError("nothing was changed, because the record has changed meanwhile. Run this again")
-
-    overwrite(repair.session.client("ssm"), Parameter.RECORD.of(repair.cluster), report["record"])
+    _write(repair, report["record"])
     say("The record is written.")
+
+
+def _write(repair: RepairClient, record: str) -> None:
+    """Write the record, unless the stored record has changed since the operator was asked."""
+    ssm = repair.session.client("ssm")
+    may_be_written = False
+
+    def check_and_write() -> None:
+        nonlocal may_be_written
+        report = repair.steps.record()
+        if may_be_written and not report["wrong"]:
+            return  # only the response was lost, and the controller may have updated the record since
+        if report["record"] != record:
+            raise CommandError("nothing was changed, because the record has changed meanwhile. Run this again")
+        may_be_written = True
+        overwrite(ssm, Parameter.RECORD.of(repair.cluster), record)
+
+    make_change(check_and_write, repair.clock, repair.cluster)

@@ -18,6 +18,8 @@ from etcd_aws_cluster.api.names import archive_key, parameter_prefix, stack_name
 
 from ...client.deployment import STACK_TAG
 from ...client.group import is_launched_and_staying
+from ...client.progress import unfinished
+from ...client.retries import retry
 from ...clock import SYSTEM_CLOCK, Clock
 from ...console import Consent, say
 from ...errors import CommandError, NotFoundError
@@ -84,6 +86,7 @@ class DestroyCommand:
         self._cloudformation = session.client("cloudformation")
         self._s3 = session.client("s3")
         self._say = say
+        self._failed_deletions = 0
 
     def run(self) -> None:
         """Delete the stack with its group. A group that the stack did not create stays, with its instances.
@@ -98,8 +101,10 @@ class DestroyCommand:
         self._explain(stack, group)
         self._consent.confirm("Type the cluster's name to continue: ")
 
-        self._save_data(stack_id)
-        self._delete(stack_id)
+        with unfinished(f"The stack is not deleted, and {self._cluster} may be stopped. Run this command again."):
+            self._save_data(stack_id)
+        with unfinished("If the deletion has begun, it continues. To watch it and finish it, run this command again."):
+            self._delete(stack_id)
         self._say(f"{self._stack_name} is deleted.")
 
     def _find_stack(self) -> Mapping[str, Any]:
@@ -185,13 +190,11 @@ class DestroyCommand:
 
         snapshot = self._data.save(group)
         # With etcd:backup_copy, S3 replicates snapshots with a role that is deleted with the stack.
-        if snapshot and any(_COPY_ROLE in resource["LogicalResourceId"] for resource in self._resources(stack_id)):
+        resources = retry(lambda: self._resources(stack_id), self._clock)
+        if snapshot and any(_COPY_ROLE in resource["LogicalResourceId"] for resource in resources):
             self._data.wait_for_copy(snapshot)
 
-        # A schedule or an operator may have started the cluster since its final snapshot.
-        group_now = self._group(stack_id)
-        if self._data.has_stopped and group_now and group_now["DesiredCapacity"]:
-            raise CommandError(f"nothing was deleted, because somebody has started {self._cluster} meanwhile")
+        self._data.require_still_stopped()
 
         if snapshot:
             self._say(f"The data is in {snapshot}")
@@ -203,42 +206,52 @@ class DestroyCommand:
             )
 
     def _delete(self, stack_id: str) -> None:
-        """Delete the stack and wait until it is gone.
-
-        Each poll removes whatever blocks the deletion: it cancels a running update, retries a failed deletion, and
-        terminates the group's instances.
-        """
+        """Delete the stack and wait until it is gone."""
         previous_progress = ""
-        failures = 0
-        while True:
-            status = self._stack(stack_id)["StackStatus"]
-            if status == "DELETE_COMPLETE":
-                return
-
-            is_busy = status.endswith("_IN_PROGRESS")
-            if status == "UPDATE_IN_PROGRESS":
-                self._cloudformation.cancel_update_stack(StackName=stack_id)
-            elif status == "DELETE_FAILED":
-                resources = self._resources(stack_id)
-                failed = [resource for resource in resources if resource["ResourceStatus"] == "DELETE_FAILED"]
-                # A failed custom resource does not use up a retry, because the next attempt skips that resource.
-                if not _custom_resources(failed):
-                    failures += 1
-                if failures > _MAX_RETRIES:
-                    raise CommandError(
-                        f"AWS cannot delete some resources of {self._stack_name}:\n{_failure_reasons(failed)}"
-                    )
-                self._retry_deletion(stack_id, failed)
-            elif not is_busy or status in _DELETABLE_WHILE_BUSY:
-                self._cloudformation.delete_stack(StackName=stack_id)
-
-            step = "Waiting for an update of the stack to end" if is_busy and "UPDATE" in status else "Deleting"
-            instances_note = self._terminate_instances(stack_id)
-            progress = step + instances_note
+        while progress := retry(lambda: self._advance_deletion(stack_id), self._clock):
             if progress != previous_progress:
                 self._say(progress)
                 previous_progress = progress
             self._clock.sleep(_POLL_S)
+
+    def _advance_deletion(self, stack_id: str) -> str | None:
+        """Remove whatever blocks the deletion now, and return a progress message. None means that the stack is gone.
+
+        This cancels a running update, retries a failed deletion, and terminates the group's instances.
+        """
+        status = self._stack(stack_id)["StackStatus"]
+        if status == "DELETE_COMPLETE":
+            return None
+
+        is_busy = status.endswith("_IN_PROGRESS")
+        if status == "UPDATE_IN_PROGRESS":
+            self._cancel_update(stack_id)
+        elif status == "DELETE_FAILED":
+            failed = [
+                resource for resource in self._resources(stack_id) if resource["ResourceStatus"] == "DELETE_FAILED"
+            ]
+            # A failed custom resource does not use up a retry, because the next attempt skips that resource.
+            uses_retry = not _custom_resources(failed)
+            if uses_retry and self._failed_deletions >= _MAX_RETRIES:
+                raise CommandError(
+                    f"AWS cannot delete some resources of {self._stack_name}:\n{_failure_reasons(failed)}"
+                )
+            self._retry_deletion(stack_id, failed)
+            if uses_retry:
+                self._failed_deletions += 1
+        elif not is_busy or status in _DELETABLE_WHILE_BUSY:
+            self._cloudformation.delete_stack(StackName=stack_id)
+
+        step = "Waiting for an update of the stack to end" if is_busy and "UPDATE" in status else "Deleting"
+        return step + self._terminate_instances(stack_id)
+
+    def _cancel_update(self, stack_id: str) -> None:
+        try:
+            self._cloudformation.cancel_update_stack(StackName=stack_id)
+        except ClientError as error:
+            # The update has just ended, or boto3 has repeated a call whose response was lost.
+            if error.response["Error"]["Code"] != "ValidationError":
+                raise
 
     def _retry_deletion(self, stack_id: str, failed: Sequence[Mapping[str, Any]]) -> None:
         """Remove what has blocked the deletion of the failed resources, and delete the stack again."""

@@ -13,7 +13,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from boto3.session import Session
-from botocore.exceptions import BotoCoreError
+from botocore.exceptions import BotoCoreError, ClientError
 
 from etcd_aws_cluster.api.payloads import Status
 from etcd_aws_cluster.api.record_summary import RecordSummary
@@ -21,14 +21,15 @@ from etcd_aws_cluster.api.snapshots import REPLACED
 
 from ...client.backups import BackupClient, ReplacedData, RestorePoint
 from ...client.functions import status_reader
-from ...client.group import describe_group, is_launched_and_staying
+from ...client.group import Group, Size, is_launched_and_staying
 from ...client.health import is_restoring
 from ...client.progress import Progress
 from ...client.record import read_record
+from ...client.retries import USUAL_READ_LAG_S, reread
 from ...client.unfenced_snapshot import UnfencedSnapshot
 from ...clock import Clock
 from ...console import Consent
-from ...errors import CommandError
+from ...errors import CommandError, InconclusiveError, NotFoundError
 from .stop_watch import STOPPED, CannotFenceError, SnapshotFailedError, StopWatch, obstacle_to_fence
 
 _MAX_COPY_S = 15 * 60
@@ -48,20 +49,16 @@ class _Unfenced(NamedTuple):
 
 
 class FinalData:
-    """The data of one cluster whose stack is about to be deleted.
-
-    Attributes:
-        has_stopped: Whether ``save`` has left the cluster stopped, so that no write can follow its snapshot.
-    """
+    """The data of one cluster whose stack is about to be deleted."""
 
     def __init__(
         self, session: Session, cluster: str, consent: Consent, say: Callable[[str], object], clock: Clock
     ) -> None:
-        self.has_stopped = False  # set once the cluster is known to be stopped
+        self._has_stopped = False  # whether no write can follow the snapshot
         self._cluster = cluster
         self._consent = consent
         self._say = say
-        self._autoscaling = session.client("autoscaling")
+        self._group = Group(session, cluster, clock)
         self._ssm = session.client("ssm")
         self._backups = BackupClient(session, cluster, clock)
         self._unfenced_snapshots = UnfencedSnapshot(session, cluster, consent, say, clock)
@@ -104,8 +101,8 @@ class FinalData:
             CommandError: Data would be lost, and the operator did not agree. The cluster keeps running.
         """
         if not self.is_unsaved(group):
-            self.has_stopped = group["DesiredCapacity"] == 0
-            return self._snapshot_of_stopped_cluster(group)
+            self._has_stopped = group["DesiredCapacity"] == 0
+            return self._snapshot_of_stopped_cluster(group, self._record_without_instances())
 
         status = self._status()
         obstacle = obstacle_to_fence(status) if status else None
@@ -129,6 +126,14 @@ class FinalData:
                 return fallback_snapshot
         return self._stop(group) or fallback_snapshot
 
+    def require_still_stopped(self) -> None:
+        """Raise an error if a schedule or an operator has started the cluster since its final snapshot."""
+        if not self._has_stopped:
+            return
+        with suppress(NotFoundError):
+            if self._progress.observe(self._group.read)["DesiredCapacity"]:
+                raise CommandError(f"nothing was deleted, because somebody has started {self._cluster} meanwhile")
+
     def wait_for_copy(self, snapshot: str) -> None:
         """Wait a limited time until S3 has replicated a snapshot to ``backup_copy``."""
         deadline = self._clock.monotonic() + _MAX_COPY_S
@@ -144,14 +149,14 @@ class FinalData:
 
         try:
             self._progress.wait("Copy of the final snapshot", replication_state, until="complete")
-        except CommandError as error:
+        except (CommandError, BotoCoreError) as error:
             self._say(f"Warning: etcd:backup_copy may lack the final snapshot: {error}")
 
     def restore_instructions(self, snapshot: str) -> str:
         """Return the steps that bring the data back after the stack is deleted."""
         try:
             bucket = self._backups.bucket()
-        except CommandError:
+        except (CommandError, BotoCoreError):
             bucket = "BUCKET"
         return (
             "To restore the data later:\n"
@@ -172,39 +177,58 @@ class FinalData:
         If that snapshot fails and the operator does not agree to continue without it, cancel the stop.
         """
         self._say("Stopping the cluster. If you interrupt this command now, the cluster stays stopped with its data.")
-        self._resize(0, 0)
+        self._group.read()  # the size before the resize tells late reads apart
+        self._group.resize(Size(0, 0))
         try:
-            self._release_instances(group)
             return self._wait_for_final_snapshot(group)
+        except InconclusiveError:
+            raise  # the stop may well succeed
         except CommandError as error:
-            if group["DesiredCapacity"] == 0 or self._group()["DesiredCapacity"] > 0:
+            if group["DesiredCapacity"] == 0 or self._progress.observe(self._group.read)["DesiredCapacity"] > 0:
                 raise  # there is nothing to cancel: the size was 0 before, or somebody has raised it again
-            self._resize(group["MinSize"], group["DesiredCapacity"])
+            self._group.resize(Size(group["MinSize"], group["DesiredCapacity"]))
             raise CommandError(
                 f"{error}\nThe stop is cancelled, and the controller lets writes resume. Instances that have begun to "
                 "terminate are replaced one by one."
             ) from error
 
-    def _release_instances(self, group: Mapping[str, Any]) -> None:
+    def _release_instances(self) -> None:
         """Make sure that a group at size 0 terminates all its instances.
 
         Resume its suspended processes, and terminate the instances that scaling in skips, such as those on standby.
         Instances that are still launching or already terminating are left to Auto Scaling.
         """
+        group = self._group.read()
+        if group["DesiredCapacity"]:
+            return  # somebody has cancelled the stop
+
         if group["SuspendedProcesses"]:
-            self._autoscaling.resume_processes(AutoScalingGroupName=self._cluster)
+            self._group.api.resume_processes(AutoScalingGroupName=self._cluster)
         for instance in group["Instances"]:
             survives_scale_in = instance.get("ProtectedFromScaleIn") or instance["LifecycleState"] != "InService"
             if is_launched_and_staying(instance) and survives_scale_in:
-                self._autoscaling.terminate_instance_in_auto_scaling_group(
-                    InstanceId=instance["InstanceId"], ShouldDecrementDesiredCapacity=False
-                )
+                self._terminate(instance["InstanceId"])
+
+    def _terminate(self, instance_id: str) -> None:
+        try:
+            self._group.api.terminate_instance_in_auto_scaling_group(
+                InstanceId=instance_id, ShouldDecrementDesiredCapacity=False
+            )
+        except ClientError as error:
+            # The instance is already terminating if the group was read late, or an earlier response was lost.
+            if error.response["Error"]["Code"] != "ValidationError":
+                raise
 
     def _wait_for_final_snapshot(self, group: Mapping[str, Any]) -> str | None:
         """Wait for the stop, and return its snapshot's name. If the controller fails, take a snapshot directly."""
-        watch = StopWatch(self._record, self._group, self._status, self._clock)
+        watch = StopWatch(self._record, self._group.read, self._status, self._clock)
+
+        def poll() -> str:
+            self._release_instances()  # at each poll, because a late read may hide what keeps an instance
+            return watch.describe()
+
         try:
-            self._progress.wait("Cluster", watch.describe, until=STOPPED)
+            self._progress.wait("Cluster", poll, until=STOPPED)
         except SnapshotFailedError as error:
             self._say(f"The final snapshot failed: {error}")
             self._consent.accept(
@@ -214,8 +238,8 @@ class FinalData:
         except CannotFenceError as error:
             self._say(f"The controller cannot take the final snapshot, because {error}.")
             return self._take_unfenced(group).name
-        self.has_stopped = True
-        return self._snapshot_of_stopped_cluster(group)
+        self._has_stopped = True
+        return self._snapshot_of_stopped_cluster(group, watch.record)
 
     def _take_unfenced(self, group: Mapping[str, Any]) -> _Unfenced:
         """Take a snapshot without blocking (fencing) writes. If that fails, fall back to the newest backup.
@@ -275,12 +299,19 @@ class FinalData:
             remedy = "Repair the cluster first (etcd-aws explain Corrupt), or add --force"
             self._consent.accept("lose any data that this snapshot lacks", remedy)
 
-    def _snapshot_of_stopped_cluster(self, group: Mapping[str, Any]) -> str | None:
+    def _record_without_instances(self) -> RecordSummary | None:
+        """Return the record of a group that has no instance with data, or None if it is missing or damaged."""
+        with suppress(CommandError):
+            return reread(
+                self._record,
+                self._clock,
+                may_be_late=lambda record: record is not None and record.has_cluster,
+                for_s=USUAL_READ_LAG_S,
+            )
+        return None
+
+    def _snapshot_of_stopped_cluster(self, group: Mapping[str, Any], record: RecordSummary | None) -> str | None:
         """Return the name of the snapshot with the data of the group's stopped cluster, or None if there is none."""
-        try:
-            record = self._record()
-        except CommandError:
-            return None
         if record is None or record.group_arn != group["AutoScalingGroupARN"] or record.has_cluster:
             return None  # the record shows no stopped cluster in this group
 
@@ -298,13 +329,5 @@ class FinalData:
                     return snapshot.name
         return f"{key}@{version}"  # restore accepts this form too, if the snapshot's usual name is unknown
 
-    def _resize(self, minimum: int, desired: int) -> None:
-        self._autoscaling.update_auto_scaling_group(
-            AutoScalingGroupName=self._cluster, MinSize=minimum, DesiredCapacity=desired
-        )
-
     def _record(self) -> RecordSummary | None:
         return read_record(self._ssm, self._cluster)
-
-    def _group(self) -> Mapping[str, Any]:
-        return describe_group(self._autoscaling, self._cluster)

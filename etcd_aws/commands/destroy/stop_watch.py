@@ -12,7 +12,7 @@ from etcd_aws_cluster.api.payloads import Status
 from etcd_aws_cluster.api.record_summary import RecordSummary
 
 from ...clock import Clock
-from ...errors import CommandError
+from ...errors import CommandError, TentativeError
 
 STOPPED = "stopped"
 _MAX_IDLE_S = 150
@@ -24,7 +24,7 @@ class SnapshotFailedError(CommandError):
     """The controller has tried to take the final snapshot, and failed."""
 
 
-class CannotFenceError(CommandError):
+class CannotFenceError(TentativeError):
     """The controller cannot take the final snapshot."""
 
 
@@ -56,6 +56,9 @@ class StopWatch:
 
     Args:
         read_status: Returns None if the operator may not read the status.
+
+    Attributes:
+        record: The record at the latest poll.
     """
 
     def __init__(
@@ -65,6 +68,7 @@ class StopWatch:
         read_status: Callable[[], Status | None],
         clock: Clock,
     ) -> None:
+        self.record: RecordSummary | None = None
         self._clock = clock
         self._read_record = read_record
         self._read_group = read_group
@@ -84,8 +88,9 @@ class StopWatch:
         # already shows the stop whenever the status has that misleading report.
         status = self._read_status()
         record = self._read_record()
+        self.record = record
         if self._read_group()["DesiredCapacity"]:
-            raise CommandError("nothing was deleted, because somebody has started or restored the cluster meanwhile")
+            raise TentativeError("nothing was deleted, because somebody has started or restored the cluster meanwhile")
         if record is None:
             raise CannotFenceError("its record of the cluster is missing")
         if record.is_retired:  # the controller has completed the stop

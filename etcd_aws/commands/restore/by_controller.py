@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import secrets
 from dataclasses import replace
+from typing import NamedTuple
 
 from etcd_aws_cluster.api.parameters import RESTORE_VALIDITY, Parameter, overwrite
 from etcd_aws_cluster.api.payloads import Status
@@ -11,13 +12,16 @@ from etcd_aws_cluster.api.record_summary import RecordSummary
 from etcd_aws_cluster.api.restore import MAX_WAIT_TO_BEGIN, AcceptedLoss, Phase, RestoreProgress, RestoreRequest
 
 from ...client.backups import RestorePoint
-from ...client.health import status_hint
+from ...client.group import Size
+from ...client.health import is_restoring, status_hint
+from ...client.progress import continues
 from ...client.record import read_parameter
+from ...client.retries import USUAL_READ_LAG_S, make_change, reread
 from ...console import Consent
-from ...errors import CommandError
+from ...errors import CommandError, OperationFailedError, TentativeError
 from .agreement import Negotiation
 from .choice import PreviousRestore
-from .target import Size, Target, on_interruption
+from .target import FormationWatch, Target
 
 _ID_BYTES = 6
 _RECORD_WRITE_DELAY_S = 90
@@ -37,6 +41,13 @@ class _NeedsConsentError(CommandError):
         self.loss = loss
 
 
+class _StoredRequest(NamedTuple):
+    """A request, and the version of the parameter that holds it."""
+
+    request: RestoreRequest
+    version: int
+
+
 class ControllerRestore:
     """Requests a restore from the controller, and follows it.
 
@@ -48,14 +59,26 @@ class ControllerRestore:
         self._target = target
         self._consent = consent
         self._status = status
-        self._request = _stored_request(target)
+        self._previous = reread(
+            lambda: _stored_request(target),
+            target.clock,
+            may_be_late=self._is_older_than_status,
+            for_s=USUAL_READ_LAG_S,
+        )
+
+    def _is_older_than_status(self, stored: _StoredRequest | None) -> bool:
+        """Whether the status reports a running restore that the parameter does not show yet."""
+        report = self._status.get("restore")
+        if report is None or not is_restoring(self._status):
+            return False
+        return stored is None or stored.request.id != report["id"]
 
     def previous_restore(self) -> PreviousRestore | None:
         """Return the restore that is running, or that has completed recently."""
-        request = self._request
         report = self._status.get("restore")
-        if request is None or report is None:
+        if self._previous is None or report is None:
             return None
+        request = self._previous.request
         reports_other_request = report["id"] != request.id
         if reports_other_request or report["phase"] == Phase.FAILED:
             return None
@@ -67,10 +90,10 @@ class ControllerRestore:
 
     def attach(self) -> Status:
         """Watch the previous restore until its cluster is ready, and return its status. A stopped group is started."""
-        if self._request is None:
+        if self._previous is None:
             raise AssertionError("there is no restore to attach to")
         self._start_if_stopped()
-        return self._follow(self._request)
+        return self._follow(self._previous)
 
     def carry_out(self, negotiation: Negotiation, point: RestorePoint, record: RecordSummary | None) -> Status:
         """Have the operator agree, request the restore, and watch it. Return the restored cluster's status.
@@ -96,10 +119,9 @@ class ControllerRestore:
             source=agreement.point.source,
             data_time=agreement.point.time,
         )
-        self._submit(request, record)
-        return self._follow(request)
+        return self._follow(self._submit(request, record))
 
-    def _submit(self, request: RestoreRequest, record: RecordSummary | None) -> None:
+    def _submit(self, request: RestoreRequest, record: RecordSummary | None) -> _StoredRequest:
         """Store the request. Raise an error if the controller is paused, or the cluster in ``record`` was replaced."""
         # The verification and the prompts may have taken a long time.
         self._target.require_not_paused()
@@ -109,25 +131,30 @@ class ControllerRestore:
             # reason, the command fails before a request is stored.
             self._target.resize(Size(0, 0))
 
-        overwrite(self._target.ssm, Parameter.RESTORE_REQUEST.of(self._target.name), request.to_json())
+        def write_once() -> _StoredRequest:
+            # If a response was lost, do not write again: that would change the time of a request that may have begun.
+            stored = _stored_request(self._target)
+            if stored and stored.request.id == request.id:
+                return stored
+            version = overwrite(self._target.ssm, Parameter.RESTORE_REQUEST.of(self._target.name), request.to_json())
+            return _StoredRequest(request, version)
 
-    def _follow(self, request: RestoreRequest) -> Status:
+        return make_change(write_once, self._target.clock, self._target.name)
+
+    def _follow(self, stored: _StoredRequest) -> Status:
         """Watch a request. If the operator has to accept more data loss, prompt for that and submit a new request."""
-        name = self._target.name
         while True:
             try:
-                with on_interruption(
-                    f"The restore continues without this command. To watch it: etcd-aws status {name}"
-                ):
-                    return _Watch(self._target, self._status, request).run()
+                with continues("restore", self._target.name):
+                    return _Watch(self._target, self._status, stored).run()
             except _NeedsConsentError as failure:
                 record = self._target.record()
                 self._target.say(str(failure))
                 action = _CONSENT_TO[failure.loss]
                 self._consent.accept(action, f"The old cluster keeps running. To {action}, add --force", failure)
 
-                request = replace(request, id=secrets.token_hex(_ID_BYTES), accepted_loss=failure.loss)
-                self._submit(request, record)
+                request = replace(stored.request, id=secrets.token_hex(_ID_BYTES), accepted_loss=failure.loss)
+                stored = self._submit(request, record)
 
     def _start_if_stopped(self) -> None:
         if not self._target.group()["DesiredCapacity"]:
@@ -137,14 +164,15 @@ class ControllerRestore:
 class _Watch:
     """Watches one request until its cluster is ready."""
 
-    def __init__(self, target: Target, status: Status, request: RestoreRequest) -> None:
+    def __init__(self, target: Target, status: Status, stored: _StoredRequest) -> None:
         self._target = target
         self._status = status
-        self._request = request
+        self._request = stored.request
+        self._request_version = stored.version
         self._began = self._target.clock.monotonic()
         # None until a poll shows that the restore has ended the old cluster.
         self._progress_at_old_cluster_end: RestoreProgress | None = None
-        self._forming_generations: set[int] = set()  # one for each observed attempt to form the new cluster
+        self._formation = FormationWatch()
 
     def run(self) -> Status:
         """Wait until the restore is done and its cluster is usable. Return that cluster's status.
@@ -154,12 +182,11 @@ class _Watch:
         """
         try:
             self._target.progress.wait("Restore", self._describe_step, until=_FORMED)
-            return self._target.wait_until_usable(self._target.group()["DesiredCapacity"], self._require_own_restore)
-        except CommandError as error:
+            return self._target.wait_until_usable(self._require_own_restore)
+        except OperationFailedError as error:
             if self._progress_at_old_cluster_end is None:  # as far as is known, the old cluster still exists
                 raise
-            undo = self._target.undo_instructions(self._progress_at_old_cluster_end.replaced)
-            raise CommandError(f"the restore has not succeeded: {error}\n{undo}") from error
+            raise self._target.failure_with_undo(error, self._progress_at_old_cluster_end.replaced) from error
 
     def _describe_step(self) -> str:
         """Return the restore's current step, for one poll. Raise an error if the restore has failed.
@@ -180,7 +207,8 @@ class _Watch:
         if progress.phase is Phase.DONE:
             return _FORMED
 
-        self._check_formation(record)
+        self._target.running_size()
+        self._formation.check(record)
         return "forming the new cluster" if record.is_forming else "replacing the instances"
 
     def _step_before_begin(self, record: RecordSummary | None) -> str:
@@ -189,16 +217,17 @@ class _Watch:
         Raise an error if the controller will not begin the restore any more. Otherwise start a stopped cluster.
         """
         stored = _stored_request(self._target)
-        if stored is None or stored.id != self._request.id:
+        is_readable = stored is not None and stored.version >= self._request_version
+        if stored and is_readable and stored.request.id != self._request.id:
             raise CommandError(f"another request has replaced this restore. {status_hint(self._target.name)}")
         if self._progress_at_old_cluster_end:  # an earlier poll has seen this restore in the record
-            raise CommandError(
+            raise TentativeError(
                 "the outcome of this restore is unknown, because the controller no longer reports on it. "
                 f"{status_hint(self._target.name)}"
             )
         is_same_cluster = record is not None and record.formed_generation == self._request.replaces_generation
         if not is_same_cluster:
-            raise CommandError(
+            raise TentativeError(
                 "this restore changed nothing, because another restore, or a stop and start, replaced the cluster "
                 "first. To replace the new cluster, run this command again"
             )
@@ -210,8 +239,8 @@ class _Watch:
                 f"{MAX_WAIT_TO_BEGIN.seconds // 60} minutes. {status_hint(self._target.name)}"
             )
 
-        # Scale up only now that the request is stored. Otherwise a stopped cluster would start with its old data.
-        if not self._target.group()["DesiredCapacity"]:
+        # Scale up only once the request can be read. Otherwise a stopped cluster would start with its old data.
+        if is_readable and not self._target.group()["DesiredCapacity"]:
             self._target.resize(self._target.size_to_start_with(self._status))
         return "waiting for the controller"
 
@@ -220,7 +249,7 @@ class _Watch:
         reason = progress.detail or f"see etcd-aws logs {self._target.name}"
         old_cluster_exists = record.has_cluster and record.generation == self._request.replaces_generation
         if not old_cluster_exists:
-            return CommandError(f"the restore has failed: {reason}. {status_hint(self._target.name)}")
+            return OperationFailedError(f"the restore has failed: {reason}. {status_hint(self._target.name)}")
         if progress.needs:  # the loss that the operator would have to accept
             return _NeedsConsentError(reason, progress.needs)
         return CommandError(f"nothing was changed, because {reason}")
@@ -235,29 +264,16 @@ class _Watch:
         if progress.detail:
             self._target.say(progress.detail)
 
-    def _check_formation(self, record: RecordSummary) -> None:
-        """Raise an error if the group was stopped, or if an attempt to form the new cluster has failed."""
-        name = self._target.name
-        if not self._target.group()["DesiredCapacity"]:
-            raise CommandError(
-                f"somebody has stopped {name}. To start it with the restored data: etcd-aws start {name}"
-            )
-
-        if record.is_forming:
-            self._forming_generations.add(record.generation)
-        # Each attempt to form the cluster is a new generation. Between two generations, the record is "retired".
-        second_attempt_has_begun = len(self._forming_generations) > 1
-        attempt_was_abandoned = bool(self._forming_generations) and record.is_retired
-        if second_attempt_has_begun or attempt_was_abandoned:
-            raise CommandError("the new cluster did not form. The controller will keep trying with the same snapshot")
-
     def _require_own_restore(self, status: Status) -> None:
         """Raise an error unless the status shows this request as the last restore, and as done."""
         report = status.get("restore")
         if report is None or (report["id"], report["phase"]) != (self._request.id, Phase.DONE):
-            raise CommandError(f"another restore has started since this one. {status_hint(self._target.name)}")
+            raise TentativeError(f"another restore has started since this one. {status_hint(self._target.name)}")
 
 
-def _stored_request(target: Target) -> RestoreRequest | None:
+def _stored_request(target: Target) -> _StoredRequest | None:
     stored = read_parameter(target.ssm, Parameter.RESTORE_REQUEST.of(target.name))
-    return RestoreRequest.from_json(stored.text, stored.written_at) if stored else None
+    if stored is None:
+        return None
+    request = RestoreRequest.from_json(stored.text, stored.written_at)
+    return _StoredRequest(request, stored.version) if request else None

@@ -10,18 +10,21 @@ from __future__ import annotations
 import json
 from typing import NamedTuple
 
-from etcd_aws_cluster.api.parameters import RESTORE_VALIDITY, Parameter, overwrite
+from etcd_aws_cluster.api.parameters import RESTORE_VALIDITY, Parameter
 from etcd_aws_cluster.api.payloads import Status
 from etcd_aws_cluster.api.record_summary import RecordSummary
 
 from ...client.backups import RestorePoint
+from ...client.group import Size
 from ...client.health import status_hint
+from ...client.progress import continues, unfinished
 from ...client.ready import Readiness
 from ...client.record import read_parameter
-from ...errors import CommandError
+from ...client.retries import write_parameter
+from ...errors import OperationFailedError, TentativeError
 from .agreement import Agreement, Negotiation
 from .choice import PreviousRestore
-from .target import Size, Target, on_interruption
+from .target import FormationWatch, Target
 
 
 class _Request(NamedTuple):
@@ -31,6 +34,7 @@ class _Request(NamedTuple):
         size: The group's capacity before the restore.
         written_at: Epoch seconds. The record's ``restored_at`` has this value once the restore is done.
         replaced: The name of the snapshot that has the old cluster's data. Empty if there is none.
+        version: The version of the parameter.
     """
 
     source: tuple[str, int]
@@ -40,6 +44,11 @@ class _Request(NamedTuple):
     group_arn: str
     written_at: int
     replaced: str
+    version: int
+
+
+class _OtherDataError(OperationFailedError, TentativeError):
+    """The record shows a cluster that has not formed from the requested snapshot."""
 
 
 class ResizingRestore:
@@ -93,18 +102,20 @@ class ResizingRestore:
         # The verification, the prompts and the snapshot may have taken a long time.
         self._target.require_not_paused()
         self._target.require_same_cluster(record)
+        record_before_stop = self._target.record()
         group = self._target.group()
         # This resize changes nothing, but if AWS refuses it for any reason, the command fails before the request is
         # stored. A leftover request would apply at the next stop.
         self._target.resize(Size(group["MinSize"], group["DesiredCapacity"]))
 
-        record_before_stop = self._target.record()
-        self._write_request(agreement, size, negotiation.typed_point, group["AutoScalingGroupARN"])
-        self._target.resize(Size(0, 0))
-        return self._finish(self._require_request(), record_before_stop, old_cluster_has_ended=False)
+        version = self._write_request(agreement, size, negotiation.typed_point, group["AutoScalingGroupARN"])
+        with unfinished("The restore is unfinished. To finish it, run this command again."):
+            request = self._target.progress.observe(lambda: self._require_request(version))
+            self._target.resize(Size(0, 0))
+        return self._finish(request, record_before_stop, old_cluster_has_ended=False)
 
-    def _write_request(self, agreement: Agreement, size: Size, typed: str, group_arn: str) -> None:
-        """Store the request, so that the group's next cluster starts from the agreed snapshot."""
+    def _write_request(self, agreement: Agreement, size: Size, typed: str, group_arn: str) -> int:
+        """Store the request that makes the next cluster start from the agreed snapshot. Return its version."""
         point = agreement.point
         document = {
             "key": agreement.snapshot.key,
@@ -118,7 +129,8 @@ class ResizingRestore:
             "replaced": agreement.replaced,  # the name of the old cluster's final snapshot
             "complete_until": point.complete_until or point.time,
         }
-        overwrite(self._target.ssm, Parameter.RESTORE.of(self._target.name), json.dumps(document))
+        target = self._target
+        return write_parameter(target.ssm, target.name, Parameter.RESTORE, json.dumps(document), target.clock)
 
     def _finish(self, request: _Request, record: RecordSummary | None, *, old_cluster_has_ended: bool) -> Status | None:
         """Wait until the old cluster has stopped, scale the group back up, and wait for the new cluster.
@@ -128,28 +140,27 @@ class ResizingRestore:
             old_cluster_has_ended: Whether ``record`` already describes the new cluster instead of the old one.
         """
         old_record = None if old_cluster_has_ended else record
-        undo = self._target.undo_instructions(request.replaced)
-        try:
+        name = self._target.name
+        with unfinished(
+            f"The restore is unfinished, and {name} will have no instances. To finish it, run this command again "
+            "within an hour."
+        ):
             if not old_cluster_has_ended:
-                name = self._target.name
-                with on_interruption(
-                    f"The restore is unfinished, and {name} will have no instances. To finish it, run this "
-                    "command again within an hour."
-                ):
-                    self._wait_for_old_cluster(old_record)
-            if not self._target.group()["DesiredCapacity"]:
+                self._wait_for_old_cluster(old_record)
+            if not self._target.progress.observe(self._target.group)["DesiredCapacity"]:
                 self._target.resize(request.size)
 
-            with on_interruption(f"The restore continues without this command.\n{undo}"):
+        try:
+            with continues("restore", name):
                 return self._wait_for_new_cluster(request, old_record)
-        except CommandError as error:
-            raise CommandError(f"the restore has not succeeded: {error}\n{undo}") from error
+        except OperationFailedError as error:
+            raise self._target.failure_with_undo(error, request.replaced) from error
 
     def _wait_for_old_cluster(self, old_record: RecordSummary | None) -> None:
         """Wait until the old cluster has ended. If the record has none, wait until the old instances are gone."""
         if old_record is None or not old_record.has_cluster:
             # Scaling up too early would keep the instances that have been in service, with their old data.
-            instances = self._target.group()["Instances"]
+            instances = self._target.progress.observe(self._target.group)["Instances"]
             old_ids = {
                 instance["InstanceId"] for instance in instances if not instance["LifecycleState"].startswith("Pending")
             }
@@ -164,7 +175,7 @@ class ResizingRestore:
             if old_cluster_has_ended or next_cluster_has_begun:
                 return "stopped"
             if self._target.group()["DesiredCapacity"]:
-                raise CommandError(
+                raise TentativeError(
                     "somebody has scaled the group up before the old cluster had stopped. Run this command again"
                 )
             return "stopping"
@@ -179,7 +190,7 @@ class ResizingRestore:
         Args:
             old_record: The record from before the restore, whose generation is not an attempt to form the new cluster.
         """
-        attempts: set[int] = set()
+        formation = FormationWatch()
 
         def state() -> str:
             record = self._target.record()
@@ -187,32 +198,24 @@ class ResizingRestore:
                 self._require_own_restore(request)
                 return "formed"
 
-            # Each attempt to form the cluster is a new generation. Between two generations, the record is "retired".
-            old_generation = old_record.generation if old_record else None
-            if record and record.is_forming and record.generation != old_generation:
-                attempts.add(record.generation)
-            second_attempt_has_begun = len(attempts) > 1
-            attempt_was_abandoned = attempts and record and record.is_retired
-            if second_attempt_has_begun or attempt_was_abandoned:
-                raise CommandError(
-                    "the new cluster did not form. The controller will keep trying with the same snapshot"
-                )
+            if record and (old_record is None or record.generation != old_record.generation):
+                formation.check(record)
             return "forming"
 
         self._target.progress.wait("The new cluster", state, until="formed")
 
-        size = self._target.group()["DesiredCapacity"]
         if self._status is None:
+            size = self._target.progress.observe(self._target.running_size)
             Readiness(self._target.progress, self._target.group, self._target.read_status).wait_for_instances(size)
             return None
-        return self._target.wait_until_usable(size, lambda _status: self._require_own_restore(request))
+        return self._target.wait_until_usable(lambda _status: self._require_own_restore(request))
 
     def _require_own_restore(self, request: _Request) -> None:
         """Raise an error unless the record shows that the cluster was restored by this request."""
         record = self._target.record()
         # The controller copies a request's time to restored_at when it carries out that request.
         if record is None or record.restored_at != request.written_at:
-            raise CommandError(
+            raise _OtherDataError(
                 f"the cluster has not formed from the requested snapshot. {status_hint(self._target.name)}"
             )
 
@@ -234,10 +237,10 @@ class ResizingRestore:
             return self._require_request().size
         return self._target.size_to_start_with(self._status)
 
-    def _require_request(self) -> _Request:
+    def _require_request(self, min_version: int = 0) -> _Request:
         request = self._stored_request()
-        if request is None:
-            raise CommandError(
+        if request is None or request.version < min_version:
+            raise TentativeError(
                 "the restore request is missing or invalid: somebody has deleted or changed the parameter "
                 f"{Parameter.RESTORE.of(self._target.name)}"
             )
@@ -261,6 +264,7 @@ class ResizingRestore:
                 group_arn=document.get("group", ""),
                 written_at=stored.written_at,
                 replaced=document.get("replaced", ""),
+                version=stored.version,
             )
         except (ValueError, TypeError, KeyError, AttributeError):
             return None

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
-from typing import Any, NamedTuple
+from collections.abc import Callable, Mapping
+from typing import Any
 
 from boto3.session import Session
 
@@ -14,22 +12,18 @@ from etcd_aws_cluster.api.record_summary import RecordSummary
 from etcd_aws_cluster.api.restore import Phase
 
 from ...client.functions import status_reader
-from ...client.group import describe_group, termination_blockers
+from ...client.group import Group, Size, termination_blockers
 from ...client.health import status_hint
 from ...client.pause import current_pause
 from ...client.progress import Progress
 from ...client.ready import Readiness, setup_gaps
 from ...client.record import read_record
+from ...client.retries import (
+    USUAL_READ_LAG_S,
+    reread,
+)
 from ...clock import Clock
-from ...console import say
-from ...errors import CommandError
-
-
-class Size(NamedTuple):
-    """The capacity of an Auto Scaling group."""
-
-    minimum: int
-    desired: int
+from ...errors import CommandError, OperationFailedError, TentativeError
 
 
 class Target:
@@ -42,11 +36,21 @@ class Target:
         self.ssm = session.client("ssm")
         self.read_status = status_reader(session, name, clock)
         self.progress = Progress(self.read_status, say, clock)
-        self._autoscaling = session.client("autoscaling")
+        self._group = Group(session, name, clock)
+        self._confirmed_unrecorded: list[str] = []
 
     def group(self) -> Mapping[str, Any]:
         """Return the group as AWS describes it."""
-        return describe_group(self._autoscaling, self.name)
+        return self._group.read()
+
+    def running_size(self) -> int:
+        """Return the desired capacity of a group that must not be stopped."""
+        size: int = self.group()["DesiredCapacity"]
+        if not size:
+            raise TentativeError(
+                f"somebody has stopped {self.name}. To start it with the restored data: etcd-aws start {self.name}"
+            )
+        return size
 
     def record(self) -> RecordSummary | None:
         """Return the controller's record; None if no cluster has begun to form."""
@@ -54,6 +58,17 @@ class Target:
 
     def record_and_unrecorded_instances(self) -> tuple[RecordSummary | None, list[str]]:
         """Return the record, and the instances that are in service although the record has no cluster."""
+        # Right after a cluster has formed, a late read of the record makes all its instances look unrecorded.
+        record, unrecorded = reread(
+            self._read_record_and_unrecorded_instances,
+            self.clock,
+            may_be_late=lambda result: result[1] not in ([], self._confirmed_unrecorded),
+            for_s=USUAL_READ_LAG_S,
+        )
+        self._confirmed_unrecorded = unrecorded
+        return record, unrecorded
+
+    def _read_record_and_unrecorded_instances(self) -> tuple[RecordSummary | None, list[str]]:
         # Read the group first. Otherwise the instances of a cluster that forms between the reads would look unrecorded.
         group = self.group()
         record = self.record()
@@ -72,9 +87,7 @@ class Target:
 
     def resize(self, size: Size) -> None:
         """Set the group's size."""
-        self._autoscaling.update_auto_scaling_group(
-            AutoScalingGroupName=self.name, MinSize=size.minimum, DesiredCapacity=size.desired
-        )
+        self._group.resize(size)
 
     def size_to_start_with(self, status: Status | None) -> Size:
         """Return the size that ``etcd-aws start`` would give a stopped cluster."""
@@ -102,14 +115,19 @@ class Target:
 
     def require_same_cluster(self, earlier_record: RecordSummary | None) -> None:
         """Raise an error if another cluster has formed since ``earlier_record`` was read."""
-        record = self.record()
+        record = reread(
+            self.record,
+            self.clock,
+            may_be_late=lambda record: _formed_generation(record) < _formed_generation(earlier_record),
+            for_s=USUAL_READ_LAG_S,
+        )
         if _formed_generation(record) != _formed_generation(earlier_record):
             raise CommandError(
                 "nothing was changed, because another restore, or a stop and start, has replaced the cluster "
                 "meanwhile. To replace the new cluster, run this command again"
             )
 
-    def wait_until_usable(self, size: int, check: Callable[[Status], None]) -> Status:
+    def wait_until_usable(self, check: Callable[[Status], None]) -> Status:
         """Wait until the restored cluster accepts writes and has its users and DNS records. Return its status.
 
         Args:
@@ -118,6 +136,7 @@ class Target:
         Raises:
             CommandError: The cluster has not become usable. The message names what is missing.
         """
+        size = self.progress.observe(self.running_size)
         readiness = Readiness(self.progress, self.group, self.read_status, check)
         status = readiness.wait_for_members(size)
         gaps = setup_gaps(status)
@@ -130,21 +149,33 @@ class Target:
         readiness.wait_for_instances(size)
         return status
 
-    def undo_instructions(self, replaced: str) -> str:
-        """Return how to get back the data that a restore has replaced, given the name of its final snapshot."""
+    def failure_with_undo(self, failure: OperationFailedError, replaced: str) -> CommandError:
+        """Return the error for a restore that has ended the old cluster, given the name of its final snapshot."""
         if replaced:
-            return f"To go back to the data from before this restore: etcd-aws restore {self.name} {replaced}"
-        return f"To restore another snapshot, choose one from: etcd-aws backup {self.name} --list"
+            undo = f"To go back to the data from before this restore: etcd-aws restore {self.name} {replaced}"
+        else:
+            undo = f"To restore another snapshot, choose one from: etcd-aws backup {self.name} --list"
+        return CommandError(f"the restore has not succeeded: {failure}\n{undo}")
 
 
-@contextmanager
-def on_interruption(consequence: str) -> Iterator[None]:
-    """Print the consequence if the operator presses Ctrl-C inside the ``with`` block."""
-    try:
-        yield
-    except KeyboardInterrupt:
-        say(f"\n{consequence}", file=sys.stderr)
-        raise
+class FormationWatch:
+    """Notices when an attempt to form the restored cluster has failed. Each attempt is a new generation."""
+
+    def __init__(self) -> None:
+        self._first_generation: int | None = None
+
+    def check(self, record: RecordSummary) -> None:
+        """Raise an error if the first attempt is over. A late read of an earlier record is ignored."""
+        if self._first_generation is None:
+            if record.is_forming:
+                self._first_generation = record.generation
+            return
+
+        was_abandoned = record.is_retired and record.generation == self._first_generation
+        if was_abandoned or record.generation > self._first_generation:
+            raise OperationFailedError(
+                "the new cluster did not form. The controller will keep trying with the same snapshot"
+            )
 
 
 def _formed_generation(record: RecordSummary | None) -> int:

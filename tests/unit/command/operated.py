@@ -3,14 +3,18 @@
 Time passes only while the command sleeps. Then AWS, the hosts and the controller each take a step.
 """
 
+import io
+import json
 from datetime import timedelta
 from types import SimpleNamespace
 
-from etcd_aws.__main__ import main
-from etcd_aws.client.functions import Function, FunctionFailedError
+from etcd_aws.__main__ import GROUPS, main
+from etcd_aws.client.deployment import STACK_TAG
+from etcd_aws.client.functions import FunctionFailedError
 from etcd_aws.errors import CommandError
+from etcd_aws.parser import Parser
 from etcd_aws_cluster.api import backup_operations as operations
-from etcd_aws_cluster.api.names import parameter_prefix
+from etcd_aws_cluster.api.names import parameter_prefix, repair_name
 from etcd_aws_cluster.api.payloads import SetupReport
 from etcd_aws_cluster.api.snapshots import choose
 from etcd_aws_cluster.api.stage import STOP_OBSTACLES
@@ -21,15 +25,19 @@ from etcd_aws_cluster.runtime.members import voter_endpoints
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 from etcd_aws_cluster.status import function as status_function
 from etcd_aws_cluster.status.lifecycle import obstacle_to_final_snapshot
-from tests.unit.controller.operations import with_data
+from tests.unit.controller.operations import running, with_data
 
 _STEP = timedelta(seconds=10)
+_PARSER = Parser(GROUPS)
+"""Building it takes as long as a step."""
 
 
 class Operated:
     """The cluster ``etcd``, to which a client writes all the time. It stands in for boto3's session too.
 
     Attributes:
+        session: What the command gets as its session.
+        is_old_stack: Whether the functions respond like those of 0.4.0, whose controller cannot restore.
         snapshots: What the bucket lists, the oldest first.
         on_step: Is called before each step.
         setup: What the controller reports about users and DNS.
@@ -39,8 +47,13 @@ class Operated:
     region_name = "eu-west-1"
     exceptions = SimpleNamespace(ParameterNotFound=LookupError)
 
-    def __init__(self, monkeypatch, capsys):
-        self.world = with_data()
+    def __init__(self, monkeypatch, capsys, size=3):
+        self.world = with_data(size)
+        self.session = self
+        self.size = size
+        self.is_old_stack = False
+        self.stack_status = "CREATE_COMPLETE"
+        self.repair_steps = []
         self.snapshots = []
         self.on_step = lambda: None
         self.has_controller = True
@@ -55,10 +68,9 @@ class Operated:
         self.world.backups.on_stored = self._list
         self.clock = SimpleNamespace(monotonic=self.world.clock.monotonic, now=self.world.clock.now, sleep=self.step)
         monkeypatch.setattr("etcd_aws_cluster.runtime.members._ELECTION_S", 0)
-        monkeypatch.setattr("etcd_aws.commands.restore.target.current_pause", lambda *_: None)
         monkeypatch.setattr("etcd_aws.commands.status.describe_rollback", lambda *_: None)
-        monkeypatch.setattr("boto3.session.Session", lambda **_: self)
-        monkeypatch.setattr(Function, "invoke", lambda _, **event: self._backup(event) if event else self.status())
+        monkeypatch.setattr("etcd_aws.__main__.Parser", lambda _: _PARSER)
+        monkeypatch.setattr("boto3.session.Session", lambda **_: self.session)
 
     def run(self, line):
         """Return the command's exit code, and all that it has printed."""
@@ -99,8 +111,10 @@ class Operated:
             cluster_name="etcd", parameter_prefix="", launch_hook_name="", terminate_hook_name="", policy=world.policy
         )
         status = status_function.add_setup(status_function.describe(view, settings), self.setup)
+        if self.is_old_stack:
+            del status["restore"]
         obstacle = obstacle_to_final_snapshot(view)
-        return status | {"size": 3, "size_zero": STOP_OBSTACLES.get(obstacle, ""), "size_zero_code": obstacle}
+        return status | {"size": self.size, "size_zero": STOP_OBSTACLES.get(obstacle, ""), "size_zero_code": obstacle}
 
     # The backup function
 
@@ -139,16 +153,50 @@ class Operated:
     def _list(self, snapshot):
         self.snapshots.append({name: snapshot[name] for name in ("time", "key", "version", "bytes")})
 
+    # The repair function
+
+    def _repair(self, step):
+        self.repair_steps.append(step)
+        return {
+            "look": {"members": [], "is_full": False, "revision": 1},
+            "free_space": {"finished": True},
+            "usage": {"percent": 1, "is_whole": True, "prefixes": []},
+        }[step]
+
     # boto3
 
     def client(self, *_arguments, **_options):
         return self
 
-    def describe_auto_scaling_groups(self, **request):
-        return self.world.group.api.describe_auto_scaling_groups(**request)
+    def __getattr__(self, operation):
+        """Pass all other calls to Auto Scaling."""
+        return getattr(self.world.group.api, operation)
 
-    def terminate_instance_in_auto_scaling_group(self, **request):
-        return self.world.group.api.terminate_instance_in_auto_scaling_group(**request)
+    def get_paginator(self, operation):
+        return SimpleNamespace(paginate=lambda **request: (getattr(self, operation)(**request) for _ in range(1)))
+
+    def invoke(self, **request):
+        event = json.loads(request["Payload"])
+        if request["FunctionName"] == repair_name("etcd"):
+            result = self._repair(*event)
+        else:
+            result = self._backup(event) if event else self.status()
+        return {"Payload": io.BytesIO(json.dumps(result).encode())}
+
+    def describe_stacks(self, **_request):
+        if self.stack_status == "DELETE_IN_PROGRESS" and not running(self.world):
+            self.stack_status = "DELETE_COMPLETE"
+        return {"Stacks": [{"StackId": "arn", "StackStatus": self.stack_status, "EnableTerminationProtection": False}]}
+
+    def list_stack_resources(self, **_request):
+        return {"StackResourceSummaries": []}
+
+    def delete_stack(self, **_request):
+        self.stack_status = "DELETE_IN_PROGRESS"
+
+    def describe_auto_scaling_groups(self, **request):
+        (group,) = self.world.group.api.describe_auto_scaling_groups(**request)["AutoScalingGroups"]
+        return {"AutoScalingGroups": [group | {"Tags": [{"Key": STACK_TAG, "Value": "arn"}]}]}
 
     def update_auto_scaling_group(self, **request):
         self.resizes.append(request["DesiredCapacity"])
@@ -160,6 +208,9 @@ class Operated:
         if parameter is None:
             raise LookupError(Name)
         return {"Parameter": parameter}
+
+    def get_parameter_history(self, **request):
+        return {"Parameters": [self.get_parameter(**request)["Parameter"] | {"LastModifiedUser": "alice"}]}
 
     def put_parameter(self, *, Name, **request):  # noqa: N803 - boto3's
         self.world.store.parameters.now = self.world.clock.now()

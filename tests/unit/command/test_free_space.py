@@ -39,6 +39,7 @@ def test_free_space_ends_only_its_own_pause(
         return Pause(UNTIL, reason, "somebody") if reason else None
 
     monkeypatch.setattr(free_space, "current_pause", current)
+    monkeypatch.setattr(free_space, "expected_pause", current)
     monkeypatch.setattr(free_space, "pause", lambda *_: made.append("pause"))
     monkeypatch.setattr(free_space, "resume", lambda *_: made.append("resume"))
     with free_space._paused(RepairClient(SESSION, "orders")):

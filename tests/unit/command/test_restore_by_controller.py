@@ -156,18 +156,19 @@ def test_a_group_whose_new_instances_cannot_read_snapshots_is_restored_only_with
 @pytest.mark.parametrize(("lifecycle", "expected_exit_code"), [("Pending:Wait", 0), ("InService", 2)])
 def test_restore_gives_the_controller_time_to_disarm_an_alarm_from_the_snapshot(cluster, lifecycle, expected_exit_code):
     read_status = cluster.status
-    alarms = [{"kind": "NOSPACE", "member": "a"}]
+    alarms = [{"kind": "NOSPACE", "member": "a"}] * 6  # each lasts for one poll, and all for longer than a late read
 
-    def status_with_alarm_once():
+    def status_with_alarm():
         status = read_status()
         if not alarms or not status["restore"] or status["restore"]["phase"] != "done":
             return status
         instances = [instance | {"lifecycle": lifecycle} for instance in status["instances"]]
         return status | {"etcd_alarms": [alarms.pop()], "accepts_writes": False, "instances": instances}
 
-    cluster.status = status_with_alarm_once
+    cluster.status = status_with_alarm
     exit_code, output = cluster.run("restore etcd --yes")
-    assert (exit_code, alarms) == (expected_exit_code, []), output
+    assert exit_code == expected_exit_code, output
+    assert ("To go back to the data" in output) == (exit_code == 2)
 
 
 def test_a_stopped_cluster_is_restored_at_its_configured_size(cluster, backup):

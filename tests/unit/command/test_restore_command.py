@@ -198,13 +198,13 @@ def test_restore_fails_if_the_cluster_has_formed_from_other_data(stack):
         stack.restore()
 
 
-def test_a_long_wait_prints_its_reason_and_fails_with_undo_instructions(stack):
+def test_a_long_wait_prints_its_reason_and_advises_no_undo(stack):
     stack.new_cluster = iter([{"state": "restoring", "generation": 2}])
     with pytest.raises(CommandError, match="gave up after 45 minutes") as raised:
         stack.restore()
     assert stack.said.count("  i-1 is not ready: connection refused") == 1
     assert "  Controller: the members are restoring the snapshot" in stack.said
-    assert str(raised.value).endswith(f"etcd-aws restore orders {REPLACED.name}")
+    assert str(raised.value).endswith("To watch it: etcd-aws status orders")
 
 
 @pytest.mark.parametrize("after", [{"state": "retired", "generation": 2}, {"state": "restoring", "generation": 3}])

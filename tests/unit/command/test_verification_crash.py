@@ -12,6 +12,7 @@ from etcd_aws.client.functions import Function
 from etcd_aws.console import Consent
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.core.errors import AwsError
+from tests.fakes.fake_clock import FakeClock
 
 SNAPSHOT = Snapshot("2026-01-17T03:00:00+00:00", "hourly.db", "v1", 1)
 POINT = RestorePoint(SNAPSHOT, SNAPSHOT.time, revision=9)
@@ -31,7 +32,7 @@ def verify(monkeypatch):
 
         monkeypatch.setattr(Function, "_invoke", invoke)
         session = boto3.session.Session("key", "secret", region_name="eu-west-1")
-        return BackupClient(session, "orders").verified(POINT, consent)
+        return BackupClient(session, "orders", FakeClock()).verified(POINT, consent)
 
     return run
 

@@ -21,9 +21,9 @@ def ask(world: World, text: str = '{"key": "hourly.db", "version": "v7"}') -> in
     return int(world.clock.now())
 
 
-def with_data(*, policy: Policy | None = None) -> World:
+def with_data(size: int = 3, *, policy: Policy | None = None) -> World:
     """Return a cluster to which a client writes all the time."""
-    world = formed(policy=policy)
+    world = formed(size, policy=policy)
     let_hosts_act = world.clock.on_advance
 
     def act() -> None:

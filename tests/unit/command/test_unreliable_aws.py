@@ -1,0 +1,245 @@
+"""Whichever call to AWS fails, loses its response or is late, a command's claim is true, and nothing is done twice."""
+
+import re
+from collections.abc import Callable
+from typing import NamedTuple
+
+import pytest
+from botocore.exceptions import EndpointConnectionError, NoCredentialsError
+
+from etcd_aws.client.pause import current_pause
+from tests.unit.command.operated import Operated
+from tests.unit.command.unreliable_aws import Fault, UnreliableAws, aws_error
+from tests.unit.controller.operations import has_all_data, running, scale
+
+
+def generation(cluster):
+    return cluster.world.store.record.generation
+
+
+def kinds_of_snapshots(cluster):
+    return [snapshot["key"] for snapshot in cluster.snapshots]
+
+
+def is_paused(cluster):
+    return current_pause(cluster, "etcd", cluster.clock) is not None
+
+
+# What the cluster is like before a command
+
+
+def as_it_is(_cluster):
+    pass
+
+
+def backed_up(cluster):
+    cluster.back_up()
+    cluster.world.write()
+
+
+def stopped(cluster):
+    scale(cluster.world, 0, minutes=2)
+
+
+def paused(cluster):
+    cluster.world.pause(minutes=60)
+
+
+def with_protected_instance(cluster):
+    cluster.world.group.protect(min(cluster.world.in_service()))
+
+
+# What a command has done, once, if it reports success
+
+
+def is_restored(cluster, output):
+    assert "is back" in output
+    assert generation(cluster) == 2
+    assert len(cluster.world.in_service()) == 1
+    assert cluster.world.write()
+
+
+def is_restored_by_controller(cluster, output):
+    is_restored(cluster, output)
+    assert not cluster.resizes
+    assert kinds_of_snapshots(cluster) == ["hourly.db", "replaced.db"]
+    assert cluster.data_of(re.search(r"replaced.db@\S+", output)[0]) == cluster.world.etcd.clusters[0].data
+
+
+def is_stopped(cluster, output):
+    assert "is stopped" in output
+    assert running(cluster.world) == 0
+    assert kinds_of_snapshots(cluster) == ["last.db"]
+    assert cluster.data_of("v1") == cluster.world.written
+
+
+def is_started(cluster, output):
+    assert "is ready" in output
+    assert generation(cluster) == 2
+    assert has_all_data(cluster.world)
+
+
+def is_refreshed(cluster, _output):
+    refreshes = cluster.describe_instance_refreshes(AutoScalingGroupName="etcd")["InstanceRefreshes"]
+    assert [refresh["Status"] for refresh in refreshes] == ["Successful"]
+    assert has_all_data(cluster.world)
+
+
+def is_destroyed(cluster, output):
+    assert cluster.stack_status == "DELETE_COMPLETE"
+    assert kinds_of_snapshots(cluster) == ["last.db"]
+    assert cluster.data_of(re.search(r"The data is in (\S+)", output)[1]) == cluster.world.written
+
+
+def has_one_snapshot(cluster, _output):
+    assert kinds_of_snapshots(cluster) == ["manual.db"]
+
+
+def has_pause(cluster, _output):
+    assert is_paused(cluster)
+
+
+def has_no_pause(cluster, _output):
+    assert not is_paused(cluster)
+
+
+def may_discard(cluster, _output):
+    assert "discard" in cluster.world.store.parameters
+
+
+def has_freed_space(cluster, output):
+    assert cluster.repair_steps.count("free_space") == 1
+    has_no_pause(cluster, output)
+
+
+def is_reported_healthy(_cluster, output):
+    assert "is healthy" in output
+
+
+class Scenario(NamedTuple):
+    """A command line, what precedes it, and what must hold if it succeeds."""
+
+    line: str
+    prepare: Callable
+    check: Callable
+    is_old_stack: bool = False
+
+
+SCENARIOS = {
+    "restore": Scenario("restore etcd --yes --force", backed_up, is_restored_by_controller),
+    "restore-stopped": Scenario("restore etcd --yes", stopped, is_restored),
+    "restore-old-stack": Scenario("restore etcd --yes", backed_up, is_restored, is_old_stack=True),
+    "stop": Scenario("stop etcd --yes", as_it_is, is_stopped),
+    "start": Scenario("start etcd", stopped, is_started),
+    "refresh": Scenario("refresh etcd --yes", as_it_is, is_refreshed),
+    "destroy": Scenario("destroy etcd --yes --force", with_protected_instance, is_destroyed),
+    "pause": Scenario("pause etcd --for 1h --reason test", as_it_is, has_pause),
+    "resume": Scenario("resume etcd", paused, has_no_pause),
+    "discard": Scenario("discard etcd --yes", as_it_is, may_discard),
+    "backup": Scenario("backup etcd", as_it_is, has_one_snapshot),
+    "free-space": Scenario("free-space etcd --yes", as_it_is, has_freed_space),
+    "status": Scenario("status etcd", as_it_is, is_reported_healthy),
+}
+
+
+def check_run(scenario, capsys, faulty_call=None, fault=None):
+    """Run a command with one fault, check what it claims, and return its calls."""
+    with pytest.MonkeyPatch.context() as patch:
+        cluster = Operated(patch, capsys, size=1)
+        cluster.is_old_stack = scenario.is_old_stack
+        aws = UnreliableAws(cluster, faulty_call, fault)
+        aws.remember()
+        scenario.prepare(cluster)
+        exit_code, output = cluster.run(scenario.line)
+
+    try:
+        if exit_code == 0:
+            scenario.check(cluster, output)
+        else:
+            check_failure(aws, output, faulty_call, fault)
+    except AssertionError as error:
+        error.add_note(f"{faulty_call}: {fault}. Exit code {exit_code}:\n{output}")
+        raise
+    return aws.calls
+
+
+def check_failure(aws, output, faulty_call, fault):
+    """One fault may end a command only before its first change, or in a call that must not be repeated."""
+    assert fault
+    if faulty_call.operation == "invoke" and not faulty_call.is_read:
+        assert "may still be running" in output
+        assert aws.calls.count(faulty_call) == 1
+    else:
+        assert not [call for call in aws.changes if not call.takes_snapshot]
+    assert not re.search("has not succeeded|To go back to the data", output)
+    assert fault is not Fault.LOSES_RESPONSE or faulty_call.operation == "invoke"
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_one_fault_in_any_call_leaves_the_claim_true(name, capsys):
+    scenario = SCENARIOS[name]
+    for call in check_run(scenario, capsys):
+        for fault in call.faults:
+            check_run(scenario, capsys, call, fault)
+
+
+# Longer failures
+
+WAITING = ["restore", "restore-old-stack", "stop", "start", "refresh", "destroy"]
+
+
+def run_with_outage(name, monkeypatch, capsys, error, seconds):
+    """Let Auto Scaling's reads fail from the command's first wait on. Return the cluster, exit code and output."""
+    cluster = Operated(monkeypatch, capsys, size=1)
+    cluster.is_old_stack = SCENARIOS[name].is_old_stack
+    SCENARIOS[name].prepare(cluster)
+    describe = cluster.describe_auto_scaling_groups
+
+    def begin_outage():
+        ends_at = cluster.clock.monotonic() + seconds
+
+        def fail_until_the_end(**request):
+            if cluster.clock.monotonic() < ends_at:
+                raise error
+            return describe(**request)
+
+        cluster.describe_auto_scaling_groups = fail_until_the_end
+
+    cluster.at_step(0, begin_outage)
+    return cluster, *cluster.run(SCENARIOS[name].line)
+
+
+@pytest.mark.parametrize("name", WAITING)
+def test_a_waiting_command_outlasts_minutes_of_throttling(name, monkeypatch, capsys):
+    cluster, exit_code, output = run_with_outage(name, monkeypatch, capsys, aws_error("Throttling", 400), 240)
+    assert exit_code == 0, output
+    SCENARIOS[name].check(cluster, output)
+
+
+@pytest.mark.parametrize("name", WAITING)
+def test_a_command_that_gives_up_says_that_it_does_not_know(name, monkeypatch, capsys):
+    _, exit_code, output = run_with_outage(name, monkeypatch, capsys, EndpointConnectionError(endpoint_url="aws"), 3600)
+    assert exit_code == 2
+    assert re.search("(?i)the outcome is unknown.*\n.*(To watch it: etcd-aws status|run this command again)", output)
+    assert not re.search("has not succeeded|To go back|cancelled", output)
+
+
+@pytest.mark.parametrize(
+    ("error", "remedy"), [(NoCredentialsError(), "aws login"), (aws_error("AccessDenied", 403), "explain permissions")]
+)
+def test_missing_credentials_and_permissions_end_a_wait_at_once(monkeypatch, capsys, error, remedy):
+    _, exit_code, output = run_with_outage("restore", monkeypatch, capsys, error, 60)
+    assert exit_code == 2
+    assert "The restore continues" in output
+    assert remedy in output
+
+
+def test_a_change_that_aws_never_confirms_is_reported_as_unknown(monkeypatch, capsys):
+    def fail(**_request):
+        raise aws_error("InternalServerError", 500)
+
+    cluster = Operated(monkeypatch, capsys, size=1)
+    cluster.put_parameter = fail
+    exit_code, output = cluster.run("pause etcd --for 1h --reason test")
+    assert exit_code == 2
+    assert "it is unknown whether AWS has made the change" in output
