@@ -121,7 +121,12 @@ def check_out(version: str, folder: Path) -> None:
 
 
 def collect(sources: Path) -> Promises:
-    """Return what these sources promise. They run without credentials and call nothing in AWS."""
+    """Return what these sources promise."""
+    return parse(run_with(sources, Path(__file__).with_name("collect.py")))
+
+
+def run_with(sources: Path, program: Path, stdin: str = "") -> str:
+    """Run a program that imports these sources, without credentials for AWS, and return its output."""
     variables = {
         "PATH": os.environ["PATH"],
         "PYTHONPATH": python_path(sources),
@@ -131,7 +136,9 @@ def collect(sources: Path) -> Promises:
         "AWS_EC2_METADATA_DISABLED": "true",
         "CDK_VALIDATION": "false",  # that takes half a minute, and tests/infra checks the templates
     }
-    # -P: modules come from the sources, and not from the folder of collect.py.
-    command = [sys.executable, "-P", str(Path(__file__).with_name("collect.py"))]
-    done = subprocess.run(command, cwd=sources, env=variables, stdout=subprocess.PIPE, text=True, check=True)
-    return parse(done.stdout)
+    # -P: modules come from the sources, and not from the program's folder.
+    command = [sys.executable, "-P", str(program)]
+    done = subprocess.run(
+        command, cwd=sources, env=variables, input=stdin, stdout=subprocess.PIPE, text=True, check=True
+    )
+    return done.stdout

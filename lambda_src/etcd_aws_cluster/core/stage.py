@@ -68,7 +68,10 @@ class Saving:
 
 @dataclass(frozen=True, slots=True)
 class Resuming:
-    """The controller disarms the write fence of ``attempt``, and then marks the cluster as running."""
+    """The controller disarms the write fence of ``attempt``, and then marks the cluster as running.
+
+    The fence is left from a stop or a restore that did not happen, or the cluster has restored it with a snapshot.
+    """
 
     name: ClassVar[StageName] = StageName.RESUMING
     attempt: int
