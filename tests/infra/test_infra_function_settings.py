@@ -1,6 +1,7 @@
 """What the stack tells the functions, and what the functions of this and of earlier releases can read."""
 
 import json
+from datetime import timedelta
 from inspect import signature
 
 import pytest
@@ -44,13 +45,26 @@ def test_the_settings_variable_has_exactly_the_keys_of_release_0_3(template_with
         (KNOWN_TO_0_3["functions"].split(), FunctionSettings),
         (KNOWN_TO_0_3["policy"].split(), Policy),
         (KNOWN_TO_0_3["signer"].split(), SignerSettings),
-        (json.loads(environment.function_environment(Settings())["MORE_SETTINGS"]), FunctionSettings),
         (marked(Guarded), GuardedSettings),
     ],
 )
 def test_the_functions_have_a_field_for_each_key(names, reader):
     """They ignore a key that they do not know, so nothing else would notice a misspelled one."""
     assert {name.removesuffix("_s") for name in names} <= signature(reader).parameters.keys()
+
+
+def test_each_key_in_more_settings_has_a_field_in_the_settings_or_the_policy():
+    names = json.loads(environment.function_environment(Settings())["MORE_SETTINGS"])
+    fields = {*signature(FunctionSettings).parameters, *signature(Policy).parameters}
+    assert {name.removesuffix("_s") for name in names} <= fields
+
+
+def test_a_setting_marked_for_functions_reaches_the_planner(monkeypatch):
+    """``join_timeout_s`` plays a new setting, which must not be added to the variable SETTINGS."""
+    monkeypatch.setattr(environment, "marked", lambda _: {"join_timeout_s": ForFunctions()})
+    monkeypatch.setattr(environment, "_policy", lambda _: {})
+    variables = environment.function_environment(Settings(join_timeout_s=77))
+    assert FunctionSettings.from_environment(variables).policy.join_timeout == timedelta(seconds=77)
 
 
 def test_a_setting_marked_for_functions_is_passed_in_more_settings(monkeypatch):

@@ -47,7 +47,7 @@ class Guarded:
 
 @dataclass(frozen=True)
 class ForFunctions:
-    """The functions that call etcd get the value, as a field of ``FunctionSettings``."""
+    """The functions that call etcd get the value, as a field of ``FunctionSettings`` or of the rules' ``Policy``."""
 
 
 @dataclass(frozen=True)
