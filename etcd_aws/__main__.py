@@ -33,8 +33,8 @@ from .commands import (
     restore_keys,
     status,
 )
-from .commands.destroy.command import destroy
-from .commands.restore.command import restore
+from .commands.destroy import destroy
+from .commands.restore import restore
 from .commands.template.command import template
 from .console import say
 from .errors import CommandError, NotFoundError, with_remedy

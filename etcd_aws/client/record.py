@@ -5,9 +5,14 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from etcd_aws_cluster.api.parameters import Parameter
-from etcd_aws_cluster.api.record_summary import RecordSummary
+from etcd_aws_cluster.core.errors import RecordError
+from etcd_aws_cluster.core.record import ClusterRecord, skip_stale_writes
 
 from ..errors import CommandError
+
+
+class UnreadableRecordError(CommandError):
+    """This command cannot use the controller's record."""
 
 
 class StoredValue(NamedTuple):
@@ -27,27 +32,31 @@ def read_parameter(ssm: Any, name: str) -> StoredValue | None:  # noqa: ANN401 -
     return StoredValue(parameter["Value"], parameter["Version"], int(parameter["LastModifiedDate"].timestamp()))
 
 
-def read_record(ssm: Any, cluster: str) -> RecordSummary | None:  # noqa: ANN401 - boto3's client
-    """Return the cluster's record; None if no cluster has begun to form.
+def read_record(ssm: Any, cluster: str) -> ClusterRecord | None:  # noqa: ANN401 - boto3's client
+    """Return the cluster's record; None if no cluster has begun to form. A later release may have written it.
 
     Raises:
-        CommandError: The record is damaged.
+        UnreadableRecordError: The record is invalid, or a later release has changed what this command needs.
     """
     name = Parameter.RECORD.of(cluster)
-    stored = read_parameter(ssm, name)
-    while stored:
-        try:
-            record = RecordSummary.from_json(stored.text)
-        except ValueError as error:
-            raise CommandError(
-                f"the parameter {name} is damaged. Repair it first: etcd-aws repair-record {cluster}"
-            ) from error
+    newest = read_parameter(ssm, name)
+    if newest is None:
+        return None
 
-        # previous_version is the version that the writer had read. If that is not the version just before this one, the
-        # writer has lost a race, so its record is skipped (docs/contributing/decisions/0022). A record that was written
-        # by hand has no previous_version, and is never stale.
-        is_stale = record.previous_version not in {None, stored.version - 1}
-        if not is_stale or stored.version == 1:  # the first version has no predecessor to fall back to
-            return record
-        stored = read_parameter(ssm, f"{name}:{stored.version - 1}")
-    return None
+    def read_version(version: int) -> ClusterRecord:
+        stored = read_parameter(ssm, f"{name}:{version}")
+        if stored is None:
+            raise RecordError(f"its version {version} is missing")
+        return _parse(stored)
+
+    try:
+        return skip_stale_writes(name, _parse(newest), newest.version, read_version)
+    except RecordError as error:
+        raise UnreadableRecordError(
+            f"the parameter {name} is damaged ({error}). Repair it first: etcd-aws repair-record {cluster}\n"
+            "If that finds the record valid, upgrade this command to the stack's release"
+        ) from error
+
+
+def _parse(stored: StoredValue) -> ClusterRecord:
+    return ClusterRecord.from_json(stored.text, accept_later_schema=True)

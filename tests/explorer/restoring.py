@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Iterator
 
-from etcd_aws_cluster.api.record_summary import RecordSummary
+from etcd_aws_cluster.core.record import ClusterRecord
 from tests.explorer.choices import choices
 from tests.explorer.convert import Names, record_of
 from tests.explorer.state import EXISTING, NO_CALL, NO_RECORD, SAVING, Head, Request, State, Step, has_quorum, outdate
@@ -51,7 +51,7 @@ def next_number(state: State) -> int:
 @functools.cache
 def _formed_generation(head: Head) -> int:
     """Return the generation that the shipped command reads from the record."""
-    return RecordSummary.from_json(record_of(head, (), Names(0)).to_json()).formed_generation
+    return ClusterRecord.from_json(record_of(head, (), Names(0)).to_json()).formed_generation
 
 
 def _steps_of_earlier_command(state: State) -> Iterator[Step]:

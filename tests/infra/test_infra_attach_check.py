@@ -52,7 +52,7 @@ class Aws:
         return AWSResponse("", 200, HTTPHeaders(), None), copy.deepcopy(answer)  # botocore decodes policies in it
 
 
-RECORD = {"generation": 1, "cluster_id": "c1", "members": []}
+RECORD = {"schema": 1, "generation": 1, "token": "token", "created_at": 1, "cluster_id": "c1", "members": []}
 
 
 def instance(state: str = "InService", **other: object) -> dict[str, Any]:
@@ -182,11 +182,11 @@ UNSAFE_AT_FIRST: list[tuple[dict[str, Any], str]] = [
     ({"DescribeLifecycleHooks": hooks("drain")}, "drain for terminating instances has the default result ABANDON"),
     (
         {"GetParameters": record(RECORD | {"state": "retired", "group_arn": ARN})},
-        "record of an earlier cluster (state: retired",
+        "record of an earlier cluster (state: stopped",
     ),
     (
         {"GetParameters": record(RECORD | {"state": "existing", "group_arn": "another"})},
-        "(state: existing, Auto Scaling group: another)",
+        "(state: running, Auto Scaling group: another)",
     ),
     ({"GetParameters": record([])}, "record of an earlier cluster (state: unreadable, Auto Scaling group: unknown)"),
 ]

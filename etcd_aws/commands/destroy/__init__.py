@@ -1,1 +1,26 @@
 """``etcd-aws destroy``: saves the data of a cluster, and deletes its stack."""
+
+from argparse import Namespace
+
+from boto3.session import Session
+
+from ... import subcommand
+from ...subcommand import CLUSTER, FORCE, YES, option
+
+
+@subcommand.command(
+    "destroy",
+    "delete a cluster's stack and its instances, whatever state they are in",
+    CLUSTER,
+    YES,
+    FORCE,
+    option("--stack", default="", help="your own stack that contains the cluster; all its resources are deleted"),
+    aliases=["delete"],
+)
+def destroy(session: Session, options: Namespace) -> None:
+    # Importing the record's reader would slow down the start of every other command.
+    from .command import DestroyCommand  # noqa: PLC0415
+
+    DestroyCommand(
+        session, options.cluster, stack=options.stack, ask=not options.yes, force=options.force, clock=options.clock
+    ).run()

@@ -7,7 +7,6 @@ run the command again. See docs/runbook.md#a-stack-cannot-be-deleted.
 from __future__ import annotations
 
 import re
-from argparse import Namespace
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
@@ -23,7 +22,6 @@ from ...client.retries import retry
 from ...clock import SYSTEM_CLOCK, Clock
 from ...console import Consent, say
 from ...errors import CommandError, NotFoundError
-from ...subcommand import CLUSTER, FORCE, YES, command, option
 from .final_data import FinalData
 
 _POLL_S = 5
@@ -38,21 +36,6 @@ _TERMINATING = "autoscaling:EC2_INSTANCE_TERMINATING"
 _COPY_ROLE = "BackupsBucketCopyRole"
 _TRANSIENT = frozenset({"ValidationError", "ScalingActivityInProgress", "ResourceContention", "ResourceInUse"})
 """Errors that mean that the group has just changed or been deleted."""
-
-
-@command(
-    "destroy",
-    "delete a cluster's stack and its instances, whatever state they are in",
-    CLUSTER,
-    YES,
-    FORCE,
-    option("--stack", default="", help="your own stack that contains the cluster; all its resources are deleted"),
-    aliases=["delete"],
-)
-def destroy(session: Session, options: Namespace) -> None:
-    DestroyCommand(
-        session, options.cluster, stack=options.stack, ask=not options.yes, force=options.force, clock=options.clock
-    ).run()
 
 
 class DestroyCommand:

@@ -16,15 +16,16 @@ from boto3.session import Session
 from botocore.exceptions import BotoCoreError, ClientError
 
 from etcd_aws_cluster.api.payloads import Status
-from etcd_aws_cluster.api.record_summary import RecordSummary
 from etcd_aws_cluster.api.snapshots import REPLACED
+from etcd_aws_cluster.core.record import ClusterRecord
+from etcd_aws_cluster.core.stage import has_cluster, is_retired
 
 from ...client.backups import BackupClient, ReplacedData, RestorePoint
 from ...client.functions import status_reader
 from ...client.group import Group, Size, is_launched_and_staying
 from ...client.health import is_restoring
 from ...client.progress import Progress
-from ...client.record import read_record
+from ...client.record import UnreadableRecordError, read_record
 from ...client.retries import USUAL_READ_LAG_S, reread
 from ...client.unfenced_snapshot import UnfencedSnapshot
 from ...clock import Clock
@@ -79,13 +80,13 @@ class FinalData:
             return any(not instance["LifecycleState"].startswith("Pending") for instance in group["Instances"])
 
         is_same_group = record.group_arn == group["AutoScalingGroupARN"]
-        if is_same_group and record.has_cluster:
+        if is_same_group and has_cluster(record):
             return True
 
         # The record shows no cluster in this group, but somebody may have overwritten the record. So any instance that
         # has been in service may have unsaved data, except the members of a cluster that the controller shut down.
-        is_shut_down = is_same_group and record.is_retired
-        former_members = record.instances if is_shut_down else frozenset()
+        is_shut_down = is_same_group and is_retired(record)
+        former_members = record.member_instances if is_shut_down else frozenset()
         return any(
             is_launched_and_staying(instance) and instance["InstanceId"] not in former_members
             for instance in group["Instances"]
@@ -106,6 +107,8 @@ class FinalData:
 
         status = self._status()
         obstacle = obstacle_to_fence(status) if status else None
+        if not obstacle and not self._can_read_record():  # the stop is followed in the record
+            obstacle = "this command cannot read the controller's record"
         if "Status" in group:  # AWS sets this key only while it deletes the group, and then refuses to resize the group
             obstacle = "the Auto Scaling group is being deleted"
         if obstacle:
@@ -299,20 +302,20 @@ class FinalData:
             remedy = "Repair the cluster first (etcd-aws explain Corrupt), or add --force"
             self._consent.accept("lose any data that this snapshot lacks", remedy)
 
-    def _record_without_instances(self) -> RecordSummary | None:
+    def _record_without_instances(self) -> ClusterRecord | None:
         """Return the record of a group that has no instance with data, or None if it is missing or damaged."""
         with suppress(CommandError):
             return reread(
                 self._record,
                 self._clock,
-                may_be_late=lambda record: record is not None and record.has_cluster,
+                may_be_late=has_cluster,
                 for_s=USUAL_READ_LAG_S,
             )
         return None
 
-    def _snapshot_of_stopped_cluster(self, group: Mapping[str, Any], record: RecordSummary | None) -> str | None:
+    def _snapshot_of_stopped_cluster(self, group: Mapping[str, Any], record: ClusterRecord | None) -> str | None:
         """Return the name of the snapshot with the data of the group's stopped cluster, or None if there is none."""
-        if record is None or record.group_arn != group["AutoScalingGroupARN"] or record.has_cluster:
+        if record is None or record.group_arn != group["AutoScalingGroupARN"] or has_cluster(record):
             return None  # the record shows no stopped cluster in this group
 
         restore = record.restore_progress
@@ -322,12 +325,20 @@ class FinalData:
         # Without a restore, the snapshot that the next cluster would start from is the final snapshot.
         if record.next_snapshot is None:
             return None
-        key, version = record.next_snapshot
+        key = record.next_snapshot.key
+        version = record.next_snapshot.version
         with suppress(CommandError):
             for snapshot in self._backups.list():
                 if snapshot.version == version:
                     return snapshot.name
         return f"{key}@{version}"  # restore accepts this form too, if the snapshot's usual name is unknown
 
-    def _record(self) -> RecordSummary | None:
+    def _can_read_record(self) -> bool:
+        try:
+            self._record()
+        except UnreadableRecordError:
+            return False
+        return True
+
+    def _record(self) -> ClusterRecord | None:
         return read_record(self._ssm, self._cluster)

@@ -9,7 +9,8 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from etcd_aws_cluster.api.payloads import Status
-from etcd_aws_cluster.api.record_summary import RecordSummary
+from etcd_aws_cluster.core.record import ClusterRecord
+from etcd_aws_cluster.core.stage import current_attempt, is_retired
 
 from ...clock import Clock
 from ...errors import CommandError, TentativeError
@@ -63,12 +64,12 @@ class StopWatch:
 
     def __init__(
         self,
-        read_record: Callable[[], RecordSummary | None],
+        read_record: Callable[[], ClusterRecord | None],
         read_group: Callable[[], Mapping[str, Any]],
         read_status: Callable[[], Status | None],
         clock: Clock,
     ) -> None:
-        self.record: RecordSummary | None = None
+        self.record: ClusterRecord | None = None
         self._clock = clock
         self._read_record = read_record
         self._read_group = read_group
@@ -93,7 +94,7 @@ class StopWatch:
             raise TentativeError("nothing was deleted, because somebody has started or restored the cluster meanwhile")
         if record is None:
             raise CannotFenceError("its record of the cluster is missing")
-        if record.is_retired:  # the controller has completed the stop
+        if is_retired(record):  # the controller has completed the stop
             return STOPPED
 
         if status and _has_failed(status):
@@ -103,12 +104,12 @@ class StopWatch:
             raise CannotFenceError(obstacle)
 
         self._check_attempts(record)
-        return "taking the final snapshot" if record.saving else "waiting for the controller"
+        return "taking the final snapshot" if current_attempt(record) else "waiting for the controller"
 
-    def _check_attempts(self, record: RecordSummary) -> None:
+    def _check_attempts(self, record: ClusterRecord) -> None:
         """Raise an error if the controller has had to retry the final snapshot, or takes too long."""
         now = self._clock.monotonic()
-        attempt_number = record.saving  # 0 unless the controller is taking the final snapshot
+        attempt_number = current_attempt(record)  # 0 unless the controller is taking the final snapshot
         if attempt_number:
             self._idle_since = now
             self._snapshot_attempts.add(attempt_number)

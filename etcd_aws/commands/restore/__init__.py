@@ -1,1 +1,45 @@
 """``etcd-aws restore``: verifies a restore point, asks the operator, requests the restore, and checks its outcome."""
+
+from argparse import Namespace
+
+from boto3.session import Session
+
+from ... import subcommand
+from ...errors import CommandError
+from ...subcommand import AT, CLUSTER, FORCE, YES, option, switch
+from .choice import LATEST
+
+
+@subcommand.command(
+    "restore",
+    "replace all data of a cluster with a backup",
+    CLUSTER,
+    option("when", nargs="*", default=[], metavar="TIME", help="the same as --at"),
+    AT,
+    option(
+        "--from", dest="source", metavar="SOURCE", help="import from FILE, s3://BUCKET/KEY, s3://BUCKET or cluster:NAME"
+    ),
+    YES,
+    FORCE,
+    switch("--with-changes", "restore a named snapshot plus continuous backup's later changes"),
+    switch("--again", "let --yes repeat a recently completed restore"),
+    examples=[
+        "orders",
+        'orders --at "2 hours ago"',
+        "orders --from old.db   # migrate in",
+        "staging --from cluster:orders   # clone",
+        "orders --yes   # in a script",
+    ],
+)
+def restore(session: Session, options: Namespace) -> None:
+    # Importing the record's reader would slow down the start of every other command.
+    from .command import RestoreCommand  # noqa: PLC0415
+
+    if options.when and options.at:
+        raise CommandError(f"got both the time {' '.join(options.when)!r} and --at {options.at!r}. Give only one")
+
+    when = options.at or " ".join(options.when) or LATEST
+    restorer = RestoreCommand(
+        session, options.cluster, ask=not options.yes, force=options.force, again=options.again, clock=options.clock
+    )
+    restorer.run(when, with_changes=options.with_changes, source=options.source or "")

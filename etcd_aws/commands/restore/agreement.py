@@ -10,8 +10,9 @@ from rich.filesize import decimal
 
 from etcd_aws_cluster.api.clients import ROOT
 from etcd_aws_cluster.api.payloads import Inspection, SnapshotUsers
-from etcd_aws_cluster.api.record_summary import RecordSummary
 from etcd_aws_cluster.api.restore import AcceptedLoss
+from etcd_aws_cluster.core.record import ClusterRecord
+from etcd_aws_cluster.core.stage import has_cluster, is_forming
 
 from ...client.backups import BackupClient, ReplacedData, RestorePoint, Snapshot
 from ...client.transfer import Transfers
@@ -167,7 +168,7 @@ class Negotiation:
             CommandError: Instances may have data that no snapshot has, and the operator did not agree to lose it.
         """
         record, unrecorded = self._target.record_and_unrecorded_instances()
-        if record and record.has_cluster:
+        if has_cluster(record):
             return self._final_snapshot.take(self._target.group())
 
         # The backup function finds the members through the record, so it cannot take a snapshot.
@@ -175,7 +176,7 @@ class Negotiation:
             self._accept_loss_of_unrecorded(record, unrecorded)
         return None
 
-    def _accept_loss_of_unrecorded(self, record: RecordSummary | None, unrecorded: list[str]) -> None:
+    def _accept_loss_of_unrecorded(self, record: ClusterRecord | None, unrecorded: list[str]) -> None:
         """Have the operator agree to lose the data of instances that are in service although the record has no cluster.
 
         That happens if somebody has deleted the record of a running cluster.
@@ -188,7 +189,7 @@ class Negotiation:
             f"data that is in no snapshot: {', '.join(unrecorded)}\nIf somebody has deleted the controller's "
             f"record, first run: etcd-aws repair-record {self._target.name}"
         )
-        if record and record.is_forming and not record.instances.issuperset(unrecorded):
+        if is_forming(record) and not record.member_instances.issuperset(unrecorded):
             # The controller is forming a cluster without some of these instances, and would never let those terminate.
             raise CommandError(
                 "nothing was changed, because the controller does not know these instances, and a restore would "

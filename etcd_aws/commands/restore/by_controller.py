@@ -8,8 +8,9 @@ from typing import NamedTuple
 
 from etcd_aws_cluster.api.parameters import RESTORE_VALIDITY, Parameter, overwrite
 from etcd_aws_cluster.api.payloads import Status
-from etcd_aws_cluster.api.record_summary import RecordSummary
 from etcd_aws_cluster.api.restore import MAX_WAIT_TO_BEGIN, AcceptedLoss, Phase, RestoreProgress, RestoreRequest
+from etcd_aws_cluster.core.record import ClusterRecord
+from etcd_aws_cluster.core.stage import has_cluster, is_forming
 
 from ...client.backups import RestorePoint
 from ...client.group import Size
@@ -95,7 +96,7 @@ class ControllerRestore:
         self._start_if_stopped()
         return self._follow(self._previous)
 
-    def carry_out(self, negotiation: Negotiation, point: RestorePoint, record: RecordSummary | None) -> Status:
+    def carry_out(self, negotiation: Negotiation, point: RestorePoint, record: ClusterRecord | None) -> Status:
         """Have the operator agree, request the restore, and watch it. Return the restored cluster's status.
 
         Args:
@@ -121,7 +122,7 @@ class ControllerRestore:
         )
         return self._follow(self._submit(request, record))
 
-    def _submit(self, request: RestoreRequest, record: RecordSummary | None) -> _StoredRequest:
+    def _submit(self, request: RestoreRequest, record: ClusterRecord | None) -> _StoredRequest:
         """Store the request. Raise an error if the controller is paused, or the cluster in ``record`` was replaced."""
         # The verification and the prompts may have taken a long time.
         self._target.require_not_paused()
@@ -209,9 +210,9 @@ class _Watch:
 
         self._target.running_size()
         self._formation.check(record)
-        return "forming the new cluster" if record.is_forming else "replacing the instances"
+        return "forming the new cluster" if is_forming(record) else "replacing the instances"
 
-    def _step_before_begin(self, record: RecordSummary | None) -> str:
+    def _step_before_begin(self, record: ClusterRecord | None) -> str:
         """Handle a poll at which the record does not show this restore, and return the step to display.
 
         Raise an error if the controller will not begin the restore any more. Otherwise start a stopped cluster.
@@ -244,10 +245,10 @@ class _Watch:
             self._target.resize(self._target.size_to_start_with(self._status))
         return "waiting for the controller"
 
-    def _failure(self, record: RecordSummary, progress: RestoreProgress) -> CommandError:
+    def _failure(self, record: ClusterRecord, progress: RestoreProgress) -> CommandError:
         """Return the error for a failed restore. If the old cluster still exists, the restore has changed nothing."""
         reason = progress.detail or f"see etcd-aws logs {self._target.name}"
-        old_cluster_exists = record.has_cluster and record.generation == self._request.replaces_generation
+        old_cluster_exists = has_cluster(record) and record.generation == self._request.replaces_generation
         if not old_cluster_exists:
             return OperationFailedError(f"the restore has failed: {reason}. {status_hint(self._target.name)}")
         if progress.needs:  # the loss that the operator would have to accept

@@ -12,7 +12,8 @@ from typing import NamedTuple
 
 from etcd_aws_cluster.api.parameters import RESTORE_VALIDITY, Parameter
 from etcd_aws_cluster.api.payloads import Status
-from etcd_aws_cluster.api.record_summary import RecordSummary
+from etcd_aws_cluster.core.record import ClusterRecord
+from etcd_aws_cluster.core.stage import has_cluster, is_forming, is_retired
 
 from ...client.backups import RestorePoint
 from ...client.group import Size
@@ -76,7 +77,7 @@ class ResizingRestore:
             is_same_group = record.group_arn == request.group_arn  # False if the group was deleted and created again
             return _as_previous(request, is_running=False) if is_same_group else None
 
-        has_old_cluster = bool(record and record.has_cluster) or bool(unrecorded)
+        has_old_cluster = has_cluster(record) or bool(unrecorded)
         if has_old_cluster and self._target.group()["DesiredCapacity"]:
             return None  # the command that wrote the request never stopped the cluster
         return _as_previous(request, is_running=True)
@@ -85,12 +86,12 @@ class ResizingRestore:
         """Continue the previous restore until its cluster is ready, and return that cluster's status."""
         request = self._require_request()
         record = self._target.record()
-        new_cluster_is_forming = record is not None and record.is_forming
+        new_cluster_is_forming = is_forming(record)
         # The controller copies a request's time to restored_at when it carries out that request.
         is_carried_out = record is not None and record.restored_at == request.written_at
         return self._finish(request, record, old_cluster_has_ended=new_cluster_is_forming or is_carried_out)
 
-    def carry_out(self, negotiation: Negotiation, point: RestorePoint, record: RecordSummary | None) -> Status | None:
+    def carry_out(self, negotiation: Negotiation, point: RestorePoint, record: ClusterRecord | None) -> Status | None:
         """Have the operator agree, and replace the cluster. Return the restored cluster's status.
 
         Args:
@@ -132,7 +133,7 @@ class ResizingRestore:
         target = self._target
         return write_parameter(target.ssm, target.name, Parameter.RESTORE, json.dumps(document), target.clock)
 
-    def _finish(self, request: _Request, record: RecordSummary | None, *, old_cluster_has_ended: bool) -> Status | None:
+    def _finish(self, request: _Request, record: ClusterRecord | None, *, old_cluster_has_ended: bool) -> Status | None:
         """Wait until the old cluster has stopped, scale the group back up, and wait for the new cluster.
 
         Args:
@@ -156,9 +157,9 @@ class ResizingRestore:
         except OperationFailedError as error:
             raise self._target.failure_with_undo(error, request.replaced) from error
 
-    def _wait_for_old_cluster(self, old_record: RecordSummary | None) -> None:
+    def _wait_for_old_cluster(self, old_record: ClusterRecord | None) -> None:
         """Wait until the old cluster has ended. If the record has none, wait until the old instances are gone."""
-        if old_record is None or not old_record.has_cluster:
+        if not has_cluster(old_record):
             # Scaling up too early would keep the instances that have been in service, with their old data.
             instances = self._target.progress.observe(self._target.group)["Instances"]
             old_ids = {
@@ -170,7 +171,7 @@ class ResizingRestore:
             record = self._target.record()
             if old_record is None or record is None:
                 return "stopped"  # without a record, there is no cluster to wait for
-            old_cluster_has_ended = record.is_retired
+            old_cluster_has_ended = is_retired(record)
             next_cluster_has_begun = record.generation != old_record.generation
             if old_cluster_has_ended or next_cluster_has_begun:
                 return "stopped"
@@ -182,7 +183,7 @@ class ResizingRestore:
 
         self._target.progress.wait("The old cluster", state, until="stopped")
 
-    def _wait_for_new_cluster(self, request: _Request, old_record: RecordSummary | None) -> Status | None:
+    def _wait_for_new_cluster(self, request: _Request, old_record: ClusterRecord | None) -> Status | None:
         """Wait until the restored cluster is usable, and return its status.
 
         If the status cannot be read, wait only until the instances are in service, and return None.
@@ -194,7 +195,7 @@ class ResizingRestore:
 
         def state() -> str:
             record = self._target.record()
-            if record and record.has_cluster:
+            if has_cluster(record):
                 self._require_own_restore(request)
                 return "formed"
 

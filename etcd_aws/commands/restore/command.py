@@ -1,18 +1,17 @@
-"""The command line of ``etcd-aws restore``, and the order of its steps."""
+"""The order of the steps of ``etcd-aws restore``."""
 
 from __future__ import annotations
 
 import functools
 import time
-from argparse import Namespace
 from collections.abc import Callable
 
 from boto3.session import Session
 
 from etcd_aws_cluster.api.payloads import Selection, Status
-from etcd_aws_cluster.api.record_summary import RecordSummary
 from etcd_aws_cluster.api.restore import HOSTS_CANNOT_RESTORE
 from etcd_aws_cluster.api.snapshots import NoSuchSnapshotError
+from etcd_aws_cluster.core.record import ClusterRecord
 from etcd_aws_cluster.core.tokens import restart_notice
 
 from ...client.backups import BackupClient, RestorePoint
@@ -21,7 +20,6 @@ from ...client.transfer import Transfers
 from ...clock import SYSTEM_CLOCK, Clock
 from ...console import Consent, say
 from ...errors import CommandError, NotFoundError
-from ...subcommand import AT, CLUSTER, FORCE, YES, command, option, switch
 from ...times import describe_selection, read_selection
 from .agreement import Negotiation
 from .by_controller import ControllerRestore
@@ -30,38 +28,6 @@ from .choice import LATEST, is_repetition, is_same_restore
 from .target import Target
 
 _MAX_TYPED_CHARS = 500
-
-
-@command(
-    "restore",
-    "replace all data of a cluster with a backup",
-    CLUSTER,
-    option("when", nargs="*", default=[], metavar="TIME", help="the same as --at"),
-    AT,
-    option(
-        "--from", dest="source", metavar="SOURCE", help="import from FILE, s3://BUCKET/KEY, s3://BUCKET or cluster:NAME"
-    ),
-    YES,
-    FORCE,
-    switch("--with-changes", "restore a named snapshot plus continuous backup's later changes"),
-    switch("--again", "let --yes repeat a recently completed restore"),
-    examples=[
-        "orders",
-        'orders --at "2 hours ago"',
-        "orders --from old.db   # migrate in",
-        "staging --from cluster:orders   # clone",
-        "orders --yes   # in a script",
-    ],
-)
-def restore(session: Session, options: Namespace) -> None:
-    if options.when and options.at:
-        raise CommandError(f"got both the time {' '.join(options.when)!r} and --at {options.at!r}. Give only one")
-
-    when = options.at or " ".join(options.when) or LATEST
-    restorer = RestoreCommand(
-        session, options.cluster, ask=not options.yes, force=options.force, again=options.again, clock=options.clock
-    )
-    restorer.run(when, with_changes=options.with_changes, source=options.source or "")
 
 
 class RestoreCommand:
@@ -180,7 +146,7 @@ class RestoreCommand:
 
     def _choose_procedure(
         self, status: Status | None
-    ) -> tuple[ControllerRestore | ResizingRestore, RecordSummary | None]:
+    ) -> tuple[ControllerRestore | ResizingRestore, ClusterRecord | None]:
         """Return how to restore, and the record of the cluster that the operator is asked about."""
         record, unrecorded = self._target.record_and_unrecorded_instances()
         # The controller can restore if its release supports that, which the key "restore" in the status shows, and if

@@ -8,8 +8,9 @@ from typing import Any
 from boto3.session import Session
 
 from etcd_aws_cluster.api.payloads import Status
-from etcd_aws_cluster.api.record_summary import RecordSummary
 from etcd_aws_cluster.api.restore import Phase
+from etcd_aws_cluster.core.record import ClusterRecord
+from etcd_aws_cluster.core.stage import has_cluster, is_forming, is_retired
 
 from ...client.functions import status_reader
 from ...client.group import Group, Size, termination_blockers
@@ -52,11 +53,11 @@ class Target:
             )
         return size
 
-    def record(self) -> RecordSummary | None:
+    def record(self) -> ClusterRecord | None:
         """Return the controller's record; None if no cluster has begun to form."""
         return read_record(self.ssm, self.name)
 
-    def record_and_unrecorded_instances(self) -> tuple[RecordSummary | None, list[str]]:
+    def record_and_unrecorded_instances(self) -> tuple[ClusterRecord | None, list[str]]:
         """Return the record, and the instances that are in service although the record has no cluster."""
         # Right after a cluster has formed, a late read of the record makes all its instances look unrecorded.
         record, unrecorded = reread(
@@ -68,21 +69,21 @@ class Target:
         self._confirmed_unrecorded = unrecorded
         return record, unrecorded
 
-    def _read_record_and_unrecorded_instances(self) -> tuple[RecordSummary | None, list[str]]:
+    def _read_record_and_unrecorded_instances(self) -> tuple[ClusterRecord | None, list[str]]:
         # Read the group first. Otherwise the instances of a cluster that forms between the reads would look unrecorded.
         group = self.group()
         record = self.record()
-        if record and record.has_cluster:
+        if has_cluster(record):
             return record, []
 
         serving = {
             instance["InstanceId"] for instance in group["Instances"] if instance["LifecycleState"] == "InService"
         }
         restore = record.restore_progress if record else None
-        if record and record.is_retired and restore and restore.phase is Phase.REPLACING:
+        if is_retired(record) and restore and restore.phase is Phase.REPLACING:
             # A restore has ended the old cluster, and the controller is about to terminate the old instances. The
             # record lists those with a member in ``instances``, and those without a member in ``strays``.
-            serving -= {*record.instances, *restore.strays}
+            serving -= {*record.member_instances, *restore.strays}
         return record, sorted(serving)
 
     def resize(self, size: Size) -> None:
@@ -113,7 +114,7 @@ class Target:
                 "An instance may have newer data than the snapshots, so read docs/restore.md before you terminate it"
             )
 
-    def require_same_cluster(self, earlier_record: RecordSummary | None) -> None:
+    def require_same_cluster(self, earlier_record: ClusterRecord | None) -> None:
         """Raise an error if another cluster has formed since ``earlier_record`` was read."""
         record = reread(
             self.record,
@@ -164,20 +165,20 @@ class FormationWatch:
     def __init__(self) -> None:
         self._first_generation: int | None = None
 
-    def check(self, record: RecordSummary) -> None:
+    def check(self, record: ClusterRecord) -> None:
         """Raise an error if the first attempt is over. A late read of an earlier record is ignored."""
         if self._first_generation is None:
-            if record.is_forming:
+            if is_forming(record):
                 self._first_generation = record.generation
             return
 
-        was_abandoned = record.is_retired and record.generation == self._first_generation
+        was_abandoned = is_retired(record) and record.generation == self._first_generation
         if was_abandoned or record.generation > self._first_generation:
             raise OperationFailedError(
                 "the new cluster did not form. The controller will keep trying with the same snapshot"
             )
 
 
-def _formed_generation(record: RecordSummary | None) -> int:
+def _formed_generation(record: ClusterRecord | None) -> int:
     """Return the number of the last attempt that has formed a cluster, or 0 if none has."""
     return record.formed_generation if record else 0

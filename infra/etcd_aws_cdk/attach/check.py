@@ -15,7 +15,9 @@ from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.names import LAUNCH_HOOK, TERMINATE_HOOK, parameter_prefix, stack_name
 from etcd_aws_cluster.api.parameters import Parameter
-from etcd_aws_cluster.api.record_summary import RecordSummary
+from etcd_aws_cluster.core.errors import RecordError
+from etcd_aws_cluster.core.record import ClusterRecord
+from etcd_aws_cluster.core.stage import has_cluster, stage_of
 from etcd_aws_cluster.core.trust import only_ec2_may_assume
 
 from ..settings.model import MAX_MEMBERS
@@ -289,21 +291,18 @@ def _check_existing_hooks(group: ExistingGroup) -> Iterator[str]:
 
 
 def _check_existing_record(group: ExistingGroup) -> Iterator[str]:
-    """Refuse the group if Parameter Store has a record that does not describe this group's running cluster.
-
-    The record is the controller's stored state. It says ``existing`` for a cluster that has formed.
-    """
+    """Refuse the group if Parameter Store has a record that does not describe this group's running cluster."""
     response = group.client("ssm").get_parameters(Names=[Parameter.RECORD.of(group.name)])
     for parameter in response["Parameters"]:  # empty if there is no record
         try:
-            record = RecordSummary.from_json(parameter["Value"])
-            state = record.state
-            recorded_group = record.group_arn
-        except ValueError:
-            state = "unreadable"
-            recorded_group = "unknown"
+            record = ClusterRecord.from_json(parameter["Value"], accept_later_schema=True)
+        except RecordError:
+            record = None
 
-        if state != "existing" or recorded_group != group.description["AutoScalingGroupARN"]:
+        if not has_cluster(record) or record.group_arn != group.description["AutoScalingGroupARN"]:
+            stage = stage_of(record)
+            state = stage.name if stage else "unreadable"
+            recorded_group = record.group_arn if record else "unknown"
             yield (
                 f"Parameter Store still has the record of an earlier cluster (state: {state}, Auto Scaling group: "
                 f"{recorded_group}). The controller will not manage this group until you delete the "

@@ -114,5 +114,8 @@ class Stack:
         if value is self.record:
             cluster_id = None if value["state"] in {"new", "restoring"} else "c1"
             value = {"generation": 1, "cluster_id": cluster_id, "group_arn": "arn", "members": []} | value
+            value |= {"schema": 1, "token": "token", "created_at": 1}
+            if value["state"] == "restoring":
+                value["snapshot"] = {"key": BACKUP.key, "version": BACKUP.version, "requested_at": 1, "revision": 1}
         written_at = datetime.fromtimestamp(self.requested_at, UTC)
         return {"Parameter": {"Value": json.dumps(value), "Version": 1, "LastModifiedDate": written_at}}

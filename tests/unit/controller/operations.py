@@ -6,9 +6,9 @@ import itertools
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from etcd_aws_cluster.api.record_summary import RecordSummary
 from etcd_aws_cluster.api.restore import RestoreRequest
 from etcd_aws_cluster.core.policy import Policy
+from etcd_aws_cluster.core.record import ClusterRecord
 from tests.world import World, formed
 
 _ids = itertools.count(1)
@@ -59,8 +59,8 @@ def has_all_data(world: World) -> bool:
     return is_complete and world.write()
 
 
-def summary(world):
-    return RecordSummary.from_json(world.store.parameters["record"])
+def stored_record(world):
+    return ClusterRecord.from_json(world.store.parameters["record"])
 
 
 def prepare(world, version="backup", **changes):
@@ -71,7 +71,7 @@ def prepare(world, version="backup", **changes):
         version=version,
         max_revision=5,
         group_arn=world.group.read(()).arn,
-        replaces_generation=summary(world).formed_generation,
+        replaces_generation=stored_record(world).formed_generation,
     )
     return replace(request, **changes)
 

@@ -6,12 +6,12 @@ from dataclasses import replace
 import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
-from etcd_aws_cluster.api.record_summary import RecordSummary
 from etcd_aws_cluster.api.restore import AcceptedLoss, Phase
 from etcd_aws_cluster.backup.inspection import UnusableSnapshotError
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.model import Transition
 from etcd_aws_cluster.core.record import ClusterRecord, RecordState
+from etcd_aws_cluster.core.stage import is_forming
 from tests.unit.controller.operations import (
     ask,
     discard,
@@ -21,8 +21,8 @@ from tests.unit.controller.operations import (
     request_restore,
     running,
     scale,
+    stored_record,
     submit,
-    summary,
     with_data,
 )
 
@@ -43,7 +43,7 @@ def world():
 
 
 def progress(world):
-    return summary(world).restore_progress
+    return stored_record(world).restore_progress
 
 
 def is_restored(world, request, data=BACKUP):
@@ -350,7 +350,7 @@ def test_a_request_is_void_if_a_cluster_has_formed_and_ended_before_the_current_
     scale(world, 0)
     keep_new_hosts_from_booting(world)
     scale(world, 3, minutes=2)
-    assert summary(world).is_forming
+    assert is_forming(stored_record(world))
 
     submit(world, waiting_at_the_question)
     world.live(minutes=1)
@@ -362,7 +362,7 @@ def test_attempts_that_never_formed_do_not_make_a_request_void(world):
     scale(world, 0)
     keep_new_hosts_from_booting(world)
     scale(world, 3, minutes=35)
-    assert summary(world).generation > 2
+    assert stored_record(world).generation > 2
 
     submit(world, waiting_at_the_question)
     world.run()
@@ -426,7 +426,7 @@ def test_a_generation_that_was_claimed_before_the_restore_began_never_gets_the_e
     stopped = world.store.parameters["record"]
     keep_new_hosts_from_booting(world)
     scale(world, 3, minutes=1)
-    assert summary(world).is_forming
+    assert is_forming(stored_record(world))
     # As if the controller had been interrupted between its claim and its write of the record.
     world.store.write(replace(ClusterRecord.from_json(stopped), previous_version=world.store.record.previous_version))
 
@@ -437,7 +437,7 @@ def test_a_generation_that_was_claimed_before_the_restore_began_never_gets_the_e
     world.live(minutes=5)
 
     assert is_restored(world, request)
-    records = map(RecordSummary.from_json, world.store.parameters.versions["record"][first_new_version:])
+    records = map(ClusterRecord.from_json, world.store.parameters.versions["record"][first_new_version:])
     assert all(record.restore_progress for record in records)
 
 
@@ -529,7 +529,7 @@ def test_an_ignored_request_of_an_earlier_command_stays_ignored_in_the_next_gene
     ask(world, '{"key": "manual.db", "version": "other"}')
     keep_new_hosts_from_booting(world)
     world.live(minutes=45)
-    assert summary(world).generation > 2
+    assert stored_record(world).generation > 2
 
     world.boots.clear()
     world.live(minutes=5)

@@ -152,7 +152,7 @@ def test_a_use_of_the_raw_fields_is_recognized(code):
 
 def test_only_the_stage_module_works_out_the_stage():
     """The agent is exempt, because it imports nothing from the other packages."""
-    paths = {path for folder in ("lambda_src", "infra") for path in (ROOT / folder).rglob("*.py")}
+    paths = {path for folder in ("lambda_src", "infra", "etcd_aws") for path in (ROOT / folder).rglob("*.py")}
     uses = [
         f"{path.relative_to(ROOT)}:{node.lineno}"
         for path in sorted(paths - MAY_READ_RAW_FIELDS)
