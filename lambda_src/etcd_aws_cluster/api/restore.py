@@ -112,8 +112,8 @@ class RestoreRequest:
                 group_arn=str(document["replaces"]["group_arn"]),
                 replaces_generation=int(document["replaces"]["generation"]),
                 accepted_loss=AcceptedLoss(document["accepted_loss"]),
-                takes_over=tuple(str(user) for user in document["takes_over"]),  # users that declared clients replace
-                typed=str(document["typed"]),  # the restore point as the operator typed it
+                takes_over=tuple(str(user) for user in document["takes_over"]),
+                typed=str(document["typed"]),
                 source=(str(source_version), int(source_revision)),
                 data_time=str(document["data_time"]),
                 requested_at=int(requested_at),
@@ -189,10 +189,10 @@ class RestoreProgress:
             id=str(document["id"]),
             phase=Phase(document["phase"]),
             requested_at=int(document.get("requested_at", 0)),
-            replaced=str(document.get("replaced", "")),  # the snapshot of the old cluster's data
-            strays=tuple(str(instance) for instance in document.get("strays", ())),  # old instances without a member
+            replaced=str(document.get("replaced", "")),
+            strays=tuple(str(instance) for instance in document.get("strays", ())),
             generation=int(document.get("generation", 0)),
-            needs=AcceptedLoss(document["needs"]) if "needs" in document else None,  # the consent that was missing
+            needs=AcceptedLoss(document["needs"]) if "needs" in document else None,
             detail=str(document.get("detail", "")),
         )
 

@@ -276,7 +276,7 @@ def _check_retiring(view: View, record: ClusterRecord) -> None:
     if is_requested_restore or is_other_group or discards_data(view):
         return  # the next cluster does not need this cluster's data
 
-    is_automatic_restore = record.recovered_at != previous.recovered_at  # the time of the latest automatic restore
+    is_automatic_restore = record.recovered_at != previous.recovered_at
     if is_automatic_restore:
         _check_automatic_restore(view, previous, record)
     else:

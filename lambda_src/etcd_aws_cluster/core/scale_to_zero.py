@@ -36,10 +36,9 @@ def release_empty_group(view: View, policy: Policy) -> Decision | None:
     if release:
         return release
 
-    if record and record.next_snapshot and not is_data_discarded:
-        detail = (
-            f"it will start from the snapshot {record.next_snapshot.key} (S3 version {record.next_snapshot.version})"
-        )
+    snapshot = record.next_snapshot if record else None
+    if snapshot and not is_data_discarded:
+        detail = f"it will start from the snapshot {snapshot.key} (S3 version {snapshot.version})"
         return Settled(reason=Reason.GROUP_SHUTDOWN, detail=detail)
     return Settled(reason=Reason.GROUP_SHUTDOWN)
 

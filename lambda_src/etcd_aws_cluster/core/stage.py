@@ -1,8 +1,8 @@
 """The lifecycle of a cluster: the stage that its record shows, and the transitions from one stage to the next.
 
 docs/how-it-decides.md has the diagram. Each stage below says what the controller does next. The rules decide when a
-transition is due, and the functions here return the record that results. No other rule reads the fields from which the
-stage is derived. Only ``invariants.py`` does, so that it stays an independent check.
+transition is due, and the functions here return the record that results. Other modules ask this one for the
+stage. Only ``invariants.py`` reads the record's fields instead, so that it stays an independent check.
 """
 
 from collections.abc import Mapping
@@ -268,7 +268,10 @@ def fail_restore(record: ClusterRecord, progress: RestoreProgress) -> ClusterRec
 
 
 def announce_resume(record: ClusterRecord, attempt: int) -> ClusterRecord:
-    """Announce that the attempt's write fence is about to be disarmed. ``record`` is marked as running already."""
+    """Announce that the attempt's write fence is about to be disarmed.
+
+    The caller has marked ``record`` as running, unless a repair is saving. That stage continues.
+    """
     return replace(record, unfencing_attempt=attempt)
 
 

@@ -11,9 +11,13 @@ import pytest
 from etcd_aws_cluster.api.restore import Phase, RestoreProgress
 from etcd_aws_cluster.api.stage import Purpose, StageName
 from etcd_aws_cluster.core import stage
-from etcd_aws_cluster.core.record import ClusterRecord, Restore
+from etcd_aws_cluster.core.etcd_alarms import write_fence
+from etcd_aws_cluster.core.model import EtcdAlarm, MemberId
+from etcd_aws_cluster.core.planner import plan
+from etcd_aws_cluster.core.policy import Policy
+from etcd_aws_cluster.core.record import MAX_BYTES, ClusterRecord, Restore
 from lab.paths import ROOT
-from tests.builders import ARN, CLUSTER, SAVING, a_cohort_record, a_member, a_record, iid
+from tests.builders import ARN, CLUSTER, SAVING, a_cohort_record, a_member, a_record, a_view, iid
 from tests.stage_diagram import NO_RECORD, Arrow, arrows, node_of
 
 SNAPSHOT = Restore(key="hourly.db", version="v1", requested_at=SAVING)
@@ -114,13 +118,30 @@ def test_the_purpose_ends_with_its_attempt():
         assert "saving_for" not in json.loads(record.to_json())
 
 
+def test_the_purpose_is_left_out_of_a_full_record():
+    without_purpose = json.loads(STOPPING.to_json())
+    del without_purpose["saving_for"]
+    for member in without_purpose["members"]:
+        del member["life"]
+    spare_bytes = MAX_BYTES - len(json.dumps(without_purpose, separators=(",", ":")))
+
+    full = replace(STOPPING, group_arn=ARN + "n" * spare_bytes)
+    assert stage.current_attempt(ClusterRecord.from_json(full.to_json())) == SAVING
+
+
+def test_a_repair_continues_the_attempt_of_a_cancelled_stop():
+    view = a_view()
+    stopping = stage.begin_saving(view.stored.record, SAVING, Purpose.STOP)
+    alarms = frozenset({write_fence(SAVING), EtcdAlarm(MemberId(0), "CORRUPT")})
+    statuses = tuple(replace(status, alarms=alarms) for status in view.statuses)
+
+    decision = plan(replace(view, stored=replace(view.stored, record=stopping), statuses=statuses), Policy())
+    assert stage.stage_of(decision.action.record) == stage.Saving(SAVING, Purpose.REPAIR)
+    assert stage.has_announced_resume(decision.action.record, SAVING)
+
+
 CORE = ROOT / "lambda_src" / "etcd_aws_cluster" / "core"
-MAY_READ_RAW_FIELDS = {
-    CORE / "stage.py",
-    CORE / "invariants.py",
-    CORE / "record.py",
-    CORE.parent / "api" / "record_summary.py",
-}
+MAY_READ_RAW_FIELDS = {CORE / "stage.py", CORE / "invariants.py", CORE / "record.py"}
 RAW_FIELDS = {"snapshot_attempt", "snapshot_purpose", "unfencing_attempt"}
 STORED_STATES = {"new", "restoring", "existing", "retired"}
 

@@ -95,7 +95,7 @@ class UserSync:
         voters = _voter_statuses(view, record)
         healthy_voter = next((voter for voter in voters if voter.is_linearizable), None)
         may_change = not (view.is_paused or is_saving(record))
-        takes_over = _users_to_take_over(view)  # restored users that declared clients of the same name may replace
+        takes_over = _users_to_take_over(view)
 
         if healthy_voter:
             try:
