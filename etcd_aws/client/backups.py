@@ -192,6 +192,14 @@ class BackupClient:
             payloads.ListedSnapshot(**_snapshot(entry).as_payload(), origin=entry.get("origin")) for entry in listed
         ]
 
+    def has_restoring_controller(self) -> bool | None:
+        """Whether this function's release has a controller that carries out restores. None without any snapshot.
+
+        Both that controller and the origins in the list of snapshots came with release 0.5.0.
+        """
+        listed = self._call(operations.ListWithOrigins())
+        return "origin" in listed[0] if listed else None
+
     def find(self, selection: payloads.Selection) -> RestorePoint:
         """Return the restore point that matches the operator's selection.
 

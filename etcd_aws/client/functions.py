@@ -27,7 +27,15 @@ _SHORT_TIMEOUT_NO_RETRIES = Config(read_timeout=90, retries={"total_max_attempts
 _WAKE_UP_TIMEOUT_S = 300
 _RETRY_INTERVAL_S = 10
 _QUERY_TIMEOUT_S = 10
-_NOT_READY = frozenset({"ResourceNotReadyException", "ResourceConflictException", "TooManyRequestsException"})
+_NOT_READY = frozenset(
+    {
+        "ResourceNotReadyException",
+        "ENINotReadyException",
+        "CodeArtifactUserPendingException",
+        "ResourceConflictException",
+        "TooManyRequestsException",
+    }
+)
 """With these errors, Lambda has not started the function."""
 
 
@@ -60,6 +68,7 @@ class Function:
         self._clock = clock
         self._lambda = session.client("lambda", config=config)
         self._name = name
+        self._not_ready_since: float | None = None
         self.log = ""
 
     def query(self, **event: object) -> Any:  # noqa: ANN401 - JSON
@@ -102,21 +111,26 @@ class Function:
         return FunctionFailedError(f"{self._name} did not respond, and may still be running: {error}")
 
     def _invoke(self, event: str) -> Any:  # noqa: ANN401 - boto3's response
-        """Invoke the function, and retry while it is not ready.
+        """Invoke the function, and retry while it is not ready. A function that never wakes up is awaited only once.
 
         AWS needs minutes to reactivate a function that was disabled, or idle for weeks:
         https://docs.aws.amazon.com/lambda/latest/dg/functions-states.html
         """
-        for _ in range(_WAKE_UP_TIMEOUT_S // _RETRY_INTERVAL_S):
+        while True:
             try:
-                return self._lambda.invoke(FunctionName=self._name, Payload=event, LogType="Tail")
+                response = self._lambda.invoke(FunctionName=self._name, Payload=event, LogType="Tail")
             except ClientError as error:
                 if error.response["Error"]["Code"] not in _NOT_READY:
                     raise
+                if self._not_ready_since is None:
+                    self._not_ready_since = self._clock.monotonic()
+                if self._clock.monotonic() - self._not_ready_since >= _WAKE_UP_TIMEOUT_S:
+                    raise
                 say(f"The Lambda function {self._name} is not ready or is busy. Retrying.", file=sys.stderr)
                 self._clock.sleep(_RETRY_INTERVAL_S)
-        # The last attempt lets its error propagate.
-        return self._lambda.invoke(FunctionName=self._name, Payload=event, LogType="Tail")
+            else:
+                self._not_ready_since = None
+                return response
 
 
 def _is_fault_of_aws(error: Exception) -> bool:

@@ -13,6 +13,7 @@ from ..clock import Clock
 from ..errors import NotFoundError
 from .retries import MAX_READ_LAG_S, make_change, reread
 
+_OWN_LOGICAL_ID = "MembersGroupASG"
 _LAUNCH_AND_TERMINATE = ("Launch", "Terminate")
 REPLACING = (*_LAUNCH_AND_TERMINATE, "HealthCheck", "ReplaceUnhealthy", "AZRebalance")
 """The processes of a group that replace failed instances, and spread them over its zones."""
@@ -82,6 +83,12 @@ def describe_group(autoscaling: Any, cluster: str) -> Mapping[str, Any]:  # noqa
         raise NotFoundError(f"there is no Auto Scaling group {cluster} in {autoscaling.meta.region_name}")
     group: Mapping[str, Any] = groups[0]
     return group
+
+
+def may_be_attached(group: Mapping[str, Any]) -> bool:
+    """Whether a group may be one that the user has made, and not the cluster's stack."""
+    tags = {tag["Key"]: tag["Value"] for tag in group.get("Tags", ())}
+    return _OWN_LOGICAL_ID not in tags.get("aws:cloudformation:logical-id", "")
 
 
 def in_service(group: Mapping[str, Any]) -> int:

@@ -14,8 +14,9 @@ from .progress import Progress
 
 _BLOCKING_ALARMS = {"NOSPACE": "its database is full", "CORRUPT": "its members have different data"}
 _MAX_WITHOUT_QUORUM_S = 60
-_MAX_SETUP_S = 180
+MAX_SETUP_S = 180
 """How long to wait for users and DNS: three runs of the controller."""
+SETUP_NOT_BEGUN = "the controller has not set up the users and DNS yet"
 
 
 class _NotWritableError(OperationFailedError, TentativeError):
@@ -116,7 +117,7 @@ class Readiness:
         setup = status.get("setup")
         setup_has_failed = setup and setup["problems"]
         setup_is_complete = not setup_gaps(status)
-        if setup_is_complete or setup_has_failed or self._has_lasted("setup", _MAX_SETUP_S):
+        if setup_is_complete or setup_has_failed or self._has_lasted("setup", MAX_SETUP_S):
             return None
         return "enabling authentication" if lacks_authentication(status) else "setting up users and DNS"
 
@@ -149,7 +150,7 @@ def setup_gaps(status: Status) -> list[str]:
     if "setup" not in status:  # stacks up to 0.4.0 report only authentication, which is checked below
         gaps = []
     elif status["setup"] is None:
-        gaps = ["the controller has not set up the users and DNS yet"]
+        gaps = [SETUP_NOT_BEGUN]
     else:
         gaps = [*status["setup"]["problems"], *status["setup"]["pending"]]
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import secrets
 from dataclasses import replace
+from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from etcd_aws_cluster.api.parameters import RESTORE_VALIDITY, Parameter, overwrite
@@ -14,7 +15,7 @@ from etcd_aws_cluster.core.stage import has_cluster, is_forming
 
 from ...client.backups import RestorePoint
 from ...client.group import Size
-from ...client.health import is_restoring, status_hint
+from ...client.health import status_hint
 from ...client.progress import continues
 from ...client.record import read_parameter
 from ...client.retries import USUAL_READ_LAG_S, make_change, reread
@@ -53,50 +54,64 @@ class ControllerRestore:
     """Requests a restore from the controller, and follows it.
 
     Args:
-        status: The cluster's status when the command began.
+        status: The cluster's status when the command began; None if it cannot be read.
+        record: The record when the command began.
     """
 
-    def __init__(self, target: Target, consent: Consent, status: Status) -> None:
+    def __init__(self, target: Target, consent: Consent, status: Status | None, record: ClusterRecord) -> None:
         self._target = target
         self._consent = consent
         self._status = status
+        self._record = record
         self._previous = reread(
             lambda: _stored_request(target),
             target.clock,
-            may_be_late=self._is_older_than_status,
+            may_be_late=self._is_older_than_record,
             for_s=USUAL_READ_LAG_S,
         )
 
-    def _is_older_than_status(self, stored: _StoredRequest | None) -> bool:
-        """Whether the status reports a running restore that the parameter does not show yet."""
-        report = self._status.get("restore")
-        if report is None or not is_restoring(self._status):
+    def _is_older_than_record(self, stored: _StoredRequest | None) -> bool:
+        """Whether the record has a restore that the parameter does not show yet."""
+        progress = self._record.restore_progress
+        if progress is None:
             return False
-        return stored is None or stored.request.id != report["id"]
+        return stored is None or stored.request.requested_at < progress.requested_at
 
     def previous_restore(self) -> PreviousRestore | None:
-        """Return the restore that is running, or that has completed recently."""
-        report = self._status.get("restore")
-        if self._previous is None or report is None:
+        """Return the restore that is requested or running, or that has completed recently."""
+        if self._previous is None:
             return None
         request = self._previous.request
-        reports_other_request = report["id"] != request.id
-        if reports_other_request or report["phase"] == Phase.FAILED:
-            return None
+        if request.group_arn != self._target.group()["AutoScalingGroupARN"]:
+            return None  # the request is left over from a deleted group
 
-        is_running = report["phase"] != Phase.DONE
-        if not is_running and self._target.clock.now() - request.requested_at > RESTORE_VALIDITY.total_seconds():
+        age = timedelta(seconds=self._now() - request.requested_at)
+        progress = self._record.restore_progress
+        if progress and progress.id == request.id:
+            is_running = progress.is_running
+            is_recently_done = progress.phase is Phase.DONE and age <= RESTORE_VALIDITY
+        else:
+            is_running = age < MAX_WAIT_TO_BEGIN and request.replaces_generation == self._record.formed_generation
+            is_recently_done = False
+
+        if not is_running and not is_recently_done:
             return None
         return PreviousRestore(request.typed, request.source, request.data_time, request.requested_at, is_running)
 
-    def attach(self) -> Status:
+    def _now(self) -> float:
+        """Return epoch seconds, by AWS's clock if possible. The operator's clock may be wrong."""
+        if self._status:
+            return datetime.fromisoformat(self._status["observed_at"]).timestamp()
+        return self._target.clock.now()
+
+    def attach(self) -> Status | None:
         """Watch the previous restore until its cluster is ready, and return its status. A stopped group is started."""
         if self._previous is None:
             raise AssertionError("there is no restore to attach to")
         self._start_if_stopped()
         return self._follow(self._previous)
 
-    def carry_out(self, negotiation: Negotiation, point: RestorePoint, record: ClusterRecord | None) -> Status:
+    def carry_out(self, negotiation: Negotiation, point: RestorePoint, record: ClusterRecord | None) -> Status | None:
         """Have the operator agree, request the restore, and watch it. Return the restored cluster's status.
 
         Args:
@@ -142,7 +157,7 @@ class ControllerRestore:
 
         return make_change(write_once, self._target.clock, self._target.name)
 
-    def _follow(self, stored: _StoredRequest) -> Status:
+    def _follow(self, stored: _StoredRequest) -> Status | None:
         """Watch a request. If the operator has to accept more data loss, prompt for that and submit a new request."""
         while True:
             try:
@@ -165,7 +180,7 @@ class ControllerRestore:
 class _Watch:
     """Watches one request until its cluster is ready."""
 
-    def __init__(self, target: Target, status: Status, stored: _StoredRequest) -> None:
+    def __init__(self, target: Target, status: Status | None, stored: _StoredRequest) -> None:
         self._target = target
         self._status = status
         self._request = stored.request
@@ -174,15 +189,19 @@ class _Watch:
         # None until a poll shows that the restore has ended the old cluster.
         self._progress_at_old_cluster_end: RestoreProgress | None = None
         self._formation = FormationWatch()
+        self._restored_generation = 0
 
-    def run(self) -> Status:
-        """Wait until the restore is done and its cluster is usable. Return that cluster's status.
+    def run(self) -> Status | None:
+        """Wait until the restore is done and its cluster is usable. Return its status, if that can be read.
 
         Raises:
             CommandError: The restore has not succeeded. The message says what has changed.
         """
         try:
             self._target.progress.wait("Restore", self._describe_step, until=_FORMED)
+            if self._status is None and not self._target.can_read_status():
+                self._target.wait_without_status(self._restored_generation)
+                return None
             return self._target.wait_until_usable(self._require_own_restore)
         except OperationFailedError as error:
             if self._progress_at_old_cluster_end is None:  # as far as is known, the old cluster still exists
@@ -206,6 +225,7 @@ class _Watch:
 
         self._note_end_of_old_cluster(progress)
         if progress.phase is Phase.DONE:
+            self._restored_generation = record.generation
             return _FORMED
 
         self._target.running_size()

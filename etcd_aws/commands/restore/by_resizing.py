@@ -19,7 +19,6 @@ from ...client.backups import RestorePoint
 from ...client.group import Size
 from ...client.health import status_hint
 from ...client.progress import continues, unfinished
-from ...client.ready import Readiness
 from ...client.record import read_parameter
 from ...client.retries import write_parameter
 from ...errors import OperationFailedError, TentativeError
@@ -206,8 +205,7 @@ class ResizingRestore:
         self._target.progress.wait("The new cluster", state, until="formed")
 
         if self._status is None:
-            size = self._target.progress.observe(self._target.running_size)
-            Readiness(self._target.progress, self._target.group, self._target.read_status).wait_for_instances(size)
+            self._target.wait_for_instances()
             return None
         return self._target.wait_until_usable(lambda _status: self._require_own_restore(request))
 

@@ -7,7 +7,9 @@ import time
 from collections.abc import Callable
 
 from boto3.session import Session
+from botocore.exceptions import BotoCoreError
 
+from etcd_aws_cluster.api.parameters import Parameter
 from etcd_aws_cluster.api.payloads import Selection, Status
 from etcd_aws_cluster.api.restore import HOSTS_CANNOT_RESTORE
 from etcd_aws_cluster.api.snapshots import NoSuchSnapshotError
@@ -16,10 +18,12 @@ from etcd_aws_cluster.core.tokens import restart_notice
 
 from ...client.backups import BackupClient, RestorePoint
 from ...client.functions import FunctionFailedError
+from ...client.group import may_be_attached
+from ...client.record import read_parameter
 from ...client.transfer import Transfers
 from ...clock import SYSTEM_CLOCK, Clock
 from ...console import Consent, say
-from ...errors import CommandError, NotFoundError
+from ...errors import CommandError, NotFoundError, with_remedy
 from ...times import describe_selection, read_selection
 from .agreement import Negotiation
 from .by_controller import ControllerRestore
@@ -92,11 +96,7 @@ class RestoreCommand:
                 self._say("Nothing was changed. To repeat the restore, and lose all writes since then, add --again")
                 return
 
-        # size_zero is the reason, if any, why the group must not be scaled to 0.
-        if status and status.get("size_zero") == HOSTS_CANNOT_RESTORE:
-            self._say(f"The restore would terminate all instances, and {HOSTS_CANNOT_RESTORE}.")
-            self._consent.accept("restore anyway", "First follow docs/attach.md#size-0, or add --force")
-
+        self._accept_unreadable_snapshots(status)
         notice = restart_notice(status) if status else None
         negotiation = Negotiation(
             self._session,
@@ -130,18 +130,13 @@ class RestoreCommand:
         return selection, typed[-_MAX_TYPED_CHARS:]  # it is stored in Parameter Store, which limits the size
 
     def _status(self) -> Status | None:
-        """Return the status, or None if it cannot be read and the operator agrees to restore by resizing the group."""
+        """Return the status, or None if it cannot be read."""
         try:
             return self._target.read_status()
         except NotFoundError:  # the status function does not exist, most often because the name or region is wrong
             raise
-        except CommandError as error:
-            self._say(f"The status cannot be read, so it is unknown whether the controller supports restores: {error}")
-            self._consent.accept(
-                "restore by resizing the group, which loses any writes that follow the final snapshot",
-                "Try again. To restore by resizing the group, and lose writes after the final snapshot, add --force",
-                error,
-            )
+        except (CommandError, BotoCoreError) as error:
+            self._say(f"Continuing without the status, which cannot be read: {with_remedy(error)}")
             return None
 
     def _choose_procedure(
@@ -149,11 +144,39 @@ class RestoreCommand:
     ) -> tuple[ControllerRestore | ResizingRestore, ClusterRecord | None]:
         """Return how to restore, and the record of the cluster that the operator is asked about."""
         record, unrecorded = self._target.record_and_unrecorded_instances()
-        # The controller can restore if its release supports that, which the key "restore" in the status shows, and if
-        # its record accounts for all instances that are in service.
-        if status and "restore" in status and record and not unrecorded:
-            return ControllerRestore(self._target, self._consent, status), record
+        if record and not unrecorded and self._controller_can_restore(status):
+            return ControllerRestore(self._target, self._consent, status, record), record
+
+        if status is None:
+            self._say("The controller cannot carry out this restore, because its stack is old or its record unusable.")
+            self._consent.accept(
+                "restore by resizing the group, which loses any writes that follow the final snapshot",
+                "To restore by resizing the group, and lose writes after the final snapshot, add --force",
+            )
         return ResizingRestore(self._target, status), record
+
+    def _controller_can_restore(self, status: Status | None) -> bool:
+        """Whether the stack's release has a controller that carries out restores."""
+        if status:
+            return "restore" in status
+
+        # The backup function is better evidence than the setup report, which would outlast a rollback of the stack.
+        by_backup_function = BackupClient(self._session, self._target.name, self._clock).has_restoring_controller()
+        if by_backup_function is not None:
+            return by_backup_function
+        return read_parameter(self._target.ssm, Parameter.SETUP.of(self._target.name)) is not None
+
+    def _accept_unreadable_snapshots(self, status: Status | None) -> None:
+        """Have the operator accept the risk if the new instances of an attached group may not read the snapshot."""
+        if status and status.get("size_zero") == HOSTS_CANNOT_RESTORE:
+            self._say(f"The restore would terminate all instances, and {HOSTS_CANNOT_RESTORE}.")
+        elif status is None and may_be_attached(self._target.group()):
+            self._say(
+                "The restore would terminate all instances, and it is unknown whether new ones can read snapshots."
+            )
+        else:
+            return
+        self._consent.accept("restore anyway", "First follow docs/attach.md#size-0, or add --force")
 
     def _find(self, selection: Selection, source: str, status: Status | None) -> RestorePoint:
         """Return the restore point: an import, a backup, or a surviving member's snapshot if there is no backup."""

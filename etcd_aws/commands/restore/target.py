@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Mapping
 from typing import Any
 
 from boto3.session import Session
+from botocore.exceptions import BotoCoreError
 
-from etcd_aws_cluster.api.payloads import Status
+from etcd_aws_cluster.api.parameters import Parameter
+from etcd_aws_cluster.api.payloads import SetupReport, Status
 from etcd_aws_cluster.api.restore import Phase
 from etcd_aws_cluster.core.record import ClusterRecord
 from etcd_aws_cluster.core.stage import has_cluster, is_forming, is_retired
@@ -17,8 +20,8 @@ from ...client.group import Group, Size, termination_blockers
 from ...client.health import status_hint
 from ...client.pause import current_pause
 from ...client.progress import Progress
-from ...client.ready import Readiness, setup_gaps
-from ...client.record import read_record
+from ...client.ready import MAX_SETUP_S, SETUP_NOT_BEGUN, Readiness, setup_gaps
+from ...client.record import read_parameter, read_record
 from ...client.retries import (
     USUAL_READ_LAG_S,
     reread,
@@ -140,15 +143,52 @@ class Target:
         size = self.progress.observe(self.running_size)
         readiness = Readiness(self.progress, self.group, self.read_status, check)
         status = readiness.wait_for_members(size)
-        gaps = setup_gaps(status)
+        self._require_setup(setup_gaps(status))
+        readiness.wait_for_instances(size)
+        return status
+
+    def can_read_status(self) -> bool:
+        """Whether the status function responds now."""
+        try:
+            self.read_status()
+        except (CommandError, BotoCoreError):
+            return False
+        return True
+
+    def wait_for_instances(self) -> None:
+        """Wait until all instances are in service. The controller lets only healthy members go into service."""
+        size = self.progress.observe(self.running_size)
+        Readiness(self.progress, self.group, self.read_status).wait_for_instances(size)
+
+    def wait_without_status(self, generation: int) -> None:
+        """Wait until the instances are in service, and the controller reports that users and DNS are set up.
+
+        Raises:
+            CommandError: The cluster has not become usable. The message names what is missing.
+        """
+        self.wait_for_instances()
+        setup = reread(
+            lambda: self.progress.observe(lambda: self._setup_report(generation)),
+            self.clock,
+            may_be_late=lambda setup: bool(setup["pending"]) and not setup["problems"],
+            for_s=MAX_SETUP_S,
+        )
+        self._require_setup([*setup["problems"], *setup["pending"]])
+        self.say("The status cannot be read, so etcd's alarms, which can block writes, were not checked.")
+
+    def _setup_report(self, generation: int) -> SetupReport:
+        stored = read_parameter(self.ssm, Parameter.SETUP.of(self.name))
+        report = json.loads(stored.text) if stored else {}
+        if report.get("generation") != generation:
+            return SetupReport(pending=[SETUP_NOT_BEGUN], problems=[])
+        return SetupReport(pending=report["pending"], problems=report["problems"])
+
+    def _require_setup(self, gaps: list[str]) -> None:
         if gaps:
             missing = "".join(f"\n  {gap}" for gap in gaps)
             raise CommandError(
                 f"the data is restored, but the cluster is not ready:{missing}\n{status_hint(self.name)}"
             )
-
-        readiness.wait_for_instances(size)
-        return status
 
     def failure_with_undo(self, failure: OperationFailedError, replaced: str) -> CommandError:
         """Return the error for a restore that has ended the old cluster, given the name of its final snapshot."""

@@ -21,6 +21,7 @@ from etcd_aws_cluster.api.stage import STOP_OBSTACLES
 from etcd_aws_cluster.backup.unfenced import take_of_best_remaining
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.record import RecordState
+from etcd_aws_cluster.core.stage import has_cluster
 from etcd_aws_cluster.runtime.members import voter_endpoints
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 from etcd_aws_cluster.status import function as status_function
@@ -53,6 +54,10 @@ class Operated:
         self.size = size
         self.is_old_stack = False
         self.stack_status = "CREATE_COMPLETE"
+        self.group_tags = [
+            {"Key": STACK_TAG, "Value": "arn"},
+            {"Key": "aws:cloudformation:logical-id", "Value": "MembersGroupASGC8D656D4"},
+        ]
         self.repair_steps = []
         self.snapshots = []
         self.on_step = lambda: None
@@ -84,7 +89,13 @@ class Operated:
         self.world.let_hosts_act()
         if self.has_controller:
             self.world.run(run_s=12)
+            self._report_setup()
         self.world.clock.advance(_STEP)
+
+    def _report_setup(self):
+        record = self.world.store.record
+        if has_cluster(record) and not self.is_old_stack and self.world.store.setup(record.generation) != self.setup:
+            self.world.store.write_setup(record.generation, self.setup)
 
     def at_step(self, number, action):
         """Call a function once, before the step with this number from now."""
@@ -118,7 +129,7 @@ class Operated:
 
     # The backup function
 
-    def _backup(self, event):
+    def _backup(self, event):  # noqa: PLR0911 - one for each operation
         newest_first = self.snapshots[::-1]
         match operations.parse(event):
             case operations.SelectRestorePoint(selection):
@@ -135,6 +146,8 @@ class Operated:
                     return self._take(f"{kind}.db")
                 except (EtcdError, RuntimeError) as error:
                     raise CommandError(str(error)) from error
+            case operations.ListWithOrigins() if not self.is_old_stack:
+                return [snapshot | {"origin": ""} for snapshot in newest_first]
             case operations.NameBucket():
                 return {"bucket": "backups"}
             case operations.MeasureCopyLag():
@@ -196,7 +209,7 @@ class Operated:
 
     def describe_auto_scaling_groups(self, **request):
         (group,) = self.world.group.api.describe_auto_scaling_groups(**request)["AutoScalingGroups"]
-        return {"AutoScalingGroups": [group | {"Tags": [{"Key": STACK_TAG, "Value": "arn"}]}]}
+        return {"AutoScalingGroups": [group | {"Tags": self.group_tags}]}
 
     def update_auto_scaling_group(self, **request):
         self.resizes.append(request["DesiredCapacity"])

@@ -1,11 +1,17 @@
 """The operator's command calls functions that may be silent for minutes."""
 
+import io
+from itertools import repeat
+from types import SimpleNamespace
+
 import boto3.session
 import pytest
 from botocore.exceptions import ReadTimeoutError
 
 from etcd_aws.client.functions import Function
 from etcd_aws.errors import CommandError
+from tests.fakes.fake_clock import FakeClock
+from tests.unit.command.unreliable_aws import aws_error
 
 
 def test_a_lost_connection_is_reported_and_the_call_is_not_repeated() -> None:
@@ -19,3 +25,50 @@ def test_a_lost_connection_is_reported_and_the_call_is_not_repeated() -> None:
     with pytest.raises(CommandError, match="may still be running"):
         function.invoke(take="manual")
     assert len(sent) == 1
+
+
+def function_that_fails(errors, clock):
+    """Return a function whose invocations raise these errors, and succeed after that."""
+
+    def invoke(**_request):
+        if error := next(errors, None):
+            raise error
+        return {"Payload": io.BytesIO(b'"done"')}
+
+    session = SimpleNamespace(client=lambda *_, **__: SimpleNamespace(invoke=invoke))
+    return Function(session, "etcd-status-orders", clock)
+
+
+@pytest.mark.parametrize(
+    ("code", "status"),
+    [
+        ("ResourceNotReadyException", 502),
+        ("ENINotReadyException", 502),
+        ("CodeArtifactUserPendingException", 409),
+        ("ResourceConflictException", 409),
+        ("TooManyRequestsException", 429),
+    ],
+)
+def test_a_function_that_is_not_ready_gets_minutes_to_wake_up(code, status):
+    assert function_that_fails(repeat(aws_error(code, status), 20), FakeClock()).invoke() == "done"
+
+
+def test_a_function_that_never_wakes_up_is_awaited_only_once():
+    clock = FakeClock()
+    function = function_that_fails(repeat(aws_error("ENINotReadyException", 502)), clock)
+    for _ in range(3):
+        with pytest.raises(CommandError, match="ENINotReadyException"):
+            function.query()
+    assert 300 <= clock.monotonic() < 400
+
+
+@pytest.mark.parametrize(("code", "status"), [("ServiceException", 500), ("EC2UnexpectedException", 502)])
+def test_only_a_query_is_repeated_after_a_server_error(code, status):
+    assert function_that_fails(repeat(aws_error(code, status), 2), FakeClock()).query() == "done"
+    with pytest.raises(CommandError, match=code):
+        function_that_fails(repeat(aws_error(code, status), 1), FakeClock()).invoke()
+
+
+def test_a_denied_query_is_not_repeated():
+    with pytest.raises(CommandError, match="AccessDeniedException"):
+        function_that_fails(repeat(aws_error("AccessDeniedException", 403), 1), FakeClock()).query()

@@ -280,9 +280,8 @@ def test_the_summary_of_an_unread_snapshot_names_each_user_that_may_be_taken_ove
 @pytest.mark.usefixtures("backup")
 def test_a_restore_that_resizes_the_group_promises_no_takeover(cluster, monkeypatch):
     cluster.inspection = {"users": USERS | {"is_read": True}}
-    cluster.may_read_status = False
-    answers = iter(["etcd", "no"])
-    monkeypatch.setattr("etcd_aws.console.ask", lambda _: next(answers))
+    cluster.is_old_stack = True
+    monkeypatch.setattr("etcd_aws.console.ask", lambda _: "no")
 
     output = cluster.run("restore etcd")[1]
 

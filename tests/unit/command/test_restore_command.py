@@ -183,7 +183,7 @@ def test_a_completed_restore_is_repeated_only_if_its_cluster_has_no_quorum(stack
     assert bool(stack.calls) != has_quorum
 
 
-def test_without_the_status_a_restore_needs_force(stack):
+def test_without_the_status_a_restore_by_resizing_needs_force(stack):
     stack.status_error = CommandError("the function has timed out")
     assert stack.refuses("add --force")
     assert stack.restore(force=True) == "backup"

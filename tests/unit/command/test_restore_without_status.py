@@ -1,0 +1,79 @@
+"""``etcd-aws restore`` while the status function fails."""
+
+import re
+
+import pytest
+
+from tests.unit.command.operated import Operated
+
+
+@pytest.fixture
+def cluster(monkeypatch, capsys):
+    cluster = Operated(monkeypatch, capsys, size=1)
+    cluster.may_read_status = False
+    return cluster
+
+
+def interrupt():
+    raise KeyboardInterrupt
+
+
+@pytest.mark.parametrize("flags", ["--yes", "--yes --force"])
+def test_the_controller_restores_and_no_write_is_lost(cluster, flags):
+    cluster.back_up()
+
+    exit_code, output = cluster.run(f"restore etcd {flags}")
+
+    assert exit_code == 0, output
+    assert not cluster.resizes
+    assert "were not checked" in output
+    assert cluster.data_of(re.search(r"replaced.db@\S+", output)[0]) == cluster.world.etcd.clusters[0].data
+    assert cluster.world.write()
+
+
+def test_a_status_that_works_again_confirms_the_result(cluster):
+    cluster.back_up()
+    cluster.at_step(0, lambda: setattr(cluster, "may_read_status", True))
+    exit_code, output = cluster.run("restore etcd --yes")
+    assert (exit_code, "Healthy members: 1 of 1" in output) == (0, True)
+
+
+def test_an_old_stack_is_resized_although_it_was_rolled_back_from_a_newer_release(cluster):
+    cluster.back_up()
+    cluster.step()
+    cluster.is_old_stack = True
+    assert cluster.run("restore etcd --yes")[0] == 2
+    assert cluster.run("restore etcd --yes --force")[0] == 0
+    assert 0 in cluster.resizes
+
+
+@pytest.mark.parametrize("is_old_stack", [False, True])
+def test_without_any_snapshot_the_setup_report_shows_the_release(cluster, is_old_stack):
+    cluster.is_old_stack = is_old_stack
+    cluster.step()
+    assert ("by resizing" in cluster.run("restore etcd --yes")[1]) == is_old_stack
+
+
+def test_a_group_that_may_be_attached_needs_force(cluster):
+    cluster.back_up()
+    cluster.group_tags = []
+    exit_code, output = cluster.run("restore etcd --yes")
+    assert (exit_code, "docs/attach.md" in output) == (2, True)
+    assert "restore-request" not in cluster.world.store.parameters
+
+
+def test_a_restore_is_continued_and_not_repeated(cluster):
+    cluster.back_up()
+    cluster.at_step(0, interrupt)
+    assert cluster.run("restore etcd --yes")[0] == 130
+    assert "Continuing the restore" in cluster.run("restore etcd --yes")[1]
+    assert "done already" in cluster.run("restore etcd --yes")[1]
+    assert cluster.world.store.record.generation == 2
+
+
+@pytest.mark.parametrize("kind", ["pending", "problems"])
+def test_missing_users_and_dns_records_are_an_error(cluster, kind):
+    cluster.back_up()
+    cluster.setup[kind] = ["the DNS name is taken"]
+    exit_code, output = cluster.run("restore etcd --yes")
+    assert (exit_code, "the DNS name is taken" in output) == (2, True)
