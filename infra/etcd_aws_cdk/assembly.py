@@ -17,6 +17,7 @@ from .parts.controller import Controller
 from .parts.dashboard import Dashboard
 from .parts.dns import Dns
 from .parts.guard import Guard
+from .parts.keep_active import KeepActive
 from .parts.key_check import KeyCheck
 from .parts.maintenance import Maintenance
 from .parts.members import Members, etcd_archive
@@ -46,6 +47,7 @@ class Parts(NamedTuple):
     certificates: Certificates
     hooks: AttachedHooks | None
     status: StatusFunction
+    keep_active: KeepActive
 
 
 def make_parts(
@@ -137,6 +139,7 @@ def make_parts(
         certificates=certificates,
         hooks=hooks,
         status=status,
+        keep_active=KeepActive(scope, "KeepActive", functions=functions),
     )
 
 
@@ -151,7 +154,8 @@ def check_account_first(parts: Parts, *network: Construct) -> None:
     if parts.archives:
         quick_steps.append(parts.archives.copy)
     if parts.key_check:
-        parts.key_check.node.add_dependency(account_check)
+        # Only the function waits. Its role and policy are created meanwhile, so that the permissions work by then.
+        _resource(parts.key_check.function).node.add_dependency(account_check)
         quick_steps.append(parts.key_check)
     if parts.certificates.signer:
         # The signer is outside the VPC, but waits too. If the account does not allow functions as much memory as the
@@ -184,11 +188,9 @@ def order_parts(parts: Parts, *network: Construct) -> None:
         backups.before_upgrade.node.add_dependency(egress_check)
 
     _resource(controller.function).node.add_dependency(parts.certificates)
-    functions_to_check = [controller.function]
-    if parts.certificates.signer:
-        functions_to_check.append(parts.certificates.signer)
-    function_check = preflight.add_functions_step(*functions_to_check)
-    function_check.node.add_dependency(controller, parts.certificates)
+    function_check = preflight.add_functions_step(controller.function, parts.certificates.signer)
+    # If the account's quota does not allow the rule of keep_active, the deployment fails before instances change.
+    function_check.node.add_dependency(controller, parts.certificates, parts.keep_active)
 
     if parts.hooks:  # an attached group
         parts.hooks.node.add_dependency(function_check)
@@ -208,7 +210,7 @@ def _order_alarms(parts: Parts, monitoring: Monitoring) -> None:
     else:
         # The alarms must not wait for an attached group's hooks: if a later alarm failed to be created, the rollback
         # would delete hooks in which instances are already waiting.
-        monitoring.node.add_dependency(parts.controller)
+        monitoring.node.add_dependency(parts.controller, parts.keep_active)
 
 
 def _order_own_group(parts: Parts, group: Construct, guard: Guard, *network: Construct) -> None:
@@ -219,8 +221,8 @@ def _order_own_group(parts: Parts, group: Construct, guard: Guard, *network: Con
     """
     # The guard refuses unsafe deployments. It runs early, so that nothing has changed yet if it refuses.
     guard.resource.node.add_dependency(parts.preflight.egress_step)
-    for guarded_part in (_resource(parts.controller.function), parts.certificates):
-        guarded_part.node.add_dependency(guard.resource)
+    _resource(parts.controller.function).node.add_dependency(guard.resource)
+    parts.certificates.change_after(guard.resource)
 
     deletion_permit = guard.allow_deletion_of(group, parts.certificates, *network)
 

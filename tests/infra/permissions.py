@@ -49,7 +49,9 @@ class Policies:
         """Return the ARN of a resource."""
         resource = self._template["Resources"][logical_id]
         form = _ARNS.get(resource["Type"], "other:{region}:{account}:{name}")
-        name = f"{resource['Properties'].get('Path', '/')[1:]}{logical_id}"
+        properties = resource["Properties"]
+        path = properties.get("Path", "/")[1:]
+        name = path + properties.get("FunctionName", logical_id)
         return "arn:aws:" + form.format(region=REGION, account=ACCOUNT, name=name)
 
     def arns(self, resource_type: str, prefix: str = "") -> list[str]:

@@ -129,7 +129,10 @@ def test_instances_of_an_existing_group_get_certificates() -> None:
     template = dict(assertions.Template.from_stack(stack).to_json())
     assert signer_settings(template).member_role == "hosts"
     permissions = of_type(template, "AWS::Lambda::Permission").values()
-    callers = {text(each["Properties"]["Principal"]) for each in permissions}
+    of_signer = [
+        each["Properties"] for each in permissions if "Certificates" in text(each["Properties"]["FunctionName"])
+    ]
+    callers = {text(permission["Principal"]) for permission in of_signer}
     assert callers - {"events.amazonaws.com"} == {f"arn:aws:iam::{PSEUDO['AWS::AccountId']}:role/apps/hosts"}
 
 

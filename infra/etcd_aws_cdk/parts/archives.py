@@ -11,6 +11,7 @@ from constructs import Construct
 from etcd_aws_cluster.api.names import archive_key
 
 from ..settings.model import Settings
+from ..support.functions import create_after_policy
 from ..support.nag import acknowledge, acknowledge_wildcard
 from .backup import restore_test_archive
 from .members import etcd_archive
@@ -56,8 +57,8 @@ class Archives(Construct):
             archives.append({"Url": test_url, "Sha256": test_sha256, "Required": False})
 
         self.copy = preflight.add_step(self, "Copy", ARCHIVES, Bucket=self._bucket.bucket_name, Archives=archives)
-        write_policy = self._allow_writing(preflight.role)
-        self.copy.node.add_dependency(self._bucket, write_policy)
+        self.copy.node.add_dependency(self._bucket)
+        self._allow_writing(preflight.function)
 
     def allow_reading(self, role: iam.Role) -> None:
         """Let a role read all archives in the bucket, because the previous release is still used during an upgrade."""
@@ -71,7 +72,7 @@ class Archives(Construct):
             function.add_environment("ETCD_COPY", self._url(sha256))
             self.allow_reading(cast("iam.Role", function.role))
 
-    def _allow_writing(self, role: iam.IRole) -> iam.Policy:
+    def _allow_writing(self, function: lambda_.Function) -> None:
         """Let the preflight function fill and empty the bucket.
 
         The policy is separate from the role's own, so that the function can still empty the bucket when an update
@@ -83,9 +84,9 @@ class Archives(Construct):
             iam.PolicyStatement(actions=object_actions, resources=[self._objects]),
             iam.PolicyStatement(actions=bucket_actions, resources=[self._bucket.bucket_arn]),
         ]
-        policy = iam.Policy(self, "Write", statements=statements, roles=[role])
+        policy = iam.Policy(self, "Write", statements=statements, roles=[cast("iam.IRole", function.role)])
         acknowledge_wildcard(policy, self._objects, _ONLY_PUBLIC_FILES)
-        return policy
+        create_after_policy(function, policy)
 
     def _url(self, sha256: str) -> str:
         return f"s3://{self._bucket.bucket_name}/{archive_key(sha256)}"

@@ -17,7 +17,7 @@ from etcd_aws_cluster.api.names import ca_notes_prefix, domain, signer_name
 
 from ..settings.model import Settings
 from ..support.encryption import allow_key, encrypt
-from ..support.functions import Functions, allow_wildcard, role_arn
+from ..support.functions import Functions, allow_wildcard, create_after_policy, invoke_statement, role_arn
 from ..support.nag import acknowledge, acknowledge_wildcard
 
 _OTHER_WRITE_ACTIONS = [
@@ -58,6 +58,12 @@ class Certificates(Construct):
             self._grant_read(role, settings.etcd_user_secret_arn)
         if members_role:  # None for an attached group, whose role the stack does not change
             self._grant_read(members_role, settings.host_tls_source)
+
+    def change_after(self, guard: Construct) -> None:
+        """Make the signer and its CA wait for the guard. The guard itself needs the policy for invoking the signer."""
+        for child in self.node.children:
+            if not isinstance(child, iam.Policy):
+                child.node.add_dependency(guard)
 
     def _make_signer(self, functions: Functions, members_role: iam.Role | None) -> None:
         """Create the secret for the CA, and the function that issues certificates with it."""
@@ -101,7 +107,7 @@ class Certificates(Construct):
         signer.add_to_role_policy(iam.PolicyStatement(actions=["iam:GetRole"], resources=[members_role_arn]))
         describe = ["autoscaling:DescribeAutoScalingInstances", "ec2:DescribeInstances"]
         allow_wildcard(signer, describe, "*", "AWS has no resource-level permissions for describe calls.")
-        self._allow_invocations(signer, members_role)
+        self._allow_invocations(signer, functions, members_role)
         self._warm_up_at_launch(signer)
 
     def _restrict_ca_to_signer(self, signer: lambda_.Function, secret: secretsmanager.Secret) -> None:
@@ -149,14 +155,17 @@ class Certificates(Construct):
             targets=[targets.LambdaFunction(signer, event=events.RuleTargetInput.from_object({"warm_up": True}))],
         )
 
-    def _allow_invocations(self, signer: lambda_.Function, members_role: iam.Role | None) -> None:
+    def _allow_invocations(self, signer: lambda_.Function, functions: Functions, members_role: iam.Role | None) -> None:
         """Allow the members and the stack's functions to invoke the signer."""
         callers = list(self._function_roles)
         if members_role:
             callers.append(members_role)
-        # The policy is separate, because grant_invoke would make the functions and the signer depend on each other.
-        invoke = iam.PolicyStatement(actions=["lambda:InvokeFunction"], resources=[signer.function_arn])
-        iam.Policy(self, "Invoke", roles=callers, statements=[invoke])
+        # The policy is separate from the roles' own, so that an update which removes the signer deletes it only at
+        # the end, when no caller needs it any more.
+        invoke = invoke_statement(self, signer_name(self._settings.cluster_name))
+        policy = iam.Policy(self, "Invoke", roles=callers, statements=[invoke])
+        for function in functions.etcd_clients:
+            create_after_policy(function, policy)
 
         # The stack does not change an attached group's role, so the signer's resource policy has to admit that role.
         if not members_role:

@@ -2,11 +2,10 @@
 
 from typing import Any, cast
 
-from aws_cdk import ArnFormat, Duration, Stack
+from aws_cdk import Duration, Stack
 from aws_cdk import aws_cloudwatch as cloudwatch
 from aws_cdk import aws_events as events
 from aws_cdk import aws_events_targets as targets
-from aws_cdk import aws_iam as iam
 from aws_cdk import aws_lambda as lambda_
 from aws_cdk import aws_lambda_event_sources as event_sources
 from aws_cdk import aws_sqs as sqs
@@ -17,7 +16,7 @@ from etcd_aws_cluster.api.names import backup_name
 from etcd_aws_cluster.api.parameters import Parameter
 
 from ..settings.model import Settings
-from ..support.functions import Functions, allow_parameters, allow_wildcard
+from ..support.functions import Functions, allow_parameters, allow_wildcard, invoke_statement
 from ..support.nag import acknowledge
 from .dns import Dns
 from .image import allow_reading_images
@@ -122,14 +121,7 @@ class Controller(Construct):
         allow_parameters(self.function, ["ssm:DeleteParameters"], f"{name}/generations")
 
         if has_backups:
-            # The ARN is built from the name, because the backup function is created later.
-            backup = stack.format_arn(
-                service="lambda",
-                resource="function",
-                resource_name=backup_name(name),
-                arn_format=ArnFormat.COLON_RESOURCE_NAME,
-            )
-            self.function.add_to_role_policy(iam.PolicyStatement(actions=["lambda:InvokeFunction"], resources=[backup]))
+            self.function.add_to_role_policy(invoke_statement(self, backup_name(name)))
 
     def _create_event_rules(self, settings: Settings) -> None:
         """Create the EventBridge rules that start the controller, by sending a message to its queue."""

@@ -18,7 +18,7 @@ class KeyCheck(Construct):
 
     def __init__(self, scope: Construct, construct_id: str, *, settings: Settings, functions: Functions) -> None:
         super().__init__(scope, construct_id)
-        function = functions.add(
+        self.function = functions.add(
             self,
             Handler.KEY_CHECK,
             description=f"Checks the KMS key of the etcd cluster {settings.cluster_name}",
@@ -27,8 +27,8 @@ class KeyCheck(Construct):
 
         stack = Stack.of(self)
         key_actions = ["kms:DescribeKey", "kms:GetKeyPolicy", "kms:ListGrants"]
-        function.add_to_role_policy(iam.PolicyStatement(actions=key_actions, resources=[settings.kms_key]))
-        function.add_to_role_policy(
+        self.function.add_to_role_policy(iam.PolicyStatement(actions=key_actions, resources=[settings.kms_key]))
+        self.function.add_to_role_policy(
             iam.PolicyStatement(actions=["cloudformation:DescribeStacks"], resources=[stack.stack_id])
         )
 
@@ -39,7 +39,7 @@ class KeyCheck(Construct):
         CustomResource(
             self,
             "Resource",
-            service_token=function.function_arn,
+            service_token=self.function.function_arn,
             service_timeout=Duration.minutes(15),
             resource_type="Custom::EtcdKeyCheck",
             properties={

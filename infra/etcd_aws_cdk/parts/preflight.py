@@ -9,10 +9,10 @@ from aws_cdk import aws_lambda as lambda_
 from constructs import Construct
 
 from etcd_aws_cluster.api.handlers import Handler
-from etcd_aws_cluster.api.names import LAUNCH_HOOK
+from etcd_aws_cluster.api.names import LAUNCH_HOOK, signer_name
 
 from ..settings.model import Settings
-from ..support.functions import Functions, allow_wildcard, role_arn
+from ..support.functions import Functions, allow_wildcard, invoke_statement, role_arn
 
 PREFLIGHT = "Custom::EtcdRehearsal"
 ACCOUNT_CHECK = "Custom::EtcdAccountCheck"
@@ -124,14 +124,13 @@ class Preflight(Construct):
         # created first, requests as much memory as the largest function.
         has_backup_function = bool(settings.backup_interval_min)
         largest_memory_mib = settings.backup_memory_mib if has_backup_function else settings.memory_mib
-        self._function = functions.add(
+        self.function = functions.add(
             self,
             Handler.PREFLIGHT,
             description=f"Tries whether the controller of the etcd cluster {settings.cluster_name} can work",
             timeout=Duration.minutes(10),
             memory_size=largest_memory_mib,
         )
-        self.role = cast("iam.IRole", self._function.role)
         self._grant()
 
         checks = self._account_checks(functions) if settings.preflight else {}
@@ -142,8 +141,8 @@ class Preflight(Construct):
             self.require_role(role_arn(self, settings.members_role_name), settings.members_role_name)
 
     def _grant(self) -> None:
-        """Allow the function to inspect the account, and to create Auto Scaling's service-linked role."""
-        function = self._function
+        """Allow the function to inspect the account, invoke the signer, and create Auto Scaling's linked role."""
+        function = self.function
         reason = (
             "These actions only read. The KMS keys and IAM roles to check are not known in advance, and the other "
             "actions have no resource-level permissions."
@@ -152,6 +151,8 @@ class Preflight(Construct):
         function.add_to_role_policy(
             iam.PolicyStatement(actions=["cloudformation:DescribeStacks"], resources=[Stack.of(self).stack_id])
         )
+        if self._settings.has_signer:
+            function.add_to_role_policy(invoke_statement(self, signer_name(self._settings.cluster_name)))
 
         # https://docs.aws.amazon.com/autoscaling/ec2/userguide/autoscaling-service-linked-role.html
         role = role_arn(self, "aws-service-role/autoscaling.amazonaws.com/AWSServiceRoleForAutoScaling")
@@ -215,13 +216,7 @@ class Preflight(Construct):
             if not settings.attach:  # on an update, a changed size tells the step that instances will launch
                 checks["Size"] = settings.size
         self.egress_step = self.add_step(self, "First", PREFLIGHT, **checks)
-
-        # In the role's default policy, this permission would form a cycle: that policy would depend on the egress
-        # function, which depends on the account check, which depends on that policy.
-        policy = iam.Policy(
-            self, "InvokeWayOut", statements=[_invoke_statement(egress_check.function)], roles=[self.role]
-        )
-        self.egress_step.node.add_dependency(policy)
+        self.egress_step.node.add_dependency(self._allow_invoking(egress_check.function, "MayInvokeEgressCheck"))
 
     def repeat_on_change_of(self, template_logical_id: str) -> None:
         """Run the steps that were added so far again whenever the launch template's logical id changes.
@@ -232,17 +227,27 @@ class Preflight(Construct):
         for step in self._steps:  # CloudFormation runs a custom resource again when one of its properties changes
             cast("CfnResource", step.node.default_child).add_property_override("Template", template_logical_id)
 
-    def add_functions_step(self, *functions: lambda_.Function) -> CustomResource:
+    def add_functions_step(self, controller: lambda_.Function, signer: lambda_.Function | None) -> CustomResource:
         """Add the step in which these functions test their AWS calls. It runs after the egress step."""
-        # In the role's default policy, this permission would form a cycle: that policy would depend on these
-        # functions, which depend on the egress step, which depends on that policy.
-        self._invoke_policy = iam.Policy(self, "Invoke", statements=[_invoke_statement(*functions)])
-        self._invoke_policy.attach_to_role(self.role)
-
-        names = [function.function_name for function in functions] if self._settings.preflight else []
-        step = self.add_step(self, "Resource", PREFLIGHT, Functions=names)
-        step.node.add_dependency(self._invoke_policy, self.egress_step)
+        permission = self._allow_invoking(controller, "MayInvokeController")
+        names = [function.function_name for function in (controller, signer) if function]
+        step = self.add_step(self, "Resource", PREFLIGHT, Functions=names if self._settings.preflight else [])
+        step.node.add_dependency(permission, self.egress_step)
         return step
+
+    def _allow_invoking(self, target: lambda_.Function, construct_id: str) -> lambda_.CfnPermission:
+        """Allow the preflight function to invoke a function that is created later, under a generated name.
+
+        The permission goes into the target's resource policy. A policy of the role would be added while the preflight
+        function is running already, and its process could then stay denied for minutes.
+        """
+        return lambda_.CfnPermission(
+            self,
+            construct_id,
+            action="lambda:InvokeFunction",
+            function_name=target.function_arn,
+            principal=cast("iam.IRole", self.function.role).role_arn,
+        )
 
     def fill_secrets(self, scope: Construct, signer: lambda_.Function) -> CustomResource:
         """Create a custom resource that makes the signer write certificates into the clients' secrets.
@@ -250,8 +255,7 @@ class Preflight(Construct):
         The resource does so when it is created, and whenever it is updated.
         """
         resource = self._custom_resource(scope, "Secrets", "Custom::EtcdClientSecrets", Signer=signer.function_name)
-        # The preflight function serves this resource by invoking the signer, so it needs that permission first.
-        resource.node.add_dependency(self._invoke_policy, signer)
+        resource.node.add_dependency(signer, cast("Construct", signer.node.scope))  # the scope has the signer's CA
         return resource
 
     def require_service_role(self, scope: Construct) -> CustomResource:
@@ -264,13 +268,8 @@ class Preflight(Construct):
         return CustomResource(
             scope,
             construct_id,
-            service_token=self._function.function_arn,
+            service_token=self.function.function_arn,
             service_timeout=Duration.minutes(15),  # Lambda may have to reactivate an idle function
             resource_type=resource_type,
             properties=properties,
         )
-
-
-def _invoke_statement(*functions: lambda_.Function) -> iam.PolicyStatement:
-    arns = [function.function_arn for function in functions]
-    return iam.PolicyStatement(actions=["lambda:InvokeFunction"], resources=arns)

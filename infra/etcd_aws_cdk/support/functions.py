@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any, cast, get_args
 
-from aws_cdk import RemovalPolicy, Stack
+from aws_cdk import ArnFormat, RemovalPolicy, Stack
 from aws_cdk import aws_ec2 as ec2
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_lambda as lambda_
@@ -75,6 +75,9 @@ class Functions:
     """Creates the cluster's functions.
 
     Its methods pass their ``properties`` to ``aws_lambda.Function``.
+
+    Attributes:
+        in_vpc: The functions that run in the members' subnets.
     """
 
     def __init__(
@@ -83,6 +86,7 @@ class Functions:
         self.settings = settings
         self.vpc = vpc
         self.subnets = subnets
+        self.in_vpc: dict[Handler, lambda_.Function] = {}
         self._security_group = security_group
         self._code = function_code(SOURCES / "lambda_src", "requirements.lock", settings)
         # The signer has fewer packages than the other functions.
@@ -115,6 +119,7 @@ class Functions:
             security_groups=[self._security_group],
             **properties,
         )
+        self.in_vpc[handler] = function
 
         # The role must outlive the security group. Lambda needs the role to delete the function's network interfaces,
         # and the security group is deleted only after them:
@@ -151,6 +156,23 @@ class Functions:
 def role_arn(scope: Construct, name: str) -> str:
     """Return the ARN of an IAM role of this account. The name may begin with the role's path."""
     return Stack.of(scope).format_arn(service="iam", region="", resource="role", resource_name=name)
+
+
+def invoke_statement(scope: Construct, function_name: str) -> iam.PolicyStatement:
+    """Return a statement that allows invoking a function by its fixed name, so that the function need not exist yet."""
+    arn = Stack.of(scope).format_arn(
+        service="lambda", resource="function", resource_name=function_name, arn_format=ArnFormat.COLON_RESOURCE_NAME
+    )
+    return iam.PolicyStatement(actions=["lambda:InvokeFunction"], resources=[arn])
+
+
+def create_after_policy(function: lambda_.Function, policy: iam.Policy) -> None:
+    """Have CloudFormation create or update a function only after a separate policy of its role.
+
+    A new permission takes a while to work, and a process that has started before it can stay denied for minutes:
+    https://github.com/aws/aws-cdk/issues/18237
+    """
+    cast("Construct", function.node.default_child).node.add_dependency(policy)
 
 
 def allow_wildcard(function: lambda_.Function, actions: list[str], resource: str, reason: str) -> None:

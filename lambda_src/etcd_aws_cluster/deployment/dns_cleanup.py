@@ -6,6 +6,7 @@ https://docs.aws.amazon.com/Route53/latest/APIReference/API_DeleteHostedZone.htm
 
 from __future__ import annotations
 
+import time
 from typing import TYPE_CHECKING, Any
 
 import boto3
@@ -18,6 +19,9 @@ from ..core.errors import AwsError, NameTakenError
 if TYPE_CHECKING:
     from mypy_boto3_route53.client import Route53Client
 
+_RETRY_S = 30
+"""The function's policy names the new zone, so it is only seconds old, and may not work yet."""
+_PAUSE_S = 5
 _logger = Logger()
 
 
@@ -34,14 +38,25 @@ def handle(event: dict[str, Any], _context: object) -> None:
 
     def prepare_zone() -> None:
         if properties.get("OwnZone") == "true":
-            try:
-                shorten_negative_caching(boto3.client("route53"), domain)
-            except AwsError:
-                # The cluster also works with the default TTL, so this failure must not roll back a deployment.
-                _logger.exception("could not lower the TTL of the zone's SOA record")
+            lower_negative_ttl(boto3.client("route53"), domain)
 
     # If the domain changes, so does the ID. CloudFormation then deletes the resource with the old ID.
     respond_to(event, prepare_zone, physical_id=f"{domain.zone_id}/{domain.name}")
+
+
+def lower_negative_ttl(route53: Route53Client, domain: Domain) -> None:
+    """Lower the TTL of the zone's SOA record. The cluster also works with the default, so a failure is only logged."""
+    deadline = time.monotonic() + _RETRY_S
+    while True:
+        try:
+            shorten_negative_caching(route53, domain)
+        except AwsError:
+            _logger.exception("could not lower the TTL of the zone's SOA record")
+            if time.monotonic() >= deadline:
+                return
+            time.sleep(_PAUSE_S)
+        else:
+            return
 
 
 def delete_records(route53: Route53Client, domain: Domain) -> str | None:

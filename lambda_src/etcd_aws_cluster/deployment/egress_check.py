@@ -22,6 +22,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from ..api.findings import UNREACHABLE
 from ..runtime.connect import CLIENT_CONFIG
+from ..runtime.keep_active import ignore_keep_active
 from ..runtime.telemetry import logger
 
 if TYPE_CHECKING:
@@ -34,6 +35,7 @@ _NOT_FOUND = {404, 410}
 _REMEDY = "Check etcd:etcd_url and etcd:etcd_version"
 
 
+@ignore_keep_active
 def handle(event: Mapping[str, str], _context: object) -> Sequence[str]:
     """Try to reach S3, and then to download etcd's archive. Return the first problem in a list, or an empty list.
 

@@ -41,6 +41,7 @@ from ..history.keys import COMPACTED, Keys
 from ..history.search import HistorySearch
 from ..runtime.connect import CLIENT_CONFIG, Connections, connect
 from ..runtime.defragmentation import host_memory, with_metrics, with_recounted_size
+from ..runtime.keep_active import ignore_keep_active
 from ..runtime.members import best_member, read_members, retry_while, voter_endpoints
 from ..runtime.settings import FunctionSettings
 from ..runtime.telemetry import Telemetry, logger
@@ -76,6 +77,7 @@ class RefusedError(ClusterError):
     """The requested step cannot be done now."""
 
 
+@ignore_keep_active
 @logger.inject_lambda_context
 def handle(event: Mapping[str, Any], context: LambdaContext) -> Mapping[str, Any]:
     """Do one step of a repair.

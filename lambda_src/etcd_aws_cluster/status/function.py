@@ -53,6 +53,7 @@ from ..core.stage import has_cluster, is_retired
 from ..core.tokens import password_clients
 from ..core.view import View, alarms_of, recorded_membership
 from ..runtime.connect import CLIENT_CONFIG, SystemClock, connect
+from ..runtime.keep_active import ignore_keep_active
 from ..runtime.members import may_be_electing, retry_while
 from ..runtime.observe import Observer
 from ..runtime.settings import FunctionSettings
@@ -90,6 +91,7 @@ _T = TypeVar("_T")
 _UNRESPONSIVE = MemberStatus(endpoint="")
 
 
+@ignore_keep_active
 @logger.inject_lambda_context
 def handle(_event: object, _context: LambdaContext) -> Status:
     """Return the cluster's status. The event is ignored, so a caller cannot influence what the function does."""

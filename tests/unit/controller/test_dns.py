@@ -152,6 +152,15 @@ def test_missing_names_of_the_stacks_own_zone_are_cached_for_30_seconds(deploy, 
         deploy(request_type, OwnZone="true")
 
 
+def test_the_ttl_is_lowered_once_the_new_permission_works(deploy, monkeypatch):
+    monkeypatch.setattr(dns_cleanup, "time", FakeClock())
+    with scripted(ROUTE53) as route53:
+        route53.add_client_error("list_resource_record_sets", "AccessDenied")
+        lists_soa(route53, 900)
+        takes(route53, ("UPSERT", SOA | {"TTL": 30}))
+        deploy("Create", OwnZone="true")
+
+
 def test_a_shorter_negative_caching_is_kept():
     with scripted(ROUTE53) as route53:
         lists_soa(route53, 5)
@@ -167,10 +176,12 @@ def test_the_soa_record_of_an_existing_zone_is_not_changed(deploy, monkeypatch):
     assert route53.mock_calls == []
 
 
-def test_a_deployment_succeeds_if_the_soa_record_cannot_be_changed(deploy):
+def test_a_deployment_succeeds_if_the_soa_record_cannot_be_changed(deploy, monkeypatch):
+    monkeypatch.setattr(dns_cleanup, "time", FakeClock())
     with scripted(ROUTE53) as route53:
-        lists_soa(route53, 900)
-        route53.add_client_error("change_resource_record_sets", "AccessDenied")
+        for _ in range(7):  # every 5 seconds for half a minute
+            lists_soa(route53, 900)
+            route53.add_client_error("change_resource_record_sets", "AccessDenied")
         deploy("Update", OwnZone="true")
 
 

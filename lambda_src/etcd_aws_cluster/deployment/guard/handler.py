@@ -16,6 +16,7 @@ from ...core.model import MemberStatus
 from ...core.users import Users
 from ...etcd.wire import Versions
 from ...runtime.connect import connect
+from ...runtime.keep_active import ignore_keep_active
 from ...runtime.settings import FunctionSettings
 from ...runtime.telemetry import Telemetry, logger
 from .auth import auth_problems, token_problems
@@ -42,6 +43,7 @@ _RETRYING_CONFIG = Config(connect_timeout=2, read_timeout=8, retries={"mode": "s
 function's timeout of two minutes, so that CloudFormation gets a response."""
 
 
+@ignore_keep_active
 @logger.inject_lambda_context
 def handle(event: dict[str, Any], _context: LambdaContext) -> None:
     """Handle a request from CloudFormation: check a deployment, or prepare the stack's deletion."""

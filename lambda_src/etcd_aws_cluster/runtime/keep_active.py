@@ -1,0 +1,21 @@
+"""Handles the daily invocation that keeps Lambda from making an idle function inactive."""
+
+import functools
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from ..api.handlers import KEEP_ACTIVE_REQUEST
+
+_Response = TypeVar("_Response")
+
+
+def ignore_keep_active(handler: Callable[[Any, Any], _Response]) -> Callable[[Any, Any], _Response | None]:
+    """Make a handler return at once for ``KEEP_ACTIVE_REQUEST``, without calling AWS or etcd."""
+
+    @functools.wraps(handler)
+    def handle(event: object, context: object) -> _Response | None:
+        if event == KEEP_ACTIVE_REQUEST:
+            return None
+        return handler(event, context)
+
+    return handle
