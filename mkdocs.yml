@@ -35,6 +35,7 @@ nav:
   - runbook.md
   - Deploy:
       - deploy.md
+      - trial.md
       - change-a-setting.md
       - template.md
       - construct.md

@@ -25,7 +25,6 @@ from .commands import (
     explain,
     free_space,
     history,
-    init,
     instances,
     log,
     pause,
@@ -34,6 +33,7 @@ from .commands import (
     status,
 )
 from .commands.destroy import destroy
+from .commands.init.command import init
 from .commands.restore import restore
 from .commands.template.command import template
 from .console import say
@@ -41,7 +41,7 @@ from .errors import CommandError, NotFoundError, with_remedy
 from .parser import Parser
 
 GROUPS = {
-    "Create and delete": (init.init, template, copy_template.copy_template, check_group.check_group, destroy),
+    "Create and delete": (init, template, copy_template.copy_template, check_group.check_group, destroy),
     "Inspect": (clusters.list_command, status.status_command, log.log, explain.explain),
     "Connect": (connect.connect, certificate.certificate),
     "Back up and restore": (

@@ -57,11 +57,13 @@ _NAMES: Final[dict[str, tuple[str, ...]]] = {
     ),
     "ministack.services.eventbridge": ("_invoke_target", "_put_events"),
     "ministack.services.iam": ("_IAM_HANDLERS", "_instance_profiles", "_roles"),
+    "ministack.services.kms": ("_create_alias", "_create_key", "_describe_key", "_resolve_key"),
     "ministack.services.lambda_svc": (
         "_add_permission",
         "_emit_lambda_logs",
         "_execute_function_warm",
         "_functions",
+        "_get_account_settings",
         "_update_config",
     ),
     "ministack.services.route53": ("_records", "_zones"),

@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 import functools
+import json
 import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, cast
@@ -77,6 +78,8 @@ def install() -> None:
         200, "GetEbsDefaultKmsKeyIdResponse", f"<kmsKeyId>{LIMITS.ebs_key}</kmsKeyId>"
     )
     lambda_svc._update_config = _with_memory_limit(lambda_svc._update_config)
+    lambda_svc._get_account_settings = _with_reduced_concurrency(lambda_svc._get_account_settings)
+    kms._describe_key = _with_aws_keys(kms._describe_key)
     ssm._put_parameter = _without_downgrade(ssm._put_parameter)
 
 
@@ -168,6 +171,32 @@ def _with_memory_limit(update: Callable[..., Any]) -> Callable[..., Any]:
         return update(name, request)
 
     return limited
+
+
+def _with_reduced_concurrency(get_settings: Callable[[], Any]) -> Callable[[], Any]:
+    """Report a concurrency of 10 for an account with little memory, because new accounts get less of both.
+
+    https://docs.aws.amazon.com/lambda/latest/dg/gettingstarted-limits.html
+    """
+
+    def get_reduced_settings() -> object:
+        if LIMITS.function_memory_mib >= Limits.function_memory_mib:
+            return get_settings()
+        return json_response({"AccountLimit": {"ConcurrentExecutions": 10, "UnreservedConcurrentExecutions": 10}})
+
+    return get_reduced_settings
+
+
+def _with_aws_keys(describe_key: Callable[[dict[str, Any]], Any]) -> Callable[[dict[str, Any]], Any]:
+    """Create AWS's own key for EBS when its alias is first described, as the documentation of DescribeKey says."""
+
+    def describe_or_create(request: dict[str, Any]) -> object:
+        if request.get("KeyId") == _AWS_KEY and kms._resolve_key(_AWS_KEY) is None:
+            _status, _headers, body = kms._create_key({})
+            kms._create_alias({"AliasName": _AWS_KEY, "TargetKeyId": json.loads(body)["KeyMetadata"]["KeyId"]})
+        return describe_key(request)
+
+    return describe_or_create
 
 
 def _without_downgrade(put: Callable[..., Any]) -> Callable[..., Any]:

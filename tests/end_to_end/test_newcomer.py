@@ -129,14 +129,14 @@ def shell(tmp_path_factory):
 def test_the_readme_deploys_a_cluster_and_a_failed_first_attempt_shows_the_remedy(shell):
     install, init, bootstrap, deploy, status, connect = readme_commands()
     shell.run(install)
+    shell.lab.control.tell("/account", function_memory_mib=512, vcpus=5, free_plan=True)
     advice = shell.run(f"{init} --production --new-account")
     assert f"arn:aws:iam::{ACCOUNT}:role/{OPERATOR_ROLE}" in advice
-    assert "upgrade it to the paid plan" in advice
+    assert "upgrade the account to the paid plan" in advice
     # One member, because a later test replaces one member after the other.
     shell.change(TIMEOUTS | function_platform() | {"etcd:vpc_cidr": shell.lab.state.cidr, "etcd:size": 1})
     shell.run(bootstrap)
 
-    shell.lab.control.tell("/account", function_memory_mib=512, vcpus=5, free_plan=True)
     assert "free plan" in shell.run(deploy, 1)
     assert "free plan" in shell.run(status, 2)
     shell.lab.control.tell("/account", free_plan=False)

@@ -17,6 +17,12 @@ NEW_CLUSTER: Mapping[str, str | bool] = {
 }
 PRODUCTION: Mapping[str, bool] = {"continuous_backup": True, "deletion_protection": True}
 """The settings that a production cluster should have in addition to ``NEW_CLUSTER``."""
+LOW_MEMORY: Mapping[str, int] = {"function_memory_mib": 512}
+"""Some new accounts allow a Lambda function no more memory than this."""
+ONE_SMALL_MEMBER: Mapping[str, str | int] = {"instance_type": "t4g.small", "size": 1}
+"""AWS's free plan allows this type. Three such instances would exceed a new account's quota of 5 vCPUs."""
+TRIAL: Mapping[str, str | bool | int] = {**ONE_SMALL_MEMBER, **LOW_MEMORY, "monitoring": False}
+"""What a trial has in addition to ``NEW_CLUSTER``. Each of these settings can change while the cluster runs."""
 MEMBERSHIP_ONLY: Mapping[str, str | bool | int] = {"monitoring": False, "backup_interval_min": 0, "dns_zone_name": ""}
 """The settings with which the stack of an attached group only adds and removes members."""
 

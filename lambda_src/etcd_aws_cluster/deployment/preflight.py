@@ -20,10 +20,10 @@ import boto3.session
 from botocore.exceptions import BotoCoreError, ClientError
 
 from ..api.findings import Finding, Severity
+from ..aws.account import Account
 from ..aws.custom_resource import respond_to
 from ..runtime.connect import CLIENT_CONFIG
 from ..runtime.telemetry import logger
-from .account import Account
 from .archives import S3_CONFIG, copy_archives, empty_bucket
 from .function_checks import ONE_LONG_CALL, as_sentence, invoke_function, may_be_transient, retry_check, with_remedies
 

@@ -88,6 +88,20 @@ def test_prompts_and_flags_yield_the_same_settings_and_an_invalid_answer_repeats
     assert (settings.backup_operator_role, settings.clients[0].admin, settings.size) == ("team/Admin", True, 3)
 
 
+@pytest.mark.parametrize(("options", "row"), [([], "A [trial](trial.md)"), (["--vpc-id=vpc-0123abcd"], "own VPC")])
+def test_a_trial_costs_what_the_manual_says(options, row, capsys):
+    assert main(["init", "orders", "--trial", "--yes", *options]) == 0
+
+    (dollars,) = re.findall(r"About \$(\d+) a month", capsys.readouterr().out)
+    assert f"{row} | ${dollars} |" in (ROOT / "docs" / "cost.md").read_text("utf-8")
+
+
+def test_a_trial_refuses_an_address_for_alarms(capsys):
+    assert main(["init", "orders", "--trial", "--yes", "--alarm-email=a@example.com"]) == 2
+    assert "a trial has no alarms to send" in capsys.readouterr().err
+    assert not Path("etcd.json").exists()
+
+
 def test_init_never_overwrites_settings_without_consent(monkeypatch, capsys):
     Path("etcd.json").write_text('{"cluster_name": "orders"}')
     assert main(["init", "orders", "--yes"]) == 2

@@ -1,4 +1,4 @@
-"""The part of the preflight check that inspects the account and the VPC.
+"""Inspects the account and the VPC, for the preflight check and for ``etcd-aws init``.
 
 A finding stops the deployment only if the cluster cannot work. All other findings are warnings.
 """
@@ -6,16 +6,18 @@ A finding stops the deployment only if the cluster cannot work. All other findin
 from __future__ import annotations
 
 import json
+import logging
 import re
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
+from enum import StrEnum
 from functools import partial
 from typing import Any
 
 from botocore.exceptions import ClientError
 
 from ..api.findings import Finding, Severity
-from ..runtime.telemetry import logger
 
 _VCPU_QUOTA_CODE = "L-1216C47A"
 """Running On-Demand Standard (A, C, D, H, I, M, R, T, Z) instances, in vCPUs. Other families have other quotas.
@@ -29,7 +31,26 @@ _DENIAL_RETRY_S = 30
 """The function's permissions are only seconds old, and may not work yet."""
 _PAUSE_S = 3
 
-_Check = Callable[[], Iterator[Finding]]
+_CheckFunction = Callable[[], Iterator[Finding]]
+
+# The command does not have Powertools. Lambda's runtime writes these entries to the log, and the command drops them.
+_logger = logging.getLogger(__name__)
+_logger.addHandler(logging.NullHandler())
+
+
+class Check(StrEnum):
+    """A check of the account. The value names its subject in messages."""
+
+    ZONES = "The instance type's availability zones"
+    PLAN = "The account's plan"
+    QUOTA = "The vCPU quota"
+    IMAGE = "The image"
+    DEFAULT_KEY = "The default key for EBS"
+    VPC = "The VPC"
+
+
+class _NotCheckedError(Exception):
+    """A check's own AWS calls have failed. The message is the error's code."""
 
 
 class Account:
@@ -39,53 +60,83 @@ class Account:
         client: Creates boto3's client for a service.
         properties: The custom resource's properties, which name what to check.
         launches_now: Whether the cluster launches instances now, so that running ones count against the vCPU quota.
+        retry_s: For how long denied calls are retried, for all checks together.
     """
 
-    def __init__(self, client: Callable[[str], Any], properties: Mapping[str, Any], *, launches_now: bool) -> None:
-        self._client = client  # creates boto3's client for a service
+    def __init__(
+        self,
+        client: Callable[[str], Any],
+        properties: Mapping[str, Any],
+        *,
+        launches_now: bool,
+        retry_s: float = _DENIAL_RETRY_S,
+    ) -> None:
+        self._client = client
         self._properties = properties
-        self._launches_now = launches_now  # whether this deployment launches the cluster's instances
+        self._launches_now = launches_now
         self._ec2 = client("ec2")
         self._instance_type = properties.get("InstanceType", "")
-        self._retry_until = time.monotonic() + _DENIAL_RETRY_S
+        self._retry_until = time.monotonic() + retry_s
 
     def findings(self) -> Iterator[Finding]:
         """Yield what is wrong with the account's limits and with the VPC."""
-        checks_by_property: Mapping[str, Mapping[str, _Check]] = {
-            "InstanceType": {
-                "The instance type's availability zones": self._check_zones,
-                "The account's plan": self._check_free_plan,
-                "The vCPU quota": self._check_vcpu_quota,
-            },
-            "Image": {"The image": self._check_image},
-            "DefaultKey": {"The default key for EBS": self._check_default_key},
-            "Zone": {"The VPC": self._check_vpc},  # the hosted zone; "Zones" are availability zones
-        }
-        for property_name, named_checks in checks_by_property.items():
-            if property_name in self._properties:  # the template sets a property only if its checks apply
-                for subject, check in named_checks.items():
-                    yield from self._run(subject, check)
+        for check, function in self._checks().items():
+            yield from self._run_or_warn(check, function)
+
+    def completed_checks(self) -> dict[Check, list[Finding]]:
+        """Return the findings of each check. A check whose own AWS calls have failed is left out."""
+        findings = {}
+        for check, function in self._checks().items():
+            with suppress(_NotCheckedError):
+                findings[check] = self._run(check, function)
+        return findings
 
     def role_findings(self, arns: Iterable[str]) -> Iterator[Finding]:
         """Yield what is wrong with these roles. AWS refuses a policy whose principal does not exist."""
         for arn in arns:
-            yield from self._run(f"The role {arn}", partial(self._check_role, arn))
+            yield from self._run_or_warn(f"The role {arn}", partial(self._check_role, arn))
 
-    def _run(self, subject: str, check: _Check) -> list[Finding]:
-        """Return a check's findings. If the check's own AWS calls fail, only warn: the cluster does not need them.
+    def _checks(self) -> dict[Check, _CheckFunction]:
+        """Return the checks that apply. A property is set only if its checks do."""
+        checks_by_property: Mapping[str, Mapping[Check, _CheckFunction]] = {
+            "InstanceType": {
+                Check.ZONES: self._check_zones,
+                Check.PLAN: self._check_free_plan,
+                Check.QUOTA: self._check_vcpu_quota,
+            },
+            "Image": {Check.IMAGE: self._check_image},
+            "DefaultKey": {Check.DEFAULT_KEY: self._check_default_key},
+            "Zone": {Check.VPC: self._check_vpc},  # the hosted zone; "Zones" are availability zones
+        }
+        checks: dict[Check, _CheckFunction] = {}
+        for property_name, property_checks in checks_by_property.items():
+            if property_name in self._properties:
+                checks |= property_checks
+        return checks
 
-        A denied call is retried for a while first, because the function's permissions may not work yet.
+    def _run_or_warn(self, subject: str, check: _CheckFunction) -> list[Finding]:
+        """Return a check's findings. If the check's own AWS calls fail, only warn: the cluster does not need them."""
+        try:
+            return self._run(subject, check)
+        except _NotCheckedError as error:
+            return [Finding(f"{subject} could not be checked: {error}", Severity.WARNING)]
+
+    def _run(self, subject: str, check: _CheckFunction) -> list[Finding]:
+        """Return a check's findings. A denied call is retried for ``retry_s`` seconds.
+
+        Raises:
+            _NotCheckedError: The check's own AWS calls have failed.
         """
         while True:
             try:
                 return list(check())
             except Exception as error:  # noqa: BLE001 - also a call that Lambda's boto3 does not know yet
-                logger.warning("not checked", extra={"check": subject, "reason": str(error)})
+                _logger.warning("%s could not be checked: %s", subject, error)
                 reason = error.response["Error"]["Code"] if isinstance(error, ClientError) else type(error).__name__
 
             is_denied = re.search("AccessDenied|Unauthorized", reason)
             if not is_denied or time.monotonic() >= self._retry_until:
-                return [Finding(f"{subject} could not be checked: {reason}", Severity.WARNING)]
+                raise _NotCheckedError(reason)
             time.sleep(_PAUSE_S)
 
     def _check_role(self, arn: str) -> Iterator[Finding]:
@@ -116,10 +167,7 @@ class Account:
         else:
             zones = {subnet["AvailabilityZone"] for subnet in self._describe_subnets()}
 
-        pages = self._ec2.get_paginator("describe_instance_type_offerings").paginate(
-            LocationType="availability-zone", Filters=[{"Name": "instance-type", "Values": [self._instance_type]}]
-        )
-        offered = set(pages.search("InstanceTypeOfferings[].Location"))
+        offered = offered_zones(self._ec2, self._instance_type)
         missing = zones - offered
         if not missing:
             return
@@ -257,6 +305,14 @@ class Account:
 
     def _describe_instance_type(self) -> Any:  # noqa: ANN401 - boto3's response
         return self._ec2.describe_instance_types(InstanceTypes=[self._instance_type])["InstanceTypes"][0]
+
+
+def offered_zones(ec2: Any, instance_type: str) -> set[str]:  # noqa: ANN401 - boto3's client
+    """Return the availability zones in which EC2 offers an instance type."""
+    pages = ec2.get_paginator("describe_instance_type_offerings").paginate(
+        LocationType="availability-zone", Filters=[{"Name": "instance-type", "Values": [instance_type]}]
+    )
+    return set(pages.search("InstanceTypeOfferings[].Location"))
 
 
 def _may_allow_auto_scaling(kms: Any, key: str) -> bool:  # noqa: ANN401 - boto3's client

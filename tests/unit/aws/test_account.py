@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from etcd_aws_cluster.deployment.account import Account
+from etcd_aws_cluster.aws.account import Account
 from tests.unit.aws.stubs import SESSION
 
 KEY = "arn:aws:kms:eu-west-1:111122223333:key/1"

@@ -1,4 +1,4 @@
-"""Writes the recommended settings for a new cluster. It needs no AWS credentials."""
+"""Writes the recommended settings for a new cluster. With AWS credentials, it fits them to the account."""
 
 from __future__ import annotations
 
@@ -7,52 +7,80 @@ import re
 import sys
 from argparse import BooleanOptionalAction, Namespace
 from collections.abc import Callable, Iterator, Mapping
+from enum import StrEnum
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from boto3.session import Session
-from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError, NoCredentialsError
 
-from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION, for_administrator
+from etcd_aws_cdk.settings.recommended import (
+    LOW_MEMORY,
+    NEW_CLUSTER,
+    ONE_SMALL_MEMBER,
+    PRODUCTION,
+    TRIAL,
+    for_administrator,
+)
 
-from ..client.clone import is_clone
-from ..console import ask, say
-from ..errors import CommandError, with_remedy
-from ..subcommand import CLUSTER, command, option, switch
+from ...client.clone import is_clone
+from ...console import ask, say
+from ...errors import CommandError, with_remedy
+from ...subcommand import CLUSTER, Option, command, option, switch
+from .account_limits import SHORT_TIMEOUTS, Advice, Members, Request, advise
+
+if TYPE_CHECKING:
+    from etcd_aws_cdk.settings.model import Settings
 
 _PREFIX = "etcd:"
-_SHORT_TIMEOUTS = Config(connect_timeout=2, read_timeout=3, retries={"total_max_attempts": 1})
-_NEW_ACCOUNT = {"function_memory_mib": 512}
-_FREE_PLAN = {"instance_type": "t4g.small", "size": 1}
-"""Three such instances would exceed a new account's quota of 5 vCPUs."""
 _ASSUMED_ROLE = re.compile(r":assumed-role/([^/]+)")
 _CLUSTER_NAME = re.compile(r'cluster_name"\s*:\s*"\s*([^"]*?)\s*"')
 """The settings file may have comments or syntax errors, so it is searched instead of parsed."""
 _ANSWERS = {"y": True, "yes": True, "n": False, "no": False}
 
 
+class Purpose(StrEnum):
+    """What the cluster is for. Each value is the name of an option, and an answer to the first question."""
+
+    TRIAL = "trial"
+    TEST = "test"
+    PRODUCTION = "production"
+
+
+_SETTINGS_BY_PURPOSE: Mapping[Purpose, Mapping[str, Any]] = {
+    Purpose.TRIAL: TRIAL,
+    Purpose.TEST: {},
+    Purpose.PRODUCTION: PRODUCTION,
+}
+
+
+def _purpose_option(purpose: Purpose, help_text: str) -> Option:
+    flag = option(f"--{purpose}", dest="purpose", action="store_const", const=purpose, help=help_text)
+    return flag._replace(one_of="purpose")
+
+
 @command(
     "init",
     "write the recommended settings for a new cluster",
     CLUSTER,
-    option(
-        "--production", action="store_const", const=True, help="add continuous backup and deletion protection"
-    )._replace(one_of="stage"),
-    option(
-        "--test",
-        dest="production",
-        action="store_const",
-        const=False,
-        help="write settings for a test cluster (default)",
-    )._replace(one_of="stage"),
+    _purpose_option(Purpose.PRODUCTION, "add continuous backup and deletion protection"),
+    _purpose_option(Purpose.TEST, "write settings for a test cluster (default)"),
+    _purpose_option(Purpose.TRIAL, "one small member without monitoring, which can grow into production"),
     option("--alarm-email", metavar="ADDRESS", help="where alarms are sent"),
     option("--vpc-id", metavar="ID", help="the VPC of your applications; it cannot change later (default: create one)"),
-    option("--new-account", action=BooleanOptionalAction, help="choose settings within a new AWS account's limits"),
+    option(
+        "--new-account",
+        action=BooleanOptionalAction,
+        help="choose settings within a new AWS account's limits (default: look them up)",
+    ),
     option("--admin-role", metavar="ROLE", help="the IAM role that administers etcd and its backups (default: yours)"),
     option("-y", "--yes", action="store_true", help="use the defaults without asking"),
     switch("--force", "replace the settings that the file already has"),
-    examples=["orders", "orders --production --alarm-email you@example.com --admin-role Admin --yes"],
+    examples=[
+        "orders",
+        "orders --trial --yes",
+        "orders --production --alarm-email you@example.com --admin-role Admin --yes",
+    ],
     needs_region=False,
 )
 def init(session: Session, options: Namespace) -> None:
@@ -72,8 +100,8 @@ def init(session: Session, options: Namespace) -> None:
         if has_settings and not options.force:
             _agree_to_replace(path, options.cluster.strip(), is_interactive=is_interactive)
 
-        settings = _choose_settings(session, options, is_interactive=is_interactive)
-        cost = _validate(settings)
+        settings, advice = _choose_settings(session, options, is_interactive=is_interactive)
+        cost = _estimate_cost(settings)
 
         if in_clone:
             other_context = {key: value for key, value in context.items() if not key.startswith(_PREFIX)}
@@ -85,7 +113,8 @@ def init(session: Session, options: Namespace) -> None:
 
     lines = [f"  {name}: {json.dumps(value)}" for name, value in settings.items()]
     say("\n".join([f"Wrote {path}:", *lines]))
-    say("\n".join([*_warnings(settings), cost]))
+    guesses = () if advice.knows_limits else _hints_at_limits(settings)
+    say("\n".join([*_warnings(settings), *guesses, cost, *advice.messages]))
 
     profile = f" --profile {options.profile}" if options.profile else ""
     if in_clone:
@@ -115,8 +144,8 @@ def _agree_to_replace(path: Path, cluster: str, *, is_interactive: bool) -> None
         raise CommandError("nothing was changed")
 
 
-def _choose_settings(session: Session, options: Namespace, *, is_interactive: bool) -> dict[str, Any]:
-    """Return the settings. In a terminal, prompt for each value that no option has set."""
+def _choose_settings(session: Session, options: Namespace, *, is_interactive: bool) -> tuple[dict[str, Any], Advice]:
+    """Return the settings, and the advice for the account. In a terminal, prompt for each value that is unknown."""
     settings: dict[str, Any] = {"cluster_name": options.cluster.strip(), **NEW_CLUSTER}
     _validate(settings)  # reject an invalid name before asking any question
 
@@ -134,18 +163,24 @@ def _choose_settings(session: Session, options: Namespace, *, is_interactive: bo
         if value:
             settings.update(as_settings(value))
 
-    is_production = _yes_or_no(options.production, "Is it for production?", is_interactive=is_interactive)
-    if is_production:
-        settings |= PRODUCTION
+    purpose = options.purpose
+    if purpose is None:
+        purpose = _ask_purpose() if is_interactive else Purpose.TEST
+    settings |= _SETTINGS_BY_PURPOSE[purpose]
 
-    add(options.alarm_email, "E-mail address for alarms [none]", lambda address: {"alarm_email": address})
+    if purpose is not Purpose.TRIAL:
+        add(options.alarm_email, "E-mail address for alarms [none]", lambda address: {"alarm_email": address})
+    elif options.alarm_email and options.alarm_email.strip():
+        raise CommandError("a trial has no alarms to send. Remove --alarm-email, or choose --test")
     vpc_question = "ID of the VPC in which your applications run. This cannot change later [create a new VPC]"
     add(options.vpc_id, vpc_question, lambda vpc: {"vpc_id": vpc})
 
-    if _yes_or_no(options.new_account, "Is the AWS account new, with low limits?", is_interactive=is_interactive):
-        settings |= _NEW_ACCOUNT
-        if not is_production:
-            settings |= _FREE_PLAN  # one small instance, which AWS's free plan allows
+    advice = _fit_to_account(session, settings, purpose, is_new_account=options.new_account)
+    # A trial fits a new account anyway.
+    should_ask = is_interactive and options.new_account is None and purpose is not Purpose.TRIAL
+    if should_ask and not advice.knows_limits and _ask_yes("Is the AWS account new, with low limits?"):
+        advice = _fit_to_account(session, settings, purpose, is_new_account=True)
+    settings |= advice.changes
 
     own_role = _callers_role(session) if options.admin_role is None else None
     role_question = f"IAM role of the administrator [{own_role or 'none'}]"
@@ -156,7 +191,45 @@ def _choose_settings(session: Session, options: Namespace, *, is_interactive: bo
         admin_role = settings["backup_operator_role"]  # for_administrator has stored the role there
         role_arn = _role_arn(session, admin_role)
         settings |= for_administrator(role_arn)
-    return settings
+    return settings, advice
+
+
+def _fit_to_account(
+    session: Session, settings: Mapping[str, Any], purpose: Purpose, *, is_new_account: bool | None
+) -> Advice:
+    """Look at the account, and return the changes that it needs.
+
+    Args:
+        is_new_account: What the user has said, or None. The account's limits are then taken from AWS alone.
+    """
+    assumed: dict[str, Any] = {}
+    if is_new_account:
+        assumed |= LOW_MEMORY
+        if purpose is not Purpose.PRODUCTION:
+            assumed |= ONE_SMALL_MEMBER
+
+    requested = _validate({**settings, **assumed})
+    request = Request(
+        name=requested.cluster_name,
+        members=Members(requested.size, requested.instance_type),
+        production_type=_validate(PRODUCTION).instance_type,
+        zone_count=requested.az_count,
+        vpc_id=requested.vpc_id,
+        has_low_memory=requested.function_memory_mib is not None,
+        may_lower=purpose is not Purpose.PRODUCTION and is_new_account is not False,
+    )
+    advice = advise(session, request)
+    return advice._replace(changes={**assumed, **advice.changes})
+
+
+def _ask_purpose() -> Purpose:
+    answers = {answer: Purpose.PRODUCTION if is_yes else Purpose.TEST for answer, is_yes in _ANSWERS.items()}
+    answers |= {purpose.value: purpose for purpose in Purpose}
+    while True:
+        answer = ask("Is it for production? For one small member, answer trial [y/N/trial]: ").lower() or "n"
+        if answer in answers:
+            return answers[answer]
+        say("Answer y, n or trial.")
 
 
 def _ask_until_valid(
@@ -187,10 +260,20 @@ def _warnings(settings: Mapping[str, Any]) -> Iterator[str]:
             "The cluster gets a new VPC, which applications in other VPCs cannot reach (docs/network.md). "
             "To use their VPC, set vpc_id before you deploy: it cannot change later."
         )
-    if "alarm_email" not in settings:
+    if settings.get("size") == 1:
+        yield (
+            "A single member does not survive the loss of its instance or its zone. etcd is then down until you "
+            "restore a backup, which loses the writes since that backup."
+        )
+    if settings.get("monitoring") is False:
+        yield "A trial has no monitoring, so nobody is notified of a failure. To grow it later, see docs/trial.md."
+    elif "alarm_email" not in settings:
         yield "Nobody gets the alarms until you set alarm_email."
 
-    # init sets the functions' memory only for a new account, and the instance type only for a test cluster in one.
+
+def _hints_at_limits(settings: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the limits that may stop the deployment, for an account whose limits could not be read."""
+    # init lowers the functions' memory only for a new account or a trial, and never production's instance type.
     is_new_account = "function_memory_mib" in settings
     has_free_plan_instances = "instance_type" in settings
     if not is_new_account:
@@ -205,13 +288,6 @@ def _warnings(settings: Mapping[str, Any]) -> Iterator[str]:
         )
 
 
-def _yes_or_no(option_value: bool | None, question: str, *, is_interactive: bool) -> bool:  # noqa: FBT001 - an option's value
-    """Return the option's value if it was set. Otherwise prompt for it in a terminal. The default is no."""
-    if option_value is not None:
-        return option_value
-    return is_interactive and _ask_yes(question)
-
-
 def _ask_yes(question: str) -> bool:
     while True:
         answer = ask(f"{question} [y/N]: ").lower() or "n"
@@ -223,7 +299,7 @@ def _ask_yes(question: str) -> bool:
 def _callers_role(session: Session) -> str | None:
     """Return the name of the IAM role that the session has assumed. If there is none, print why."""
     try:
-        caller = session.client("sts", config=_SHORT_TIMEOUTS).get_caller_identity()["Arn"]
+        caller = session.client("sts", config=SHORT_TIMEOUTS).get_caller_identity()["Arn"]
     except (BotoCoreError, ClientError) as error:
         say(f"Cannot find your IAM role: {with_remedy(error)}")
         return None
@@ -242,7 +318,7 @@ def _role_arn(session: Session, role: str) -> str:
     assumed_role = _ASSUMED_ROLE.search(role)
     name = assumed_role[1] if assumed_role else role.rpartition("/")[2]
     try:
-        arn = session.client("iam", config=_SHORT_TIMEOUTS).get_role(RoleName=name)["Role"]["Arn"]
+        arn = session.client("iam", config=SHORT_TIMEOUTS).get_role(RoleName=name)["Role"]["Arn"]
     except NoCredentialsError:
         reason = "there are no AWS credentials"
     except (BotoCoreError, ClientError) as error:
@@ -261,8 +337,8 @@ def _with_prefix(settings: Mapping[str, Any]) -> dict[str, Any]:
     return {_PREFIX + name: value for name, value in settings.items()}
 
 
-def _validate(settings: Mapping[str, Any]) -> str:
-    """Validate the settings, and return the cost estimate for a cluster that has them.
+def _validate(settings: Mapping[str, Any]) -> Settings:
+    """Validate the settings, and return them with their defaults.
 
     Raises:
         CommandError: The settings are invalid.
@@ -271,9 +347,13 @@ def _validate(settings: Mapping[str, Any]) -> str:
     from etcd_aws_cdk.settings.model import SettingsError  # noqa: PLC0415
     from etcd_aws_cdk.settings.rules import read_settings  # noqa: PLC0415
 
-    from ..cost import estimate  # noqa: PLC0415
-
     try:
-        return estimate(read_settings(_with_prefix(settings)))
+        return read_settings(_with_prefix(settings))
     except SettingsError as error:
         raise CommandError(str(error)) from error
+
+
+def _estimate_cost(settings: Mapping[str, Any]) -> str:
+    from ...cost import estimate  # noqa: PLC0415 - it imports the settings
+
+    return estimate(_validate(settings))

@@ -1,0 +1,1 @@
+"""``etcd-aws init``: writes the recommended settings for a new cluster."""

@@ -1,0 +1,217 @@
+"""``etcd-aws init`` with credentials: it looks at the account, and chooses settings that pass the preflight check."""
+
+import io
+import json
+from dataclasses import dataclass, field
+from pathlib import Path
+from types import SimpleNamespace
+
+import boto3.session
+import pytest
+
+from etcd_aws.__main__ import main
+from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION, TRIAL
+
+ACCOUNT = "111122223333"
+ROLE = f"arn:aws:iam::{ACCOUNT}:role/Admin"
+OWN_KEY = f"arn:aws:kms:eu-west-1:{ACCOUNT}:key/11111111-1111-1111-1111-111111111111"
+AWS_KEY = f"arn:aws:kms:eu-west-1:{ACCOUNT}:key/22222222-2222-2222-2222-222222222222"
+ZONES = [f"eu-west-1{letter}" for letter in "abcde"]
+VCPUS = {"m7g.medium": 1, "t4g.small": 2, "t3.small": 2}
+SESSION = boto3.session.Session("key", "secret", region_name="eu-west-1")
+NEW_ACCOUNT = {"plan": "FREE", "vcpus": 5, "concurrency": 10}
+QUESTION = "Is the AWS account new"
+
+
+@dataclass
+class FakeAccount:
+    """A session whose clients check their requests against AWS's model, and get their responses from this account."""
+
+    plan: str = "PAID"
+    vcpus: int = 64
+    concurrency: int = 1000
+    default_key: str = "alias/aws/ebs"
+    missing_types: dict = field(default_factory=dict)
+    has_dns_hostnames: bool = True
+    denied: tuple = ()
+
+    def client(self, service, **_options):
+        client = SESSION.client(service)
+        client.meta.events.register("before-parameter-build", self._remember_request)
+        client.meta.events.register("before-call", self._respond)
+        return client
+
+    def _remember_request(self, params, **_):
+        self._request = params
+
+    def _respond(self, model, **_):
+        if model.name in self.denied:
+            return SimpleNamespace(status_code=403), {"Error": {"Code": "AccessDeniedException", "Message": ""}}
+        return SimpleNamespace(status_code=200), self._response(model.name, self._request)
+
+    def _response(self, operation, request):
+        match operation:
+            case "DescribeInstanceTypeOfferings":
+                (instance_type,) = request["Filters"][0]["Values"]
+                zones = [zone for zone in ZONES if zone not in self.missing_types.get(instance_type, ())]
+                return {"InstanceTypeOfferings": [{"Location": zone} for zone in zones]}
+            case "DescribeInstanceTypes":
+                (name,) = request["InstanceTypes"]
+                facts = {"FreeTierEligible": name.endswith(".small"), "VCpuInfo": {"DefaultVCpus": VCPUS[name]}}
+                return {"InstanceTypes": [facts]}
+            case "DescribeKey":
+                arn, manager = (OWN_KEY, "CUSTOMER") if request["KeyId"] == OWN_KEY else (AWS_KEY, "AWS")
+                return {"KeyMetadata": {"Arn": arn, "KeyManager": manager}}
+            case "DescribeSubnets":
+                subnet = {"SubnetId": "subnet-1", "VpcId": "vpc-0123abcd", "OwnerId": ACCOUNT}
+                is_known = "SubnetIds" in request or request["Filters"][0]["Values"] == [subnet["VpcId"]]
+                return {"Subnets": [subnet | {"AvailabilityZone": ZONES[0]}] if is_known else []}
+
+        zones = [{"ZoneName": zone, "State": "available", "ZoneType": "availability-zone"} for zone in ZONES]
+        return {
+            "DescribeAvailabilityZones": {"AvailabilityZones": zones},
+            "DescribeInstances": {"Reservations": []},
+            "DescribeVpcAttribute": {
+                "EnableDnsSupport": {"Value": True},
+                "EnableDnsHostnames": {"Value": self.has_dns_hostnames},
+            },
+            "GetAccountPlanState": {"accountPlanType": self.plan},
+            "GetAccountSettings": {"AccountLimit": {"ConcurrentExecutions": self.concurrency}},
+            "GetCallerIdentity": {"Account": ACCOUNT},
+            "GetEbsDefaultKmsKeyId": {"KmsKeyId": self.default_key},
+            "GetKeyPolicy": {"Policy": json.dumps({"Statement": []})},
+            "GetServiceQuota": {"Quota": {"Value": self.vcpus}},
+            "ListGrants": {"Grants": []},
+        }[operation]
+
+
+@pytest.fixture
+def init(tmp_path, monkeypatch, capsys):
+    """Run init in a terminal. Return the settings that it has chosen beyond the usual ones, and its output."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("time.sleep", lambda _: pytest.fail("a person does not wait for permissions"))
+
+    def run(*options, answers="", **account):
+        monkeypatch.setattr("boto3.session.Session", lambda **_: FakeAccount(**account))
+        terminal = io.StringIO(answers)
+        terminal.isatty = lambda: True
+        monkeypatch.setattr("sys.stdin", terminal)
+
+        assert main(["init", "orders", "--alarm-email=", "--vpc-id=", f"--admin-role={ROLE}", *options]) == 0
+
+        usual = {"cluster_name", "clients", "backup_operator_role", "vpc_id", *NEW_CLUSTER}
+        written = json.loads(Path("etcd.json").read_text())
+        output = " ".join(capsys.readouterr().out.split())
+        return {name: value for name, value in written.items() if name not in usual}, output
+
+    return run
+
+
+@pytest.mark.parametrize(("option", "expected"), [("--trial", TRIAL), ("--test", {}), ("--production", PRODUCTION)])
+def test_an_ordinary_account_gets_the_usual_settings_without_a_question_or_a_guess(init, option, expected):
+    settings, output = init(option)
+
+    assert settings == expected
+    assert [text for text in (QUESTION, "MemorySize", "free plan", "Warning", "Fix this") if text in output] == []
+
+
+@pytest.mark.parametrize(
+    ("account", "expected"),
+    [
+        ({"concurrency": 10}, {"function_memory_mib": 512}),
+        ({"vcpus": 5}, {}),
+        ({"vcpus": 3}, {"size": 1}),  # three members would run, but none could be replaced
+        ({"vcpus": 1}, {"size": 1}),
+        ({"plan": "FREE"}, {"instance_type": "t4g.small"}),
+        (NEW_ACCOUNT, {"size": 1, "instance_type": "t4g.small", "function_memory_mib": 512}),
+        ({"missing_types": {"m7g.medium": ZONES, "t4g.small": ZONES}}, {"instance_type": "t3.small"}),
+        ({"missing_types": {"m7g.medium": ZONES[:1]}}, {"zones": ",".join(ZONES[1:4])}),
+        ({"default_key": OWN_KEY}, {"volume_kms_key": AWS_KEY}),
+    ],
+)
+def test_a_test_cluster_is_fitted_to_the_account_and_each_change_is_explained(init, account, expected):
+    settings, output = init("--test", **account)
+
+    assert settings == expected
+    assert [name for name in expected if f"{name}." not in output and f"init has set {name} and" not in output] == []
+    assert "Fix this" not in output
+    assert QUESTION not in output
+
+
+def test_production_is_never_lowered_and_each_limit_to_raise_is_named(init):
+    settings, output = init("--production", **NEW_ACCOUNT | {"vcpus": 2, "default_key": OWN_KEY})
+
+    assert settings == PRODUCTION
+    assert output.count("Fix this before you deploy") == 3
+    assert "upgrade the account to the paid plan" in output
+    assert "--quota-code L-1216C47A --desired-value 4" in output
+    assert "Allow the role AWSServiceRoleForAutoScaling in the key's policy" in output
+    assert "raise Lambda's memory quota" in output
+
+
+def test_production_gets_other_zones_if_the_first_ones_lack_its_instance_type(init):
+    settings, _ = init("--production", missing_types={"m7g.medium": ZONES[1:2]})
+    assert settings == {**PRODUCTION, "zones": "eu-west-1a,eu-west-1c,eu-west-1d"}
+
+
+def test_a_trial_gets_three_zones_in_which_it_can_grow_into_production(init):
+    settings, _ = init("--trial", missing_types={"t4g.small": ZONES[:1], "m7g.medium": ZONES[1:2]}, **NEW_ACCOUNT)
+    assert settings == {**TRIAL, "zones": ",".join(ZONES[2:])}
+
+
+def test_if_nothing_fits_the_usual_settings_stay_and_the_limit_is_named(init):
+    settings, output = init("--test", vcpus=0)
+
+    assert settings == {}
+    assert "Fix this before you deploy: 3 instances of m7g.medium need 3 vCPUs" in output
+
+
+def test_no_new_account_keeps_the_usual_settings(init):
+    settings, output = init("--test", "--no-new-account", **NEW_ACCOUNT)
+
+    assert settings == {}
+    assert "Fix this before you deploy: The account is on AWS's free plan" in output
+
+
+def test_an_unusable_default_key_is_reported_if_no_other_can_be_found(init, monkeypatch):
+    respond = FakeAccount._respond
+
+    def deny_the_alias(self, model, **arguments):
+        self.denied = ("DescribeKey",) if self._request.get("KeyId") == "alias/aws/ebs" else ()
+        return respond(self, model, **arguments)
+
+    monkeypatch.setattr(FakeAccount, "_respond", deny_the_alias)
+    settings, output = init("--test", default_key=OWN_KEY)
+
+    assert settings == {}
+    assert "Fix this before you deploy: Auto Scaling is not allowed to use" in output
+
+
+@pytest.mark.parametrize(
+    ("vpc", "problem"),
+    [("vpc-0123abcd", "enableDnsHostnames is false"), ("vpc-0000ffff", "eu-west-1 has no subnets of vpc-0000ffff")],
+)
+def test_a_problem_of_the_users_vpc_is_reported(init, vpc, problem):
+    settings, output = init("--test", f"--vpc-id={vpc}", has_dns_hostnames=False)
+
+    assert settings == {}
+    assert f"Fix this before you deploy: {problem}" in output
+
+
+@pytest.mark.parametrize(
+    "operation", ["DescribeAvailabilityZones", "GetAccountPlanState", "GetServiceQuota", "GetAccountSettings"]
+)
+def test_init_asks_whether_the_account_is_new_if_it_may_not_read_a_limit(init, operation):
+    settings, output = init("--test", answers="y\n", denied=(operation,))
+
+    assert QUESTION in output
+    assert settings == {"size": 1, "instance_type": "t4g.small", "function_memory_mib": 512}
+
+
+def test_a_trial_can_be_chosen_at_the_prompt_and_is_not_asked_about_limits(init):
+    settings, output = init(answers=" Trial \n", denied=("DescribeAvailabilityZones",))
+
+    assert settings == TRIAL
+    assert QUESTION not in output
+    assert "does not survive the loss of its instance" in output
+    assert "nobody is notified of a failure" in output
