@@ -1,4 +1,4 @@
-"""A first deployment in an account with all limits at once. The cluster then runs without access to GitHub.
+"""An account with all limits at once. A trial runs there, also without GitHub, and then grows into production.
 
 The tests run in the order written. The hosts and the restore test download etcd here, unlike in other labs.
 """
@@ -23,12 +23,15 @@ import pytest
 
 from benchmarks.first_deployment import own_default_key, plain_vpc
 from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED, TESTED
-from etcd_aws_cluster.api.names import stack_name
+from etcd_aws_cluster.api.metrics import Metric
+from etcd_aws_cluster.api.names import METRICS_NAMESPACE, stack_name
 from lab import Lab
 from lab.deployment import ACCOUNT, ZONES, aws_environment, function_platform
-from lab.paths import LabError
+from lab.paths import ROOT, LabError
+from lab.settings import without
+from lab.setup import python_path
 from tests.end_to_end.aws_cli import aws_cli
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S
+from tests.end_to_end.conftest import SETTINGS, SETTLE_S, TIMEOUTS, Deployed
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
@@ -36,6 +39,8 @@ SCALING = f"arn:aws:iam::{ACCOUNT}:role/aws-service-role/autoscaling.amazonaws.c
 IS_X86 = platform.machine() == "x86_64"
 # The functions' processor, so that they can run the hosts' archive.
 FREE_TYPE, PROCESSOR = ("t3.small", "amd64") if IS_X86 else ("t4g.small", "arm64")
+# In place of the default type, which has the other processor. Both have one vCPU.
+PRODUCTION_TYPE = {"etcd:instance_type": "m7a.medium"} if IS_X86 else {}
 UNFITTING = {
     "etcd:function_memory_mib": "512",  # otherwise the function that checks the rest cannot be created
     "etcd:instance_type": "m7g.large",
@@ -54,7 +59,7 @@ REMEDIES = (
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
     with Lab(tmp_path_factory.mktemp("strict")) as lab:
-        missing = {FREE_TYPE: ZONES[:1], "m7g.large": ZONES}
+        missing = {"t4g.small": ZONES, "m7g.large": ZONES} | {FREE_TYPE: ZONES[:1]}  # so init chooses FREE_TYPE
         lab.control.tell("/account", function_memory_mib=512, vcpus=5, free_plan=True, missing_types=missing)
         own_default_key(lab)
         lab._make_roles()
@@ -90,14 +95,30 @@ def vpc(lab):
     return plain_vpc(lab)
 
 
+def init(lab, folder, option):
+    """Run init as the administrator with its default answers, and return its settings as context."""
+    command = [sys.executable, "-m", "etcd_aws", "init", "trial", option]
+    environment = lab.operator_environment() | {"PYTHONPATH": python_path(ROOT)}
+    subprocess.run(command, cwd=folder, env=environment, stdin=subprocess.DEVNULL, check=True)
+    return as_context({f"etcd:{name}": value for name, value in json.loads((folder / "etcd.json").read_text()).items()})
+
+
+def as_context(settings):
+    return {key: value if isinstance(value, str) else json.dumps(value) for key, value in settings.items()}
+
+
 @pytest.fixture(scope="module")
-def settings(vpc, github):
-    fitting = {"etcd:instance_type": FREE_TYPE, "etcd:size": "1", "etcd:function_memory_mib": "512"}
-    return SETTINGS | vpc | fitting | {"etcd:etcd_sha256": github.sha256}
+def for_the_lab(github):
+    return TIMEOUTS | {"etcd:etcd_sha256": github.sha256}
+
+
+@pytest.fixture(scope="module")
+def settings(lab, for_the_lab, tmp_path_factory):
+    return init(lab, tmp_path_factory.mktemp("trial"), "--trial") | for_the_lab
 
 
 def stack(lab):
-    return lab.client("cloudformation").describe_stacks(StackName="etcd-aws-cluster-etcd")["Stacks"][0]
+    return lab.client("cloudformation").describe_stacks(StackName=stack_name("trial"))["Stacks"][0]
 
 
 def assert_nothing_slow_was_created(lab, cluster):
@@ -146,19 +167,11 @@ def test_the_template_shows_every_remedy_before_a_function_is_in_the_vpc(lab, vp
     assert_nothing_slow_was_created(lab, "orders")
 
 
-def test_the_deployment_succeeds_with_the_remedies_and_warns_of_remaining_problems(lab, settings):
-    key, kms = lab.control.tell("/account")["ebs_key"], lab.client("kms")
-    policy = json.loads(kms.get_key_policy(KeyId=key, PolicyName="default")["Policy"])
-    policy["Statement"].append({"Effect": "Allow", "Principal": {"AWS": SCALING}, "Action": "kms:*", "Resource": "*"})
-    kms.put_key_policy(KeyId=key, PolicyName="default", Policy=json.dumps(policy))
-    lab.client("ec2").modify_vpc_attribute(VpcId=settings["etcd:vpc_id"], EnableDnsHostnames={"Value": True})
+def test_init_for_a_trial_and_one_deployment_give_a_working_cluster(lab, settings):
     denial = {"action": "autoscaling:CompleteLifecycleAction", "code": "AccessDenied", "status": 403}
     lab.control.tell("/faults", **denial)  # the first call is that for a group that does not exist yet
-    # The CDK CLI has protected the stack of the failed attempt too, and has to delete it before the next one.
-    assert stack(lab)["EnableTerminationProtection"]
-    lab.disable_deletion_protection()
 
-    lab.deploy(settings)
+    lab.deploy(settings, cdk_cli=True)
 
     (warnings,) = (each["OutputValue"] for each in stack(lab)["Outputs"] if each["OutputKey"] == "PreflightWarnings")
     assert f"EC2 does not offer {FREE_TYPE} in {ZONES[0]}, so no member can run there" in warnings
@@ -167,14 +180,13 @@ def test_the_deployment_succeeds_with_the_remedies_and_warns_of_remaining_proble
     lab.etcdctl.run("put", "orders", "kept")
 
 
-def test_no_alarm_fires_for_the_new_cluster(lab):
-    def state_of(name):
-        return next(state for alarm, state in lab.control.tell("/alarms").items() if f"Monitoring{name}" in alarm)
-
+def test_the_trial_publishes_no_metric_and_has_no_alarm_but_a_status(lab):
     lab.run_now(SETTLE_S)
-    lab.wait_for(lambda: state_of("NoLeader") == "OK", SETTLE_S, "the controller's metrics")
-    assert not [name for name, state in lab.control.tell("/alarms").items() if state == "ALARM"]
-    assert state_of("BackupUnproven") == "INSUFFICIENT_DATA"
+
+    assert "trial is healthy" in lab.etcd_aws("status")
+    assert lab.control.tell("/alarms") == {}
+    assert lab.client("cloudwatch").list_metrics(Namespace=METRICS_NAMESPACE)["Metrics"] == []
+    assert not [line for line in lab.function_log() if "CloudWatchMetrics" in line]
 
 
 def assert_new_member_has_the_data(lab, old):
@@ -195,7 +207,7 @@ def test_a_member_is_replaced_without_github(lab, github):
 def test_a_wrong_archive_is_refused_while_the_cluster_is_stopped_and_it_starts_without_github(lab, settings):
     lab.scale(0)
     lab.wait_for(lambda: not lab.instances(), SETTLE_S, "the cluster to stop")
-    final = json.loads(lab.ssm.get_parameter(Name="/etcd-aws-cluster/etcd/last-snapshot")["Parameter"]["Value"])
+    final = json.loads(lab.ssm.get_parameter(Name="/etcd-aws-cluster/trial/last-snapshot")["Parameter"]["Value"])
     assert not final.get("skipped"), "512 MB and the copy of etcd are enough to verify it"
 
     with pytest.raises(LabError, match=r"The cluster is stopped.*s3://archives/etcd.tar.gz does not exist"):
@@ -217,6 +229,57 @@ def test_a_restore_needs_neither_github_nor_the_vcpus_of_two_clusters(lab):
     assert_new_member_has_the_data(lab, old)
 
 
+def lift_the_limits(lab):
+    """Upgrade the plan, raise Lambda's memory, and repair the default key's policy. Five vCPUs are enough."""
+    lab.control.tell("/account", free_plan=False, function_memory_mib=3008, vcpus=5)
+    key = lab.control.tell("/account")["ebs_key"]
+    kms = lab.client("kms")
+    policy = json.loads(kms.get_key_policy(KeyId=key, PolicyName="default")["Policy"])
+    policy["Statement"].append({"Effect": "Allow", "Principal": {"AWS": SCALING}, "Action": "kms:*", "Resource": "*"})
+    kms.put_key_policy(KeyId=key, PolicyName="default", Policy=json.dumps(policy))
+
+
+def edited_as_in(step, settings):
+    """Delete the settings that a step of the manual names, and add those in its snippet."""
+    remaining = without(settings, *re.findall(r"`etcd:(\w+)`", step))
+    for snippet in re.findall(r"```json(.*?),\s*```", step, re.DOTALL):
+        remaining |= as_context(json.loads(f"{{{snippet}}}"))
+    return remaining
+
+
+def test_the_trial_grows_into_production_with_its_data_as_the_manual_says(lab, settings, for_the_lab, tmp_path):
+    page = (ROOT / "docs" / "trial.md").read_text("utf-8")
+    _, limits_step, instance_step, size_step, _checklist = re.split(r"^\d\. ", page, flags=re.MULTILINE)
+    lift_the_limits(lab)
+    old = lab.instances()
+
+    larger = edited_as_in(instance_step, edited_as_in(limits_step, settings))
+    lab.deploy(larger | PRODUCTION_TYPE)
+    assert_new_member_has_the_data(lab, old)
+
+    grown = edited_as_in(size_step, larger)
+    lab.deploy(grown | PRODUCTION_TYPE)
+    Deployed(lab).settle(3)
+
+    assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "kept"
+    assert len({instance["AvailabilityZone"] for instance in lab.group()["Instances"]}) == len(ZONES)
+    assert stack(lab)["EnableTerminationProtection"]
+    assert without(grown, "alarm_email") == init(lab, tmp_path, "--production") | for_the_lab
+
+
+def test_no_new_alarm_fires_for_the_grown_cluster(lab):
+    def state_of(name):
+        return next(state for alarm, state in lab.control.tell("/alarms").items() if f"Monitoring{name}" in alarm)
+
+    lab.run_now(SETTLE_S)
+    lab.wait_for(lambda: state_of("NoLeader") == "OK", SETTLE_S, "the controller's metrics")
+    assert not [name for name, state in lab.control.tell("/alarms").items() if state == "ALARM"]
+
+    # BackupUnproven is evaluated only after its warm-up. It would then fire, unless its metric has a first value.
+    assert state_of("BackupUnproven") == "INSUFFICIENT_DATA"
+    assert lab.client("cloudwatch").list_metrics(MetricName=Metric.BACKUP_KEYS)["Metrics"]
+
+
 def test_the_stack_is_deleted_with_its_filled_bucket(lab, github):
     s3, stacks = lab.client("s3"), lab.client("cloudformation")
 
@@ -227,8 +290,8 @@ def test_the_stack_is_deleted_with_its_filled_bucket(lab, github):
     assert [stored["Key"] for stored in s3.list_objects_v2(Bucket=bucket)["Contents"]] == [f"{github.sha256}.tar.gz"]
     lab.disable_deletion_protection()
 
-    stacks.delete_stack(StackName=stack_name("etcd"))
+    stacks.delete_stack(StackName=stack_name("trial"))
 
     patience = {"Delay": 1, "MaxAttempts": 480}
-    stacks.get_waiter("stack_delete_complete").wait(StackName=stack_name("etcd"), WaiterConfig=patience)
+    stacks.get_waiter("stack_delete_complete").wait(StackName=stack_name("trial"), WaiterConfig=patience)
     assert buckets() == []

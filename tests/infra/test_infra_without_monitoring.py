@@ -51,9 +51,8 @@ def environment_of(template, handler):
 def test_only_alarms_the_dashboard_and_the_dead_letter_queue_are_left_out(template, unmonitored):
     left_out = template["Resources"].keys() - unmonitored["Resources"].keys()
 
-    assert left_out == {name for name in template["Resources"] if name.startswith(("Monitoring", "Dashboard"))} | {
-        name for name in template["Resources"] if name.startswith("ControllerDeadLetters")
-    }
+    prefixes = ("Monitoring", "Dashboard", "ControllerDeadLetters")
+    assert left_out == {name for name in template["Resources"] if name.startswith(prefixes)}
     assert unmonitored["Resources"].keys() <= template["Resources"].keys()
     assert "AWS::CloudWatch" not in json.dumps(unmonitored)
     assert "xray" not in json.dumps(unmonitored)
@@ -67,6 +66,19 @@ def test_the_members_their_update_policy_and_the_guard_stay_the_same(template, u
         return {name: body | {"DependsOn": None} for name, body in resources.items()}
 
     assert without_order(of_type(unmonitored, resource_type)) == without_order(of_type(template, resource_type))
+
+
+def test_enabling_monitoring_invokes_the_backup_function_so_that_its_alarms_get_a_first_value(template, unmonitored):
+    def trigger(stack):
+        resources = of_type(stack, "Custom::EtcdSnapshot").values()
+        (properties,) = (resource["Properties"] for resource in resources if "Update" in resource["Properties"]["On"])
+        return properties.get("monitoring")
+
+    assert (trigger(unmonitored), trigger(template)) == ("false", None)
+
+
+def test_the_lag_of_a_backup_copy_is_not_measured():
+    assert "CopySchedule" not in json.dumps(synthesize(WITHOUT_MONITORING | {"etcd:backup_copy": "copy"}))
 
 
 def test_messages_of_failed_runs_expire_after_five_attempts(unmonitored):

@@ -150,6 +150,8 @@ class Backups(Construct):
         if settings.backup_copy:
             self._set_up_backup_copy()
             triggers["backup_copy"] = settings.backup_copy  # S3 replicates only new objects, so take a new snapshot
+        if not settings.monitoring:
+            triggers["monitoring"] = "false"  # when this disappears, the function publishes the alarms' first values
         self.before_upgrade = self._snapshot_resource("Create", "Update", **triggers)
 
     def _schedule_snapshots(self, *, has_nat: bool) -> None:
@@ -185,8 +187,8 @@ class Backups(Construct):
         self.function.add_environment("BACKUP_COPY", self._settings.backup_copy)
         reason = "The function tags the snapshots that S3 should replicate."
         allow_wildcard(self.function, ["s3:PutObjectTagging"], self.bucket.arn_for_objects("*"), reason)
-        # Every 15 minutes, the function publishes the copy's lag for the alarm CopyBehind.
-        self._schedule(_TIMEOUT, "CopySchedule", operations.MeasureCopyLag())
+        if self._settings.monitoring:  # only the alarm CopyBehind reads the lag, which is published every 15 minutes
+            self._schedule(_TIMEOUT, "CopySchedule", operations.MeasureCopyLag())
 
     def take_before_new_image(self, members: Members) -> None:
         """Also take a snapshot before a deployment changes the members' machine image.

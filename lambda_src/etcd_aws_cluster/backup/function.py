@@ -195,7 +195,8 @@ def _answer_cloudformation(
 ) -> None:
     """Publish first values for the alarms' metrics, and take the snapshot that the stack's change needs."""
     # CloudFormation creates the alarms next. Without a first value, they would fire before the first scheduled run.
-    if event["RequestType"] == "Create":
+    was_unmonitored = event.get("OldResourceProperties", {}).get("monitoring") == "false"
+    if event["RequestType"] == "Create" or was_unmonitored:
         publish(Metric.BACKUP_KEYS, 0)
     if settings.backup_copy:
         publish(Metric.COPY_LAG, 0)

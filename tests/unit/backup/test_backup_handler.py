@@ -710,3 +710,8 @@ def test_a_deployment_publishes_a_first_value_for_each_new_alarm(backup, request
     backup.configure(**settings)
     backup.send_request(backup.invoke, request_type, resource(On=[]), resource(On=[]))
     assert backup.metrics == expected
+
+
+def test_a_deployment_that_enables_monitoring_publishes_a_first_value_for_the_restore_test(backup):
+    backup.send_request(backup.invoke, "Update", resource(On=[]), resource(On=[], monitoring="false"))
+    assert backup.metrics == {"BackupKeys": 0}

@@ -17,7 +17,7 @@ from packaging.requirements import Requirement
 from etcd_aws.__main__ import main
 from etcd_aws.commands.template.settings_file import read_file
 from etcd_aws_cdk.settings.clusters import clusters_from_context
-from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION
+from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION, TRIAL
 from tests.unit.command.scripted_session import Aws
 
 ROOT = Path(__file__).parents[3]
@@ -94,6 +94,15 @@ def test_a_trial_costs_what_the_manual_says(options, row, capsys):
 
     (dollars,) = re.findall(r"About \$(\d+) a month", capsys.readouterr().out)
     assert f"{row} | ${dollars} |" in (ROOT / "docs" / "cost.md").read_text("utf-8")
+
+
+def test_the_manual_grows_a_trial_into_all_settings_of_production():
+    page = (ROOT / "docs" / "trial.md").read_text("utf-8")
+    deleted = set(re.findall(r"`etcd:(\w+)`", page))
+    added = {name: json.loads(value) for name, value in re.findall(r'"etcd:(\w+)": (.*),', page)}
+
+    assert TRIAL.keys() <= deleted
+    assert PRODUCTION.items() <= added.items()
 
 
 def test_a_trial_refuses_an_address_for_alarms(capsys):
