@@ -146,8 +146,7 @@ bench: dev ## how long things take, beside etcd run by hand (docs/contributing/b
 lock: dev ## update the list of the functions' packages
 	for list in requirements requirements-signer; do \
 		uv pip compile lambda_src/$$list.txt --output-file lambda_src/$$list.lock --quiet --upgrade --custom-compile-command "make lock" \
-			--generate-hashes --universal --python-version 3.11 \
-			--no-emit-package botocore --no-emit-package python-dateutil --no-emit-package tzdata || exit; \
+			--generate-hashes --universal --python-version 3.11 || exit; \
 	done
 
 synth: install ## create the CloudFormation template, without an AWS account

@@ -13,7 +13,6 @@ _ENDPOINT_PER_HOUR = 0.01
 _GIB_PER_MONTH = 0.08
 _FUNCTIONS_PER_MONTH = 0.59
 """For all functions together, with their logs and the controller's queue."""
-_TRACES_PER_MONTH = 0.22
 _METRIC_PER_MONTH = 0.30
 _OPTIONAL_FEATURES = (Feature.CONTINUOUS_BACKUP, Feature.BACKUP_COPY)
 _ALARM_METRIC_COUNT = sum(
@@ -116,10 +115,7 @@ def _rows(counts: Mapping[str, int], settings: Settings) -> Iterator[_Row]:
     yield _Row(interfaces, "VPC endpoint interface", _ENDPOINT_PER_HOUR * _HOURS_PER_MONTH)
 
     functions = counts["AWS::Lambda::Function"]
-    price_of_all_functions = _FUNCTIONS_PER_MONTH
-    if settings.monitoring:
-        price_of_all_functions += _TRACES_PER_MONTH
-    yield _Row(functions, "Lambda function", price_of_all_functions / functions)
+    yield _Row(functions, "Lambda function", _FUNCTIONS_PER_MONTH / functions)
     yield _Row(_metric_count(settings), "metric", _METRIC_PER_MONTH)
 
     for resource_type, (name, unit_price) in _RESOURCES.items():

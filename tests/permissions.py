@@ -11,7 +11,6 @@ _FREE = {"sts:GetCallerIdentity"}  # nobody needs a grant for it, says the API's
 
 _POLLER = "Lambda's poller calls it, with the function's role"
 _INTERFACES = "Lambda calls it, to put the function into its subnets"
-_DAEMON = "Lambda's X-Ray daemon calls it"
 _LOGS = "Lambda calls it, to write the function's log"
 _SSM_AGENT = "the Systems Manager agent calls it, and the lab's hosts have none"
 
@@ -34,8 +33,6 @@ UNSEEN: Mapping[str, str] = {
     "ssmmessages:CreateDataChannel": _SSM_AGENT,
     "ssmmessages:OpenControlChannel": _SSM_AGENT,
     "ssmmessages:OpenDataChannel": _SSM_AGENT,
-    "xray:PutTelemetryRecords": _DAEMON,
-    "xray:PutTraceSegments": _DAEMON,
 }
 """Actions that no run of the lab shows, for AWS's own side calls them, with who does and why."""
 

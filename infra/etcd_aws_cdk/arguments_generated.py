@@ -497,7 +497,7 @@ class Arguments(TypedDict, total=False):
     """
 
     monitoring: bool | str
-    """Create alarms, metrics, traces and the dashboard. You can leave them out.
+    """Create alarms, metrics and the dashboard. You can leave them out.
 
     Default: true. Expected: true or false.
     """

@@ -21,7 +21,6 @@ from lab.deployment import ACCOUNT, function_platform
 from lab.loopback_only import sealed
 from lab.paths import CACHE, ROOT
 from lab.settings import OPERATOR_ROLE, OPERATOR_SESSION
-from lab.setup import cdk_command
 from tests.end_to_end import session_manager
 from tests.end_to_end.aws_cli import aws_cli
 from tests.end_to_end.conftest import SETTLE_S, TIMEOUTS
@@ -71,7 +70,7 @@ def signed_in(lab, home):
 
 
 class Shell:
-    """An administrator's shell. Its PATH has Python, Node and the AWS CLI, but nothing of the clone."""
+    """An administrator's shell. Its PATH has Python and the AWS CLI, but nothing of the clone until the README adds it."""
 
     def __init__(self, lab: Lab, home: Path) -> None:
         self.lab = lab
@@ -80,9 +79,6 @@ class Shell:
         (self.folder / "tmp").mkdir()
 
         self.programs = session_manager.install(home / "bin", aws_cli() / "aws")
-        node = Path(cdk_command()[0]).resolve()
-        (self.programs / "node").symlink_to(node)
-        (self.programs / "npx").symlink_to(Path(sys.executable).with_name("npx"))
         (self.programs / "python3").symlink_to(Path(sys.executable).resolve())
         path = os.pathsep.join(map(str, [self.programs, Path(lab.state.etcd).parent, "/usr/bin", "/bin"]))
 
@@ -94,7 +90,7 @@ class Shell:
 
     def start(self, line: str, **more) -> subprocess.Popen:
         environment = self.environment if line == "make install" else sealed(self.environment)
-        words = shlex.split(re.sub("^etcd-aws", ".venv/bin/etcd-aws", line))
+        words = shlex.split(line)
         output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "stdin": subprocess.DEVNULL, "text": True}
         return subprocess.Popen(words, cwd=self.folder, env=environment, **output, **more)
 
@@ -104,6 +100,10 @@ class Shell:
         sys.stdout.write(f"$ {line}\n{said}")  # pytest shows it if the test fails
         assert process.returncode == exit_code
         return said
+
+    def export_path(self, line: str) -> None:
+        """Run a line that changes the PATH, and keep the result for later commands."""
+        self.environment["PATH"] = self.run(shlex.join(["sh", "-c", f'{line}; printf %s "$PATH"']))
 
     def change(self, settings) -> None:
         file = self.folder / "cdk.json"
@@ -127,9 +127,10 @@ def shell(tmp_path_factory):
 
 
 def test_the_readme_deploys_a_cluster_and_a_failed_first_attempt_shows_the_remedy(shell):
-    install, init, bootstrap, deploy, status, connect = readme_commands()
+    install, export, init, bootstrap, deploy, status, connect = readme_commands()
     shell.run(install)
     shell.lab.control.tell("/account", function_memory_mib=512, vcpus=5, free_plan=True)
+    shell.export_path(export)
     advice = shell.run(f"{init} --production --new-account")
     assert f"arn:aws:iam::{ACCOUNT}:role/{OPERATOR_ROLE}" in advice
     assert "upgrade the account to the paid plan" in advice

@@ -56,10 +56,14 @@ def test_the_function_has_limits_and_a_log(template: Template) -> None:
     assert "ReservedConcurrentExecutions" not in found  # a new account has none to spare
     assert found["Timeout"] == 60
     assert found["MemorySize"] == 1024
-    assert found["TracingConfig"] == {"Mode": "Active"}
     assert len(found["VpcConfig"]["SubnetIds"]) == 3
     for log in of_type(template, "AWS::Logs::LogGroup").values():
         assert log["Properties"]["RetentionInDays"] == 90
+
+
+def test_dead_letters_expire_after_an_hour_so_that_their_alarm_clears(template: Template) -> None:
+    _, dead = queues(template)
+    assert template["Resources"][dead]["Properties"]["MessageRetentionPeriod"] == 3600
 
 
 def test_a_message_is_invisible_during_its_run_and_gets_five_attempts(template: Template) -> None:

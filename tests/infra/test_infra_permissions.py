@@ -75,7 +75,6 @@ def test_each_role_may_do_its_work_and_nothing_else() -> None:
         Call(CONTROLLER, "ssm:DeleteParameters", parameter("etcd-aws-cluster/etcd/generations/11/outcome")),
         Call(CONTROLLER, "sqs:ReceiveMessage", queue),
         Call(CONTROLLER, "sqs:DeleteMessage", queue),
-        Call(CONTROLLER, "xray:PutTraceSegments", "*"),
         Call(GUARD, "autoscaling:CancelInstanceRefresh", own, allowed=False),
         Call(GUARD, "ec2:DescribeLaunchTemplates", "*"),
         Call(GUARD, "ssm:PutParameter", record, allowed=False),

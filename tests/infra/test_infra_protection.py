@@ -220,7 +220,7 @@ def actions_by_role(template):
         actions = {action for each in listed for action in ([each] if isinstance(each, str) else each)}
         for role in policy["Roles"]:
             name = re.sub(r"^(Dns).*|(Function)*(Service)?Role[0-9A-F]{8}$", r"\1", role["Ref"])
-            found[name] |= {each for each in actions if not re.search(":(Describe|List)|^(logs|xray|sqs):", each)}
+            found[name] |= {each for each in actions if not re.search(":(Describe|List)|^(logs|sqs):", each)}
     return found
 
 

@@ -55,7 +55,6 @@ def test_only_alarms_the_dashboard_and_the_dead_letter_queue_are_left_out(templa
     assert left_out == {name for name in template["Resources"] if name.startswith(prefixes)}
     assert unmonitored["Resources"].keys() <= template["Resources"].keys()
     assert "AWS::CloudWatch" not in json.dumps(unmonitored)
-    assert "xray" not in json.dumps(unmonitored)
 
 
 @pytest.mark.parametrize(

@@ -434,7 +434,7 @@ def test_ministack_has_none_of_the_packages_that_the_function_must_bundle(lab: L
     from lab.paths import MINISTACK  # noqa: PLC0415
 
     installed = {path.name.split("-")[0] for path in MINISTACK.glob("lib/python3*/site-packages/*.dist-info")}
-    assert not installed & {"aws_lambda_powertools", "requests", "aws_xray_sdk", "wrapt"}
+    assert not installed & {"aws_lambda_powertools", "requests"}
 
 
 def test_a_lab_that_is_down_has_left_no_process(tmp_path: Path) -> None:

@@ -6,7 +6,6 @@ from aws_cdk import Duration, Stack
 from aws_cdk import aws_cloudwatch as cloudwatch
 from aws_cdk import aws_events as events
 from aws_cdk import aws_events_targets as targets
-from aws_cdk import aws_lambda as lambda_
 from aws_cdk import aws_lambda_event_sources as event_sources
 from aws_cdk import aws_sqs as sqs
 from constructs import Construct
@@ -23,6 +22,12 @@ from .image import allow_reading_images
 
 _RUN_INTERVAL = Duration.minutes(1)
 _MAX_ATTEMPTS = 5
+_DEAD_LETTER_RETENTION = Duration.hours(1)
+"""Nobody needs these messages, and the alarm DeadLetters clears when they expire.
+
+In a FIFO queue, the time counts from a message's arrival there:
+https://docs.amazonaws.cn/en_us/AWSSimpleQueueService/latest/SQSDeveloperGuide/setting-up-dead-letter-queue-retention.html
+"""
 
 
 class Controller(Construct):
@@ -41,7 +46,7 @@ class Controller(Construct):
         self.dead_letter_queue = None
         failed_messages: dict[str, Any]
         if settings.monitoring:
-            self.dead_letter_queue = self._queue("DeadLetters", retention_period=Duration.days(14))
+            self.dead_letter_queue = self._queue("DeadLetters", retention_period=_DEAD_LETTER_RETENTION)
             redrive = sqs.DeadLetterQueue(queue=self.dead_letter_queue, max_receive_count=_MAX_ATTEMPTS)
             failed_messages = {"dead_letter_queue": redrive}
         else:  # messages expire instead, so that no backlog grows while runs fail
@@ -56,7 +61,6 @@ class Controller(Construct):
             description=f"Adds, promotes and removes members of the etcd cluster {settings.cluster_name}",
             domain=dns.domain_config if dns else None,
             timeout=Duration.seconds(settings.function_timeout_s),
-            tracing=lambda_.Tracing.ACTIVE if settings.monitoring else None,
         )
         self.function.add_event_source(event_sources.SqsEventSource(self.queue, batch_size=10))
 
@@ -98,9 +102,7 @@ class Controller(Construct):
         ]
         if settings.attach:
             describe.append("autoscaling:DescribeLifecycleHooks")
-        # The reason also covers the X-Ray permissions that CDK adds for tracing, because they have the same wildcard.
-        reason = "AWS has no resource-level permissions for describe calls or for X-Ray tracing."
-        allow_wildcard(self.function, describe, "*", reason)
+        allow_wildcard(self.function, describe, "*", "AWS has no resource-level permissions for describe calls.")
 
         change = [
             "autoscaling:CancelInstanceRefresh",

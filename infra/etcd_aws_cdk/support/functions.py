@@ -107,13 +107,10 @@ class Functions:
         self, scope: Construct, handler: Handler, *, environment: Mapping[str, str], **properties: Any
     ) -> lambda_.Function:
         """Create a function in the members' subnets."""
-        variables = dict(environment)
-        if not properties.get("tracing"):
-            variables["POWERTOOLS_TRACE_DISABLED"] = "true"
         function = self.add(
             scope,
             handler,
-            environment=variables,
+            environment=dict(environment),
             vpc=self.vpc,
             vpc_subnets=ec2.SubnetSelection(subnets=list(self.subnets)),
             security_groups=[self._security_group],

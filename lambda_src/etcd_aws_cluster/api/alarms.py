@@ -298,7 +298,7 @@ ALARMS: Mapping[str, Alarm] = {
         Condition(None, missing="NOT_BREACHING"),
         "the controller repeatedly failed to process an event. That only delayed its work.",
         "Read the errors in the controller's log: `etcd-aws logs {cluster}`.",
-        "the dead-letter queue is empty",
+        "no event has failed for an hour. The messages in the dead-letter queue then have expired",
     ),
     "ControllerNotRunning": Alarm(
         Condition(Metric.RUNS_COMPLETED, below=True, missing="BREACHING"),

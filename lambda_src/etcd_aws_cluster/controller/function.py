@@ -11,7 +11,7 @@ from ..api.metrics import Metric
 from ..api.payloads import PREFLIGHT_REQUEST
 from ..core.errors import AwsError, GroupGoneError, RecordError
 from ..runtime.settings import FunctionSettings
-from ..runtime.telemetry import logger, metrics, tracer
+from ..runtime.telemetry import logger, metrics
 from . import wiring
 from .preflight import run_preflight
 from .wiring import Controller
@@ -21,7 +21,6 @@ if TYPE_CHECKING:
 
 
 @logger.inject_lambda_context
-@tracer.capture_lambda_handler(capture_response=False)
 def handle(event: object, context: LambdaContext) -> object:
     """Reconcile once for all messages of a batch. For a preflight request, run the preflight check instead.
 

@@ -1,8 +1,8 @@
-"""Logs, metrics and traces. docs/metrics.md describes each metric."""
+"""Logs and metrics. docs/metrics.md describes each metric."""
 
 from collections.abc import Collection, Mapping
 
-from aws_lambda_powertools import Logger, Metrics, Tracer
+from aws_lambda_powertools import Logger, Metrics
 
 from ..api.metrics import Metric
 from ..core.errors import ClusterError
@@ -11,8 +11,6 @@ from ..core.errors import ClusterError
 # "cluster" and no service.
 logger = Logger()
 metrics = Metrics(service="")
-# Only AWS calls are traced: etcd is called from threads, which have no segment.
-tracer = Tracer(patch_modules=["botocore"])
 
 # Counters are published even if they are 0, so that an alarm can distinguish "none" from "the controller did not run".
 _COUNTS: Mapping[Metric, float] = {metric: 0 for metric in Metric if metric.is_counter}
