@@ -14,11 +14,11 @@ _GIB_PER_MONTH = 0.08
 _FUNCTIONS_PER_MONTH = 0.59
 """For all functions together, with their logs and the controller's queue."""
 _METRIC_PER_MONTH = 0.30
-_OPTIONAL_FEATURES = (Feature.CONTINUOUS_BACKUP, Feature.BACKUP_COPY)
+_OPTIONAL_FEATURES = (Feature.CONTINUOUS_BACKUP, Feature.BACKUP_COPY, Feature.ETCD_AGE)
 _ALARM_METRIC_COUNT = sum(
     alarm.condition.missing != "NOT_BREACHING" and alarm.needs not in _OPTIONAL_FEATURES for alarm in ALARMS.values()
 )
-"""The metrics that are always published. The prices of the optional features include their own metrics."""
+"""The metrics that are always published. The prices of the backup features include their own metrics."""
 _RESOURCES = {
     "AWS::EC2::VPC": ("VPC", 0),
     "AWS::EC2::NatGateway": ("NAT gateway", 0.05 * _HOURS_PER_MONTH),
@@ -70,6 +70,8 @@ def estimate(settings: Settings) -> str:
     disabled_features = {Feature.BACKUP_COPY}
     if not settings.continuous_backup:
         disabled_features.add(Feature.CONTINUOUS_BACKUP)
+    if not settings.has_etcd_alarm:
+        disabled_features.add(Feature.ETCD_AGE)
 
     counts = {
         "AWS::EC2::NatGateway": 0 if settings.vpc_id else settings.nat_gateways,
@@ -125,6 +127,9 @@ def _rows(counts: Mapping[str, int], settings: Settings) -> Iterator[_Row]:
 def _metric_count(settings: Settings) -> int:
     if not settings.monitoring:
         return 0
+    count = _ALARM_METRIC_COUNT
+    if settings.has_etcd_alarm:
+        count += 1
     if settings.dashboard:
-        return _ALARM_METRIC_COUNT + len(DASHBOARD_ONLY)
-    return _ALARM_METRIC_COUNT
+        count += len(DASHBOARD_ONLY)
+    return count

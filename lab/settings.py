@@ -18,13 +18,15 @@ OPERATOR_SESSION: Final = "lab"
 
 def _production() -> dict[str, str]:
     context = as_context(production=True)
+    # The lab runs on today's date, and its results must not depend on how old the listed etcd releases are by now.
+    context["etcd:etcd_alarm_days"] = "3650"
     for name, value in for_administrator(OPERATOR_ROLE).items():
         context[f"etcd:{name}"] = value if isinstance(value, str) else json.dumps(value)
     return context
 
 
 PRODUCTION: Final = _production()
-"""What ``etcd-aws init --production --admin-role lab-operator`` writes, as context for ``Lab.deploy``."""
+"""What ``etcd-aws init --production --admin-role lab-operator`` writes, but with a later alarm for etcd's age."""
 
 
 def without(context: Mapping[str, str], *names: str) -> dict[str, str]:

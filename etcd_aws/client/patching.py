@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from datetime import datetime
 
 from rich.text import Text
 
-from etcd_aws_cdk.settings.known_releases import newest, release
+from etcd_aws_cdk.settings.known_releases import describe_age
 from etcd_aws_cluster.api.payloads import Status
-from etcd_aws_cluster.core.releases import can_corrupt_data
+from etcd_aws_cluster.core.releases import can_corrupt_data, defragmentation_warning
 
 from ..times import between, to_minute
 from .health import versions
@@ -22,10 +23,10 @@ _RESULTS = {
 
 
 def describe_patching(status: Status) -> Iterator[Text]:
-    """Yield lines about the image's age, the maintenance window, and newer patch releases of etcd."""
+    """Yield lines about the image's age, the maintenance window, and the age and known defects of the running etcd."""
     yield from _describe_image(status)
     yield from _describe_maintenance_window(status)
-    yield from _describe_newer_releases(status)
+    yield from _describe_releases(status)
 
 
 def _describe_image(status: Status) -> Iterator[Text]:
@@ -37,9 +38,11 @@ def _describe_image(status: Status) -> Iterator[Text]:
     if image["created_at"]:
         line += f", {between(image['created_at'], status['observed_at'])} old"
     else:
-        line += ", not listed by EC2"
+        line += ", not listed by EC2, so it cannot launch new instances"
     if image["newer"]:
         line += f". {image['newer']} is newer (docs/patching.md#update-the-image)"
+    elif image["created_at"] and "Outdated" in status["alarms"]:
+        line += ". Its publisher has no newer image (docs/runbook.md#outdated)"
     yield Text(line)
 
 
@@ -55,19 +58,13 @@ def _describe_maintenance_window(status: Status) -> Iterator[Text]:
     yield Text(line.rstrip(), style=style)
 
 
-def _describe_newer_releases(status: Status) -> Iterator[Text]:
+def _describe_releases(status: Status) -> Iterator[Text]:
     running_releases = {version.partition("-")[0] for version in versions(status)}  # without a suffix such as -rc.1
     for running in sorted(running_releases):
-        minor_version = running.rpartition(".")[0]
-        latest = newest(minor_version)
-        if not latest or release(latest) <= release(running):
-            continue
+        today = datetime.fromisoformat(status["observed_at"]).date()
+        yield Text(describe_age(running, today))
 
-        see_manual = "(docs/patching.md#upgrade-etcd)"
         if can_corrupt_data(running):
-            yield Text(
-                f"etcd {latest} is available. The running version {running} can corrupt its data {see_manual}",
-                style="red",
-            )
-        else:
-            yield Text(f"etcd {latest} is available {see_manual}")
+            yield Text(f"etcd {running} can corrupt its data (docs/patching.md#upgrade-etcd)", style="red")
+        elif warning := defragmentation_warning(running):
+            yield Text(warning, style="yellow")

@@ -514,6 +514,12 @@ class Arguments(TypedDict, total=False):
     Default: 60. Expected: a whole number from 0 to 3650.
     """
 
+    etcd_alarm_days: int | str
+    """Age of the etcd release at which the alarm EtcdOutdated fires. 0: never.
+
+    Default: 0. Expected: a whole number from 0 to 3650.
+    """
+
     alarm_topic_arn: str | ITopic
     """Existing SNS topic that gets the alarms. If encrypted, its KMS key must allow `cloudwatch.amazonaws.com`.
 

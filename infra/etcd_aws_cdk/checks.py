@@ -1,14 +1,16 @@
 """The checks that depend on a cluster's stack and app, and the warnings that synthesis prints."""
 
+from datetime import UTC, datetime
 from typing import cast
 
 from aws_cdk import Annotations, Stack, Token
 from constructs import Construct
 
-from etcd_aws_cluster.core.releases import can_corrupt_data
+from etcd_aws_cluster.core.releases import can_corrupt_data, defragmentation_warning
 
 from .parts.network import has_environment
 from .settings.etcd_versions import DEFAULT, RECOMMENDED
+from .settings.known_releases import describe_age
 from .settings.model import KEY_PREFIX, Settings, SettingsError, problem
 from .settings.sizing import log_warning, retention_warning, volume_warning
 
@@ -76,10 +78,19 @@ def _add_warnings(cluster: Construct, settings: Settings) -> None:
     if long_retention := retention_warning(settings):
         annotations.add_warning_v2("etcd-aws-cluster:compaction_retention_hours", long_retention)
 
+    if not settings.attach:  # the stack does not know which release an attached group runs
+        _report_release(annotations, settings.etcd_version)
+
+
+def _report_release(annotations: Annotations, version: str) -> None:
+    """Print the age of the etcd release, and warn of its known defects."""
+    # The age is not a warning, because `cdk deploy --strict` would then begin to fail on some day.
+    today = datetime.now(UTC).date()  # noqa: TID251 - only for this message: the template never depends on the date
+    annotations.add_info_v2("etcd-aws-cluster:etcd_age", describe_age(version, today))
+
     # This is only a warning, because an existing cluster may have to return to such a release.
     # For a new cluster, a check during the deployment refuses the release.
-    version = settings.etcd_version
-    if not settings.attach and can_corrupt_data(version):
+    if can_corrupt_data(version):
         minor_version = version.rpartition(".")[0]
         annotations.add_warning_v2(
             "etcd-aws-cluster:etcd_version",
@@ -88,3 +99,5 @@ def _add_warnings(cluster: Construct, settings: Settings) -> None:
             f"{KEY_PREFIX}etcd_version={minor_version}, which selects the newest patch release of "
             f"{minor_version}.",
         )
+    elif warning := defragmentation_warning(version):
+        annotations.add_warning_v2("etcd-aws-cluster:etcd_defragmentation", f"{warning}.")

@@ -92,7 +92,6 @@ python() {
   esac
 }
 .venv/bin/python() { python "$@"; }
-.venv/bin/etcd-aws() { etcd-aws "$@"; }
 
 # The agent. Clients run it with a signer; the lab's instances have run it without.
 python3() {

@@ -70,7 +70,7 @@ def signed_in(lab, home):
 
 
 class Shell:
-    """An administrator's shell. Its PATH has Python and the AWS CLI, but nothing of the clone until the README adds it."""
+    """An administrator's shell. Its PATH has Python and the AWS CLI, but at first nothing of the clone."""
 
     def __init__(self, lab: Lab, home: Path) -> None:
         self.lab = lab

@@ -27,6 +27,7 @@ from etcd_aws_cluster.buckets.metadata import MEMBER, SnapshotInfo, metadata_of
 from etcd_aws_cluster.buckets.snapshots import as_time
 from etcd_aws_cluster.controller.function import reconcile
 from etcd_aws_cluster.controller.reconcile import BackgroundTask
+from etcd_aws_cluster.controller.tasks.etcd_age import EtcdAge
 from etcd_aws_cluster.controller.tasks.image_age import ImageAge
 from etcd_aws_cluster.controller.tasks.member_metrics import MetricsReader
 from etcd_aws_cluster.controller.tasks.performance import Performance
@@ -67,6 +68,7 @@ class Monitored(ExitStack):
         self.runs_controller = self.has_authentication = self.takes_snapshots = self.stores_changes = True
         self.restore_problem, self.failed_verifications, self.replication = "", 0, "COMPLETED"
         self.run_s, self.newer_image = RUN_S, ""
+        self.etcd_released_at = self.now
         self.points = defaultdict(list)
         self.alarms: dict[str, Alarm] = {}
         self.fired: set[str] = set()
@@ -195,6 +197,7 @@ class Monitored(ExitStack):
             BackgroundTask("metrics", MetricsReader(etcd, readers).run),
             BackgroundTask("users", users.run),
             BackgroundTask("image age", ImageAge(world.telemetry, self._image).run),
+            BackgroundTask("etcd age", EtcdAge(world.telemetry, lambda: self.etcd_released_at).run),
         ]
 
     def _image(self, _instances):

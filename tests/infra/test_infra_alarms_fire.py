@@ -25,7 +25,7 @@ from tests.infra.stacks import HTTPS, synthesize
 from tests.unit.controller.operations import request_restore
 
 EVERYTHING = HTTPS | {"etcd:continuous_backup": True, "etcd:auth": True, "etcd:etcd_version": "3.7"}
-EVERYTHING |= {"etcd:backup_copy": "copy"}
+EVERYTHING |= {"etcd:backup_copy": "copy", "etcd:etcd_alarm_days": 120}
 WORKING_HOURS = EVERYTHING | {"etcd:working_hours": "Mon-Fri 7:00-19:00"}
 MONDAY, FRIDAY = (datetime(2027, 1, day, 18, 1, tzinfo=UTC) for day in (4, 8))
 
@@ -146,6 +146,7 @@ FAULTS = {
     "ChangesNotStored": Fault(having(stores_changes=False), 9, 9),
     "BackupsInDoubt": Fault(having(failed_verifications=1), 16, 31),
     "Outdated": Fault(having(newer_image="ami-2"), 76, 62),
+    "EtcdOutdated": Fault(having(etcd_released_at=MONDAY.timestamp() - 120 * DAY_S), 26, 12),
 }
 
 

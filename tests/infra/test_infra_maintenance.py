@@ -165,7 +165,7 @@ def test_context_keys_of_another_app_cause_at_most_a_warning():
 
 
 def test_init_prints_the_cost_of_the_template_and_each_address_gets_the_alarms():
-    context = as_context() | {"etcd:continuous_backup": True, "etcd:alarm_email": ["a@example.com", "b@example.com"]}
+    context = as_context(production=True) | {"etcd:alarm_email": ["a@example.com", "b@example.com"]}
     template, settings = synthesize(HTTPS | context | {"etcd:dns_zone_name": "etcd.internal"}), read_settings(context)
     assert cost.estimate(settings) == [*cost.describe(count_resources(template), settings)][-1]
     assert len(of_type(template, "AWS::SNS::Subscription")) == 2

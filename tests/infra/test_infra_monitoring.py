@@ -44,7 +44,8 @@ AUTH = {"etcd:auth": True, "etcd:etcd_version": "3.7"}
 
 @pytest.fixture(scope="module")
 def with_tls() -> Template:
-    return synthesize(HTTPS | {"etcd:continuous_backup": True, "etcd:backup_copy": "copy"} | AUTH)
+    features = {"etcd:continuous_backup": True, "etcd:backup_copy": "copy", "etcd:etcd_alarm_days": 120}
+    return synthesize(HTTPS | features | AUTH)
 
 
 OWN_PKI = {"etcd:pki": "own", "etcd:controller_tls_source": "ssm:/tls"}
@@ -78,6 +79,7 @@ WATCHED = {
     "BackupsInDoubt": f"BackupsInDoubt Maximum/1800 s {AT_LEAST} 1, 1 of 1, breaching",
     "CopyBehind": f"CopyLag Minimum/1800 s {AT_LEAST} 7200, 2 of 2, breaching",
     "Outdated": f"OutdatedImageAge Minimum/900 s {AT_LEAST} 60, 1 of 1, ignore",
+    "EtcdOutdated": f"EtcdAge Minimum/900 s {AT_LEAST} 120, 1 of 1, ignore",
 }
 
 OF_BACKUPS = {"BackupSize", "BackupKeys", "ChangesStored", "BackupsInDoubt", "CopyLag"}

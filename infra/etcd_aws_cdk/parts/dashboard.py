@@ -180,6 +180,9 @@ def _security_graphs(settings: Settings, metrics: Metrics) -> list[GraphWidget]:
     if settings.has_image_alarm:
         age = metrics.get(Metric.OUTDATED_IMAGE_AGE)
         graphs.append(_graph("Age of an outdated image (days)", age, lines={"alarm": settings.image_alarm_days}))
+    if settings.has_etcd_alarm:
+        age = metrics.get(Metric.ETCD_AGE)
+        graphs.append(_graph("Age of the etcd release (days)", age, lines={"alarm": settings.etcd_alarm_days}))
     if settings.auth:
         graphs.append(_graph("Authentication disabled (1: yes)", metrics.get(Metric.AUTHENTICATION_DISABLED)))
     return graphs

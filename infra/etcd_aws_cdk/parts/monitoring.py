@@ -4,6 +4,7 @@ The controller does not publish a value that it could not read. The alarm then s
 OK nor ALARM. Only ControllerNotRunning fires without data (docs/contributing/decisions/0019-alarms.md).
 """
 
+import json
 import math
 from collections.abc import Mapping
 from typing import Any, cast
@@ -13,13 +14,16 @@ from aws_cdk import aws_cloudwatch as cloudwatch
 from aws_cdk import aws_cloudwatch_actions as actions
 from aws_cdk import aws_sns as sns
 from aws_cdk import aws_sns_subscriptions as subscriptions
+from aws_cdk import aws_ssm as ssm
 from aws_cdk.aws_cloudwatch import ComparisonOperator, TreatMissingData
 from constructs import Construct
 
 from etcd_aws_cluster.api.alarms import ALARMS, MISSED_RUNS, Condition, Feature, cluster_marker, section
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.names import METRICS_NAMESPACE
+from etcd_aws_cluster.api.parameters import Parameter
 
+from ..settings.known_releases import release_dates
 from ..settings.model import Settings
 from ..support.encryption import encrypt
 from ..support.nag import acknowledge
@@ -102,6 +106,7 @@ class Monitoring(Construct):
             Feature.CONTINUOUS_BACKUP: settings.continuous_backup,
             Feature.BACKUP_COPY: bool(settings.backup_copy),
             Feature.IMAGE_AGE: settings.has_image_alarm,
+            Feature.ETCD_AGE: settings.has_etcd_alarm,
         }
         conditions = _conditions(settings, metrics)
         special_metrics = _special_metrics(metrics, controller)
@@ -110,6 +115,9 @@ class Monitoring(Construct):
             for name, alarm in ALARMS.items()
             if has_feature[alarm.needs]
         ]
+
+        if settings.has_etcd_alarm:
+            self._store_etcd_release(settings)
 
         if settings.alarm_topic_arn:
             notify_topic = actions.SnsAction(sns.Topic.from_topic_arn(self, "Topic", settings.alarm_topic_arn))
@@ -121,6 +129,24 @@ class Monitoring(Construct):
             # There is no action for OK, because the first deployment would then send one email for each alarm.
             for alarm in self.alarms:
                 alarm.add_alarm_action(send_mail)
+
+    def _store_etcd_release(self, settings: Settings) -> None:
+        """Create the parameter from which the controller calculates the age of the etcd release.
+
+        Like the alarms, the parameter is updated after the group, so it names the release that the members run. For a
+        release without a known date, the controller counts from the parameter's last change.
+        """
+        version = settings.etcd_version
+        content = {"version": version}
+        if released_on := release_dates().get(version):
+            content["released_on"] = released_on.isoformat()
+        ssm.StringParameter(
+            self,
+            "EtcdRelease",
+            parameter_name=Parameter.ETCD_RELEASE.of(settings.cluster_name),
+            string_value=json.dumps(content),
+            tier=ssm.ParameterTier.STANDARD,
+        )
 
     def _alarm(
         self,
@@ -193,6 +219,7 @@ def _conditions(settings: Settings, metrics: Metrics) -> Mapping[str, Condition]
         },
         "CertificateExpiring": {"threshold": certificate_alarm_hours(settings) * 3600},
         "Outdated": {"threshold": settings.image_alarm_days},
+        "EtcdOutdated": {"threshold": settings.etcd_alarm_days},
         "ControllerNotRunning": {"period_min": MISSED_RUNS * metrics.default_period_min},
     }
     # If the user has set the backup interval, BackupOverdue expects one data point in each interval. Otherwise the

@@ -2,10 +2,13 @@
 
 import re
 from collections.abc import Mapping
+from datetime import date
 from pathlib import Path
 
 LIST = Path(__file__).with_name("etcd_releases.sha256")
 """The checksums of the archives, as in the releases' own ``SHA256SUMS``."""
+DATES = Path(__file__).with_name("etcd_releases.dates")
+"""The day of each release. It may include releases whose checksums are not in ``LIST``."""
 SHA256SUMS = "https://github.com/etcd-io/etcd/releases/download/v{0}/SHA256SUMS"
 
 # These minor versions get no more releases, and the list has no checksums for them.
@@ -29,13 +32,39 @@ def known_sha256(version: str) -> Mapping[str, str]:
 
 
 def newest(minor: str) -> str:
-    """Return the newest release of a minor version such as 3.6. Empty if the project knows none."""
+    """Return the release that a minor version such as 3.6 stands for: the newest with checksums. Empty if none."""
     pattern = rf"etcd-v({re.escape(minor)}\.\d+)-linux-amd64\.tar\.gz"
     matches = (re.fullmatch(pattern, archive) for archive in _checksums_by_archive())
     versions = [match[1] for match in matches if match]
     if not versions:  # the list of checksums omits minor versions that get no more releases
         return _FINAL_RELEASES.get(minor, "")
     return max(versions, key=release)
+
+
+def release_dates() -> Mapping[str, date]:
+    """Return the day on which each known release was published."""
+    lines = (line.split() for line in DATES.read_text(encoding="ascii").splitlines())
+    return {version: date.fromisoformat(day) for version, day in lines}
+
+
+def describe_age(version: str, today: date) -> str:
+    """Return sentences about a release's age and about newer patch releases.
+
+    The list is as old as this installation, so the sentences say where it ends, and never that a release is the newest.
+    """
+    dates = release_dates()
+    if version in dates:
+        days = max(0, (today - dates[version]).days)
+        sentences = [f"etcd {version} is {days} d old."]
+    else:
+        sentences = [f"etcd {version} is not in this project's list, so its age is unknown."]
+
+    same_minor = [other for other in dates if release(other)[:2] == release(version)[:2]]
+    latest = max([version, *same_minor], key=release)
+    if latest != version:
+        sentences.append(f"{latest} is newer (docs/patching.md#upgrade-etcd).")
+    sentences.append(f"Releases after {max(dates.values())} are not listed.")
+    return " ".join(sentences)
 
 
 def _checksums_by_archive() -> Mapping[str, str]:

@@ -439,6 +439,8 @@ class MonitoringSettings(_Group):
     """E-mail addresses that get the alarms. AWS asks each recipient to confirm the subscription."""
     image_alarm_days: Annotated[int, NotForAttached()] = Field(60, ge=0, le=3650)
     """Image age at which the alarm [Outdated](runbook.md#outdated) fires if a newer image exists. 0: never."""
+    etcd_alarm_days: Annotated[int, NotForAttached()] = Field(0, ge=0, le=3650)
+    """Age of the etcd release at which the alarm [EtcdOutdated](runbook.md#etcdoutdated) fires. 0: never."""
     alarm_topic_arn: Annotated[str, MayBeConstruct("ITopic", "topic_arn"), NeedsMonitoring()] = _string(
         "", r"|arn:[a-z-]+:sns:[a-z0-9-]+:[0-9]{12}:[A-Za-z0-9_-]+", "an SNS topic ARN"
     )
@@ -499,6 +501,11 @@ class Settings(
         """Whether the stack has the alarm ``Outdated``, which reports an old machine image."""
         newest_image_is_published = self.operating_system != "flatcar"
         return self.monitoring and self.image_alarm_days > 0 and not self.attach and newest_image_is_published
+
+    @property
+    def has_etcd_alarm(self) -> bool:
+        """Whether the stack has the alarm ``EtcdOutdated``, which reports an old etcd release."""
+        return self.monitoring and self.etcd_alarm_days > 0
 
     @property
     def uses_tls(self) -> bool:

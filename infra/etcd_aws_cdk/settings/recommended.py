@@ -15,7 +15,7 @@ NEW_CLUSTER: Mapping[str, str | bool] = {
     "member_logs": True,
     "session_manager": True,
 }
-PRODUCTION: Mapping[str, bool] = {"continuous_backup": True, "deletion_protection": True}
+PRODUCTION: Mapping[str, bool | int] = {"continuous_backup": True, "deletion_protection": True, "etcd_alarm_days": 120}
 """The settings that a production cluster should have in addition to ``NEW_CLUSTER``."""
 LOW_MEMORY: Mapping[str, int] = {"function_memory_mib": 512}
 """Some new accounts allow a Lambda function no more memory than this."""

@@ -48,6 +48,7 @@ class Feature(Enum):
     CONTINUOUS_BACKUP = auto()
     BACKUP_COPY = auto()
     IMAGE_AGE = auto()
+    ETCD_AGE = auto()
 
 
 class Condition(NamedTuple):
@@ -349,10 +350,19 @@ ALARMS: Mapping[str, Alarm] = {
     "Outdated": Alarm(
         # A stopped cluster does not publish the metric. The alarm then keeps its state.
         Condition(Metric.OUTDATED_IMAGE_AGE, "Minimum", period_min=15, missing="IGNORE"),
-        "the members run an old machine image, and a newer one with security patches exists.",
+        "the members run a machine image that lacks security patches, or that has been deregistered.",
         "Deploy the newest image. `etcd-aws explain docs/patching.md` shows how.",
         "all members run a newer image. The alarm clears within 90 minutes",
         needs=Feature.IMAGE_AGE,
+        is_advisory=True,
+    ),
+    "EtcdOutdated": Alarm(
+        # A stopped cluster does not publish the metric. The alarm then keeps its state.
+        Condition(Metric.ETCD_AGE, "Minimum", period_min=15, missing="IGNORE"),
+        "the members run an old etcd release, which probably lacks security fixes.",
+        "Deploy the newest patch release of etcd. If there is no newer one, raise `etcd:etcd_alarm_days` and deploy.",
+        "the deployed release is younger than `etcd:etcd_alarm_days`. The alarm clears within 30 minutes",
+        needs=Feature.ETCD_AGE,
         is_advisory=True,
     ),
 }

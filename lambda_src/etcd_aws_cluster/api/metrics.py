@@ -60,6 +60,7 @@ class Metric(StrEnum):
     CA_TIME_TO_EXPIRY = "CaTimeToExpiry", "Seconds"
     AUTHENTICATION_DISABLED = "AuthenticationDisabled"
     OUTDATED_IMAGE_AGE = "OutdatedImageAge", "None"
+    ETCD_AGE = "EtcdAge", "None"
     # The backup function publishes these.
     BACKUP_SIZE = "BackupSize", "Bytes"
     BACKUP_KEYS = "BackupKeys"

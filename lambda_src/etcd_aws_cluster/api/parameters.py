@@ -34,6 +34,8 @@ class Parameter(StrEnum):
     LAST_BACKUP = "last-backup"
     LAST_RUN = "last-run"
     LAST_FAILURE = "last-failure"
+    ETCD_RELEASE = "etcd-release"
+    """The stack writes this parameter, unlike the others."""
     PREFLIGHT = "rehearsal"
 
     def of(self, cluster_name: str) -> str:

@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict, fields, replace
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..api.metrics import Metric
@@ -229,6 +229,19 @@ class SsmRecordStore:
                 time=document["time"], key=document["key"], version=document["version"], bytes=int(document["bytes"])
             )
         return None
+
+    def etcd_released_at(self) -> float | None:
+        """Return when the deployed etcd release was published, in epoch seconds. None if the stack has not stored it.
+
+        For a release whose date the stack does not know, return when that release was deployed.
+        """
+        (parameter,) = self._read(Parameter.ETCD_RELEASE)
+        if parameter is None:
+            return None
+        with suppress(ValueError, TypeError, KeyError, RecursionError):
+            day = json.loads(parameter["Value"])["released_on"]
+            return datetime.fromisoformat(day).replace(tzinfo=UTC).timestamp()
+        return parameter["LastModifiedDate"].timestamp()
 
     def note_run(self, metrics: Mapping[Metric, float] | None = None) -> None:
         """Store that the controller has just run, with the latency and load that it has measured."""

@@ -26,6 +26,7 @@ from ..runtime.telemetry import Telemetry
 from .events import EventFilter
 from .reconcile import BackgroundTask, Reconciler, RunReport
 from .tasks.dns import DnsSync
+from .tasks.etcd_age import EtcdAge
 from .tasks.first_snapshot import FirstSnapshot
 from .tasks.hash_check import HashCheck
 from .tasks.image_age import ImageAge
@@ -83,6 +84,8 @@ def build(settings: FunctionSettings, session: boto3.session.Session) -> Control
     if settings.newest_image:
         image_age = ImageAge(telemetry, lambda instances: oldest_image(ec2(), ssm(), instances, settings.newest_image))
         tasks.append(BackgroundTask("image age", image_age.run))
+    if settings.has_etcd_alarm:
+        tasks.append(BackgroundTask("etcd age", EtcdAge(telemetry, cluster.store.etcd_released_at).run))
 
     # Without TLS, calling CertificateEnds() gives a result that has no expiry times.
     get_certificate_expiries = cluster.tls.ends if cluster.tls else CertificateEnds

@@ -80,6 +80,7 @@ class FunctionSettings:
     group_is_attached: bool = False
     has_monitoring: bool = True
     has_dashboard: bool = True
+    has_etcd_alarm: bool = False
     signer: str = ""
     ca_generations: Sequence[int] = ()
     tls_source: str = ""

@@ -38,11 +38,9 @@ ROOT = Path(__file__).parents[3]
 
 
 @pytest.fixture(autouse=True)
-def known(monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
-    """The newest release of each minor version: none, unless a test adds one."""
-    releases: dict[str, str] = {}
-    monkeypatch.setattr("etcd_aws.client.patching.newest", lambda minor: releases.get(minor, ""))
-    return releases
+def _without_etcd_releases(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Leave out the lines that change with the list of etcd's releases. test_status_of_old_software.py has them."""
+    monkeypatch.setattr("etcd_aws.client.patching._describe_releases", lambda _status: ())
 
 
 def test_an_election_is_not_shown_as_a_lost_quorum() -> None:
@@ -82,30 +80,6 @@ def test_a_cluster_is_healthy_and_shown_in_full_while_a_zone_is_disrupted() -> N
         "i-0002": "10.0.0.5",
         "i-0003": "10.0.0.6",
     }
-
-
-def test_status_reports_a_newer_patch_release_of_etcd(
-    capsys: pytest.CaptureFixture[str], known: dict[str, str]
-) -> None:
-    world = formed()
-    known["3.6"] = "3.6.17"
-    for release in ("3.5.9", "3.5.29"):
-        known["3.5"] = release
-        assert " is out" not in printed(capsys, status(world))
-    known["3.5"] = "3.5.100"
-    assert "\netcd 3.5.100 is available (docs/patching.md#upgrade-etcd)\n" in printed(capsys, status(world))
-    assert status(world)["well"]
-
-
-def test_status_warns_of_etcd_releases_that_can_corrupt_data(
-    capsys: pytest.CaptureFixture[str], known: dict[str, str]
-) -> None:
-    known["3.5"] = "3.5.33"
-    found = printed(capsys, status(formed(version="3.5.22")))
-    assert (
-        "\netcd 3.5.33 is available. The running version 3.5.22 can corrupt its data (docs/patching.md#upgrade-etcd)\n"
-        in found
-    )
 
 
 def test_status_after_a_host_has_died(capsys: pytest.CaptureFixture[str]) -> None:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
+from datetime import date
 
 import pytest
 
 from etcd_aws_cdk.settings import known_releases as releases
 from etcd_aws_cdk.settings.etcd_flags import flag_problems, with_hash_check
-from etcd_aws_cluster.core.releases import SAFE_SINCE, can_corrupt_data, remembers_checksums
+from etcd_aws_cluster.core.releases import SAFE_SINCE, can_corrupt_data, defragmentation_warning, remembers_checksums
 
 
 def test_the_list_has_two_checksums_for_each_release_in_order() -> None:
@@ -18,6 +19,36 @@ def test_the_list_has_two_checksums_for_each_release_in_order() -> None:
     assert len(names) == len(lines)
     assert names == sorted({(version, processor) for version, _ in names for processor in ("amd64", "arm64")})
     assert len({line.partition(" ")[0] for line in lines}) == len(lines)
+
+
+def test_each_release_with_checksums_has_a_date() -> None:
+    versions = set(re.findall(r"etcd-v([0-9.]+)-", releases.LIST.read_text(encoding="ascii")))
+    assert versions <= releases.release_dates().keys()
+
+
+@pytest.mark.parametrize(
+    ("version", "description"),
+    [
+        ("3.7.9", "etcd 3.7.9 is 31 d old. 3.7.10 is newer (docs/patching.md#upgrade-etcd)."),
+        ("3.7.10", "etcd 3.7.10 is 0 d old."),
+        ("3.7.11", "etcd 3.7.11 is not in this project's list, so its age is unknown."),
+        ("2.3.8", "etcd 2.3.8 is not in this project's list, so its age is unknown."),
+    ],
+)
+def test_a_release_is_described_with_its_age_and_the_end_of_the_list(version, description, monkeypatch, tmp_path):
+    monkeypatch.setattr(releases, "DATES", tmp_path / "dates")
+    releases.DATES.write_text("3.7.9  2027-01-01\n3.7.10  2027-02-02\n3.8.0  2027-01-15\n")
+
+    described = releases.describe_age(version, today=date(2027, 2, 1))
+
+    assert described == f"{description} Releases after 2027-02-02 are not listed."
+
+
+@pytest.mark.parametrize(("affected", "fixed"), [("3.5.36", "3.5.37"), ("3.6.17", "3.6.18"), ("3.7.4", "3.7.5")])
+def test_a_release_that_does_not_sync_a_defragmentation_gets_a_warning_but_is_not_refused(affected, fixed):
+    assert f"fixed in {fixed}" in defragmentation_warning(affected)
+    assert defragmentation_warning(fixed) is None
+    assert not can_corrupt_data(affected)
 
 
 @pytest.mark.parametrize(("minor", "newest"), [("3.4", "3.4.45"), ("2.3", "2.3.8"), ("3", ""), ("3.99", ""), ("", "")])

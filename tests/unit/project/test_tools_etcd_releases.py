@@ -50,13 +50,16 @@ def github(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[dict[str
         monkeypatch.setattr(tools, "SHA256SUMS", f"{url}/v{{0}}/SHA256SUMS")
         monkeypatch.setattr(tools, "LIST", tmp_path / "list")
         (tmp_path / "list").write_text(listed("3.6.9", "3.7.0"))
+        monkeypatch.setattr(tools, "DATES", tmp_path / "dates")
+        (tmp_path / "dates").write_text("3.6.9  2026-03-20\n3.7.0  2026-07-08\n")
         yield files
         server.shutdown()
 
 
 def publish(files: dict[str, str], *versions: str, **more: bool) -> None:
     releases = json.loads(files.get("/releases", "[]"))
-    releases += [{"tag_name": f"v{version}", "draft": False, "prerelease": False, **more} for version in versions]
+    fields = {"draft": False, "prerelease": False, "published_at": "2026-08-01T19:05:30Z", **more}
+    releases += [{"tag_name": f"v{version}", **fields} for version in versions]
     files["/releases"] = json.dumps(releases)
     files.update({f"/v{version}/SHA256SUMS": sums(version, "amd64", "arm64") for version in versions})
 
@@ -69,6 +72,13 @@ def test_new_releases_of_the_lists_minor_versions_are_added_in_order(
     github["/v3.7.1/SHA256SUMS"] = sums("3.7.1", "amd64", "arm64", mark="*")  # as on Windows and some others
     tools.main()
     assert (tmp_path / "list").read_text() == listed("3.6.9", "3.6.10", "3.6.11", "3.7.0", "3.7.1")
+    assert (tmp_path / "dates").read_text().splitlines() == [
+        "3.6.9  2026-03-20",
+        "3.6.10  2026-08-01",
+        "3.6.11  2026-08-01",
+        "3.7.0  2026-07-08",
+        "3.7.1  2026-08-01",
+    ]
     said = capsys.readouterr().out.splitlines()
     assert said[0].startswith("etcd 3.8.0 is out.")
     assert said[1:3] == ["etcd-v3.6.10-linux-amd64.tar.gz", "etcd-v3.6.10-linux-arm64.tar.gz"]

@@ -1,0 +1,60 @@
+"""What the stack and its synthesis report about an old etcd release."""
+
+import json
+import re
+
+import pytest
+
+from etcd_aws_cluster.api.handlers import Handler
+from etcd_aws_cluster.controller import wiring
+from etcd_aws_cluster.runtime.settings import FunctionSettings
+from tests.infra.stacks import GROUP, function, make_stack, needed_by, of_type, synthesize, text
+from tests.unit.aws.stubs import SESSION
+
+LISTED = {"etcd:etcd_alarm_days": 120, "etcd:etcd_version": "3.7.4"}
+UNLISTED = LISTED | {"etcd:etcd_version": "3.7.999", "etcd:etcd_sha256": "0" * 64}
+
+
+def notices(context, level):
+    constructs = make_stack(context).node.find_all()
+    entries = [entry for construct in constructs for entry in construct.node.metadata]
+    return "\n".join(entry.data for entry in entries if entry.type == f"aws:cdk:{level}")
+
+
+@pytest.mark.parametrize(
+    ("context", "content"),
+    [(LISTED, {"version": "3.7.4", "released_on": "2026-11-18"}), (UNLISTED, {"version": "3.7.999"})],
+)
+def test_the_release_is_stored_after_the_members_run_it(context, content):
+    template = synthesize(context)
+
+    ((logical_id, parameter),) = of_type(template, "AWS::SSM::Parameter").items()
+
+    assert parameter["Properties"]["Name"] == "/etcd-aws-cluster/etcd/etcd-release"
+    assert json.loads(parameter["Properties"]["Value"]) == content
+    assert of_type(template, GROUP).keys() <= needed_by(template, logical_id)
+
+
+@pytest.mark.parametrize(
+    ("context", "has_alarm"), [(LISTED, True), ({}, False), (LISTED | {"etcd:monitoring": False}, False)]
+)
+def test_the_alarm_and_its_metric_need_the_setting_and_monitoring(context, has_alarm, monkeypatch):
+    template = synthesize(context)
+    variables = function(template, Handler.CONTROLLER)["Environment"]["Variables"]
+    settings = FunctionSettings.from_environment({name: text(value) for name, value in variables.items()})
+    tasks = []
+    monkeypatch.setattr(wiring, "Reconciler", lambda background_tasks, **_: tasks.extend(background_tasks))
+
+    wiring.build(settings, SESSION)
+
+    assert ("EtcdOutdated" in json.dumps(template)) is has_alarm
+    assert ("etcd age" in [task.name for task in tasks]) is has_alarm
+
+
+def test_synthesis_gives_the_age_of_the_release():
+    assert re.search(r"etcd 3\.7\.4 is \d+ d old\..* Releases after \S+ are not listed", notices(LISTED, "info"))
+
+
+def test_synthesis_warns_of_lost_writes_until_a_fixed_release_is_pinned():
+    assert "fixed in 3.7.5 (docs/patching.md#pin-a-release)" in notices(LISTED, "warning")
+    assert "defragmentation" not in notices(UNLISTED, "warning")

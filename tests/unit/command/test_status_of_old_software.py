@@ -1,0 +1,41 @@
+"""What the status says about the age of etcd and of the machine image."""
+
+import pytest
+
+from tests.unit.command.statuses import printed, status
+from tests.world import formed
+
+NEW_YEAR = "2027-01-01T00:00:00+00:00"
+
+
+def test_status_gives_the_age_of_etcd_and_warns_of_lost_writes_after_a_defragmentation(capsys):
+    report = status(formed(version="3.7.4")) | {"observed_at": NEW_YEAR}
+
+    output = printed(capsys, report)
+
+    assert "\netcd 3.7.4 is 44 d old. 3.7." in output
+    assert "just after a defragmentation. That is fixed in 3.7.5 (docs/patching.md#pin-a-release)" in output
+    assert report["well"]
+
+
+def test_status_does_not_call_an_unlisted_release_current(capsys):
+    output = printed(capsys, status(formed(version="3.7.999")))
+
+    assert "its age is unknown. Releases after 20" in output
+    assert "defragmentation" not in output
+
+
+def test_status_warns_of_etcd_releases_that_can_corrupt_data(capsys):
+    output = printed(capsys, status(formed(version="3.5.22")))
+
+    assert "\netcd 3.5.22 can corrupt its data (docs/patching.md#upgrade-etcd)" in output
+
+
+@pytest.mark.parametrize(
+    ("created_at", "explanation"),
+    [("2021-01-01T00:00:00+00:00", "Its publisher has no newer image"), (None, "it cannot launch new instances")],
+)
+def test_status_explains_the_alarm_for_an_image_without_a_successor(capsys, created_at, explanation):
+    image = {"id": "ami-1", "created_at": created_at, "newer": ""}
+
+    assert explanation in printed(capsys, status(formed()) | {"image": image, "alarms": ["Outdated"]})
