@@ -163,6 +163,7 @@ reference: dev ## rewrite the manual's generated tables
 	python -m tools.settings_table
 	python -m tools.runbook
 	python -m tools.reference
+	python -m tools.quotas
 
 pictures: dev ## redraw the pictures of the demo's output
 	python -m tools.pictures

@@ -12,14 +12,15 @@ from etcd_aws.subcommand import Command, Option
 from etcd_aws_cdk.outputs import DESCRIPTIONS
 from etcd_aws_cluster.api.alarms import ALARMS
 
-_DOCS = Path(__file__).parents[1] / "docs"
+DOCS = Path(__file__).parents[1] / "docs"
 _GENERATED = re.compile(r"(?<=<!-- generated -->\n).*?(?=<!-- /generated -->)", re.DOTALL)
 _COMMON_OPTIONS = {"--output", "--yes"}
 """The page's introduction explains them."""
 _AT = "[a time, a revision or a snapshot](#times)"
 
 
-def _table(head: Iterable[str], rows: Iterable[Iterable[str]]) -> str:
+def table(head: Iterable[str], rows: Iterable[Iterable[str]]) -> str:
+    """Return a Markdown table."""
     first, *rest = (f"| {' | '.join(cell.replace('|', '&#124;') for cell in row)} |\n" for row in (head, *rows))
     return first + "|---" * (first.count("|") - 1) + "|\n" + "".join(rest)
 
@@ -65,24 +66,29 @@ def _alarms() -> str:
         )
         for name, alarm in ALARMS.items()
     )
-    return _table(("Alarm", "Metric", "Urgency"), rows)
+    return table(("Alarm", "Metric", "Urgency"), rows)
 
 
 def _outputs() -> str:
-    return _table(("Output", "Description"), ((f"`{name}`", text) for name, text in DESCRIPTIONS.items()))
+    return table(("Output", "Description"), ((f"`{name}`", text) for name, text in DESCRIPTIONS.items()))
 
 
 PAGES: Mapping[Path, Callable[[], str]] = {
-    _DOCS / "command.md": _commands,
-    _DOCS / "metrics.md": _alarms,
-    _DOCS / "outputs.md": _outputs,
+    DOCS / "command.md": _commands,
+    DOCS / "metrics.md": _alarms,
+    DOCS / "outputs.md": _outputs,
 }
 
 
 def render(page: Path) -> str:
+    """Return one of ``PAGES`` with its current tables."""
+    return with_generated(page, PAGES[page]())
+
+
+def with_generated(page: Path, text: str) -> str:
     """Return a page with new text between its two markers."""
     before, after = _GENERATED.split(page.read_text("utf-8"))
-    return f"{before}\n{PAGES[page]().strip()}\n\n{after}"
+    return f"{before}\n{text.strip()}\n\n{after}"
 
 
 if __name__ == "__main__":

@@ -26,6 +26,7 @@ from etcd_aws_cluster.api.version import VERSION
 from etcd_aws_cluster.core.releases import permissions_warning
 from etcd_aws_cluster.core.tokens import restart_notice
 
+from ..client.backup_limits import describe_backup_limits
 from ..client.deployment import describe_rollback
 from ..client.functions import status_reader
 from ..client.group import REPLACING, termination_blockers
@@ -230,6 +231,7 @@ def _notes(status: Status) -> Iterator[Text]:
     yield from _last_backup(status)
     yield from _continuous_backup(status)
     yield from _restore_range(status)
+    yield from describe_backup_limits(status)
     yield from describe_patching(status)
     yield from _warnings(status)
     yield Text(f"Versions: stack {status.get('stack_version', '0.3.0 or earlier')}, etcd-aws {VERSION}", style="dim")

@@ -12,7 +12,7 @@ from .parts.network import has_environment
 from .settings.etcd_versions import DEFAULT, RECOMMENDED
 from .settings.known_releases import describe_age
 from .settings.model import KEY_PREFIX, Settings, SettingsError, problem
-from .settings.sizing import log_warning, retention_warning, volume_warning
+from .settings.sizing import continuous_backup_warning, log_warning, retention_warning, volume_warning
 
 
 def claim_name(cluster: Construct, name: str) -> None:
@@ -77,6 +77,8 @@ def _add_warnings(cluster: Construct, settings: Settings) -> None:
         annotations.add_warning_v2("etcd-aws-cluster:volume_size", small_volume)
     if long_retention := retention_warning(settings):
         annotations.add_warning_v2("etcd-aws-cluster:compaction_retention_hours", long_retention)
+    if large_database := continuous_backup_warning(settings):
+        annotations.add_warning_v2("etcd-aws-cluster:continuous_backup", large_database)
 
     if not settings.attach:  # the stack does not know which release an attached group runs
         _report_release(annotations, settings.etcd_version)

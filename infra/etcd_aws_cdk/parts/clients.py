@@ -35,6 +35,7 @@ from ..support.functions import Functions, allow_wildcard, role_arn
 from ..support.nag import acknowledge
 from .guard import Guard
 from .preflight import Preflight
+from .signer_policy import MAX_POLICY_BYTES, statement_bytes
 
 _IDENTITY_CENTER_PREFIX = "AWSReservedSSO_"
 
@@ -84,6 +85,7 @@ class Clients(Construct):
         self._clients: dict[str, Client] = {}  # by the last part of the parameter's name
         self._secrets: dict[str, secretsmanager.Secret] = {}  # by etcd user
         self._secret_filler: CfnResource | None = None
+        self._signer_statement_sizes: list[int] = []
 
         if self._settings.auth is not None:  # even with auth=false, the stack sets up etcd's users
             self._manage_users()
@@ -148,6 +150,7 @@ class Clients(Construct):
             permission_id = Names.unique_id(role) if role else identity.name_with_path
             secret_user = client.user if secret else None
             self._allow_credentials(identity.arn, role, permission_id, secret_user)
+            self._check_signer_policy(permission_id, identity, source)
 
         self._warn_of_surprises(client, key, role_id, source)
         self._configure_functions()
@@ -348,6 +351,22 @@ class Clients(Construct):
         if role and Resource.is_owned_resource(role):
             for statement in role_statements:
                 role.add_to_principal_policy(statement)
+
+    def _check_signer_policy(self, permission_id: str, identity: _RoleIdentity, source: str) -> None:
+        """Refuse the role that was just added if it does not fit into the signer's resource policy."""
+        if not self._signer:
+            return
+        permission = cast("lambda_.CfnPermission", self._signer.node.find_child(permission_id))
+        role_name = identity.name_with_path or identity.name
+        self._signer_statement_sizes.append(statement_bytes(permission, self._settings.cluster_name, role_name))
+
+        if sum(self._signer_statement_sizes) > MAX_POLICY_BYTES:
+            max_roles = len(self._signer_statement_sizes) - 1
+            raise SettingsError(
+                f"{source}: got more than {max_roles} roles, expected at most {max_roles} with such names, because AWS "
+                f"limits the signer's policy to {MAX_POLICY_BYTES // 1024} KB. Let applications share an IAM role "
+                "(docs/limits.md#clients)"
+            )
 
     def _manage_users(self) -> None:
         """Enable user management: the functions get their own etcd user, and the controller may read all passwords."""

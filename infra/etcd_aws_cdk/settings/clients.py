@@ -168,7 +168,10 @@ def conflicts(client: Client, earlier: Sequence[Client]) -> Iterator[str]:
     # The number of clients is limited only if the controller sets up the etcd user of at least one of them.
     limit_applies = any(other.is_managed for other in (client, *earlier))
     if limit_applies and len(earlier) >= MAX_CLIENTS:
-        yield f"there are more than {MAX_CLIENTS} clients, expected at most {MAX_CLIENTS}"
+        yield (
+            f"there are more than {MAX_CLIENTS} clients, expected at most {MAX_CLIENTS}. Let applications share a "
+            "client, or create further users with etcdctl (docs/limits.md#clients)"
+        )
 
 
 def _contradicts(client: Client, other: Client) -> bool:

@@ -2,6 +2,8 @@
 
 import math
 
+from etcd_aws_cluster.api.backup_limits import MAX_REPLAYED_BYTES, REPLAY_LIMIT
+
 from .flag_values import whole_number
 from .model import KEY_PREFIX, Settings
 
@@ -73,6 +75,18 @@ def retention_warning(settings: Settings) -> str | None:
         "that many hours. If deployments or the maintenance window replace the members sooner, etcd never "
         f"compacts, and the database fills up. Set at most {_MAX_RETENTION_HOURS}, and use "
         f"{KEY_PREFIX}continuous_backup for a longer history (docs/capacity.md)."
+    )
+
+
+def continuous_backup_warning(settings: Settings) -> str | None:
+    """Return a warning if the database may outgrow the size up to which the continuous backup can be restored."""
+    max_quota_mib = MAX_REPLAYED_BYTES // _MIB
+    if not settings.continuous_backup or settings.quota_mib <= max_quota_mib:
+        return None
+    return (
+        f"{KEY_PREFIX}quota_mib={settings.quota_mib} lets the database grow beyond {REPLAY_LIMIT}. The continuous "
+        "backup of such a database may not be restorable, and a restore then loses the writes since the last snapshot. "
+        f"Keep the database smaller, or disable {KEY_PREFIX}continuous_backup (docs/backups.md#limits)."
     )
 
 

@@ -17,6 +17,7 @@ from functools import partial
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
+from ..api.backup_limits import MAX_TESTED_BYTES
 from ..api.clients import FUNCTIONS_USER, Client
 from ..api.payloads import Inspection, Snapshot, TakenSnapshot
 from ..api.snapshots import WRITTEN_MEANWHILE
@@ -45,6 +46,9 @@ _ENTRY_BYTES = 500
 """What etcd needs in memory for each entry of its database."""
 _BYTES_A_SECOND = 5 * 10**6
 """A low estimate of the inspection's speed with 1 GiB of memory or more. With 512 MiB, Lambda is half as fast."""
+_FULL_SPEED_MEMORY_BYTES = 1024 * _MIB
+_MAX_MEMORY_BYTES = 10240 * _MIB
+"""The most that ``etcd:function_memory_mib`` allows."""
 _ETCD_TIMEOUT = timedelta(minutes=1)
 _LOGIN_REMEDY = (
     "Set etcd:auth. Or choose a user in the snapshot who has the role root, and set etcd:etcd_user_secret_arn "
@@ -83,6 +87,7 @@ class Findings:
             snapshots are used to repair a corrupt cluster.
         foreign_users: Root, and the users that no controller has created. None if the snapshot was not read.
         trial_error: Why etcd was not started. None if it was, or if the snapshot is too large to try.
+        needs_more_memory: Whether a check was skipped that a higher ``etcd:function_memory_mib`` would allow.
     """
 
     problem: str = ""
@@ -95,6 +100,7 @@ class Findings:
     corrupt_members: list[int] = field(default_factory=list)
     foreign_users: Mapping[str, StoredUser] | None = None
     trial_error: CannotRunError | None = None
+    needs_more_memory: bool = False
 
     def verdict(self, *, is_running: bool) -> Inspection:
         """Return the findings as ``etcd-aws restore`` receives them. A ``problem`` in the result blocks the restore.
@@ -153,6 +159,7 @@ class Inspector:
             return self.written(lambda file: self.backups.download(snapshot, file))
 
         findings = Findings(skipped=[f"Only its checksum was verified, because {reason}."])
+        findings.needs_more_memory = self.memory_bytes < _FULL_SPEED_MEMORY_BYTES and size <= MAX_TESTED_BYTES
         if not has_checksum(self.backups.chunks(snapshot)):
             findings.problem = "its checksum is wrong: it is damaged"
         min_revision = self.backups.info(snapshot).revision
@@ -197,7 +204,7 @@ class Inspector:
             return "it does not fit on the backup function's disk"
 
         estimated_s = size / _BYTES_A_SECOND
-        if self.memory_bytes < 1024 * _MIB:  # Lambda gives less CPU to a function with less memory
+        if self.memory_bytes < _FULL_SPEED_MEMORY_BYTES:  # Lambda gives less CPU to a function with less memory
             estimated_s *= 2
         if time.monotonic() + estimated_s > self.backups.deadline:
             return "the backup function would time out before it had inspected all of it"
@@ -314,7 +321,9 @@ class Inspector:
         The key count, or a rejected login, is stored in ``findings``.
         """
         folder = path.parent
-        if counts.entries * _ENTRY_BYTES + _OVERHEAD_BYTES > self.memory_bytes:
+        needed_memory_bytes = counts.entries * _ENTRY_BYTES + _OVERHEAD_BYTES
+        if needed_memory_bytes > self.memory_bytes:
+            findings.needs_more_memory = needed_memory_bytes <= _MAX_MEMORY_BYTES
             raise _TooLargeError(
                 f"its {counts.entries} entries need more memory than the backup function has (raise "
                 "etcd:function_memory_mib)"

@@ -13,6 +13,7 @@ from ..api.snapshots import IMPORTED_FROM, OWNER, name_of
 from ..buckets.snapshots import thinned
 from ..core.errors import AwsError, SnapshotError
 from .snapshot_users import describe_users
+from .trial_restore import CannotRunError
 
 if TYPE_CHECKING:
     from ..buckets.snapshots import SnapshotBucket
@@ -124,31 +125,43 @@ class Restores:
         """Test-restore the newest snapshot, and then a snapshot with its later changes. Return their key counts.
 
         The second test is left out if the first had to skip a check, or if the continuous backup has no changes that
-        continue a recent snapshot.
+        continue a recent snapshot. A test with a skipped check has the ``outcome`` "skipped", and counts no keys. It
+        does not fail, because the alarm BackupUnproven would then fire, and no setting could clear it.
 
         Raises:
             SnapshotError: The data of either test cannot be restored.
-            CannotRunError: etcd could not be started, for another reason than the snapshot's size.
+            CannotRunError: etcd could not be started, for a reason that the operator can remove.
         """
         newest = next(self.backups.own(), None)
         if newest is None:
             return {"keys": 0}  # there is no snapshot to test yet
 
         findings = self.inspector.stored(newest.snapshot)
-        _require_restorable(newest.snapshot, findings)
-        if findings.trial_error:  # etcd was not started on the snapshot
-            raise findings.trial_error
-        result = {**newest.snapshot, "keys": findings.keys or 0, "skipped": findings.skipped}
-        if findings.skipped:
-            return result
+        _require_tested(newest.snapshot, findings)
+        result = {**newest.snapshot, "outcome": "passed", "keys": findings.keys or 0, "skipped": []}
 
-        point = self.points.for_restore_test()
+        point = None if findings.skipped else self.points.for_restore_test()
         if point:
             write_snapshot_with_changes = partial(self.points.write, point)
-            findings_with_changes = self.inspector.written(write_snapshot_with_changes)
-            _require_restorable(point.base.snapshot, findings_with_changes)
-            result["keys_with_changes"] = findings_with_changes.keys
+            findings = self.inspector.written(write_snapshot_with_changes)
+            _require_tested(point.base.snapshot, findings)
+            result["keys_with_changes"] = findings.keys
+
+        if findings.skipped:
+            return {**newest.snapshot, "outcome": "skipped", "keys": 0, "skipped": findings.skipped}
         return result
+
+
+def _require_tested(snapshot: Snapshot, findings: Findings) -> None:
+    """Raise an error if the snapshot cannot be restored, or if a check was skipped that the operator can enable."""
+    _require_restorable(snapshot, findings)
+    if findings.trial_error:  # etcd was not started on the snapshot
+        raise findings.trial_error
+    if findings.needs_more_memory:
+        raise CannotRunError(
+            f"the restore test of {name_of(snapshot)} was skipped, and needs a higher etcd:function_memory_mib: "
+            + " ".join(findings.skipped)
+        )
 
 
 def _require_restorable(snapshot: Snapshot, findings: Findings) -> None:

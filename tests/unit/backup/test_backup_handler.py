@@ -15,6 +15,7 @@ from etcd_aws_cluster.api.backup_operations import UnknownOperationError
 from etcd_aws_cluster.api.snapshots import NoSuchSnapshotError
 from etcd_aws_cluster.aws.autoscaling import AutoScalingInstanceGroup
 from etcd_aws_cluster.backup import function, schedule
+from etcd_aws_cluster.backup.inspection import Inspector
 from etcd_aws_cluster.backup.trial_restore import CannotRunError
 from etcd_aws_cluster.buckets.chain import Segment
 from etcd_aws_cluster.buckets.changes import ChangeBucket
@@ -438,7 +439,8 @@ def test_a_restore_point_includes_the_changes_after_its_snapshot(backup):
 # The restore test
 
 
-def test_the_restore_test_publishes_the_number_of_keys(backup):
+def test_the_restore_test_publishes_the_number_of_keys(backup, monkeypatch):
+    monkeypatch.setattr(Inspector, "_trial_restore", Mock())  # tests/contract starts etcd
     backup.add_snapshot("daily.db")
     assert backup.invoke({"drill": True})["keys"] == 2
     assert backup.metrics == {"BackupKeys": 2}
@@ -453,11 +455,31 @@ def test_the_restore_test_of_a_corrupt_snapshot_publishes_nothing(backup):
 
 def test_the_restore_test_needs_etcd_if_the_function_has_enough_memory(backup):
     backup.add_snapshot("daily.db")
-    assert "need more memory" in backup.invoke({"drill": True})["skipped"][0]
+    with pytest.raises(CannotRunError, match="was skipped, and needs a higher etcd:function_memory_mib"):
+        backup.invoke({"drill": True})
+    assert not backup.metrics
 
     backup.context.memory_limit_in_mb = "512"
     with pytest.raises(CannotRunError, match="no URL from which to download the cluster's etcd"):
         backup.invoke({"drill": True})
+
+
+def test_a_restore_test_that_no_setting_enables_is_reported_as_skipped_and_raises_no_alarm(backup, monkeypatch):
+    monkeypatch.setattr("etcd_aws_cluster.backup.inspection._ENTRY_BYTES", 10**10)
+    backup.add_snapshot("daily.db")
+
+    assert backup.invoke({"drill": True})["outcome"] == "skipped"
+    assert backup.metrics == {"BackupKeys": 0}
+
+
+def test_a_restore_test_without_enough_time_fails_only_if_more_memory_would_help(backup, monkeypatch):
+    monkeypatch.setattr("etcd_aws_cluster.backup.inspection._BYTES_A_SECOND", 1)
+    backup.add_snapshot("daily.db")
+    with pytest.raises(CannotRunError, match="needs a higher etcd:function_memory_mib"):
+        backup.invoke({"drill": True})
+
+    backup.context.memory_limit_in_mb = "1024"
+    assert backup.invoke({"drill": True})["outcome"] == "skipped"
 
 
 def test_the_files_of_a_restore_test_that_timed_out_are_removed(backup, tmp_path):

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from typing import IO, TYPE_CHECKING, NamedTuple
 
+from ...api.backup_limits import MAX_REPLAYED_BYTES, REPLAY_LIMIT
 from ...api.payloads import RestorePointReport, Selection, Snapshot
 from ...api.snapshots import REPLACED, choose, name_of
 from ...buckets.chain import Segment, chain_of, end_of
@@ -268,6 +269,12 @@ class RestorePoints:
         if point.has_gap:
             yield (
                 "Changes after this restore point cannot be restored, because the continuous backup has a gap there."
+            )
+        # This is not refused, because a snapshot that is mostly free space still fits.
+        if point.chain and base.snapshot["bytes"] > MAX_REPLAYED_BYTES:
+            yield (
+                f"The snapshot is larger than {REPLAY_LIMIT}, so applying the changes will probably fail, before any "
+                f"data is replaced. To restore the snapshot without them, give its name: {name_of(base.snapshot)}"
             )
         # Later changes or an exact revision can make the keys differ from the snapshot's, but never the users.
         keys_may_differ_from_snapshot = point.chain or point.is_exact
