@@ -23,6 +23,8 @@ _READ_ACTIONS = [
     "ec2:DescribeInstances",
     "ec2:DescribeInstanceTypeOfferings",
     "ec2:DescribeInstanceTypes",
+    "ec2:DescribePrefixLists",
+    "ec2:DescribeRouteTables",
     "ec2:DescribeSubnets",
     "ec2:DescribeVpcAttribute",
     "ec2:GetEbsDefaultKmsKeyId",
@@ -168,6 +170,8 @@ class Preflight(Construct):
             checks["Zones"] = [subnet.availability_zone for subnet in functions.subnets]
         if settings.vpc_id and settings.dns_zone_name:
             checks["Zone"] = "existing" if settings.dns_zone_id else "new"  # the DNS zone, not an availability zone
+        if settings.vpc_id and settings.backup_interval_min and settings.egress == "nat":  # a new VPC has an endpoint
+            checks["RouteToS3"] = True
 
         if not settings.attach:
             checks |= {"InstanceType": settings.instance_type, "Size": settings.size}

@@ -18,6 +18,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from ..api.findings import Finding, Severity
+from .routes import subnets_with_nat_to_s3
 
 _VCPU_QUOTA_CODE = "L-1216C47A"
 """Running On-Demand Standard (A, C, D, H, I, M, R, T, Z) instances, in vCPUs. Other families have other quotas.
@@ -47,6 +48,7 @@ class Check(StrEnum):
     IMAGE = "The image"
     DEFAULT_KEY = "The default key for EBS"
     VPC = "The VPC"
+    ROUTE_TO_S3 = "The route of backups to S3"
 
 
 class _NotCheckedError(Exception):
@@ -107,6 +109,7 @@ class Account:
             "Image": {Check.IMAGE: self._check_image},
             "DefaultKey": {Check.DEFAULT_KEY: self._check_default_key},
             "Zone": {Check.VPC: self._check_vpc},  # the hosted zone; "Zones" are availability zones
+            "RouteToS3": {Check.ROUTE_TO_S3: self._check_route_to_s3},
         }
         checks: dict[Check, _CheckFunction] = {}
         for property_name, property_checks in checks_by_property.items():
@@ -299,6 +302,18 @@ class Account:
                     "an empty string",
                     severity,
                 )
+
+    def _check_route_to_s3(self) -> Iterator[Finding]:
+        """Warn if backups would pass through a NAT gateway, which charges for each GB."""
+        vpc = self._describe_subnets()[0]["VpcId"]  # all subnets are in the same VPC
+        if subnets := subnets_with_nat_to_s3(self._ec2, vpc, self._properties["Subnets"]):
+            # Each hour, one snapshot is uploaded. The continuous backup's verification also downloads two.
+            yield Finding(
+                f"Backups from {', '.join(subnets)} pass through a NAT gateway, at $0.045 per GB in us-east-1. For a "
+                "database of 1 GB that is about $33 a month, or $99 with continuous backup. Add a gateway endpoint "
+                "for S3 to their route tables, which is free",
+                Severity.WARNING,
+            )
 
     def _describe_subnets(self) -> Any:  # noqa: ANN401 - boto3's response
         return self._ec2.describe_subnets(SubnetIds=self._properties["Subnets"])["Subnets"]

@@ -149,6 +149,37 @@ def test_working_configurations_have_no_findings(changes, properties):
     assert findings(changes, properties) == []
 
 
+NAT = {"DestinationCidrBlock": "0.0.0.0/0", "NatGatewayId": "nat-1"}
+ENDPOINT = {"DestinationPrefixListId": "pl-1", "GatewayId": "vpce-1"}
+
+
+def route_table(association, *routes):
+    return {"Associations": [association], "Routes": list(routes)}
+
+
+@pytest.mark.parametrize(
+    ("tables", "service", "warns"),
+    [
+        ([route_table({"Main": True}, NAT)], "s3", True),
+        ([route_table({"Main": True}, NAT, ENDPOINT), route_table({"SubnetId": "subnet-1"}, NAT)], "s3", True),
+        ([route_table({"SubnetId": "subnet-1"}, NAT, ENDPOINT)], "dynamodb", True),
+        ([route_table({"Main": True}, NAT), route_table({"SubnetId": "subnet-1"}, NAT, ENDPOINT)], "s3", False),
+        ([route_table({"Main": True}, {"TransitGatewayId": "tgw-1"})], "s3", False),
+    ],
+    ids=["main table", "own table", "another endpoint", "endpoint for S3", "no NAT gateway"],
+)
+def test_backups_through_a_nat_gateway_get_a_warning_with_the_price(tables, service, warns):
+    responses = {
+        "DescribeRouteTables": {"RouteTables": tables},
+        "DescribePrefixLists": {"PrefixLists": [{"PrefixListName": f"com.amazonaws.eu-west-1.{service}"}]},
+    }
+
+    messages = findings(responses, {"RouteToS3": "true"})
+
+    warning = "Warning: Backups from subnet-1 pass through a NAT gateway, at $0.045 per GB"
+    assert [message.startswith(warning) for message in messages] == ([True] if warns else [])
+
+
 def test_the_advice_for_the_quota_includes_a_replacement():
     assert findings(quota(7))[0].endswith("--desired-value 10`")
 
