@@ -17,6 +17,8 @@ if TYPE_CHECKING:
     from lab.torture.trial import Result
 
 _FORMATION_TIMEOUT_S: Final = 240.0
+_SETTINGS: Final = {**SETTINGS, "etcd:function_timeout_s": "30"}
+"""No run of the controller is killed here, and a shorter one would have no time to repeat a failed call."""
 _CHEAP_ETCD: Final = {"ETCD_UNSAFE_NO_FSYNC": "true", "ETCD_BCRYPT_COST": "4", "GOMAXPROCS": "1"}
 """As in the tests. A seed starts a dozen etcds, and none of them ever restarts on its own disk."""
 
@@ -64,8 +66,7 @@ class CommandGround:
         lab = Lab(self._folder)
         lab.start()
         try:
-            lab.deploy(SETTINGS)
-            lab.configure_controller(shutdown_margin_s=5)  # or a run would have no time to repeat a failed call
+            lab.deploy(_SETTINGS)
             lab.wait_in_service(SIZE, _FORMATION_TIMEOUT_S)
         except BaseException:
             lab.down()
