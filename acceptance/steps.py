@@ -52,6 +52,7 @@ class Acceptance(Driver):
         _make_clone()
         self._run("etcd-aws", "init", NAME, "--production", f"--admin-role={OPERATOR_ROLE}", "--yes")
         written = json.loads((CLONE / "cdk.json").read_bytes())["context"]
+        written["etcd:etcd_alarm_days"] = 3650  # otherwise an alarm would fire only because this clone is old
         self._settings = {**written, **self._overrides, "etcd:clients": [*written["etcd:clients"], CLIENT]}
         self._write_settings({})
         if not self._exists("CDKToolkit"):  # an existing one may be customized
