@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Any
 
 from lab import Lab
 from tests.permissions import Grant, grants_of
 
 _ROLE = "AWS::IAM::Role"
+_FUNCTION = "AWS::Lambda::Function"
 
 
 class DeployedRoles:
@@ -26,6 +29,7 @@ class DeployedRoles:
         self._names: dict[str, str] = {
             each["LogicalResourceId"]: each["PhysicalResourceId"] for each in resources if each["ResourceType"] == _ROLE
         }
+        self._functions = [each["PhysicalResourceId"] for each in resources if each["ResourceType"] == _FUNCTION]
 
     def grants(self, *parts: str) -> list[Grant]:
         """Return what the roles of these parts of the stack are granted, as deployed; of all if none is named."""
@@ -54,3 +58,14 @@ class DeployedRoles:
         for policy in self._iam.list_role_policies(RoleName=name)["PolicyNames"]:
             found = self._iam.get_role_policy(RoleName=name, PolicyName=policy)
             yield from grants_of(role, found["PolicyDocument"])
+
+        arn = self._iam.get_role(RoleName=name)["Role"]["Arn"]
+        statements = [statement for statement in self._function_statements() if statement["Principal"] == {"AWS": arn}]
+        yield from grants_of(role, {"Statement": statements})
+
+    def _function_statements(self) -> Iterator[dict[str, Any]]:
+        """Yield the statements of all functions' resource policies."""
+        client = self._lab.client("lambda")
+        for function in self._functions:
+            with suppress(client.exceptions.ResourceNotFoundException):  # the function has no policy
+                yield from json.loads(client.get_policy(FunctionName=function)["Policy"])["Statement"]

@@ -18,12 +18,12 @@ from unittest.mock import Mock, patch
 
 from etcd_aws_cluster.api.alarms import ALARMS
 from etcd_aws_cluster.api.handlers import Handler
-from etcd_aws_cluster.api.snapshots import FINAL, OWNER
+from etcd_aws_cluster.api.snapshots import DAILY, FINAL, HOURLY, OWNER
 from etcd_aws_cluster.backup import function as backup_function
 from etcd_aws_cluster.backup.inspection import Findings
 from etcd_aws_cluster.backup.restores import Restores
 from etcd_aws_cluster.backup.schedule import Backoff
-from etcd_aws_cluster.buckets.metadata import MEMBER, SnapshotInfo, metadata_of
+from etcd_aws_cluster.buckets.metadata import MEMBER, Owner, SnapshotInfo, metadata_of
 from etcd_aws_cluster.buckets.snapshots import as_time
 from etcd_aws_cluster.controller.function import reconcile
 from etcd_aws_cluster.controller.reconcile import BackgroundTask
@@ -74,6 +74,7 @@ class Monitored(ExitStack):
         self.fired: set[str] = set()
         self._scaled_at = self.now
         self._schedules: list[list] = []
+        self.owner = Owner("account/region/etcd")
         self._kept: dict[str, SnapshotInfo] = {}
         self._taken: list[SnapshotInfo] = []
         self._connect_controller()
@@ -242,13 +243,13 @@ class Monitored(ExitStack):
         if not self.takes_snapshots:
             raise AwsError("PutObject failed")
         snapshot = {"time": as_time(self.now), "key": key, "version": "scheduled", "bytes": 10**6}
-        metadata = {**metadata_of(etcd, member), MEMBER: f"{member.member_id:x}", OWNER: "account/region/etcd"}
+        metadata = {**metadata_of(etcd, member), MEMBER: f"{member.member_id:x}", OWNER: self.owner.name}
         self._kept[key] = SnapshotInfo(snapshot, metadata, self.replication if key in self.copies else "")
         self._taken.append(self._kept[key])
         return snapshot
 
-    def newest(self):
-        return self._kept
+    def newest(self, keys=(HOURLY, DAILY)):
+        return {key: info for key, info in self._kept.items() if key in keys}
 
     def own(self):
         return reversed(self._taken)

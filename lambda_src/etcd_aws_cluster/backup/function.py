@@ -34,6 +34,7 @@ from .copy import copied_kinds, measure_lag
 from .divergence import choose_source, find_divergence, take_diverged
 from .final import report_final, take_final
 from .inspection import Inspector
+from .last_record import LAST_RECORD, record_for_scheduled_backup
 from .listing import list_with_origins
 from .replaced import ReplacedCluster
 from .restores import Restores
@@ -89,7 +90,8 @@ def _carry_out(  # noqa: C901, PLR0912 - one case for each operation
     response: object = None
     match operation:
         case operations.TakeSnapshot(kind, without_quorum):
-            response = _take(backups, cluster, settings, f"{kind}.db", without_quorum=without_quorum)
+            record = existing_record(cluster.store)
+            response = _take(record, backups, cluster, settings, f"{kind}.db", without_quorum=without_quorum)
         case operations.ListSnapshots():
             response = restores.list()
         case operations.ListWithOrigins():
@@ -107,12 +109,14 @@ def _carry_out(  # noqa: C901, PLR0912 - one case for each operation
             response = {"bucket": backups.name}
 
         case operations.TakeFinalSnapshot():
+            LAST_RECORD.forget()  # the cluster may be about to end
             report_final(cluster.store, lambda record: _find_final(record, restores, cluster, settings))
         case operations.CustomResourceRequest(request):
             _answer_cloudformation(request, restores, changes, cluster, settings)
 
         case operations.TakeScheduledSnapshot():
-            response = _take(backups, cluster, settings, key="")  # daily if that is due, otherwise hourly
+            record = record_for_scheduled_backup(cluster, settings.policy, backups)
+            response = _take(record, backups, cluster, settings, key="")  # daily if that is due, otherwise hourly
         case operations.TakeSnapshotIfDue():
             taken = take_if_due(operation, backups, cluster, settings.policy)
             # None means that the backup may be out of date. If no size is published for too long, an alarm fires.
@@ -207,7 +211,7 @@ def _answer_cloudformation(
     BeforeChange(
         settings=settings,
         versions=lambda: _running_versions(cluster, settings),
-        take=lambda: _take(restores.backups, cluster, settings, MANUAL),
+        take=lambda: _take(existing_record(cluster.store), restores.backups, cluster, settings, MANUAL),
         inspect=restores.inspector.stored,
         is_older_template=cluster.group.is_older_template,
     ).answer(event)
@@ -219,7 +223,7 @@ def _store_changes(
     """Run the continuous backup once. Publish 1 if all data can be restored from the backup, and 0 if not."""
     result: dict[str, Any] = {"stored": 1}  # if there is no cluster, no data is missing
     try:
-        if record := existing_record(cluster.store):
+        if record := record_for_scheduled_backup(cluster, settings.policy, backups):
             endpoints = voter_endpoints(record, settings.policy)
             in_own_zone = same_zone(cluster.group, endpoints)
             is_complete = capture(cluster.etcd, endpoints, in_own_zone, backups, changes, has_nat=has_nat)
@@ -237,7 +241,13 @@ def _log_and_publish(message: str, result: Mapping[str, Any], metric: Metric, fi
 
 
 def _take(
-    backups: SnapshotBucket, cluster: Connections, settings: FunctionSettings, key: str, *, without_quorum: bool = False
+    record: ClusterRecord | None,
+    backups: SnapshotBucket,
+    cluster: Connections,
+    settings: FunctionSettings,
+    key: str,
+    *,
+    without_quorum: bool = False,
 ) -> TakenSnapshot:
     """Take a snapshot, and publish its size. If there is no cluster, publish the size 0.
 
@@ -247,7 +257,7 @@ def _take(
             the keys ``has_quorum``, ``cluster``, ``revision``, and ``silent``, which lists the unresponsive voters.
     """
     snapshot: TakenSnapshot = {"bytes": 0}
-    if record := existing_record(cluster.store):
+    if record:
         endpoints = voter_endpoints(record, settings.policy)
         # If the members' data differs, only members with correct data are candidates. If it is unknown which those are,
         # the S3 key changes to one that a restore never chooses by default.

@@ -12,13 +12,14 @@ from ..api.payloads import TakenSnapshot
 from ..api.snapshots import HOURLY, OWNER
 from ..buckets.metadata import MEMBER, SnapshotInfo, metadata_of
 from ..buckets.snapshots import HOUR_S
-from ..core.errors import ClusterError
+from ..core.errors import AwsError, ClusterError
 from ..runtime.members import best_member, read_members, voter_endpoints
 from ..runtime.telemetry import logger
 from .copy import has_copy
 from .divergence import choose_source, data_differs
 from .interval import due_kind, interval_s, is_of_earlier_cluster, newest, price
-from .source import existing_record, same_zone
+from .last_record import record_for_scheduled_backup
+from .source import same_zone
 
 if TYPE_CHECKING:
     from ..buckets.snapshots import SnapshotBucket
@@ -81,7 +82,7 @@ def _take_if_due(
     Return the new snapshot, or only the size of a previous one that is still good enough. Return None if this run
     cannot confirm that the backup is up to date.
     """
-    record = existing_record(cluster.store)
+    record = record_for_scheduled_backup(cluster, policy, backups)
     if record is None:
         return {"bytes": 0}  # there is no cluster to back up
 
@@ -129,7 +130,7 @@ def _take_if_changed(
     if previous and not needs_copy and due_kind(metadata, newest_by_kind, now, min_interval_s=0) is None:
         logger.info("nothing has changed since the newest snapshot")
         if not run.is_quick:
-            cluster.store.write_unchanged(previous.taken_at, now)  # so that the old snapshot counts as current
+            _note_unchanged(cluster, since=previous.taken_at, until=now)
         return {"bytes": previous.snapshot["bytes"]}
 
     in_own_zone = same_zone(cluster.group, voters)
@@ -153,6 +154,14 @@ def _take_if_changed(
     if previous and now - previous.taken_at < every_s + _LATE_S:  # the next snapshot is not overdue yet
         return {"bytes": previous.snapshot["bytes"]}
     return None
+
+
+def _note_unchanged(cluster: Connections, *, since: float, until: float) -> None:
+    """Store that the data has not changed, so that the old snapshot counts as current."""
+    try:
+        cluster.store.write_unchanged(since, until)
+    except AwsError as error:  # the backup is up to date all the same
+        logger.warning("nothing has changed, but etcd-aws status will not show that", extra={"error": str(error)})
 
 
 def _invalidate_if_untrusted(info: SnapshotInfo, member_ids: Collection[str]) -> SnapshotInfo:

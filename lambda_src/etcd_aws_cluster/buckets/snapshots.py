@@ -189,9 +189,9 @@ class SnapshotBucket:
         snapshots = (snapshot for snapshot in self.list() if snapshot["key"] != REPLACED)
         return filter(self._is_own, map(self.info, snapshots))
 
-    def newest(self) -> Mapping[str, SnapshotInfo]:
-        """Return the cluster's newest scheduled snapshot of each kind."""
-        newest_by_key = {key: self._newest_where(key, self._is_own) for key in (HOURLY, DAILY)}
+    def newest(self, keys: Collection[str] = (HOURLY, DAILY)) -> Mapping[str, SnapshotInfo]:
+        """Return the cluster's newest snapshot of each of these kinds; by default, of the scheduled kinds."""
+        newest_by_key = {key: self._newest_where(key, self._is_own) for key in keys}
         return {key: info for key, info in newest_by_key.items() if info}
 
     def info(self, snapshot: Snapshot) -> SnapshotInfo:

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
 _RENEW_EVERY = timedelta(minutes=30)
 _RETRY_AFTER = timedelta(seconds=5)  # after a failure, so that the threads do not all repeat the slow call
+_RETRY_WHILE_VALID = timedelta(seconds=30)  # so that a run of a minute is not spent on calls that hang
 _SIGNER_CONFIG = Config(connect_timeout=2, read_timeout=8, retries={"mode": "standard", "total_max_attempts": 1})
 
 
@@ -236,9 +237,12 @@ class ClientTls:
             self._context = context_of(credentials)
         except (AwsError, CertificateError) as error:
             self._problem = error
-            self._next_renewal_at = now + _RETRY_AFTER.total_seconds()
-            if now < self._expires_at:  # otherwise the caller raises the error
+            failed_at = self._now()  # the call may have taken many seconds
+            if now < self._expires_at:
                 self._warn(error)
+                self._next_renewal_at = min(failed_at + _RETRY_WHILE_VALID.total_seconds(), self._expires_at)
+            else:  # the caller raises the error
+                self._next_renewal_at = failed_at + _RETRY_AFTER.total_seconds()
             return
 
         self._credentials = credentials

@@ -166,6 +166,27 @@ def test_a_context_that_cannot_be_renewed_is_used_until_its_certificate_expires(
         renewed.tls()
 
 
+def test_a_renewal_that_hangs_is_not_repeated_for_each_connection() -> None:
+    clock = FakeClock()
+    fetched_at = []
+
+    def fetch():
+        fetched_at.append(clock.now())
+        if len(fetched_at) == 1:
+            return credentials(CA, now=clock.now())
+        clock.sleep(9)
+        raise AwsError("timed out")
+
+    tls = ClientTls(fetch, now=clock.now)
+    tls()
+    clock.advance(timedelta(minutes=31))
+    for _ in range(3):
+        tls()
+        clock.sleep(9)
+
+    assert len(fetched_at) == 2
+
+
 def test_a_failure_is_not_retried_for_some_seconds() -> None:
     renewed = Renewed()
     renewed.problem = AwsError("down")

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.errors import AwsError, GroupGoneError
 from etcd_aws_cluster.core.model import InstanceId, Result, Transition
-from tests.world import RUN_S, World
+from tests.world import RUN_S, World, formed
 
 RESERVE_S = 10
 
@@ -52,6 +53,20 @@ def test_a_failed_call_is_retried_in_the_same_run(call: str, after_applying: boo
     assert world.is_as_desired()
     assert world.telemetry.counts[Metric.RECONCILE_ERRORS] == 1
     assert 2.0 in world.clock.slept
+
+
+def test_members_are_never_changed_with_the_record_of_an_earlier_run(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = formed()
+    members = set(world.cluster().members)
+    monkeypatch.setattr(world.store.ssm, "get_parameters", Mock(side_effect=AwsError("unreachable")))
+
+    world.group.desired = 5
+    world.live(minutes=5)
+
+    assert set(world.cluster().members) == members
+    monkeypatch.undo()
+    world.live(minutes=5)
+    assert world.is_as_desired()
 
 
 def test_a_run_ends_after_four_failed_attempts() -> None:
