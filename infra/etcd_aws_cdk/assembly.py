@@ -23,7 +23,7 @@ from .parts.maintenance import Maintenance
 from .parts.members import Members, etcd_archive
 from .parts.monitoring import Monitoring
 from .parts.network import Network, SecurityGroups
-from .parts.preflight import EgressCheck, Preflight
+from .parts.preflight import EgressCheck, Preflight, needs_s3
 from .parts.repair import RepairFunction
 from .parts.status import StatusFunction
 from .settings.model import Settings
@@ -71,8 +71,10 @@ def make_parts(
     preflight = Preflight(scope, "Rehearsal", **shared)
     archives = Archives(scope, "Archives", settings=settings, preflight=preflight) if settings.copies_etcd else None
     etcd_copy_url = archives.url_for_members if archives else ""
-    archive = _archive_to_check(settings, has_own_stack=has_own_stack)
-    preflight.add_egress_step(EgressCheck(scope, "WayOut", archive=archive, etcd_copy=etcd_copy_url, **shared))
+    # A monitored stack keeps an egress check that it never invokes, so that an upgrade removes no resource.
+    if needs_s3(settings) or settings.monitoring:
+        archive = _archive_to_check(settings, has_own_stack=has_own_stack)
+        preflight.add_egress_step(EgressCheck(scope, "WayOut", archive=archive, etcd_copy=etcd_copy_url, **shared))
 
     # The id contains the zone, so a change of zone replaces the construct. Deleting the old one empties the old zone.
     zone_id = Stack.of(scope).resolve(settings.dns_zone_id)  # a construct's id cannot contain a token
@@ -177,20 +179,25 @@ def order_parts(parts: Parts, *network: Construct) -> None:
     controller = parts.controller
     backups = parts.backups
 
-    egress_check = preflight.egress_step
-    egress_check.node.add_dependency(*network)
+    if preflight.egress_step:
+        preflight.egress_step.node.add_dependency(*network)
+    early_check = preflight.egress_step or preflight.account_step
     if parts.dns:
         # The hosted zone cannot be created in a VPC of another account. The preflight check runs first, because its
         # error explains that better than Route 53's does.
-        parts.dns.node.add_dependency(egress_check)
+        parts.dns.node.add_dependency(early_check)
     if backups:
         backups.create_after(*network)
-        backups.before_upgrade.node.add_dependency(egress_check)
+        backups.before_upgrade.node.add_dependency(early_check)
 
     _resource(controller.function).node.add_dependency(parts.certificates)
     function_check = preflight.add_functions_step(controller.function, parts.certificates.signer)
     # If the account's quota does not allow the rule of keep_active, the deployment fails before instances change.
     function_check.node.add_dependency(controller, parts.certificates, parts.keep_active)
+    if preflight.egress_step:
+        function_check.node.add_dependency(preflight.egress_step)
+    else:
+        function_check.node.add_dependency(*network)
 
     if parts.hooks:  # an attached group
         parts.hooks.node.add_dependency(function_check)
@@ -220,7 +227,7 @@ def _order_own_group(parts: Parts, group: Construct, guard: Guard, *network: Con
     After that, ``deletion_permit`` tells the controller to let the instances terminate.
     """
     # The guard refuses unsafe deployments. It runs early, so that nothing has changed yet if it refuses.
-    guard.resource.node.add_dependency(parts.preflight.egress_step)
+    guard.resource.node.add_dependency(cast("Construct", parts.preflight.egress_step))
     _resource(parts.controller.function).node.add_dependency(guard.resource)
     parts.certificates.change_after(guard.resource)
 

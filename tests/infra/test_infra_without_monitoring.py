@@ -23,6 +23,7 @@ from tests.infra.stacks import (
     check_with_cdk_nag,
     function,
     lint,
+    needed_by,
     of_type,
     only,
     synthesize,
@@ -132,6 +133,18 @@ def test_the_construct_has_no_alarms_and_refuses_to_name_a_metric(tmp_path):
 
 def test_the_stack_for_membership_only_is_valid(membership_only, tmp_path):
     lint(membership_only, tmp_path)
+
+
+def test_membership_only_has_no_function_that_it_never_invokes(membership_only):
+    functions = of_type(membership_only, "AWS::Lambda::Function").values()
+    handlers = {resource["Properties"]["Handler"] for resource in functions}
+    assert handlers == {Handler.CONTROLLER, Handler.PREFLIGHT, Handler.STATUS, Handler.REPAIR}
+
+
+def test_the_hooks_wait_for_the_security_group_rule_and_both_preflight_steps(membership_only):
+    for hook in of_type(membership_only, "AWS::AutoScaling::LifecycleHook"):
+        earlier = {membership_only["Resources"][name]["Type"] for name in needed_by(membership_only, hook)}
+        assert earlier >= {"AWS::EC2::SecurityGroupIngress", "Custom::EtcdAccountCheck", "Custom::EtcdRehearsal"}
 
 
 def test_membership_only_costs_at_most_two_dollars(membership_only):

@@ -37,6 +37,11 @@ _READ_ACTIONS = [
 ]
 
 
+def needs_s3(settings: Settings) -> bool:
+    """Whether the VPC must reach S3. Backups go there, and the stack's own instances download the agent from there."""
+    return settings.backup_interval_min > 0 or not settings.attach
+
+
 class EgressCheck(Construct):
     """A function in the members' subnets that checks whether it can reach S3 and download etcd.
 
@@ -110,10 +115,10 @@ class Preflight(Construct):
         account_step: The step that checks the account. Everything that is slow to create or delete depends on it.
         egress_step: The step that checks the VPC's egress. Each custom resource whose function is in the VPC must
             depend on it. Such a function responds through S3, so without egress CloudFormation would wait and show no
-            reason.
+            reason. None if the stack has no such resource, and leaves the step out.
     """
 
-    egress_step: CustomResource
+    egress_step: CustomResource | None = None
 
     def __init__(self, scope: Construct, construct_id: str, *, settings: Settings, functions: Functions) -> None:
         super().__init__(scope, construct_id)
@@ -213,9 +218,7 @@ class Preflight(Construct):
         checks: dict[str, object] = {}
         if settings.preflight:
             checks["Subnets"] = self._subnet_ids
-            # Backups go to S3, and the stack's own instances download the agent from there.
-            needs_s3 = settings.backup_interval_min or not settings.attach
-            if needs_s3:
+            if needs_s3(settings):
                 checks["WayOut"] = egress_check.function.function_name  # the step invokes this function to test S3
             if not settings.attach:  # on an update, a changed size tells the step that instances will launch
                 checks["Size"] = settings.size
@@ -232,11 +235,11 @@ class Preflight(Construct):
             cast("CfnResource", step.node.default_child).add_property_override("Template", template_logical_id)
 
     def add_functions_step(self, controller: lambda_.Function, signer: lambda_.Function | None) -> CustomResource:
-        """Add the step in which these functions test their AWS calls. It runs after the egress step."""
+        """Add the step in which these functions test their AWS calls. It runs after the earlier steps."""
         permission = self._allow_invoking(controller, "MayInvokeController")
         names = [function.function_name for function in (controller, signer) if function]
         step = self.add_step(self, "Resource", PREFLIGHT, Functions=names if self._settings.preflight else [])
-        step.node.add_dependency(permission, self.egress_step)
+        step.node.add_dependency(permission)
         return step
 
     def _allow_invoking(self, target: lambda_.Function, construct_id: str) -> lambda_.CfnPermission:
