@@ -5,12 +5,13 @@ from collections.abc import Iterator
 from rich.text import Text
 
 from etcd_aws_cluster.api.backup_limits import MAX_REPLAYED_BYTES, MAX_TESTED_BYTES, REPLAY_LIMIT
-from etcd_aws_cluster.api.payloads import Status
+
+from .status import Status
 
 
 def describe_backup_limits(status: Status) -> Iterator[Text]:
     """Yield a warning for each limit that the newest snapshot exceeds."""
-    backup = status["backup"]
+    backup = status.backup
     if not backup or not backup["bytes"]:
         return
 
@@ -20,7 +21,7 @@ def describe_backup_limits(status: Status) -> Iterator[Text]:
             "(docs/backups.md#memory)",
             style="yellow",
         )
-    if status.get("changes") and backup["bytes"] > MAX_REPLAYED_BYTES:
+    if status.continuous_backup and backup["bytes"] > MAX_REPLAYED_BYTES:
         yield Text(
             f"The continuous backup may not be restorable, because the snapshot is larger than {REPLAY_LIMIT}. A "
             "restore would then lose the writes since that snapshot (docs/backups.md#limits)",

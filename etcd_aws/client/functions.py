@@ -5,15 +5,11 @@ from __future__ import annotations
 import json
 import sys
 from base64 import b64decode
-from collections.abc import Callable
 from typing import Any
 
 import boto3.session
 from botocore.config import Config
 from botocore.exceptions import ClientError, HTTPClientError
-
-from etcd_aws_cluster.api.names import status_name
-from etcd_aws_cluster.api.payloads import Status
 
 from ..clock import SYSTEM_CLOCK, Clock
 from ..console import say
@@ -22,8 +18,6 @@ from .retries import is_transient, retry
 
 # A snapshot of several gigabytes takes minutes, and a retry would take a second snapshot.
 _LONG_TIMEOUT_NO_RETRIES = Config(read_timeout=900, retries={"total_max_attempts": 1})
-_SHORT_TIMEOUT_NO_RETRIES = Config(read_timeout=90, retries={"total_max_attempts": 1})
-"""The status function runs for at most a minute."""
 _WAKE_UP_TIMEOUT_S = 300
 _RETRY_INTERVAL_S = 10
 _QUERY_TIMEOUT_S = 10
@@ -138,8 +132,3 @@ def _is_fault_of_aws(error: Exception) -> bool:
     if isinstance(error, FunctionFailedError):
         return error.error_type in {None, "AwsError"}
     return is_transient(error)
-
-
-def status_reader(session: boto3.session.Session, cluster: str, clock: Clock) -> Callable[[], Status]:
-    """Return a callable that fetches the cluster's current status from the status function."""
-    return Function(session, status_name(cluster), clock, _SHORT_TIMEOUT_NO_RETRIES).query

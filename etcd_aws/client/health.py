@@ -6,8 +6,10 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator
 
-from etcd_aws_cluster.api.payloads import MemberRow, Status
-from etcd_aws_cluster.api.restore import Phase
+from etcd_aws_cluster.api.payloads import MemberRow
+from etcd_aws_cluster.api.stage import StageName
+
+from .status import DecisionKind, Status
 
 _REQUEST_PREFIX = re.compile(r"(?:https?://\S+: )?(?:GET|POST) \S+: ")
 _SHORT_CAUSES = {"ConnectionRefusedError": "connection refused", "Timeout": "timeout"}
@@ -16,25 +18,17 @@ SAVE_BY_HAND = "To save a member's data by hand: etcd-aws explain docs/restore.m
 
 def health(status: Status) -> str:
     """Return ``healthy``, ``degraded``, ``unavailable``, ``stopped`` or ``unknown``."""
-    tolerance = status["failure_tolerance"]  # how many more voters can fail before the quorum is lost
-    plan = status["plan"]
-    voters_are_unknown = status["voters"] is None
-    if voters_are_unknown and (plan["decision"], plan["reason"]) == ("Settled", "GROUP_SHUTDOWN"):
+    tolerance = status.failure_tolerance
+    if status.stage is StageName.STOPPED and status.plan.decision is DecisionKind.SETTLED:
         return "stopped"
-    if status["well"]:  # the status function's verdict, which also considers alarms and a running restore
+    if status.is_healthy:
         return "healthy"
     if tolerance is None:  # the voters could not be counted
-        members = status["members"]
+        members = status.members
         all_unhealthy = members is not None and not any(member["healthy"] for member in members)
         return "unavailable" if all_unhealthy else "unknown"
     has_lost_quorum = tolerance < 0
     return "unavailable" if has_lost_quorum else "degraded"
-
-
-def is_restoring(status: Status) -> bool:
-    """Whether a restore is requested or running."""
-    restore = status.get("restore")
-    return restore is not None and restore["phase"] not in {Phase.DONE, Phase.FAILED}
 
 
 def status_hint(cluster: str) -> str:
@@ -44,22 +38,13 @@ def status_hint(cluster: str) -> str:
 
 def versions(status: Status) -> list[str]:
     """Return the releases of etcd that the members run."""
-    return sorted({member["version"] for member in status["members"] or () if member["version"]})
-
-
-def is_running(member: MemberRow) -> bool:
-    """Whether etcd responds on a member's instance, even if it has no quorum or accepts no login."""
-    if "running" in member:
-        return member["running"]
-    # Stacks up to 0.4.0 do not report "running". They ask etcd for its version first, and call the v3 API only if that
-    # has worked. So either a version or an error from the v3 API shows that etcd has responded.
-    return bool(member["version"]) or "/v3/" in member.get("error", "")
+    return sorted({member["version"] for member in status.members or () if member["version"]})
 
 
 def is_unreadable(member: MemberRow) -> bool:
     """Whether etcd responds on a member's instance, but has not reported its status."""
     # "behind", the member's lag, is computed from etcd's status. So it is None if that status is missing.
-    return is_running(member) and member["behind"] is None
+    return member["running"] and member["behind"] is None
 
 
 def unhealthy_members(status: Status) -> Iterator[tuple[str, str]]:
@@ -68,8 +53,8 @@ def unhealthy_members(status: Status) -> Iterator[tuple[str, str]]:
     An example is ``("i-1, i-2 are", "timeout")``.
     """
     names_by_cause = defaultdict(list)
-    for member in status["members"] or ():
-        error = member.get("error")
+    for member in status.members or ():
+        error = member["error"]
         if error and not member["healthy"]:
             name = member["instance"] or member["address"] or "?"
             names_by_cause[_cause(member, error)].append(name)

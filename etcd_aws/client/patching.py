@@ -8,11 +8,11 @@ from datetime import datetime
 from rich.text import Text
 
 from etcd_aws_cdk.settings.known_releases import describe_age
-from etcd_aws_cluster.api.payloads import Status
 from etcd_aws_cluster.core.releases import can_corrupt_data, defragmentation_warning
 
 from ..times import between, to_minute
 from .health import versions
+from .status import Status
 
 _RESULTS = {
     "updated": "the stack was updated",
@@ -30,24 +30,24 @@ def describe_patching(status: Status) -> Iterator[Text]:
 
 
 def _describe_image(status: Status) -> Iterator[Text]:
-    image = status.get("image")
+    image = status.image
     if not image:
         return
 
     line = f"Image: {image['id']}"
     if image["created_at"]:
-        line += f", {between(image['created_at'], status['observed_at'])} old"
+        line += f", {between(image['created_at'], status.observed_at)} old"
     else:
         line += ", not listed by EC2, so it cannot launch new instances"
     if image["newer"]:
         line += f". {image['newer']} is newer (docs/patching.md#update-the-image)"
-    elif image["created_at"] and "Outdated" in status["alarms"]:
+    elif image["created_at"] and "Outdated" in status.alarms:
         line += ". Its publisher has no newer image (docs/runbook.md#outdated)"
     yield Text(line)
 
 
 def _describe_maintenance_window(status: Status) -> Iterator[Text]:
-    window = status.get("maintenance_window")
+    window = status.maintenance_window
     if not window:
         return
     yield Text(f"Next maintenance window: {to_minute(window['next_at'])}")
@@ -61,7 +61,7 @@ def _describe_maintenance_window(status: Status) -> Iterator[Text]:
 def _describe_releases(status: Status) -> Iterator[Text]:
     running_releases = {version.partition("-")[0] for version in versions(status)}  # without a suffix such as -rc.1
     for running in sorted(running_releases):
-        today = datetime.fromisoformat(status["observed_at"]).date()
+        today = datetime.fromisoformat(status.observed_at).date()
         yield Text(describe_age(running, today))
 
         if can_corrupt_data(running):

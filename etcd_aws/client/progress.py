@@ -12,13 +12,12 @@ from typing import TypeVar
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from etcd_aws_cluster.api.payloads import Status
-
 from ..clock import Clock
 from ..console import say
 from ..errors import CommandError, InconclusiveError, TentativeError
 from .health import unhealthy_members
 from .retries import FAILED_CALL, MAX_READ_LAG_S, retry
+from .status import Status
 
 _MIN_POLL_INTERVAL_S = 0.2
 _MAX_POLL_INTERVAL_S = 5.0
@@ -137,20 +136,20 @@ def _poll_interval_s(elapsed_s: float) -> float:
 
 def _reasons(status: Status) -> Iterator[str]:
     """Yield what delays the cluster: the controller's current step, a failed launch, and unhealthy members."""
-    plan = status["plan"]
-    if "ControllerNotRunning" in status["alarms"]:
-        name = status["cluster"]
+    plan = status.plan
+    if not status.is_controller_running:
+        name = status.cluster
         yield (
             f"The controller is not running. If it is disabled: etcd-aws enable {name}. Otherwise: etcd-aws logs {name}"
         )
-    elif plan["detail"]:
-        yield f"Controller: {plan['because']}: {plan['detail']}"
+    elif plan.detail:
+        yield f"Controller: {plan.because}: {plan.detail}"
     else:
-        yield f"Controller: {plan['because']}"
-    if error := status.get("last_run_error"):
+        yield f"Controller: {plan.because}"
+    if error := status.last_run_error:
         yield f"The controller's last run ended with an error: {error}"
 
-    group = status.get("group")
+    group = status.group
     if group and group["launch_error"]:
         yield f"AWS could not launch an instance: {group['launch_error']}"
     for members_are, cause in unhealthy_members(status):

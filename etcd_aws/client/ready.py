@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from etcd_aws_cluster.api.payloads import Status
-
 from ..errors import OperationFailedError, TentativeError
 from .group import in_service
-from .health import is_restoring, status_hint
+from .health import status_hint
 from .progress import Progress
+from .status import Status
 
 _BLOCKING_ALARMS = {"NOSPACE": "its database is full", "CORRUPT": "its members have different data"}
 _MAX_WITHOUT_QUORUM_S = 60
@@ -74,11 +73,11 @@ class Readiness:
             last_status = status
             self._abort_if_failed(status)
             require_writable(status)
-            self.require_quorum(status)
+            self._require_quorum(status)
 
             # The counts are None if the voters could not be counted, as when no cluster has formed yet.
-            healthy_voters = round(status["healthy_voters"] or 0)
-            voters = round(status["voters"] or size)
+            healthy_voters = round(status.healthy_voters or 0)
+            voters = round(status.voters or size)
             text = f"{healthy_voters} of {voters}"
             all_are_healthy = healthy_voters == voters == size
             step = self._remaining_step(status) if all_are_healthy else None
@@ -97,24 +96,24 @@ class Readiness:
             raise TentativeError(f"somebody has resized {name} meanwhile. {status_hint(name)}")
         return group
 
-    def require_quorum(self, status: Status) -> None:
-        """Raise an error if the cluster has had no quorum for a minute. Call this with every status."""
-        if status["plan"]["reason"] != "QUORUM_LOST":
+    def _require_quorum(self, status: Status) -> None:
+        """Raise an error if the cluster has had no quorum for a minute."""
+        if not status.has_lost_quorum:
             self._first_seen.pop("no quorum", None)  # reset the timer
         elif self._has_lasted("no quorum", _MAX_WITHOUT_QUORUM_S):
-            raise OperationFailedError(f"{status['cluster']} has lost its quorum. {status_hint(status['cluster'])}")
+            raise OperationFailedError(f"{status.cluster} has lost its quorum. {status_hint(status.cluster)}")
 
     def _remaining_step(self, status: Status) -> str | None:
         """Return what a cluster with healthy members still waits for, or None if the wait is over.
 
         The wait for users and DNS also ends if their setup needs the operator, or has taken too long.
         """
-        if is_restoring(status):
+        if status.is_restoring:
             return "a restore is replacing the members"
-        if not status.get("accepts_writes", True):  # old stacks do not report this
+        if not status.accepts_writes:
             return "resuming writes"
 
-        setup = status.get("setup")
+        setup = status.setup
         setup_has_failed = setup and setup["problems"]
         setup_is_complete = not setup_gaps(status)
         if setup_is_complete or setup_has_failed or self._has_lasted("setup", MAX_SETUP_S):
@@ -133,8 +132,8 @@ def require_writable(status: Status) -> None:
     Alarms are ignored while all instances are still launching. Such a new cluster has inherited its alarms from the
     snapshot that it was restored from, and the controller will disarm them.
     """
-    name = status["cluster"]
-    for alarm in status.get("etcd_alarms", ()):
+    name = status.cluster
+    for alarm in status.etcd_alarms:
         cause = _BLOCKING_ALARMS.get(alarm["kind"])
         if cause and not _is_launching(status):
             raise _NotWritableError(f"{name} is running, but accepts no writes, because {cause}. {status_hint(name)}")
@@ -142,18 +141,15 @@ def require_writable(status: Status) -> None:
 
 def _is_launching(status: Status) -> bool:
     """Whether all instances are still launching, so that none is in service yet."""
-    return all((instance["lifecycle"] or "").startswith("Pending") for instance in status["instances"])
+    return all((instance["lifecycle"] or "").startswith("Pending") for instance in status.instances)
 
 
 def setup_gaps(status: Status) -> list[str]:
     """Return a message for each part of the cluster that is not set up yet: authentication, users or DNS."""
-    if "setup" not in status:  # stacks up to 0.4.0 report only authentication, which is checked below
-        gaps = []
-    elif status["setup"] is None:
-        gaps = [SETUP_NOT_BEGUN]
-    else:
-        gaps = [*status["setup"]["problems"], *status["setup"]["pending"]]
+    if status.setup is None:
+        return [SETUP_NOT_BEGUN]
 
+    gaps = [*status.setup["problems"], *status.setup["pending"]]
     if gaps:
         return gaps
     # Even if the controller reports nothing left to do, etcd itself has to confirm that authentication is enabled.
@@ -162,5 +158,4 @@ def setup_gaps(status: Status) -> list[str]:
 
 def lacks_authentication(status: Status) -> bool:
     """Whether ``etcd:auth`` is true, and etcd has not confirmed that authentication is enabled."""
-    authentication = status.get("authentication")
-    return authentication is not None and bool(authentication["setting"]) and not authentication["enabled"]
+    return bool(status.authentication["setting"]) and not status.authentication["enabled"]

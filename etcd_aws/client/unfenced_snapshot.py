@@ -15,8 +15,8 @@ from ..clock import Clock
 from ..console import Consent
 from ..errors import CommandError
 from .backups import BackupClient, ReplacedData
-from .functions import status_reader
-from .health import SAVE_BY_HAND, is_running
+from .health import SAVE_BY_HAND
+from .status import status_reader
 
 _MAX_ERROR_CHARS = 300
 _GONE_STATES = frozenset({"shutting-down", "terminated"})
@@ -120,7 +120,7 @@ class UnfencedSnapshot:
         The documented IAM policy for ``destroy`` does not allow reading the status.
         """
         try:
-            members = self._read_status()["members"] or ()
+            members = self._read_status().members or ()
         except (CommandError, BotoCoreError):
             return {}
         return {member["instance"]: member for member in members if member["instance"]}
@@ -133,7 +133,7 @@ def _classify(instances: list[str], members: Mapping[str, MemberRow]) -> Unsaved
         member = members.get(instance)
         if member is not None and member["instance_state"] in _GONE_STATES:
             continue
-        if member is not None and is_running(member):
+        if member is not None and member["running"]:
             unsaved.running.append(instance)
         else:
             unsaved.others.append(instance)

@@ -12,7 +12,7 @@ from boto3.session import Session
 from botocore.exceptions import BotoCoreError
 
 from ..client.certificate import get_certificate
-from ..client.functions import status_reader
+from ..client.status import status_reader
 from ..console import say
 from ..errors import CommandError
 from ..subcommand import CLUSTER, command, option
@@ -32,9 +32,7 @@ def certificate(session: Session, options: Namespace) -> None:
     is_interactive = sys.stdout.isatty()
     if is_interactive:
         with suppress(CommandError, BotoCoreError):
-            variables["ETCDCTL_ENDPOINTS"] = status_reader(session, options.cluster, options.clock)().get(
-                "endpoint", ""
-            )
+            variables["ETCDCTL_ENDPOINTS"] = status_reader(session, options.cluster, options.clock)().endpoint
 
     exports = " ".join(f"{name}={shlex.quote(value)}" for name, value in variables.items() if value)
     say(f"By default, the certificate expires in 24 hours. To renew it, rerun this command.\nexport {exports}")

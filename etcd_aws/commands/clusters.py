@@ -12,12 +12,10 @@ from typing import Any
 from boto3.session import Session
 from botocore.exceptions import BotoCoreError
 
-from etcd_aws_cluster.api.payloads import Status
-
 from ..client.clusters import find_clusters
-from ..client.functions import status_reader
 from ..client.group import in_service
 from ..client.health import health, versions
+from ..client.status import Status, status_reader
 from ..console import say
 from ..errors import CommandError
 from ..subcommand import OUTPUT, command
@@ -52,7 +50,7 @@ def _row(group: Mapping[str, Any], read_status: Callable[[], Status]) -> dict[st
         **row,
         "health": health(status),
         "versions": versions(status),
-        "paused": bool(status["paused"]),
+        "paused": bool(status.pause),
         "error": "",
     }
 

@@ -17,11 +17,11 @@ from typing import Any
 
 from boto3.session import Session
 
-from etcd_aws_cluster.api.payloads import MemberRow, Status
+from etcd_aws_cluster.api.payloads import MemberRow
 
 from ..client.certificate import get_certificate
-from ..client.functions import status_reader
-from ..client.health import health, is_running
+from ..client.health import health
+from ..client.status import Status, status_reader
 from ..client.tunnel import require_programs, tunnel
 from ..console import say
 from ..errors import CommandError
@@ -53,8 +53,8 @@ def connect(session: Session, options: Namespace) -> int:
             f"no member responds: {options.cluster} is {health(status)}. See etcd-aws status {options.cluster}"
         )
 
-    scheme = status.get("client_scheme", "https")
-    port = status.get("client_port", 2379)
+    scheme = status.client_scheme
+    port = status.client_port
     # etcdctl refuses to combine DNS discovery with explicit endpoints.
     variables = {name: value for name, value in os.environ.items() if not name.startswith("ETCDCTL_DISCOVERY")}
 
@@ -63,7 +63,7 @@ def connect(session: Session, options: Namespace) -> int:
         _signal_handler((signal.SIGTERM, signal.SIGHUP), _exit_on_signal),
         tempfile.TemporaryDirectory(prefix="etcd-aws-") as folder,
     ):
-        if scheme == "https" and status.get("has_signer", True):
+        if scheme == "https" and status.has_signer:
             variables |= get_certificate(session, options.profile, options.cluster, Path(folder))
         with tunnel(session, options.profile, member["instance"] or "", port) as local_port:
             variables["ETCDCTL_ENDPOINTS"] = f"{scheme}://127.0.0.1:{local_port}"
@@ -80,9 +80,9 @@ def _best_member(status: Status) -> MemberRow | None:
 
     Even without a quorum, a running member can send a snapshot, and serve reads with --consistency=s.
     """
-    members = status["members"] or ()
+    members = status.members or ()
     voters = [member for member in members if member["instance"] and member["role"] != "learner"]
-    return max(filter(is_running, voters), key=_preference, default=None)
+    return max((voter for voter in voters if voter["running"]), key=_preference, default=None)
 
 
 def _preference(member: MemberRow) -> tuple[bool, float]:

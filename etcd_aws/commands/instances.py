@@ -10,16 +10,14 @@ from boto3.session import Session
 from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.names import ACTIVE_REFRESH_STATES
-from etcd_aws_cluster.api.payloads import Status
-from etcd_aws_cluster.api.snapshots import FINAL
-from etcd_aws_cluster.core.tokens import restart_notice
 
-from ..client.functions import status_reader
 from ..client.group import Group, Size, termination_blockers
-from ..client.health import health, is_restoring, status_hint
+from ..client.health import health, status_hint
 from ..client.progress import Progress, continues
 from ..client.ready import Readiness, lacks_authentication, require_writable, setup_gaps
+from ..client.restart_notice import restart_notice
 from ..client.retries import make_change
+from ..client.status import Status, status_reader
 from ..clock import Clock
 from ..console import Consent, say
 from ..errors import CommandError, InconclusiveError, TentativeError
@@ -33,7 +31,7 @@ _MAX_MEMBERS = 9
 def stop(session: Session, options: Namespace) -> None:
     cluster = _Cluster(session, options.cluster, options.clock)
     size = cluster.group["DesiredCapacity"]
-    has_discard_request = bool(cluster.status.get("discarded_until"))  # somebody has run etcd-aws discard
+    has_discard_request = cluster.status.is_discarding
 
     if size:  # at size 0, a stop is already done or in progress, and the command only waits for it
         _refuse_unsafe_stop(cluster)
@@ -51,54 +49,48 @@ def stop(session: Session, options: Namespace) -> None:
 
         cluster.status = cluster.read_status()  # the operator may have taken a long time to confirm
         _refuse_unsafe_stop(cluster)
-        if cluster.status.get("discarded_until") and not has_discard_request:
+        if cluster.status.is_discarding and not has_discard_request:
             raise CommandError(f"{cluster.name} was not stopped, because somebody has run etcd-aws discard meanwhile")
         cluster.resize(0)
 
     how_to_start = f"etcd-aws start {cluster.name}"
-    configured_size = cluster.status.get("size")  # etcd:size, which start uses by default
-    if size not in {0, configured_size}:
+    if size not in {0, cluster.status.configured_size}:
         how_to_start += f" --size {size}"
-    had_cluster = cluster.status["voters"] is not None  # cluster.status is from before the wait
+    had_cluster = cluster.status.voters is not None  # cluster.status is from before the wait
     with continues("stop", cluster.name):
         status = _wait_until_stopped(cluster, how_to_start, expects_snapshot=had_cluster and not has_discard_request)
 
     say(_describe_stop(status))
-    final_snapshot = status.get("final_snapshot")
-    if final_snapshot and final_snapshot["skipped"]:
-        say(f"Skipped checks: {final_snapshot['skipped']}")
+    if status.skipped_checks:
+        say(f"Skipped checks: {status.skipped_checks}")
     say(f"To start it: {how_to_start}")
 
 
 def _describe_stop(status: Status) -> str:
-    detail = status["plan"]["detail"]
-    return f"{status['cluster']} is stopped: {detail}" if detail else f"{status['cluster']} is stopped"
+    detail = status.plan.detail
+    return f"{status.cluster} is stopped: {detail}" if detail else f"{status.cluster} is stopped"
 
 
 def _require_final_snapshot(status: Status) -> None:
     """Raise an error unless a stopped cluster will start from its final snapshot."""
-    if _has_final_snapshot(status):
+    if status.has_final_snapshot:
         return
     # If the next cluster has a snapshot to start from, the detail names it.
-    consequence = "" if status["plan"]["detail"] else ", so it will start empty"
+    consequence = "" if status.plan.detail else ", so it will start empty"
     raise TentativeError(
         f"{_describe_stop(status)}\nThe cluster will not start from a final snapshot{consequence}. Either somebody ran "
         "etcd-aws restore or etcd-aws discard during the stop, or the cluster never had data. To see its "
-        f"snapshots: etcd-aws backup {status['cluster']} --list"
+        f"snapshots: etcd-aws backup {status.cluster} --list"
     )
 
 
 def _refuse_unsafe_stop(cluster: _Cluster) -> None:
     cluster.require_replaceable_instances()
 
-    # size_zero is the reason not to scale the group to 0. It is empty if there is none, and old stacks omit it.
-    reason = cluster.status.get(
-        "size_zero", "its stack is too old to confirm that a stop keeps the data. Deploy the current release"
-    )
-    if reason:
-        raise CommandError(f"{cluster.name} was not stopped, because {reason}")
+    if cluster.status.stop_refusal:
+        raise CommandError(f"{cluster.name} was not stopped, because {cluster.status.stop_refusal}")
 
-    tolerance = cluster.status["failure_tolerance"]  # the healthy voters minus the quorum, or None if unknown
+    tolerance = cluster.status.failure_tolerance
     if tolerance is None or tolerance < 0:
         raise CommandError(
             f"{cluster.name} was not stopped, because its data cannot be saved without a quorum. "
@@ -112,34 +104,33 @@ def _wait_until_stopped(cluster: _Cluster, how_to_start: str, *, expects_snapsho
     Raises:
         CommandError: The final snapshot has failed, the quorum is lost, or somebody has cancelled the stop.
     """
+    # The record's modules would make every other command start more slowly.
+    from ..client import stop_watch  # noqa: PLC0415
+
+    watch = stop_watch.StopWatch(cluster.progress.clock, cluster.read_group, cluster.read_status)
     status = cluster.status
 
     def count_instances() -> int:
         nonlocal status
         status = cluster.read_status()
-        if "DataNotSaved" in status["alarms"]:
-            raise CommandError(
-                f"the data is not saved yet, so the instances keep running while the controller tries again: "
-                f"{status['plan']['detail']}\nTo cancel the stop: {how_to_start}"
-            )
-        if cluster.read_group()["DesiredCapacity"]:
-            raise TentativeError(
-                f"{cluster.name} is not stopped, because somebody has started or restored it meanwhile"
-            )
-        cluster.readiness.require_quorum(status)
-        if expects_snapshot and not status["instances"]:
+        watch.require_not_cancelled()
+        if expects_snapshot and not status.instances:
             _require_final_snapshot(status)
-        return len(status["instances"])
+        return len(status.instances)
 
-    cluster.progress.wait("Instances left", count_instances, until=0)
+    try:
+        cluster.progress.wait("Cluster", watch.describe, until=stop_watch.STOPPED)
+        cluster.progress.wait("Instances left", count_instances, until=0)
+    except stop_watch.SnapshotFailedError as error:
+        raise CommandError(
+            f"the data is not saved yet, so the instances keep running while the controller tries again: {error}\n"
+            f"To cancel the stop: {how_to_start}"
+        ) from error
+    except stop_watch.CannotFenceError as error:
+        raise CommandError(f"{cluster.name} is not stopped, because {error}. {status_hint(cluster.name)}") from error
+    except stop_watch.StopCancelledError as error:
+        raise CommandError(f"{cluster.name} is not stopped, because {error}") from error
     return status
-
-
-def _has_final_snapshot(status: Status) -> bool:
-    if "final_snapshot" in status:
-        return status["final_snapshot"] is not None
-    # Stacks up to 0.4.0 lack that key, but name the final snapshot's file in the plan's detail.
-    return f" {FINAL} " in status["plan"]["detail"]
 
 
 @command(
@@ -157,12 +148,12 @@ def start(session: Session, options: Namespace) -> None:
         raise CommandError(
             f"{cluster.name} is already running with {size} members. To resize it, change etcd:size and deploy"
         )
-    if not was_stopped and cluster.status["plan"]["reason"] == "QUORUM_LOST":
+    if not was_stopped and cluster.status.has_lost_quorum:
         raise CommandError(f"{cluster.name} is already started, but has no quorum. {status_hint(cluster.name)}")
 
     if was_stopped:
         cluster.require_no_pause()
-        size = options.size or cluster.status.get("size")
+        size = options.size or cluster.status.configured_size
         if not size:
             raise CommandError(f"the stack of {cluster.name} does not report its size. Add --size, such as --size 3")
         cluster.resize(size)
@@ -172,7 +163,7 @@ def start(session: Session, options: Namespace) -> None:
         cluster.readiness.wait_for_instances(size)
         status = cluster.wait_until_ready(size)
 
-    if was_stopped or status.get("resumed_at"):  # resumed_at is set after a recent start or restore
+    if was_stopped or status.resumed_at:
         notice = restart_notice(status)  # about clients that may need a restart
         if notice:
             say(notice)
@@ -227,10 +218,10 @@ def _refuse_unsafe_refresh(cluster: _Cluster) -> None:
     cluster.require_replaceable_instances()
 
     status = cluster.status
-    if is_restoring(status):
+    if status.is_restoring:
         raise CommandError(f"nothing was changed, because a restore is replacing the instances of {cluster.name}")
-    all_voters_are_healthy = bool(status["voters"]) and status["healthy_voters"] == status["voters"]
-    if not all_voters_are_healthy or "Corrupt" in status["alarms"]:
+    all_voters_are_healthy = bool(status.voters) and status.healthy_voters == status.voters
+    if not all_voters_are_healthy or "Corrupt" in status.alarms:
         raise CommandError(
             f"nothing was changed, because {cluster.name} is {health(status)}. {status_hint(cluster.name)}"
         )
@@ -266,7 +257,7 @@ class _Cluster:
         self.readiness = Readiness(self.progress, self.read_group, self.read_status)
 
     def require_no_pause(self) -> None:
-        if pause := self.status.get("paused"):
+        if pause := self.status.pause:
             raise CommandError(
                 f"nothing was changed, because {self.name} is paused until {to_minute(pause['until'])}. To end the "
                 f"pause: etcd-aws resume {self.name}"
@@ -275,7 +266,7 @@ class _Cluster:
     def require_replaceable_instances(self) -> None:
         """Raise an error if the controller or Auto Scaling would be unable to terminate instances now."""
         self.require_no_pause()
-        if "ControllerNotRunning" in self.status["alarms"]:
+        if not self.status.is_controller_running:
             raise CommandError(
                 f"nothing was changed, because the controller is not running. To enable it: etcd-aws enable {self.name}"
             )

@@ -9,11 +9,9 @@ from collections.abc import Iterator, Sequence
 
 from boto3.session import Session
 
-from etcd_aws_cluster.api.payloads import Status
-
-from ..client.functions import status_reader
 from ..client.health import health, status_hint
 from ..client.retries import retry
+from ..client.status import Status, status_reader
 from ..clock import Clock
 from ..console import say
 from ..errors import CommandError
@@ -68,7 +66,7 @@ class ControllerLog:
     def __init__(self, session: Session, cluster: str, clock: Clock) -> None:
         self._clock = clock
         self._status = status_reader(session, cluster, clock)()
-        self.group = self._status.get("log_group", "")
+        self.group = self._status.log_group
         if not self.group:
             raise CommandError(
                 "the cluster's functions are too old to report their log group. To update them, deploy the stack again"
@@ -95,7 +93,7 @@ class ControllerLog:
         if problems:
             lines.append(f"Warnings and errors within {_HOURS} h: {len(problems)}. The full log is in {self.group}")
 
-        # The log alone can miss an outage: the controller may not have run since, and releases up to 0.4.0 log none.
+        # The log alone can miss an outage: the controller may not have run since.
         if warning := _health_warning(self._status):
             lines.append(warning)
         return "\n".join(lines) or f"no warnings and no errors within {_HOURS} h"
@@ -106,9 +104,9 @@ def _health_warning(status: Status) -> str | None:
     state = health(status)
     if state in {"healthy", "stopped"}:
         return None
-    cluster = status["cluster"]
+    cluster = status.cluster
     condition = "of unknown health" if state == "unknown" else state
-    alarms = f" ({', '.join(status['alarms'])})" if status["alarms"] else ""
+    alarms = f" ({', '.join(status.alarms)})" if status.alarms else ""
     return f"{cluster} is {condition}{alarms}. {status_hint(cluster)}"
 
 

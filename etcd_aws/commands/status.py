@@ -18,20 +18,20 @@ from rich.table import Table
 from rich.text import Text
 
 from etcd_aws_cdk.settings.text import printable
-from etcd_aws_cluster.api.alarms import ALARMS, REASONS
+from etcd_aws_cluster.api.alarms import ALARMS
 from etcd_aws_cluster.api.metrics import Metric
-from etcd_aws_cluster.api.payloads import InstanceRow, MemberRow, Plan, Status
+from etcd_aws_cluster.api.payloads import InstanceRow, MemberRow
 from etcd_aws_cluster.api.restore import Phase
 from etcd_aws_cluster.api.version import VERSION
 from etcd_aws_cluster.core.releases import permissions_warning
-from etcd_aws_cluster.core.tokens import restart_notice
 
 from ..client.backup_limits import describe_backup_limits
 from ..client.deployment import describe_rollback
-from ..client.functions import status_reader
 from ..client.group import REPLACING, termination_blockers
-from ..client.health import SAVE_BY_HAND, health, is_restoring, is_unreadable, unhealthy_members, versions
+from ..client.health import SAVE_BY_HAND, health, is_unreadable, unhealthy_members, versions
 from ..client.patching import describe_patching
+from ..client.restart_notice import restart_notice
+from ..client.status import DecisionKind, Plan, Status, parse_status, status_reader
 from ..clock import Clock
 from ..console import say
 from ..errors import CommandError, NotFoundError
@@ -62,7 +62,7 @@ _COLUMNS = ("INSTANCE", "ZONE", "ADDRESS", "LIFECYCLE", *_MEMBER_COLUMNS)
 def status_command(session: Session, options: Namespace) -> int:
     read_status = status_reader(session, options.cluster, options.clock)
     if options.watch:
-        return 0 if watch(read_status, options.clock)["well"] else 1
+        return 0 if watch(read_status, options.clock).is_healthy else 1
 
     try:
         status = read_status()
@@ -72,19 +72,19 @@ def status_command(session: Session, options: Namespace) -> int:
         raise
 
     if options.output == "json":
-        say(json.dumps({**status, "command_version": VERSION}))
+        say(json.dumps({**status.response, "command_version": VERSION}))
     else:
         show(show_status(status))
         if rollback := describe_rollback(session, options.cluster):
             say(f"\n{rollback}")
-    return 0 if status["well"] else 1
+    return 0 if status.is_healthy else 1
 
 
 @command("plan", "show what the controller would do now, and why; this changes nothing", CLUSTER, OUTPUT)
 def plan_command(session: Session, options: Namespace) -> int:
     status = status_reader(session, options.cluster, options.clock)()
-    say(json.dumps(status["plan"]) if options.output == "json" else show_plan(status["plan"]))
-    return 0 if status["well"] else 1
+    say(json.dumps(status.response["plan"]) if options.output == "json" else show_plan(status.plan))
+    return 0 if status.is_healthy else 1
 
 
 def watch(read_status: Callable[[], Status], clock: Clock) -> Status:
@@ -111,7 +111,7 @@ def show(content: RenderableType) -> None:
 
 def show_status(status: Status) -> Group:
     """Return what ``etcd-aws status`` prints."""
-    status = _escaped(status)
+    status = parse_status(_escaped(status.response))
     table = Table(*_COLUMNS, box=None, pad_edge=False, header_style="bold")
     for instance, member in _rows(status):
         style = "red" if member is not None and not member["healthy"] else ""
@@ -123,13 +123,13 @@ def show_status(status: Status) -> Group:
 
 def show_plan(plan: Plan) -> str:
     """Return what ``etcd-aws plan`` prints."""
-    if plan["decision"] == "Settled":  # there is nothing to do
-        return plan["because"]
+    if plan.decision is DecisionKind.SETTLED:
+        return plan.because
 
-    detail = f": {plan['detail']}" if plan["detail"] else ""
-    if plan["action"]:
-        return f"Would:    {_action_in_words(plan['action'])}{detail}\nBecause:  {plan['because']}"
-    return f"Would:    change nothing\nBecause:  {plan['because']}{detail}"
+    detail = f": {plan.detail}" if plan.detail else ""
+    if plan.action:
+        return f"Would:    {_action_in_words(plan.action)}{detail}\nBecause:  {plan.because}"
+    return f"Would:    change nothing\nBecause:  {plan.because}{detail}"
 
 
 def _escaped(value: Any) -> Any:  # noqa: ANN401 - JSON
@@ -146,24 +146,24 @@ def _headline(status: Status) -> Text:
     quorum = _describe_quorum(status)
     state = health(status)
     if state == "stopped":
-        return Text(f"{status['cluster']} is stopped   {status['plan']['detail']}".rstrip(), style="bold yellow")
+        return Text(f"{status.cluster} is stopped   {status.plan.detail}".rstrip(), style="bold yellow")
 
     verdict = {"healthy": "is healthy", "unknown": "is of UNKNOWN health"}.get(state, f"is {state.upper()}")
-    parts = [f"{status['cluster']} {verdict}", quorum]
+    parts = [f"{status.cluster} {verdict}", quorum]
     if etcd_versions := versions(status):
         parts.append(f"etcd {' and '.join(etcd_versions)}")
 
-    style = "bold green" if status["well"] else "bold red"
+    style = "bold green" if status.is_healthy else "bold red"
     return Text("   ".join(parts), style=style)
 
 
 def _describe_quorum(status: Status) -> str:
-    voters = status["voters"]
-    tolerance = status["failure_tolerance"]
+    voters = status.voters
+    tolerance = status.failure_tolerance
     if voters is None or tolerance is None:
-        if is_restoring(status):
+        if status.is_restoring:
             return "a restore is running"
-        if status["members"] == []:  # None would mean that the members are unknown
+        if status.members == []:  # None would mean that the members are unknown
             return "there is no cluster yet"
         return "it is unknown how many voters are healthy"
 
@@ -175,17 +175,17 @@ def _describe_quorum(status: Status) -> str:
         margin = "tolerates 1 failure"
     else:
         margin = f"tolerates {tolerance} failures"
-    return f"{status['healthy_voters']} of {voters} voters healthy, {margin}"
+    return f"{status.healthy_voters} of {voters} voters healthy, {margin}"
 
 
 def _rows(status: Status) -> Iterator[tuple[InstanceRow, MemberRow | None]]:
     """Yield the group's instances with their members, and then the members whose instance is not in the group."""
-    members = {member["instance"]: member for member in status["members"] or ()}
-    for instance in status["instances"]:
+    members = {member["instance"]: member for member in status.members or ()}
+    for instance in status.instances:
         yield instance, members.get(instance["id"])
 
-    instances_in_group = {instance["id"] for instance in status["instances"]}
-    for member in status["members"] or ():
+    instances_in_group = {instance["id"] for instance in status.instances}
+    for member in status.members or ():
         if member["instance"] not in instances_in_group:
             yield {"id": member["instance"], "zone": None, "address": None, "lifecycle": None}, member
 
@@ -198,7 +198,7 @@ def _cells(status: Status, instance: InstanceRow, member: MemberRow | None) -> I
     if member is None:
         yield instance["address"] or "?"
         yield instance["lifecycle"] or "?"
-        placeholder = "?" if status["members"] is None else "-"
+        placeholder = "?" if status.members is None else "-"
         yield from [placeholder] * len(_MEMBER_COLUMNS)
         return
 
@@ -214,7 +214,7 @@ def _cells(status: Status, instance: InstanceRow, member: MemberRow | None) -> I
     yield "?" if member["database_bytes"] is None else decimal(member["database_bytes"])
     yield "?" if member["used_bytes"] is None else decimal(member["used_bytes"])
     expires_at = member["certificate_ends_at"]
-    yield "?" if expires_at is None else between(status["observed_at"], expires_at)
+    yield "?" if expires_at is None else between(status.observed_at, expires_at)
 
 
 def _notes(status: Status) -> Iterator[Text]:
@@ -234,52 +234,52 @@ def _notes(status: Status) -> Iterator[Text]:
     yield from describe_backup_limits(status)
     yield from describe_patching(status)
     yield from _warnings(status)
-    yield Text(f"Versions: stack {status.get('stack_version', '0.3.0 or earlier')}, etcd-aws {VERSION}", style="dim")
+    yield Text(f"Versions: stack {status.stack_version}, etcd-aws {VERSION}", style="dim")
 
 
 def _controller(status: Status) -> Iterator[Text]:
     """Yield the controller's pause, its next action, and the remedy if it needs the operator."""
-    if pause := status["paused"]:
+    if pause := status.pause:
         yield Text(f"PAUSED until {to_minute(pause['until'])}: {pause['reason']}", style="bold red")
-    if "ControllerNotRunning" in status["alarms"]:
+    if not status.is_controller_running:
         return  # nothing would carry out the plan
 
-    yield from _next_action(status["plan"])
-    # REASONS maps a reason either to a remedy, or to the name of an alarm. An alarm's remedy is printed with the alarm.
-    advice = REASONS.get(status["plan"]["reason"], "")
+    yield from _next_action(status.plan)
+    # A remedy can be the name of an alarm, whose own remedy is printed with the alarm.
+    advice = status.plan.reason.remedy if status.plan.reason else None
     if advice and advice not in ALARMS:
-        yield Text(f"  First: {advice.format(cluster=status['cluster'])}", style="bold")
+        yield Text(f"  First: {advice.format(cluster=status.cluster)}", style="bold")
 
 
 def _recent_restart(status: Status) -> Iterator[Text]:
     """Yield notices if the cluster was recently restored automatically, or if its clients may need a restart."""
-    if recovered_at := status.get("recovered_at"):  # the time of an automatic restore
+    if recovered_at := status.recovered_at:
         text = f"All instances were lost. At {to_minute(recovered_at)}, the last backup was restored"
         yield Text(f"{text}. Writes after that backup are lost", style="yellow")
 
-    if resumed_at := status.get("resumed_at"):  # the time of any restore, or of a start after a stop
+    if resumed_at := status.resumed_at:
         notice = restart_notice(status)  # None if no client needs a restart
         if notice:
             yield Text(f"Restored or started at {to_minute(resumed_at)}. {notice}", style="yellow")
 
 
 def _etcd_alarms(status: Status) -> Iterator[Text]:
-    for alarm in status.get("etcd_alarms", ()):
+    for alarm in status.etcd_alarms:
         raised_for = f", raised for member {alarm['member']}" if alarm["member"] else ""
         yield Text(f"Alarm of etcd: {alarm['kind']}{raised_for}", style="red")
 
 
 def _last_backup(status: Status) -> Iterator[Text]:
-    backup = status["backup"]
+    backup = status.backup
     if not backup:
         return
 
     if backup["error"]:
         yield Text(f"Last backup: unknown. {backup['error']}", style="yellow")
     elif backup["time"]:
-        age = between(backup["time"], status["observed_at"])
+        age = between(backup["time"], status.observed_at)
         line = f"Last backup: {to_minute(backup['time'])}, {decimal(backup['bytes'] or 0)}, {age} ago"
-        if unchanged_until := backup.get("unchanged_until"):
+        if unchanged_until := backup["unchanged_until"]:
             line += f". It was still up to date at {to_minute(unchanged_until)}"
         yield Text(line)
     else:
@@ -288,11 +288,11 @@ def _last_backup(status: Status) -> Iterator[Text]:
 
 def _restore(status: Status) -> Iterator[Text]:
     """Yield the restore that is running, or that was requested within the last day."""
-    restore = status.get("restore")
+    restore = status.restore
     if restore is None:
         return
-    age = datetime.fromisoformat(status["observed_at"]) - datetime.fromisoformat(restore["requested_at"])
-    if age > _RESTORE_SHOWN_FOR and not is_restoring(status):
+    age = datetime.fromisoformat(status.observed_at) - datetime.fromisoformat(restore["requested_at"])
+    if age > _RESTORE_SHOWN_FOR and not status.is_restoring:
         return
 
     step = _RESTORE_STEPS.get(restore["phase"], restore["phase"])
@@ -309,7 +309,7 @@ def _restore(status: Status) -> Iterator[Text]:
 
 def _setup(status: Status) -> Iterator[Text]:
     """Yield the conflicts and the pending steps in setting up clients, authentication and DNS."""
-    setup = status.get("setup")
+    setup = status.setup
     if setup is None:
         return
     for problem in setup["problems"]:
@@ -320,15 +320,15 @@ def _setup(status: Status) -> Iterator[Text]:
 
 def _database(status: Status) -> Iterator[Text]:
     """Yield the endpoint, how full the database is, and the latency and load of the last minute."""
-    if endpoint := status.get("endpoint"):
+    if endpoint := status.endpoint:
         yield Text(f"Endpoint: {endpoint}")
-    percent = status.get("quota_used_percent")
+    percent = status.quota_used_percent
     if percent is not None:
         yield Text(f"Quota used: {percent:.0f} %")
 
-    if not status["members"]:
+    if not status.members:
         return  # the metrics are left over from the last run in which there were members
-    metrics = status.get("metrics", {})
+    metrics = status.metrics
     latencies = [f"{label} {metrics[name]:.1f} ms" for name, label in _LATENCIES.items() if name in metrics]
     if latencies:
         yield Text(f"Latency, 99th percentile: {', '.join(latencies)}")
@@ -338,16 +338,16 @@ def _database(status: Status) -> Iterator[Text]:
 
 def _restore_range(status: Status) -> Iterator[Text]:
     """Yield the oldest and the newest time to which the cluster can be restored."""
-    backup = status["backup"]
+    backup = status.backup
     if not backup:
         return
-    oldest = backup.get("oldest")
+    oldest = backup["oldest"]
     if not oldest:
         return
 
     # If nothing was written after the last snapshot, that snapshot also has the data of the time "unchanged_until".
-    covered_times = [backup["time"], backup.get("unchanged_until")]
-    if continuous_backup := status.get("changes"):
+    covered_times = [backup["time"], backup["unchanged_until"]]
+    if continuous_backup := status.continuous_backup:
         covered_times.append(continuous_backup["stored_at"])
     newest = max(filter(None, covered_times))
     yield Text(f"Restore points: from {to_minute(oldest)} to {to_minute(newest)}")
@@ -355,7 +355,7 @@ def _restore_range(status: Status) -> Iterator[Text]:
 
 def _continuous_backup(status: Status) -> Iterator[Text]:
     """Yield the state of the continuous backup, and the last three verifications that failed."""
-    changes = status.get("changes")
+    changes = status.continuous_backup
     if not changes:
         return
     if changes["error"]:
@@ -382,11 +382,11 @@ def _continuous_backup(status: Status) -> Iterator[Text]:
 def _alarms(status: Status) -> Iterator[Text]:
     """Yield each alarm with its remedy."""
     is_unavailable = health(status) == "unavailable"
-    known_alarms = [ALARMS[name] for name in status["alarms"] if name in ALARMS]
+    known_alarms = [ALARMS[name] for name in status.alarms if name in ALARMS]
     is_data_at_risk = is_unavailable or any(alarm.is_data_at_risk for alarm in known_alarms)
 
-    for name in sorted(status["alarms"], key=_alarm_rank):
-        if name == "ChangesRefused" and status["plan"]["decision"] == "Refuse":
+    for name in sorted(status.alarms, key=_alarm_rank):
+        if name == "ChangesRefused" and status.plan.decision is DecisionKind.REFUSE:
             continue  # the line "Refusing changes" further down is more specific
         if name == "QuorumAtRisk" and is_unavailable:
             continue  # the quorum is already lost
@@ -396,7 +396,7 @@ def _alarms(status: Status) -> Iterator[Text]:
             notice = advice.notice_without_reassurance if is_data_at_risk else advice.notice
             style = "yellow" if advice.is_advisory else "red"
             yield Text(f"{name}: {notice}", style=style)
-            yield Text(f"  First: {advice.first.format(cluster=status['cluster'])}", style="bold")
+            yield Text(f"  First: {advice.first.format(cluster=status.cluster)}", style="bold")
         else:  # an alarm of a stack that is newer than this command
             yield Text(name, style="red")
         yield Text(f"  Then:  etcd-aws explain {name}")
@@ -410,16 +410,16 @@ def _alarm_rank(name: str) -> int:
 
 def _outage(status: Status) -> Iterator[Text]:
     """Yield what is down: the controller, members, or the access to CloudWatch's alarms."""
-    last_run_at = status.get("last_run_at")
-    if last_run_at and "ControllerNotRunning" in status["alarms"]:
-        age = between(last_run_at, status["observed_at"])
+    last_run_at = status.last_run_at
+    if last_run_at and not status.is_controller_running:
+        age = between(last_run_at, status.observed_at)
         yield Text(f"The controller last ran at {to_minute(last_run_at)}, {age} ago", style="red")
-    if error := status.get("last_run_error"):
+    if error := status.last_run_error:
         yield Text(f"The controller's last run ended with an error: {error}", style="red")
 
     for names, cause in unhealthy_members(status):
         yield Text(f"{names} unhealthy: {cause}", style="red")
-    members = status["members"] or ()
+    members = status.members or ()
     # On an unreadable member, etcd responds but does not report its status.
     if health(status) == "unavailable" and any(map(is_unreadable, members)):
         yield Text(
@@ -427,29 +427,28 @@ def _outage(status: Status) -> Iterator[Text]:
         )
         yield Text(f"  {SAVE_BY_HAND}")
 
-    if status.get("alarms_error"):
-        yield Text(f"CloudWatch's alarms: unknown. {status['alarms_error']}", style="yellow")
+    if status.alarms_error:
+        yield Text(f"CloudWatch's alarms: unknown. {status.alarms_error}", style="yellow")
 
 
 def _interventions(status: Status) -> Iterator[Text]:
     """Yield manual changes to the group with the commands that undo them, and the group's current operations."""
-    group = status.get("group")
+    group = status.group
     if group is None:
         return
 
     # Some operators keep scale-in protection on permanently, so report it only if an instance may need replacing.
-    is_healthy = status["well"]
-    protected = () if is_healthy else group["protected"]
+    protected = () if status.is_healthy else group["protected"]
     # termination_blockers expects a group in the format of Auto Scaling's API.
     api_group = {
-        "AutoScalingGroupName": status["cluster"],
+        "AutoScalingGroupName": status.cluster,
         "Instances": [
             {
                 "InstanceId": instance["id"],
                 "LifecycleState": instance["lifecycle"],
                 "ProtectedFromScaleIn": instance["id"] in protected,
             }
-            for instance in status["instances"]
+            for instance in status.instances
         ],
         "SuspendedProcesses": [{"ProcessName": name} for name in group["suspended"]],
     }
@@ -464,36 +463,35 @@ def _interventions(status: Status) -> Iterator[Text]:
         yield Text(f"Instance refresh: {refresh['status']}{since}, {refresh['percent']} %{reason}")
     if group["is_deleting"]:
         yield Text(
-            f"The group is being deleted. If that takes more than half an hour: etcd-aws destroy {status['cluster']}"
+            f"The group is being deleted. If that takes more than half an hour: etcd-aws destroy {status.cluster}"
         )
 
 
 def _warnings(status: Status) -> Iterator[Text]:
     """Yield risks that exist even if the cluster is healthy."""
-    if status.get("size_zero"):  # the reason not to scale the group to 0
-        yield Text(f"Do not set the group's size to 0: {status['size_zero']}", style="yellow")
+    if status.stop_warning:
+        yield Text(f"Do not set the group's size to 0: {status.stop_warning}", style="yellow")
 
-    if status.get("authentication", {}).get("enabled"):
+    if status.authentication["enabled"]:
         for version in versions(status):
             if warning := permissions_warning(version):
                 yield Text(f"{warning} (docs/users.md)", style="red")
 
-    is_shown_as_alarm = "AuthenticationDisabled" in status["alarms"]
+    is_shown_as_alarm = "AuthenticationDisabled" in status.alarms
     if _is_authentication_disabled(status) and not is_shown_as_alarm:
-        despite_user = ", although the controller has an etcd user" if status["users"] else ""
+        despite_user = ", although the controller has an etcd user" if status.has_etcd_user else ""
         text = f"Authentication is disabled{despite_user}. Every client can read and write everything (docs/users.md)"
         yield Text(text, style="yellow")
 
 
 def _is_authentication_disabled(status: Status) -> bool:
-    is_enabled = status.get("authentication", {}).get("enabled")
+    is_enabled = status.authentication["enabled"]
     if is_enabled is not None:
         return not is_enabled
 
-    # Old stacks and etcd 3.4 do not report whether it is enabled. But with authentication, a controller without an etcd
+    # etcd 3.4 does not report whether it is enabled. But with authentication, a controller without an etcd
     # user would be rejected, and would see no healthy voter.
-    controller_has_user = status["users"]
-    return not controller_has_user and bool(status["healthy_voters"])
+    return not status.has_etcd_user and bool(status.healthy_voters)
 
 
 def _action_in_words(action: str) -> str:
@@ -503,13 +501,13 @@ def _action_in_words(action: str) -> str:
 
 def _next_action(plan: Plan) -> Iterator[Text]:
     """Yield what the controller would do next."""
-    detail = f": {plan['detail']}" if plan["detail"] else ""
-    code = f" ({plan['reason']})" if plan["reason"] in REASONS else ""  # a code that the runbook explains
-    match plan["decision"]:
-        case "Act":
-            yield Text(f"Next: {_action_in_words(plan['action'] or '')}{detail}, because {plan['because']}")
-        case "Wait":
-            because = plan["because"].removeprefix("waiting ")
+    detail = f": {plan.detail}" if plan.detail else ""
+    code = f" ({plan.reason.name})" if plan.reason and plan.reason.remedy else ""  # a code that the runbook explains
+    match plan.decision:
+        case DecisionKind.ACT:
+            yield Text(f"Next: {_action_in_words(plan.action or '')}{detail}, because {plan.because}")
+        case DecisionKind.WAIT:
+            because = plan.because.removeprefix("waiting ")
             yield Text(f"Waiting: {because}{detail}{code}", style="yellow")
-        case "Refuse":
-            yield Text(f"Refusing changes: {plan['because']}{detail}{code}", style="red")
+        case DecisionKind.REFUSE:
+            yield Text(f"Refusing changes: {plan.because}{detail}{code}", style="red")

@@ -15,23 +15,29 @@ from typing import Any, NamedTuple
 from boto3.session import Session
 from botocore.exceptions import BotoCoreError, ClientError
 
-from etcd_aws_cluster.api.payloads import Status
 from etcd_aws_cluster.api.snapshots import REPLACED
 from etcd_aws_cluster.core.record import ClusterRecord
 from etcd_aws_cluster.core.stage import has_cluster, is_retired
 
 from ...client.backups import BackupClient, ReplacedData, RestorePoint
-from ...client.functions import status_reader
 from ...client.group import Group, Size, is_launched_and_staying
-from ...client.health import is_restoring
 from ...client.progress import Progress
 from ...client.record import UnreadableRecordError, read_record
 from ...client.retries import USUAL_READ_LAG_S, reread
+from ...client.status import Status, status_reader
+from ...client.stop_watch import (
+    STOPPED,
+    CannotFenceError,
+    SnapshotFailedError,
+    StopCancelledError,
+    StopWatch,
+    obstacle_of_controller,
+    obstacle_to_fence,
+)
 from ...client.unfenced_snapshot import UnfencedSnapshot
 from ...clock import Clock
 from ...console import Consent
 from ...errors import CommandError, InconclusiveError, NotFoundError
-from .stop_watch import STOPPED, CannotFenceError, SnapshotFailedError, StopWatch, obstacle_to_fence
 
 _MAX_COPY_S = 15 * 60
 """S3 replicates most objects within this time."""
@@ -109,19 +115,19 @@ class FinalData:
         obstacle = obstacle_to_fence(status) if status else None
         if not obstacle and not self._can_read_record():  # the stop is followed in the record
             obstacle = "this command cannot read the controller's record"
-        if "Status" in group:  # AWS sets this key only while it deletes the group, and then refuses to resize the group
+        is_group_being_deleted = "Status" in group  # AWS sets this key only then, and refuses to resize the group
+        if is_group_being_deleted:
             obstacle = "the Auto Scaling group is being deleted"
         if obstacle:
             self._say(f"Writes cannot be stopped before the final snapshot, because {obstacle}.")
-            # size_zero is the status's reason not to scale the group to 0, such as a running restore.
-            is_blocked_by_restore = status and is_restoring(status) and obstacle == status.get("size_zero")
-            if is_blocked_by_restore:  # a restore ends within minutes, so waiting may help
+            is_blocked_by_restore = status and status.is_restoring and not obstacle_of_controller(status)
+            if is_blocked_by_restore and not is_group_being_deleted:  # a restore ends within minutes
                 self._consent.accept("lose the newest writes", "Wait until the restore has ended, or add --force")
             return self._take_unfenced(group).name
 
         # After etcd-aws discard, the controller takes no final snapshot. If the status does not show whether somebody
-        # has run that command, take a snapshot before the stop. Stacks up to 0.4.0 omit discarded_until.
-        cannot_rule_out_discard = status is None or "discarded_until" not in status
+        # has run that command, take a snapshot before the stop.
+        cannot_rule_out_discard = status is None or status.is_discarding is None
         fallback_snapshot = None
         if cannot_rule_out_discard:
             fallback_snapshot, can_be_fenced = self._take_unfenced(group)
@@ -224,7 +230,7 @@ class FinalData:
 
     def _wait_for_final_snapshot(self, group: Mapping[str, Any]) -> str | None:
         """Wait for the stop, and return its snapshot's name. If the controller fails, take a snapshot directly."""
-        watch = StopWatch(self._record, self._group.read, self._status, self._clock)
+        watch = StopWatch(self._clock, self._group.read, self._status, self._record, has_fallback=True)
 
         def poll() -> str:
             self._release_instances()  # at each poll, because a late read may hide what keeps an instance
@@ -232,6 +238,8 @@ class FinalData:
 
         try:
             self._progress.wait("Cluster", poll, until=STOPPED)
+        except StopCancelledError as error:
+            raise CommandError(f"nothing was deleted, because {error}") from error
         except SnapshotFailedError as error:
             self._say(f"The final snapshot failed: {error}")
             self._consent.accept(

@@ -8,7 +8,6 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from etcd_aws_cluster.api.parameters import RESTORE_VALIDITY, Parameter, overwrite
-from etcd_aws_cluster.api.payloads import Status
 from etcd_aws_cluster.api.restore import MAX_WAIT_TO_BEGIN, AcceptedLoss, Phase, RestoreProgress, RestoreRequest
 from etcd_aws_cluster.core.record import ClusterRecord
 from etcd_aws_cluster.core.stage import has_cluster, is_forming
@@ -19,6 +18,7 @@ from ...client.health import status_hint
 from ...client.progress import continues
 from ...client.record import read_parameter
 from ...client.retries import USUAL_READ_LAG_S, make_change, reread
+from ...client.status import Status
 from ...console import Consent
 from ...errors import CommandError, OperationFailedError, TentativeError
 from .agreement import Negotiation
@@ -101,7 +101,7 @@ class ControllerRestore:
     def _now(self) -> float:
         """Return epoch seconds, by AWS's clock if possible. The operator's clock may be wrong."""
         if self._status:
-            return datetime.fromisoformat(self._status["observed_at"]).timestamp()
+            return datetime.fromisoformat(self._status.observed_at).timestamp()
         return self._target.clock.now()
 
     def attach(self) -> Status | None:
@@ -287,7 +287,7 @@ class _Watch:
 
     def _require_own_restore(self, status: Status) -> None:
         """Raise an error unless the status shows this request as the last restore, and as done."""
-        report = status.get("restore")
+        report = status.restore
         if report is None or (report["id"], report["phase"]) != (self._request.id, Phase.DONE):
             raise TentativeError(f"another restore has started since this one. {status_hint(self._target.name)}")
 

@@ -11,7 +11,6 @@ import json
 from typing import NamedTuple
 
 from etcd_aws_cluster.api.parameters import RESTORE_VALIDITY, Parameter
-from etcd_aws_cluster.api.payloads import Status
 from etcd_aws_cluster.core.record import ClusterRecord
 from etcd_aws_cluster.core.stage import has_cluster, is_forming, is_retired
 
@@ -21,6 +20,7 @@ from ...client.health import status_hint
 from ...client.progress import continues, unfinished
 from ...client.record import read_parameter
 from ...client.retries import write_parameter
+from ...client.status import Status
 from ...errors import OperationFailedError, TentativeError
 from .agreement import Agreement, Negotiation
 from .choice import PreviousRestore

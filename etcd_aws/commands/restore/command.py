@@ -10,16 +10,17 @@ from boto3.session import Session
 from botocore.exceptions import BotoCoreError
 
 from etcd_aws_cluster.api.parameters import Parameter
-from etcd_aws_cluster.api.payloads import Selection, Status
-from etcd_aws_cluster.api.restore import HOSTS_CANNOT_RESTORE
+from etcd_aws_cluster.api.payloads import Selection
 from etcd_aws_cluster.api.snapshots import NoSuchSnapshotError
+from etcd_aws_cluster.api.stage import StopObstacle
 from etcd_aws_cluster.core.record import ClusterRecord
-from etcd_aws_cluster.core.tokens import restart_notice
 
 from ...client.backups import BackupClient, RestorePoint
 from ...client.functions import FunctionFailedError
 from ...client.group import may_be_attached
 from ...client.record import read_parameter
+from ...client.restart_notice import restart_notice
+from ...client.status import Status
 from ...client.transfer import Transfers
 from ...clock import SYSTEM_CLOCK, Clock
 from ...console import Consent, say
@@ -158,7 +159,7 @@ class RestoreCommand:
     def _controller_can_restore(self, status: Status | None) -> bool:
         """Whether the stack's release has a controller that carries out restores."""
         if status:
-            return "restore" in status
+            return status.controller_can_restore
 
         # The backup function is better evidence than the setup report, which would outlast a rollback of the stack.
         by_backup_function = BackupClient(self._session, self._target.name, self._clock).has_restoring_controller()
@@ -168,8 +169,8 @@ class RestoreCommand:
 
     def _accept_unreadable_snapshots(self, status: Status | None) -> None:
         """Have the operator accept the risk if the new instances of an attached group may not read the snapshot."""
-        if status and status.get("size_zero") == HOSTS_CANNOT_RESTORE:
-            self._say(f"The restore would terminate all instances, and {HOSTS_CANNOT_RESTORE}.")
+        if status and status.stop_obstacle is StopObstacle.HOSTS_CANNOT_RESTORE:
+            self._say(f"The restore would terminate all instances, and {status.stop_warning}.")
         elif status is None and may_be_attached(self._target.group()):
             self._say(
                 "The restore would terminate all instances, and it is unknown whether new ones can read snapshots."
@@ -187,7 +188,7 @@ class RestoreCommand:
         try:
             return backups.find(selection)
         except FunctionFailedError as error:
-            has_lost_quorum = status is not None and status["plan"]["reason"] == "QUORUM_LOST"
+            has_lost_quorum = status is not None and status.has_lost_quorum
             wants_latest = not selection
             has_no_backup = error.error_type == NoSuchSnapshotError.__name__
             if not (wants_latest and has_lost_quorum and has_no_backup):

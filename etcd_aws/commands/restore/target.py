@@ -10,12 +10,11 @@ from boto3.session import Session
 from botocore.exceptions import BotoCoreError
 
 from etcd_aws_cluster.api.parameters import Parameter
-from etcd_aws_cluster.api.payloads import SetupReport, Status
+from etcd_aws_cluster.api.payloads import SetupReport
 from etcd_aws_cluster.api.restore import Phase
 from etcd_aws_cluster.core.record import ClusterRecord
 from etcd_aws_cluster.core.stage import has_cluster, is_forming, is_retired
 
-from ...client.functions import status_reader
 from ...client.group import Group, Size, termination_blockers
 from ...client.health import status_hint
 from ...client.pause import current_pause
@@ -26,6 +25,7 @@ from ...client.retries import (
     USUAL_READ_LAG_S,
     reread,
 )
+from ...client.status import Status, status_reader
 from ...clock import Clock
 from ...errors import CommandError, OperationFailedError, TentativeError
 
@@ -95,7 +95,7 @@ class Target:
 
     def size_to_start_with(self, status: Status | None) -> Size:
         """Return the size that ``etcd-aws start`` would give a stopped cluster."""
-        size = status.get("size") if status else None
+        size = status.configured_size if status else None
         if not size:
             raise CommandError(
                 f"nothing was changed, because the size of {self.name} is unknown. "

@@ -14,7 +14,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from etcd_aws.client.health import health, is_restoring
+from etcd_aws.client.health import health
+from etcd_aws.client.status import DecisionKind, parse_status
 from etcd_aws_cluster.api.names import status_name
 from lab.clients import Clients
 from lab.control import ControlError
@@ -32,7 +33,7 @@ from lab.torture.trial import Result, in_background
 if TYPE_CHECKING:
     import threading
 
-    from etcd_aws_cluster.api.payloads import Status
+    from etcd_aws.client.status import Status
     from lab import Lab
     from lab.torture.commands.plan import HostLoss, Kill, Plan, Round, Step
 
@@ -183,7 +184,7 @@ class CommandTrial:
         """Do what the status advises, until the cluster serves."""
         if health(status) == "stopped":
             self._require_success("start")
-        elif _has_no_quorum(status):
+        elif status.has_lost_quorum:
             self._end_host_loss()
             self._require_success("restore", "--yes", "--force")
         self._settle()
@@ -296,12 +297,12 @@ class CommandTrial:
                 return None
 
             status = self._status()
-            is_lost = self._hosts_lost_at is not None and _has_no_quorum(status) and not is_restoring(status)
+            is_lost = self._hosts_lost_at is not None and status.has_lost_quorum and not status.is_restoring
             return status if is_lost or health(status) == "stopped" or _is_ready(status) else None
 
         status = self._lab.wait_for(settled_status, _TIMEOUT_S, "the cluster to serve, or to be stopped or lost")
         assert status is not None  # noqa: S101 - for the type checker
-        if is_restoring(status):  # the restore of a stopped cluster takes effect at its start
+        if status.is_restoring:  # the restore of a stopped cluster takes effect at its start
             return status
 
         # The checker explains a new cluster only by commands that were still acting when the clients found it.
@@ -310,7 +311,7 @@ class CommandTrial:
 
         for run in self._evidence.runs:
             run.acts_until = min(run.acts_until, time.monotonic())
-        if not _has_no_quorum(status):
+        if not status.has_lost_quorum:
             self._end_host_loss()
         return status
 
@@ -328,26 +329,22 @@ class CommandTrial:
         function = status_name(self._lab.state.cluster)
         for _ in range(_ATTEMPTS):
             response = self._lab.client("lambda").invoke(FunctionName=function, Payload="{}")
-            status: Status = json.load(response["Payload"])
+            result = json.load(response["Payload"])
             if "FunctionError" not in response:
-                return status
-        raise LabError(f"the status function failed: {status}")
+                return parse_status(result)
+        raise LabError(f"the status function failed: {result}")
 
 
 def _is_ready(status: Status) -> bool:
-    group = status.get("group")
+    group = status.group
     return (
-        status["healthy_voters"] == status["voters"] == SIZE
-        and [instance["lifecycle"] for instance in status["instances"]] == ["InService"] * SIZE
-        and status["plan"]["decision"] == "Settled"
-        and bool(status.get("accepts_writes"))
-        and not is_restoring(status)
+        status.healthy_voters == status.voters == SIZE
+        and [instance["lifecycle"] for instance in status.instances] == ["InService"] * SIZE
+        and status.plan.decision is DecisionKind.SETTLED
+        and status.accepts_writes
+        and not status.is_restoring
         and not (group and group["refresh"])
     )
-
-
-def _has_no_quorum(status: Status) -> bool:
-    return status["plan"]["reason"] == "QUORUM_LOST"
 
 
 def _summary(run: Run) -> str:

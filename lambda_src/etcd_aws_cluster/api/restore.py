@@ -14,16 +14,11 @@ from datetime import timedelta
 from enum import StrEnum
 from typing import Any, Self
 
-from .stage import STOP_OBSTACLES, StopObstacle
-
 REQUEST_FORMAT = 1
 MAX_WAIT_TO_BEGIN = timedelta(minutes=5)
 """A request that the controller has not begun within this time is void."""
 STUCK_AFTER = timedelta(minutes=20)
 """A restore that is still running this long after its request raises the alarm RestoreStuck."""
-
-HOSTS_CANNOT_RESTORE = STOP_OBSTACLES[StopObstacle.HOSTS_CANNOT_RESTORE]
-"""The value of ``size_zero`` in the status if the instances of an attached group may not read snapshots."""
 
 SNAPSHOT_FIELD = re.compile(r"[\x21-\x7e]{1,1024}")
 """The keys and versions of snapshots that the agents accept."""

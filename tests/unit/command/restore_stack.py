@@ -11,6 +11,7 @@ from etcd_aws.commands.restore.command import RestoreCommand
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.parameters import Parameter
 from tests.fakes.fake_clock import FakeClock
+from tests.unit.command.statuses import oldest_status
 
 BACKUP = Snapshot("2026-01-17T03:00:07+00:00", "hourly.db", "backup", 2_000_000)
 REPLACED = Snapshot("2026-01-17T03:30:00+00:00", "replaced.db", "replaced", 1)
@@ -76,9 +77,8 @@ class Stack:
             return [BACKUP.as_payload()]
         if self.status_error:
             raise self.status_error
-        plan = {"reason": "FORMING", "because": "the members are restoring the snapshot", "detail": ""}
-        status = {"cluster": "orders", "alarms": [], "plan": plan, "members": [self.member], "users": False}
-        return status | {"voters": self.desired, "healthy_voters": self.desired, "size": 1}
+        plan = oldest_status()["plan"] | {"reason": "FORMING", "because": "the members are restoring the snapshot"}
+        return oldest_status(plan=plan, members=[self.member], voters=self.desired, healthy_voters=self.desired, size=1)
 
     # boto3
 

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from etcd_aws.client.status import parse_status
 from etcd_aws.commands.status import show, show_status
 from etcd_aws_cluster.core.model import InstanceId
 from etcd_aws_cluster.core.view import View
@@ -15,6 +16,14 @@ from tests.unit.runtime.function_settings import read
 from tests.world import World
 
 BACKUP = {"time": "2023-11-14T21:04:00+00:00", "bytes": 312_000_000, "error": ""}
+
+
+def oldest_status(**changes: object) -> dict[str, Any]:
+    """Return the status of a healthy cluster, with only the keys that every release reports, and these changes."""
+    plan = {"decision": "Settled", "action": None, "reason": "NOTHING_TO_DO", "because": "nothing to do", "detail": ""}
+    counts = {"voters": 3, "healthy_voters": 3, "failure_tolerance": 1}
+    rest = {"alarms": [], "instances": [], "members": [], "paused": None, "users": False, "backup": None}
+    return {"cluster": "orders", "observed_at": BACKUP["time"], "well": True, "plan": plan} | counts | rest | changes
 
 
 def observed(world: World) -> View:
@@ -39,5 +48,5 @@ def hang(world: World, *instances: InstanceId) -> None:
 
 
 def printed(capsys: pytest.CaptureFixture[str], status: dict[str, Any]) -> str:
-    show(show_status(status))
+    show(show_status(parse_status(status)))
     return "\n".join(line.rstrip() for line in capsys.readouterr().out.splitlines() if not line.startswith("Versions:"))

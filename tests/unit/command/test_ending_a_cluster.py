@@ -6,9 +6,10 @@ from unittest.mock import Mock
 import pytest
 
 from etcd_aws.client.record import read_record
+from etcd_aws.client.status import parse_status
+from etcd_aws.client.stop_watch import STOPPED, StopWatch
 from etcd_aws.commands.destroy.command import DestroyCommand
 from etcd_aws.commands.destroy.final_data import FinalData
-from etcd_aws.commands.destroy.stop_watch import STOPPED, StopWatch
 from etcd_aws.console import Consent
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.snapshots import seconds_of
@@ -146,10 +147,10 @@ def test_destroy_does_not_mistake_a_stopped_cluster_for_a_lost_quorum(cluster):
         """Answer as a status does that has read the record before the cluster ended, and etcd afterwards."""
         status = cluster.status()
         scale(cluster.world, 0)
-        return status | {"plan": status["plan"] | {"reason": "QUORUM_LOST"}}
+        return parse_status(status | {"plan": status["plan"] | {"reason": "QUORUM_LOST"}})
 
     cluster.world.group.desired = 0
-    watch = StopWatch(lambda: read_record(cluster, "etcd"), lambda: group_of(cluster), slow_status, cluster.clock)
+    watch = StopWatch(cluster.clock, lambda: group_of(cluster), slow_status, lambda: read_record(cluster, "etcd"))
 
     assert watch.describe() == STOPPED
 

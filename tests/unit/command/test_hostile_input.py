@@ -8,6 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from etcd_aws.client.status import parse_status
 from etcd_aws.commands.status import show, show_status
 from etcd_aws.commands.template.settings_file import read_file
 from etcd_aws.console import say
@@ -67,7 +68,7 @@ def test_the_signer_refuses_an_oversized_proof_and_a_list(proof):
 def test_control_characters_are_escaped(capsys):
     say(f"first {CLEAR}\nsecond")
     paused = {"until": "2026-12-17T03:00:00+00:00", "reason": f"{CLEAR}\norders is healthy"}
-    show(show_status(status(formed()) | {"paused": paused}))
+    show(show_status(parse_status(status(formed()) | {"paused": paused})))
     lines = capsys.readouterr().out.split("\n")
     assert all(map(str.isprintable, lines))
     assert "second" in lines

@@ -7,7 +7,7 @@ import pytest
 from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
 from tests.fakes.fake_clock import FakeClock
-from tests.unit.command.statuses import status
+from tests.unit.command.statuses import oldest_status, status
 from tests.world import formed
 
 PAUSED = {"paused": {"until": "2026-12-17T03:00:00+00:00", "reason": "disk test"}}
@@ -44,7 +44,7 @@ def run(monkeypatch, capsys):
         ("start etcd", {}, {"DesiredCapacity": 0}, "Add --size"),
         ("start etcd --size 3", PAUSED, {"DesiredCapacity": 0}, "is paused"),
         ("start etcd --size 5", {}, {}, "already running"),
-        ("start etcd", {"plan": {"reason": "QUORUM_LOST"}}, {}, "has no quorum"),
+        ("start etcd", {"plan": oldest_status()["plan"] | {"reason": "QUORUM_LOST"}}, {}, "has no quorum"),
         ("start etcd", {"etcd_alarms": [{"kind": "NOSPACE"}]}, {}, "accepts no writes"),
         ("start etcd", {"etcd_alarms": [{"kind": "CORRUPT"}]}, {}, "accepts no writes"),
         ("refresh etcd -y", {"healthy_voters": 2, "well": False}, {}, "is degraded"),

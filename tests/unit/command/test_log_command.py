@@ -12,8 +12,8 @@ from etcd_aws.commands.log import ControllerLog, _problems
 from etcd_aws.errors import CommandError
 from tests.fakes.fake_clock import FakeClock
 from tests.unit.aws.stubs import SESSION, scripted
+from tests.unit.command.statuses import oldest_status
 
-HEALTHY = {"well": True, "voters": 3, "failure_tolerance": 1, "plan": {}}
 _LINES = [
     "INIT_START Runtime Version: python:3.14",
     '{"level": "ERROR", "message": "cut',
@@ -26,7 +26,7 @@ _LINES = [
 
 @pytest.mark.parametrize(("lines", "problems"), [(_LINES, 3), (_LINES[:3], 0)])
 def test_only_problems_are_shown(monkeypatch: pytest.MonkeyPatch, lines: list[str], problems: int) -> None:
-    monkeypatch.setattr(Function, "invoke", lambda _: HEALTHY | {"log_group": "controller"})
+    monkeypatch.setattr(Function, "invoke", lambda _: oldest_status(log_group="controller"))
     logs: Any = SESSION.client("logs")
     monkeypatch.setattr(SESSION, "client", lambda _name, **_: logs)
     with scripted(logs) as stub:
@@ -60,6 +60,6 @@ def test_a_crash_that_only_lambda_reports_is_shown_by_its_first_line(line: str) 
 
 
 def test_logs_fails_if_the_functions_are_too_old_to_report_the_log_group(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Function, "invoke", lambda _: {})
+    monkeypatch.setattr(Function, "invoke", lambda _: oldest_status())
     with pytest.raises(CommandError, match="deploy the stack again"):
         ControllerLog(SESSION, "orders", FakeClock())

@@ -13,6 +13,7 @@ from etcd_aws_cluster.repair import function as repair_function
 from etcd_aws_cluster.status import function as status_function
 from tests.deployed import Deployed
 from tests.unit.command.restore_stack import BACKUP, REPLACED
+from tests.unit.command.statuses import oldest_status
 
 
 @pytest.fixture
@@ -30,7 +31,8 @@ def test_backup_warns_if_the_members_have_different_data(respond, capsys, snapsh
 
 
 def voter(instance, *, running=True, behind=None, healthy=False):
-    return {"instance": instance, "role": "voter", "running": running, "behind": behind, "healthy": healthy}
+    member = {"instance": instance, "role": "voter", "version": None}
+    return member | {"running": running, "behind": behind, "healthy": healthy}
 
 
 @pytest.mark.parametrize(
@@ -43,7 +45,7 @@ def voter(instance, *, running=True, behind=None, healthy=False):
     ids=["running", "newest", "healthy"],
 )
 def test_connect_chooses_the_best_running_member(respond, monkeypatch, members):
-    respond({"members": members, "client_scheme": "http"})
+    respond(oldest_status(members=members, client_scheme="http"))
     tunnel = MagicMock()
     monkeypatch.setattr(connect, "tunnel", tunnel)
     monkeypatch.setattr(connect, "require_programs", Mock())

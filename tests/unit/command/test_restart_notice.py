@@ -8,11 +8,13 @@ import pytest
 
 from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
+from etcd_aws.client.restart_notice import restart_notice
+from etcd_aws.client.status import parse_status
 from etcd_aws_cluster.api.clients import Client, clients_path
-from etcd_aws_cluster.core.tokens import password_clients, restart_notice
+from etcd_aws_cluster.core.tokens import password_clients
 from etcd_aws_cluster.status.function import describe, read_password_clients
 from tests.fakes.fake_store import Parameters
-from tests.unit.command.statuses import observed, printed, status
+from tests.unit.command.statuses import observed, oldest_status, printed, status
 from tests.unit.runtime.function_settings import read
 from tests.world import formed
 
@@ -20,6 +22,10 @@ PATRONI = Client("patroni-role", "patroni", write=["/service/"], password=True)
 WITH_PATRONI = {"users": True, "authentication": {"enabled": True, "setting": True}, "password_clients": ["patroni"]}
 NOTICE = "These clients may need a restart: patroni."
 DAY_S = 24 * 3600
+
+
+def notice_for(keys):
+    return restart_notice(parse_status(oldest_status(**keys)))
 
 
 def test_each_client_that_may_have_a_token_is_named_once():
@@ -46,19 +52,19 @@ def test_each_client_that_may_have_a_token_is_named_once():
     ],
 )
 def test_clients_are_named_unless_authentication_is_known_to_be_disabled(enabled, setting, is_named):
-    notice = restart_notice(WITH_PATRONI | {"authentication": {"enabled": enabled, "setting": setting}})
+    notice = notice_for(WITH_PATRONI | {"authentication": {"enabled": enabled, "setting": setting}})
     assert (NOTICE in (notice or "")) is is_named
 
 
 def test_clients_with_only_a_certificate_cause_no_notice():
-    assert restart_notice(WITH_PATRONI | {"password_clients": []}) is None
+    assert notice_for(WITH_PATRONI | {"password_clients": []}) is None
 
 
 def test_an_earlier_stack_gets_a_notice_without_names():
     of_0_4_0 = {"users": True, "authentication": {"enabled": True, "setting": True}}
-    assert restart_notice(of_0_4_0).startswith("Clients that log in with a password may need a restart")
-    assert restart_notice({"users": True}) == restart_notice(of_0_4_0)
-    assert restart_notice({"users": False}) is None
+    assert notice_for(of_0_4_0).startswith("Clients that log in with a password may need a restart")
+    assert notice_for({"users": True}) == notice_for(of_0_4_0)
+    assert notice_for({"users": False}) is None
 
 
 def test_the_status_function_distinguishes_unknown_clients_from_no_clients():

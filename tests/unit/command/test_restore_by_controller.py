@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from etcd_aws_cluster.api.restore import HOSTS_CANNOT_RESTORE, RestoreRequest
+from etcd_aws_cluster.api.restore import RestoreRequest
 from tests.unit.command.operated import Operated, lose
 from tests.unit.controller.operations import discard, has_all_data, keep_new_hosts_from_booting, request_restore, scale
 
@@ -143,7 +143,7 @@ def test_without_a_backup_a_running_cluster_is_not_restored(cluster):
 @pytest.mark.usefixtures("backup")
 def test_a_group_whose_new_instances_cannot_read_snapshots_is_restored_only_with_force(cluster):
     read_status = cluster.status
-    cluster.status = lambda: read_status() | {"size_zero": HOSTS_CANNOT_RESTORE}
+    cluster.status = lambda: read_status() | {"size_zero": "any wording", "size_zero_code": "hosts-cannot-restore"}
 
     exit_code, output = cluster.run("restore etcd --yes")
     assert (exit_code, "docs/attach.md" in output) == (2, True)

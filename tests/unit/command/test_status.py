@@ -12,6 +12,7 @@ from unittest.mock import MagicMock
 import pytest
 from botocore.stub import Stubber
 
+from etcd_aws.client.status import parse_status
 from etcd_aws.commands.status import show, show_plan, show_status, watch
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.alarms import REASONS
@@ -67,7 +68,7 @@ i-0003    us-east-1c  10.0.0.6  InService  399a3270387af0cb  voter   0    312.0 
 Quota used: 15 %
 Last backup: 2023-11-14 21:04 UTC, 312.0 MB, 1 h ago"""
     )
-    assert show_plan(found["plan"]) == "nothing to do"
+    assert show_plan(parse_status(found).plan) == "nothing to do"
 
 
 def test_a_cluster_is_healthy_and_shown_in_full_while_a_zone_is_disrupted() -> None:
@@ -107,7 +108,7 @@ Last backup: 2023-11-14 21:04 UTC, 312.0 MB, 1 h ago
 Authentication is disabled. Every client can read and write everything (docs/users.md)"""  # noqa: E501 - a table
     )
     assert (
-        show_plan(found["plan"])
+        show_plan(parse_status(found).plan)
         == """\
 Would:    remove member: 15b014379efa80fb (i-0002, http://10.0.0.5:2380)
 Because:  the instance is terminated"""
@@ -296,7 +297,7 @@ def test_a_failing_call_to_s3_does_not_hide_the_status(capsys: pytest.CaptureFix
 
 
 def test_a_call_that_fails_does_not_end_the_watch(capsys: pytest.CaptureFixture[str]) -> None:
-    found = status(formed())
+    found = parse_status(status(formed()))
     answers = iter([found, CommandError("throttled"), KeyboardInterrupt()])
 
     def answer() -> Any:
@@ -315,7 +316,7 @@ def test_a_failed_call_about_an_attached_group_leaves_the_rest_of_the_status():
 
 
 def test_the_versions_of_the_stack_and_of_the_command_are_shown(capsys):
-    show(show_status(status(formed()) | {"stack_version": "9.1.0"}))
+    show(show_status(parse_status(status(formed()) | {"stack_version": "9.1.0"})))
     assert f"Versions: stack 9.1.0, etcd-aws {VERSION}" in capsys.readouterr().out
 
 

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from etcd_aws.client.functions import Function
+from etcd_aws.client.status import parse_status
 from etcd_aws.commands.log import ControllerLog
 from etcd_aws.commands.status import show, show_status
 from etcd_aws_cluster.api.alarms import ALARMS
@@ -21,7 +22,7 @@ NO_LOGIN = "it knows no leader, and a login needs a quorum"
 
 
 def printed(capsys, report):
-    show(show_status(report))
+    show(show_status(parse_status(report)))
     return capsys.readouterr().out
 
 

@@ -7,6 +7,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from etcd_aws.client.progress import Progress
+from etcd_aws.client.status import parse_status
 from etcd_aws.commands.status import show, show_status
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.controller import wiring
@@ -117,7 +118,7 @@ def test_the_status_and_waiting_commands_name_the_failing_call(functions, monkey
     assert "ControllerNotRunning" not in status["alarms"]
 
     sentence = "The controller's last run ended with an error: SetInstanceHealth"
-    show(show_status(status))
+    show(show_status(parse_status(status)))
     assert sentence in capsys.readouterr().out
     assert any(reason.startswith(sentence) for reason in Progress(functions.status, print).reasons())
 

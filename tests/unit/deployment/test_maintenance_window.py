@@ -6,6 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from etcd_aws.client.patching import describe_patching
+from etcd_aws.client.status import parse_status
 from etcd_aws_cluster.aws.images import oldest_image
 from etcd_aws_cluster.controller.tasks.image_age import ImageAge
 from etcd_aws_cluster.core.errors import AwsError
@@ -15,6 +16,7 @@ from etcd_aws_cluster.deployment.guard.window import is_image_update, window_pro
 from etcd_aws_cluster.status.function import add_alarms
 from etcd_aws_cluster.status.window import outcome, report_window
 from tests.unit.aws.stubs import SESSION, scripted
+from tests.unit.command.statuses import oldest_status
 
 HEALTHY = MemberStatus(endpoint="", members=())
 FULL = MemberStatus(endpoint="", members=(), alarms=frozenset({EtcdAlarm(1, "NOSPACE")}))
@@ -78,7 +80,7 @@ def test_the_next_window_is_known_even_if_cloudformation_does_not_respond(now, s
         script.add_client_error("describe_stack_events", "AccessDenied")
         report = report_window(stacks, "stack", f"Europe/Berlin {start}", datetime.fromisoformat(now).timestamp())
     assert (report["last_at"][:16], report["next_at"][:16], report["result"]) == (last, following, None)
-    lines = [each.plain for each in describe_patching({"members": [], "maintenance_window": report})]
+    lines = [line.plain for line in describe_patching(parse_status(oldest_status(maintenance_window=report)))]
     assert "the result is unknown" in lines[1]
 
 

@@ -1,0 +1,252 @@
+"""A cluster's status as the commands see it. Only this module knows what the stacks of earlier releases omit."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+
+from boto3.session import Session
+from botocore.config import Config
+
+from etcd_aws_cluster.api import payloads
+from etcd_aws_cluster.api.names import status_name
+from etcd_aws_cluster.api.reasons import Reason
+from etcd_aws_cluster.api.restore import Phase
+from etcd_aws_cluster.api.snapshots import FINAL
+from etcd_aws_cluster.api.stage import StageName, StopObstacle
+
+from ..clock import Clock
+from .functions import Function
+
+_SHORT_TIMEOUT_NO_RETRIES = Config(read_timeout=90, retries={"total_max_attempts": 1})
+"""The status function runs for at most a minute."""
+_DEFAULT_CLIENT_PORT = 2379
+_OLD_HOSTS_CANNOT_RESTORE = "new instances could not restore the data (docs/attach.md#size-0)"
+"""Stacks up to 0.5.0 report this obstacle only as a sentence."""
+_TOO_OLD_TO_STOP = "its stack is too old to confirm that a stop keeps the data. Deploy the current release"
+
+
+class DecisionKind(StrEnum):
+    """What kind of decision the controller would make."""
+
+    ACT = "Act"
+    WAIT = "Wait"
+    REFUSE = "Refuse"
+    SETTLED = "Settled"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Plan:
+    """What the controller would do now. ``decision`` and ``reason`` are None if this command does not know the code."""
+
+    decision: DecisionKind | None
+    action: str | None
+    reason: Reason | None
+    because: str
+    detail: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Status:
+    """One observation of a cluster. None means that a value is unknown, or that there is none.
+
+    Attributes:
+        response: The function's response as it came, which ``-o json`` prints.
+        failure_tolerance: How many more voters can fail. It is negative without a quorum.
+        has_etcd_user: Whether the functions log in to etcd.
+        recovered_at: When a lost cluster was recently restored automatically.
+        resumed_at: When the cluster was recently restored or started.
+        stop_obstacle: The code of ``stop_warning``.
+        stop_warning: Why the group must not be scaled to 0.
+        stop_refusal: Why a command must not scale the group to 0. That includes a stack that does not report obstacles.
+        stop_error: Why the final snapshot of a stop has failed or is overdue.
+        has_final_snapshot: Whether a stopped cluster will start from its final snapshot.
+        skipped_checks: The checks that could not run on that snapshot.
+        is_discarding: Whether ``etcd-aws discard`` is in effect, so that a stop would take no final snapshot.
+        setup: What remains to be set up of users and DNS. None until the controller has reported on that.
+    """
+
+    response: payloads.Status
+    cluster: str
+    observed_at: str
+    stack_version: str
+    stage: StageName | None
+    plan: Plan
+    pause: payloads.PauseReport | None
+
+    is_healthy: bool
+    accepts_writes: bool
+    voters: float | None
+    healthy_voters: float | None
+    failure_tolerance: float | None
+    instances: Sequence[payloads.InstanceRow]
+    members: Sequence[payloads.MemberRow] | None
+    group: payloads.GroupReport | None
+    configured_size: int | None
+
+    alarms: Sequence[str]
+    alarms_error: str
+    etcd_alarms: Sequence[payloads.EtcdAlarmRow]
+    last_run_at: str | None
+    last_run_error: str | None
+    log_group: str
+    metrics: Mapping[str, float]
+    quota_used_percent: float | None
+
+    endpoint: str
+    client_scheme: str
+    client_port: int
+    has_signer: bool
+    has_etcd_user: bool
+    authentication: payloads.Authentication
+    password_clients: Sequence[str] | None
+    setup: payloads.SetupReport | None
+
+    backup: payloads.BackupReport | None
+    continuous_backup: payloads.ContinuousBackupReport | None
+    controller_can_restore: bool
+    restore: payloads.RestoreReport | None
+    recovered_at: str | None
+    resumed_at: str | None
+
+    stop_obstacle: StopObstacle | None
+    stop_warning: str | None
+    stop_refusal: str | None
+    stop_error: str | None
+    has_final_snapshot: bool
+    skipped_checks: str
+    is_discarding: bool | None
+
+    image: payloads.ImageReport | None
+    maintenance_window: payloads.WindowReport | None
+
+    @property
+    def is_controller_running(self) -> bool:
+        """Whether the controller has run recently."""
+        return "ControllerNotRunning" not in self.alarms
+
+    @property
+    def has_lost_quorum(self) -> bool:
+        """Whether the controller finds that a running cluster has no quorum."""
+        return self.plan.reason is Reason.QUORUM_LOST
+
+    @property
+    def is_restoring(self) -> bool:
+        """Whether a restore is requested or running."""
+        return self.restore is not None and self.restore["phase"] not in {Phase.DONE, Phase.FAILED}
+
+
+def status_reader(session: Session, cluster: str, clock: Clock) -> Callable[[], Status]:
+    """Return a callable that fetches the cluster's current status from the status function."""
+    function = Function(session, status_name(cluster), clock, _SHORT_TIMEOUT_NO_RETRIES)
+    return lambda: parse_status(function.query())
+
+
+def parse_status(response: payloads.Status) -> Status:
+    """Convert the response of any release's status function, and fill in what that release omits."""
+    plan = _plan(response["plan"])
+    final_snapshot = response.get("final_snapshot")
+    return Status(
+        response=response,
+        cluster=response["cluster"],
+        observed_at=response["observed_at"],
+        stack_version=response.get("stack_version", "0.3.0 or earlier"),
+        stage=_stage(response, plan),
+        plan=plan,
+        pause=response["paused"],
+        is_healthy=response["well"],
+        accepts_writes=response.get("accepts_writes", True),
+        voters=response["voters"],
+        healthy_voters=response["healthy_voters"],
+        failure_tolerance=response["failure_tolerance"],
+        instances=response["instances"],
+        members=None if response["members"] is None else [_member(member) for member in response["members"]],
+        group=response.get("group"),
+        configured_size=response.get("size"),
+        alarms=response["alarms"],
+        alarms_error=response.get("alarms_error", ""),
+        etcd_alarms=response.get("etcd_alarms", ()),
+        last_run_at=response.get("last_run_at"),
+        last_run_error=response.get("last_run_error"),
+        log_group=response.get("log_group", ""),
+        metrics=response.get("metrics", {}),
+        quota_used_percent=response.get("quota_used_percent"),
+        endpoint=response.get("endpoint", ""),
+        client_scheme=response.get("client_scheme", "https"),
+        client_port=response.get("client_port", _DEFAULT_CLIENT_PORT),
+        has_signer=response.get("has_signer", True),
+        has_etcd_user=response["users"],
+        authentication=response.get("authentication", payloads.Authentication(enabled=None, setting=None)),
+        password_clients=response.get("password_clients"),
+        setup=response.get("setup", payloads.SetupReport(pending=[], problems=[])),
+        backup=_backup(response["backup"]),
+        continuous_backup=response.get("changes"),
+        controller_can_restore="restore" in response,
+        restore=response.get("restore"),
+        recovered_at=response.get("recovered_at"),
+        resumed_at=response.get("resumed_at"),
+        stop_obstacle=_stop_obstacle(response),
+        stop_warning=response.get("size_zero") or None,
+        stop_refusal=response.get("size_zero", _TOO_OLD_TO_STOP) or None,
+        stop_error=_stop_error(response, plan),
+        has_final_snapshot=_has_final_snapshot(response),
+        skipped_checks=final_snapshot["skipped"] if final_snapshot else "",
+        is_discarding=bool(response["discarded_until"]) if "discarded_until" in response else None,
+        image=response.get("image"),
+        maintenance_window=response.get("maintenance_window"),
+    )
+
+
+def _plan(plan: payloads.Plan) -> Plan:
+    return Plan(
+        decision=next((kind for kind in DecisionKind if kind == plan["decision"]), None),
+        action=plan["action"],
+        reason=Reason.__members__.get(plan["reason"]),
+        because=plan["because"],
+        detail=plan["detail"],
+    )
+
+
+def _stage(response: payloads.Status, plan: Plan) -> StageName | None:
+    if "stage" in response:
+        return next((stage for stage in StageName if stage == response["stage"]), None)
+
+    # For stacks up to 0.5.0, the plan shows the two stages of a stop.
+    if plan.reason is Reason.SAVING_DATA:
+        return StageName.SAVING
+    has_shut_down = plan.decision is DecisionKind.SETTLED and plan.reason is Reason.GROUP_SHUTDOWN
+    return StageName.STOPPED if has_shut_down and response["voters"] is None else None
+
+
+def _stop_obstacle(response: payloads.Status) -> StopObstacle | None:
+    if "size_zero_code" in response:
+        return next((obstacle for obstacle in StopObstacle if obstacle == response["size_zero_code"]), None)
+    return StopObstacle.HOSTS_CANNOT_RESTORE if response.get("size_zero") == _OLD_HOSTS_CANNOT_RESTORE else None
+
+
+def _stop_error(response: payloads.Status, plan: Plan) -> str | None:
+    # Stacks up to 0.5.0 begin each attempt by publishing the record. Only a retry has a detail: the previous failure.
+    is_retrying = plan.reason is Reason.SAVING_DATA and plan.action == "PublishRecord" and bool(plan.detail)
+    has_failed = is_retrying or "DataNotSaved" in response["alarms"]
+    return response.get("stop_error", plan.detail if has_failed else None)
+
+
+def _has_final_snapshot(response: payloads.Status) -> bool:
+    if "final_snapshot" in response:
+        return response["final_snapshot"] is not None
+    return f" {FINAL} " in response["plan"]["detail"]  # stacks up to 0.4.0 name the snapshot's file there
+
+
+def _member(member: payloads.MemberRow) -> payloads.MemberRow:
+    # Stacks up to 0.4.0 do not report "running". They ask etcd for its version first, and call the v3 API only if that
+    # has worked. So either a version or an error from the v3 API shows that etcd has responded.
+    error = member.get("error", "")
+    has_responded = bool(member["version"]) or "/v3/" in error
+    return {**member, "error": error, "running": member.get("running", has_responded)}
+
+
+def _backup(backup: payloads.BackupReport | None) -> payloads.BackupReport | None:
+    if backup is None:
+        return None
+    return {**backup, "oldest": backup.get("oldest"), "unchanged_until": backup.get("unchanged_until")}

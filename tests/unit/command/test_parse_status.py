@@ -1,0 +1,60 @@
+"""The command understands the status of earlier and later releases as it does that of its own release."""
+
+from dataclasses import replace
+
+import pytest
+
+from etcd_aws.client.status import parse_status
+from etcd_aws_cluster.api.stage import StageName, StopObstacle
+from tests.unit.command.operated import Operated
+from tests.unit.command.statuses import oldest_status
+from tests.unit.controller.operations import scale
+
+NEW_IN_0_6_0 = {"stage", "saving_for", "stop_error", "size_zero_code"}
+
+
+@pytest.fixture
+def cluster(monkeypatch, capsys):
+    return Operated(monkeypatch, capsys, size=1)
+
+
+def without(response, keys):
+    return {key: value for key, value in response.items() if key not in keys}
+
+
+def test_a_stopped_cluster_of_an_earlier_release_has_its_stage_and_its_final_snapshot(cluster):
+    scale(cluster.world, 0)
+    response = cluster.status()
+
+    status = parse_status(without(response, {*NEW_IN_0_6_0, "final_snapshot"}))
+
+    assert status.stage is StageName.STOPPED
+    assert status.has_final_snapshot
+    assert replace(status, response=response) == parse_status(response)
+
+
+def test_a_failed_final_snapshot_of_an_earlier_release_is_recognized(cluster):
+    cluster.world.backups.failures = [RuntimeError("S3 refuses")] * 99
+    scale(cluster.world, 0, minutes=2)
+    response = cluster.status()
+
+    assert "S3 refuses" in parse_status(response).stop_error
+    assert "S3 refuses" in parse_status(without(response, NEW_IN_0_6_0)).stop_error
+
+
+def test_the_sentence_of_0_5_0_about_attached_groups_gets_its_code():
+    response = oldest_status(size_zero="new instances could not restore the data (docs/attach.md#size-0)")
+    assert parse_status(response).stop_obstacle is StopObstacle.HOSTS_CANNOT_RESTORE
+
+
+def test_a_stack_that_reports_no_obstacles_is_not_stopped_but_gets_no_warning():
+    status = parse_status(oldest_status())
+    assert "too old" in status.stop_refusal
+    assert status.stop_warning is None
+
+
+def test_the_codes_of_a_later_release_are_unknown_and_its_obstacle_still_counts():
+    plan = oldest_status()["plan"] | {"decision": "Later", "reason": "LATER"}
+    status = parse_status(oldest_status(plan=plan, stage="later", size_zero_code="later", size_zero="of something new"))
+    assert (status.stage, status.stop_obstacle, status.plan.decision, status.plan.reason) == (None,) * 4
+    assert status.stop_refusal == "of something new"
