@@ -132,6 +132,8 @@ class First:
     def use_memory(self) -> Iterator[str]:
         """May a function have as much memory as the stack's largest one?"""
         yield f"expected: yes, {self._memory_mib} MB. Some new accounts allow 512"
+        concurrency = self._lambda.get_account_settings()["AccountLimit"]["ConcurrentExecutions"]
+        yield f"The concurrency quota is {concurrency}. etcd-aws init expects little memory only below 1000"
         try:
             self._lambda.update_function_configuration(FunctionName=f"{NAME}-sign", MemorySize=self._memory_mib)
         except ClientError as error:
