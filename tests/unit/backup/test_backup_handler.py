@@ -13,6 +13,7 @@ from aws_lambda_powertools.utilities.metadata import LambdaMetadata
 
 from etcd_aws_cluster.api.backup_operations import UnknownOperationError
 from etcd_aws_cluster.api.snapshots import NoSuchSnapshotError
+from etcd_aws_cluster.api.stage import Purpose
 from etcd_aws_cluster.aws.autoscaling import AutoScalingInstanceGroup
 from etcd_aws_cluster.backup import function, schedule
 from etcd_aws_cluster.backup.inspection import Inspector
@@ -597,6 +598,13 @@ def test_no_final_snapshot_is_taken_unless_the_record_requests_one(backup):
     backup.invoke({"last": True})
     assert not backup.snapshots
     assert backup.etcd.write("still writable")
+
+
+@pytest.mark.parametrize(("purpose", "key"), [(Purpose.STOP, "last.db"), (Purpose.RESTORE, "replaced.db")])
+def test_the_purpose_decides_where_the_final_snapshot_is_stored(backup, purpose, key):
+    backup.change_record(snapshot_attempt=ATTEMPT, snapshot_purpose=purpose)
+    backup.invoke({"last": True})
+    assert [stored.key for stored in backup.snapshots] == [key]
 
 
 def test_the_final_snapshot_is_stored_once_after_writes_have_stopped(backup):
