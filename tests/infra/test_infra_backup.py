@@ -73,7 +73,8 @@ def test_without_backups_there_is_no_bucket_and_no_function() -> None:
 
 def test_the_function_chooses_the_backup_interval_unless_it_is_set() -> None:
     def schedules(context: dict[str, Any]) -> dict[str, Any]:
-        rules = [body["Properties"] for body in of_type(synthesize(context), "AWS::Events::Rule").values()]
+        all_rules = of_type(synthesize(context), "AWS::Events::Rule")
+        rules = [body["Properties"] for name, body in all_rules.items() if name.startswith("Backups")]
         targets = {rule["ScheduleExpression"]: rule["Targets"][0] for rule in rules if "ScheduleExpression" in rule}
         return {each: json.loads(target["Input"]) for each, target in targets.items() if "Input" in target}
 
