@@ -324,6 +324,7 @@ class BackupClient:
         if omits_alarm_check:
             note = "The check for a CORRUPT alarm in the snapshot, because this stack's release is too old."
             inspection["skipped"] = [*inspection["skipped"], note]
+        inspection.setdefault("skipped", ["All checks except the checksum, because this stack's release is too old."])
         return snapshot, inspection
 
 

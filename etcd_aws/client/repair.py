@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import cast
+from typing import Any, cast
 
 import boto3.session
 
@@ -16,6 +16,7 @@ from ..errors import CommandError
 from .backups import BackupClient
 from .functions import Function
 
+_FULL_PERCENT = 100
 _READING_STEPS = frozenset({"look", "usage", "changes", "lost", "record"})
 
 
@@ -28,6 +29,7 @@ class _Steps:
 
     def __init__(self, function: Function) -> None:
         self._function = function
+        self._unsupported: set[str] = set()
 
     def __getattr__(self, step: str) -> Callable[..., object]:
         """Return a callable that runs the step of this name in the repair function."""
@@ -35,13 +37,23 @@ class _Steps:
         def call(**arguments: object) -> object:
             """Invoke the repair function with ``{step: arguments}``, and raise the problem that it reports, if any."""
             invoke = self._function.query if step in _READING_STEPS else self._function.invoke
-            result = invoke(**{step: arguments})
+            result = invoke(**{step: {name: arguments[name] for name in arguments if name not in self._unsupported}})
             if problem := result.get("problem"):
                 error_type = CompactedError if result.get("is_compacted") else CommandError
                 raise error_type(problem)
+            self._adapt_to_release(step, result)
             return result
 
         return call
+
+    def _adapt_to_release(self, step: str, result: dict[str, Any]) -> None:
+        """Fill in what the function of an earlier release omits, and note the optional arguments that it fails on."""
+        if step == "look" and "checks_memory" not in result:
+            self._unsupported.add("force")
+        if step == "lost" and "source" not in result:
+            self._unsupported.add("by")
+        if step == "usage":
+            result.setdefault("accepts_writes", result["percent"] < _FULL_PERCENT)
 
 
 class RepairClient:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from argparse import Namespace
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from functools import partial
 from urllib.parse import urlsplit
 
 from boto3.session import Session
@@ -22,7 +21,6 @@ from ..console import say
 from ..subcommand import CLUSTER, WITHOUT_SNAPSHOT, YES, command, switch
 
 _OWN_PAUSE_REASON = "etcd-aws free-space"
-_FULL_PERCENT = 100
 _MIN_MEMBERS_WITH_SPARE = 3
 """With fewer members, etcd has no quorum while one is defragmented."""
 
@@ -45,15 +43,10 @@ def free_space(session: Session, options: Namespace) -> int:
     repair.consent.agree()
     repair.store_snapshot()
 
-    next_step = partial(repair.steps.free_space, revision=database["revision"])
-    function_accepts_force = database.get("checks_memory")  # stacks up to 0.4.0 omit the key, and fail on force
-    if options.force and function_accepts_force:
-        next_step = partial(next_step, force=True)
-
     defragmented_ids: Sequence[str] = []
     with _paused(repair):
         while True:
-            step = next_step(done=defragmented_ids)
+            step = repair.steps.free_space(revision=database["revision"], done=defragmented_ids, force=options.force)
             if step.get("finished"):
                 break
             defragmented_ids = step["done"]
@@ -62,7 +55,7 @@ def free_space(session: Session, options: Namespace) -> int:
                 say(f"{host} is defragmented: {decimal(member['before'])} before, {decimal(member['after'])} now")
 
     usage = repair.steps.usage()
-    accepts_writes = usage.get("accepts_writes", usage["percent"] < _FULL_PERCENT)  # old stacks lack the key
+    accepts_writes = usage["accepts_writes"]
     if not accepts_writes:
         say("etcd still accepts no writes: the database is larger than its quota.")
     elif database["is_full"]:  # the database was full when the command began

@@ -207,17 +207,12 @@ class _Writer:
 
     def run(self) -> None:
         """Restore the keys in batches, and print the progress. Raise an error at the end if any key was too large."""
-        caller = {}  # only for the Lambda function's log
-        # Older Lambda functions omit "source" from their report, and reject the argument "by".
-        function_accepts_caller = "source" in self.lost_keys
-        if function_accepts_caller:
-            caller["by"] = self._repair.session.client("sts").get_caller_identity()["Arn"]
-
+        caller = self._repair.session.client("sts").get_caller_identity()["Arn"]  # for the function's log
         preview_revision = self.lost_keys["revision"]  # keys that were written after the preview are left alone
         too_large_count = 0
         while not self.stop.is_set():
             step = self._repair.steps.bring_back(
-                **self._selection, **caller, revision=preview_revision, after=self.continue_after
+                **self._selection, by=caller, revision=preview_revision, after=self.continue_after
             )
             self.written += step["written"]
             self.continue_after = step["next"]

@@ -271,8 +271,7 @@ def _describe(
     if "users" in inspection:
         for line in _describe_users(inspection["users"]):
             yield f"  Users:    {line}"
-    old_stack_note = "All checks except the checksum, because this stack's release is too old."
-    for check in inspection.get("skipped", [old_stack_note]):
+    for check in inspection["skipped"]:
         yield f"  Skipped:  {check}"
     yield from point.notes
     yield from inspection.get("notes", ())

@@ -5,11 +5,11 @@ from __future__ import annotations
 from contextlib import nullcontext
 from datetime import UTC, datetime
 from typing import Any
-from unittest.mock import MagicMock
 
 import pytest
 
 from etcd_aws.__main__ import main
+from etcd_aws.client.functions import Function
 from etcd_aws.client.pause import Pause
 from etcd_aws.client.repair import RepairClient
 from etcd_aws.commands import free_space
@@ -47,34 +47,41 @@ def test_free_space_ends_only_its_own_pause(
     assert made == calls
 
 
-@pytest.mark.parametrize(("accepts_writes", "code"), [(True, 0), (False, 1)])
-def test_success_is_reported_only_if_etcd_accepts_writes(monkeypatch, capsys, accepts_writes, code):
-    repair = MagicMock()
-    repair.steps.look.return_value = {"members": [], "is_full": True, "revision": 1}
-    repair.steps.free_space.return_value = {"finished": True}
-    usage = {"percent": 99, "is_whole": True, "prefixes": [], "accepts_writes": accepts_writes}
-    repair.steps.usage.return_value = usage
-    monkeypatch.setattr(free_space, "RepairClient", lambda *_, **__: repair)
+def run_free_space(monkeypatch, *flags, look=(), usage=()):
+    """Run the command with a function that adds these keys to its reports. Return the exit code and each step's event."""
+    responses = {
+        "look": {"members": [], "is_full": True, "revision": 1, **dict(look)},
+        "free_space": {"finished": True},
+        "usage": {"percent": 99, "is_whole": True, "prefixes": [], **dict(usage)},
+    }
+    events = {}
+
+    def invoke(_function, **event):
+        events.update(event)
+        (step,) = event
+        return responses[step]
+
+    monkeypatch.setattr(Function, "invoke", invoke)
     monkeypatch.setattr(free_space, "_paused", nullcontext)
-    assert main(["free-space", "orders", "--yes", "--region", "eu-west-1"]) == code
-    assert ("etcd accepts writes again" in capsys.readouterr().out) is accepts_writes
+    return main(["free-space", "orders", "--yes", "--without-snapshot", "--region", "eu-west-1", *flags]), events
+
+
+@pytest.mark.parametrize(
+    ("usage", "code"), [({"accepts_writes": True}, 0), ({"accepts_writes": False}, 1), ({}, 0), ({"percent": 100}, 1)]
+)
+def test_success_is_reported_only_if_etcd_accepts_writes(monkeypatch, capsys, usage, code):
+    assert run_free_space(monkeypatch, usage=usage)[0] == code
+    assert ("etcd accepts writes again" in capsys.readouterr().out) is (code == 0)
 
 
 @pytest.mark.parametrize(
     ("flags", "report", "sent"),
     [
         (["--force"], {"checks_memory": True}, {"force": True}),
-        ([], {"checks_memory": True}, {}),
+        ([], {"checks_memory": True}, {"force": False}),
         (["--force"], {}, {}),
     ],
 )
 def test_force_is_sent_only_to_a_function_that_accepts_it(monkeypatch, flags, report, sent):
-    repair = MagicMock()
-    repair.steps.look.return_value = {"members": [], "is_full": False, "revision": 1, **report}
-    repair.steps.free_space.return_value = {"finished": True}
-    repair.steps.usage.return_value = {"percent": 1, "is_whole": True, "prefixes": []}
-    monkeypatch.setattr(free_space, "RepairClient", lambda *_, **__: repair)
-    monkeypatch.setattr(free_space, "_paused", nullcontext)
-
-    assert main(["free-space", "orders", "--yes", "--region", "eu-west-1", *flags]) == 0
-    repair.steps.free_space.assert_called_once_with(revision=1, done=[], **sent)
+    _, events = run_free_space(monkeypatch, *flags, look=report)
+    assert events["free_space"] == {"revision": 1, "done": [], **sent}
