@@ -111,7 +111,7 @@ def _outcome_of_run(log: str) -> str:
             entry: Any = json.loads(line)
         except ValueError:
             continue
-        if isinstance(entry, dict) and entry.get("message") in {"run", "run failed"}:
+        if isinstance(entry, dict) and (entry.get("decision") or entry.get("error")):
             values = [entry.get(key) for key in ("decision", "reason", "detail", "error")]
             return " ".join(str(value) for value in values if value)
     return "see its log"

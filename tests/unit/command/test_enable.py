@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 import pytest
 
-from etcd_aws.commands.enable import _disabled_parts
+from etcd_aws.commands.enable import _disabled_parts, _outcome_of_run
 from etcd_aws.errors import CommandError
 from tests.unit.aws.stubs import SESSION, scripted
 
@@ -26,3 +27,12 @@ def test_enable_fails_if_the_controllers_trigger_was_deleted(
             events.add_response("list_rule_names_by_target", {"RuleNames": []}, {"TargetArn": QUEUE})
         with pytest.raises(CommandError, match=r"deleted the triggers.*undo-manual-changes"):
             list(_disabled_parts(SESSION, "controller"))
+
+
+@pytest.mark.parametrize(
+    ("fields", "outcome"),
+    [({"decision": "Settled", "reason": "NOTHING_TO_DO"}, "Settled NOTHING_TO_DO"), ({"error": "denied"}, "denied")],
+)
+def test_the_outcome_of_the_run_is_found_by_its_fields(fields, outcome):
+    entries = [{"message": "an earlier call", "error": "throttled"}, {"message": "any wording", **fields}, {"_aws": {}}]
+    assert _outcome_of_run("\n".join([*map(json.dumps, entries), "END RequestId: 5c3"])) == outcome
