@@ -64,34 +64,34 @@ class RestorePoint(NamedTuple):
         complete_until: The data contains every write that was acknowledged before this time; empty if unknown.
         cluster: The cluster's ID; empty if unknown.
         revision: The data's newest revision; 0 if unknown.
-        needs_assembly: Whether a new snapshot has to be built from ``snapshot`` and the changes up to ``revision``.
+        has_changes_to_apply: Whether a snapshot has to be built from ``snapshot`` and the changes up to ``revision``.
         notes: Remarks to show to the operator.
-        suspects: The objects of this restore point that have failed verification.
+        failed_verification: The objects of this restore point that have failed verification.
         origin: Where the snapshot came from. Empty if it is the cluster's own; None if the function does not report it.
-        is_exact: Whether the operator has requested exactly this revision.
-        has_quorum: Whether the live cluster, which a restore would replace, has a quorum. True if that is unknown.
+        is_named_revision: Whether the operator has requested exactly this revision.
+        live_cluster_has_quorum: True also if that is unknown.
         is_survivor: Whether the data comes from a member that has survived the loss of quorum.
-        staged_from: The source of an import that is not yet one of the cluster's snapshots.
+        pending_import: The source of an import that is not yet one of the cluster's snapshots.
     """
 
     snapshot: Snapshot
     time: str
     cluster: str = ""
     revision: int = 0
-    needs_assembly: bool = False
+    has_changes_to_apply: bool = False
     notes: Sequence[str] = ()
-    suspects: Sequence[str] = ()
+    failed_verification: Sequence[str] = ()
     origin: str | None = ""
-    is_exact: bool = False
-    has_quorum: bool = True
+    is_named_revision: bool = False
+    live_cluster_has_quorum: bool = True
     complete_until: str = ""
     is_survivor: bool = False
-    staged_from: str | None = None
+    pending_import: str | None = None
 
     @property
     def name(self) -> str:
         """The name for messages: the snapshot's name or, while an import is unfinished, where it is imported from."""
-        return self.staged_from or self.snapshot.name
+        return self.pending_import or self.snapshot.name
 
     @property
     def source(self) -> tuple[str, int]:
@@ -99,7 +99,7 @@ class RestorePoint(NamedTuple):
 
         It consists of the snapshot's S3 version, and the revision up to which later changes are applied (0 for none).
         """
-        last_applied_revision = self.revision if self.needs_assembly else 0
+        last_applied_revision = self.revision if self.has_changes_to_apply else 0
         return self.snapshot.version, last_applied_revision
 
 
@@ -161,7 +161,7 @@ class BackupClient:
         return ReplacedData(
             snapshot=_snapshot(taken),
             has_quorum=taken.get("has_quorum", True),
-            unresponsive=taken.get("silent", ()),  # the function's name for the voters that did not respond
+            unresponsive=taken.get("silent", ()),
             cluster=taken.get("cluster", ""),
             revision=taken.get("revision") or 0,
             members_differ=taken.get("members_differ", False),
@@ -211,17 +211,17 @@ class BackupClient:
         point = self._select_from(response, selection) if isinstance(response, list) else _restore_point(response)
 
         if "revision" in selection:  # a new snapshot has to be built that ends at exactly this revision
-            return point._replace(needs_assembly=True, is_exact=True)
+            return point._replace(has_changes_to_apply=True, is_named_revision=True)
         return point
 
-    def has_quorum(self) -> bool:
+    def live_cluster_has_quorum(self) -> bool:
         """Whether the live cluster has a quorum; True if that is unknown."""
         # The backup function adds this fact to each restore point that it selects, so request the newest one.
         try:
             newest_point = self.find({})
         except CommandError:
             return True
-        return newest_point.has_quorum
+        return newest_point.live_cluster_has_quorum
 
     def _select_from(self, snapshots: Sequence[payloads.Snapshot], selection: payloads.Selection) -> RestorePoint:
         """Select a restore point here, because the backup function of release 0.3.0 or older cannot do that."""
@@ -286,11 +286,11 @@ class BackupClient:
 
     def assembled(self, point: RestorePoint) -> Snapshot:
         """Return one snapshot with all of a restore point's data. If necessary, have the backup function build it."""
-        if not point.needs_assembly:
+        if not point.has_changes_to_apply:
             return point.snapshot
         with _suggesting_snapshot_only(self._cluster, point.snapshot):
             # The snapshot may already be past the revision. Roll it back only if the operator has named that revision.
-            may_keep_later_revisions = not point.is_exact
+            may_keep_later_revisions = not point.is_named_revision
             search = payloads.Search(
                 snapshot=point.snapshot.as_payload(), revision=point.revision, or_later=may_keep_later_revisions
             )
@@ -357,11 +357,11 @@ def _restore_point(report: payloads.RestorePointReport) -> RestorePoint:
         time=report["time"],
         cluster=report["cluster"],
         revision=report["revision"],
-        needs_assembly=report["pieces"] > 0,  # the number of files with changes after the snapshot
+        has_changes_to_apply=report["pieces"] > 0,
         notes=report["notes"],
-        suspects=report["doubts"],  # the names of the objects that have failed verification
+        failed_verification=report["doubts"],
         origin=report.get("origin"),
-        has_quorum=report.get("has_quorum", True),
+        live_cluster_has_quorum=report.get("has_quorum", True),
         complete_until=report.get("complete_until", ""),
     )
 

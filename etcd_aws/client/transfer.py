@@ -137,11 +137,11 @@ class Transfers:
             source.point.time,
             revision=source.point.revision,
             notes=[*source.point.notes, _SNAPSHOT_CONTENTS],
-            suspects=source.point.suspects,  # the source's backups that have failed verification
+            failed_verification=source.point.failed_verification,
             origin=f"an import of {source.name!r}",
-            has_quorum=self._backups.has_quorum(),  # describes the cluster to be replaced, not the source
+            live_cluster_has_quorum=self._backups.live_cluster_has_quorum(),
             complete_until=source.point.complete_until,
-            staged_from=source.name if is_temporary_copy else None,
+            pending_import=source.name if is_temporary_copy else None,
         )
 
     def keep(self, staged: Snapshot) -> Snapshot:

@@ -91,8 +91,8 @@ def _snapshot_at(backups: BackupClient, when: str, now: float) -> Snapshot:
     lines = [f"The exported data is from {show_time(point.time, now)}.", *point.notes]
     if point.origin:  # an import or another cluster
         lines.append(f"It comes from {point.origin}, NOT this cluster.")
-    if point.suspects:
-        lines.append(f"These backups failed verification: {', '.join(point.suspects)}")
+    if point.failed_verification:
+        lines.append(f"These backups failed verification: {', '.join(point.failed_verification)}")
     say("\n".join(lines), file=sys.stderr)
 
     snapshot = backups.assembled(point)  # includes the point's changes from continuous backup, if it has any

@@ -164,7 +164,7 @@ def start(session: Session, options: Namespace) -> None:
         status = cluster.wait_until_ready(size)
 
     if was_stopped or status.resumed_at:
-        notice = restart_notice(status)  # about clients that may need a restart
+        notice = restart_notice(status)
         if notice:
             say(notice)
 

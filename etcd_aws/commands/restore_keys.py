@@ -120,8 +120,8 @@ def _find_lost_keys(repair: RepairClient, keys: KeySelection, at: str | None) ->
     point = point or backups.find(selection)
     origin = f", which is from {point.origin}" if point.origin else ""
     say(f"etcd's history does not reach back that far. Reading {point.snapshot.name}{origin}.")
-    if point.suspects:
-        say(f"These backups failed verification, so check the restored values: {', '.join(point.suspects)}")
+    if point.failed_verification:
+        say(f"These backups failed verification, so check the restored values: {', '.join(point.failed_verification)}")
     snapshot = backups.assembled(point)  # includes the point's changes from continuous backup
     keys["snapshot"] = snapshot.as_payload()
     return repair.steps.lost(**keys), description
@@ -200,10 +200,10 @@ class _Writer:
     def __init__(self, repair: RepairClient, selection: KeySelection, lost_keys: LostKeys) -> None:
         self._repair = repair
         self._selection = selection
-        self.lost_keys = lost_keys  # the Lambda function's report of the keys that have to be written
+        self.lost_keys = lost_keys
         self.stop = Event()
         self.written = 0
-        self.continue_after = ""  # a key in hex
+        self.continue_after = ""
 
     def run(self) -> None:
         """Restore the keys in batches, and print the progress. Raise an error at the end if any key was too large."""

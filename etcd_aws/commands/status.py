@@ -258,7 +258,7 @@ def _recent_restart(status: Status) -> Iterator[Text]:
         yield Text(f"{text}. Writes after that backup are lost", style="yellow")
 
     if resumed_at := status.resumed_at:
-        notice = restart_notice(status)  # None if no client needs a restart
+        notice = restart_notice(status)
         if notice:
             yield Text(f"Restored or started at {to_minute(resumed_at)}. {notice}", style="yellow")
 

@@ -60,7 +60,7 @@ class DestroyCommand:
     ) -> None:
         self._cluster = cluster
         self._stack_name = stack or stack_name(cluster)
-        self._is_operators_stack = bool(stack)  # --stack names a stack that the operator has written
+        self._is_users_own_stack = bool(stack)
         self._consent = Consent(cluster, ask=ask, force=force)
         self._data = FinalData(session, cluster, self._consent, say, clock)
         self._clock = clock
@@ -110,7 +110,7 @@ class DestroyCommand:
         self._refuse_importers(stack)
 
         # --stack may be wrong. The right stack has the name of the cluster's status function in its template.
-        if self._is_operators_stack:
+        if self._is_users_own_stack:
             template = str(self._cloudformation.get_template(StackName=self._stack_name)["TemplateBody"])
             if not re.search(rf"\b{re.escape(status_name(self._cluster))}(?![\w-])", template):
                 raise CommandError(f"the stack {self._stack_name} does not contain the cluster {self._cluster}")
@@ -139,7 +139,7 @@ class DestroyCommand:
     def _explain(self, stack: Mapping[str, Any], group: Mapping[str, Any]) -> None:
         """Print what will be deleted and what will be kept."""
         scope = (
-            " with all its resources, even those that do not belong to the cluster" if self._is_operators_stack else ""
+            " with all its resources, even those that do not belong to the cluster" if self._is_users_own_stack else ""
         )
         self._say(f"This deletes the stack {self._stack_name} ({stack['StackStatus']}){scope}.")
 

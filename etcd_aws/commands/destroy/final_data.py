@@ -264,7 +264,7 @@ class FinalData:
         backup = None
         with suppress(CommandError):
             backup = self._backups.find({})  # an empty selection finds the newest backup
-        if backup and not backup.has_quorum:  # the lookup also reports whether the live cluster has a quorum
+        if backup and not backup.live_cluster_has_quorum:
             return _Unfenced(self._take_without_quorum(group, backup), can_be_fenced=False)
 
         # "manual" is a kind of snapshot that a restore selects by default.
@@ -279,8 +279,7 @@ class FinalData:
 
         If that snapshot fails, or has older data than ``backup``, return the name of ``backup`` instead.
         """
-        has_changes_after_snapshot = backup.needs_assembly
-        if has_changes_after_snapshot:
+        if backup.has_changes_to_apply:
             self._say(
                 f"The continuous backup has writes that are newer than {backup.name}. A new stack will be "
                 f"unable to read them. To keep them, first run: etcd-aws backup {self._cluster} --out FILE "

@@ -79,8 +79,7 @@ class Negotiation:
             CommandError: The operator did not agree, or the restore cannot work. Nothing was changed.
         """
         self._target.require_replaceable_instances()
-        live_cluster_has_quorum = point.has_quorum
-        if live_cluster_has_quorum:  # its final snapshot is taken later, just before it is stopped
+        if point.live_cluster_has_quorum:  # its final snapshot is taken later, just before it is stopped
             return self._agree_on(point)._replace(accepted_loss=self._accepted_loss())
 
         # A member that has survived may have newer data than the backups, so take its snapshot before asking.
@@ -97,8 +96,7 @@ class Negotiation:
         Raises:
             CommandError: The snapshot failed, and the operator did not agree to continue. Nothing was changed.
         """
-        live_cluster_had_quorum = agreement.point.has_quorum
-        if not live_cluster_had_quorum:
+        if not agreement.point.live_cluster_has_quorum:
             return agreement  # without a quorum, agree() has already tried to take the snapshot
 
         replaced = self._take_unfenced_snapshot()
@@ -120,7 +118,7 @@ class Negotiation:
 
     def _agree_on(self, point: RestorePoint) -> Agreement:
         """Verify a restore point, describe it, and have the operator confirm it. Then store it, if it is an import."""
-        with_changes = " with its changes" if point.needs_assembly else ""
+        with_changes = " with its changes" if point.has_changes_to_apply else ""
         self._say(f"Verifying {point.name}{with_changes}.")
         snapshot, inspection = self._backups.verified(point, self._consent)
         if "users" in inspection and not self.can_recreate_users:
@@ -132,8 +130,7 @@ class Negotiation:
             self._say(self._restart_notice)
         self._ask(point, inspection)
 
-        is_import = bool(point.staged_from)
-        if is_import:
+        if point.pending_import:
             snapshot = self._transfers.keep(snapshot)
             point = point._replace(snapshot=snapshot)
             self._say(f"Stored the import as {snapshot.name}")
@@ -149,8 +146,8 @@ class Negotiation:
         origin = f" with the data of {point.origin}" if point.origin else ""
         self._consent.confirm(f"Type the cluster's name to replace its data{origin}: ")
 
-        if point.suspects:
-            self._say(f"These backups failed verification: {', '.join(point.suspects)}")
+        if point.failed_verification:
+            self._say(f"These backups failed verification: {', '.join(point.failed_verification)}")
             self._consent.accept("restore anyway", "Choose another time, or add --force")
         for risk in inspection.get("risks", ()):
             self._say(f"After this restore, the cluster will have a problem: {risk}.")
@@ -221,7 +218,9 @@ class Negotiation:
             newest = point
         else:
             self._say("There is no quorum. A surviving member has the newest data, so its snapshot will be restored.")
-            newest = RestorePoint(replaced.snapshot, replaced.snapshot.time, has_quorum=False, is_survivor=True)
+            newest = RestorePoint(
+                replaced.snapshot, replaced.snapshot.time, live_cluster_has_quorum=False, is_survivor=True
+            )
         self._final_snapshot.accept_unread_members(self._target.group(), replaced)
         return newest
 
@@ -256,12 +255,12 @@ def _describe(
 ) -> Iterator[str]:
     """Yield the summary that the operator reads before confirming the restore."""
     data_time = show_time(point.time, now)
-    if point.is_exact:  # the operator has named a revision
+    if point.is_named_revision:
         yield f"{cluster} will have the data of revision {point.revision}, from backups of {data_time}."
     else:
         yield f"{cluster} will have the data of {data_time}."
 
-    changes = f", with the changes up to revision {point.revision}" if point.needs_assembly else ""
+    changes = f", with the changes up to revision {point.revision}" if point.has_changes_to_apply else ""
     yield f"  Snapshot: {point.name}{changes}"
     yield f"  Origin:   {_describe_origin(point)}"
 
@@ -278,7 +277,7 @@ def _describe(
 
     # The data has no write after point.time, and certainly has all writes up to complete_until (empty if unknown).
     may_lack_earlier_writes = point.complete_until not in {"", point.time}
-    if may_lack_earlier_writes and not point.is_exact:  # a named revision lacks none of the writes before it
+    if may_lack_earlier_writes and not point.is_named_revision:  # a named revision lacks none of the writes before it
         time_of_day = point.complete_until[11:19]  # HH:MM:SS of an ISO time
         yield f"All later writes will be lost. Writes after {time_of_day} UTC may be missing too."
     else:

@@ -15,16 +15,15 @@ class PreviousRestore(NamedTuple):
     """A restore that is still running, or that has completed within the last hour.
 
     Attributes:
-        typed: The restore point as the operator typed it.
         source: The restored snapshot's version, and the revision up to which changes were added (0 for none).
         data_time: The time of the restored data. Empty if an early release requested the restore.
-        at: When the restore was requested, in epoch seconds.
+        requested_at: Epoch seconds.
     """
 
-    typed: str
+    typed_point: str
     source: tuple[str, int]
     data_time: str
-    at: int
+    requested_at: int
     is_running: bool
 
 
@@ -34,7 +33,7 @@ def is_same_restore(running: PreviousRestore, typed: str, find_point: Callable[[
     It does if the operator has typed the same restore point, or another one that selects the same data. So repeating
     "5 minutes ago" counts as the same restore, even though it means a later time by now.
     """
-    return typed == running.typed or find_point().source == running.source
+    return typed == running.typed_point or find_point().source == running.source
 
 
 def is_repetition(completed: PreviousRestore, typed: str, point: RestorePoint) -> bool:
@@ -44,8 +43,7 @@ def is_repetition(completed: PreviousRestore, typed: str, point: RestorePoint) -
         typed: The restore point as the operator has typed it this time.
         point: The restore point that ``typed`` selects now.
     """
-    live_cluster_has_quorum = point.has_quorum
-    if not live_cluster_has_quorum:
+    if not point.live_cluster_has_quorum:
         return False  # the restored cluster is down, so the same restore is useful again
     if point.source == completed.source:
         return True
@@ -54,5 +52,5 @@ def is_repetition(completed: PreviousRestore, typed: str, point: RestorePoint) -
     # either a scheduled snapshot, or the restored snapshot with further changes from continuous backup.
     restored_version, _restored_revision = completed.source
     is_automatic_backup = point.snapshot.key in SCHEDULED or point.snapshot.version == restored_version
-    is_latest_again = typed == LATEST and completed.typed == LATEST
+    is_latest_again = typed == LATEST and completed.typed_point == LATEST
     return is_latest_again and is_automatic_backup

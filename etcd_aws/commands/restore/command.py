@@ -88,7 +88,7 @@ class RestoreCommand:
                 return
             self._say(f"Another restore is running, with the data of {data_time}. Your restore would replace it.")
         elif previous and is_repetition(previous, typed_point, find_point()):
-            requested_at = time.strftime("%H:%M", time.gmtime(previous.at))
+            requested_at = time.strftime("%H:%M", time.gmtime(previous.requested_at))
             if self._may_repeat:
                 self._say(f"The cluster was already restored at {requested_at} UTC. This command restores it again.")
             else:
@@ -196,7 +196,7 @@ class RestoreCommand:
 
         self._say("There is no backup yet, so only a surviving member can have the data.")
         survivor = backups.take_final().snapshot
-        return RestorePoint(survivor, survivor.time, has_quorum=False, is_survivor=True)
+        return RestorePoint(survivor, survivor.time, live_cluster_has_quorum=False, is_survivor=True)
 
     def _report_success(self, status: Status | None, began: float) -> None:
         self._say(f"{self._target.name} is back, after {self._clock.monotonic() - began:.0f} s.")
