@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import nullcontext
 from datetime import UTC, datetime
 from typing import Any
+from unittest.mock import MagicMock
 
 import pytest
 
@@ -48,7 +49,7 @@ def test_free_space_ends_only_its_own_pause(
 
 
 def run_free_space(monkeypatch, *flags, look=(), usage=()):
-    """Run the command with a function that adds these keys to its reports. Return the exit code and each step's event."""
+    """Run the command with a function that adds these keys to its reports. Return the exit code and the events."""
     responses = {
         "look": {"members": [], "is_full": True, "revision": 1, **dict(look)},
         "free_space": {"finished": True},
@@ -61,6 +62,7 @@ def run_free_space(monkeypatch, *flags, look=(), usage=()):
         (step,) = event
         return responses[step]
 
+    monkeypatch.setattr("boto3.session.Session", lambda **_: MagicMock())
     monkeypatch.setattr(Function, "invoke", invoke)
     monkeypatch.setattr(free_space, "_paused", nullcontext)
     return main(["free-space", "orders", "--yes", "--without-snapshot", "--region", "eu-west-1", *flags]), events

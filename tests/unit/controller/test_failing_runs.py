@@ -15,6 +15,7 @@ from etcd_aws_cluster.controller.function import reconcile
 from etcd_aws_cluster.core.errors import AwsError, EtcdError, InvariantViolationError
 from etcd_aws_cluster.runtime.connect import Connections
 from etcd_aws_cluster.status import function as status_function
+from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_membership import FakeEtcd
 from tests.unit.runtime.test_settings import read
 from tests.world import RUN_S, formed
@@ -120,7 +121,8 @@ def test_the_status_and_waiting_commands_name_the_failing_call(functions, monkey
     sentence = "The controller's last run ended with an error: SetInstanceHealth"
     show(show_status(parse_status(status)))
     assert sentence in capsys.readouterr().out
-    assert any(reason.startswith(sentence) for reason in Progress(functions.status, print).reasons())
+    progress = Progress(lambda: parse_status(functions.status()), print, FakeClock())
+    assert any(reason.startswith(sentence) for reason in progress.reasons())
 
 
 def test_the_error_disappears_after_a_successful_run(functions, monkeypatch):
