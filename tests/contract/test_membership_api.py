@@ -390,6 +390,15 @@ def test_v2_neither_promotes_nor_moves_leadership(v2_cluster: Cluster) -> None:
 # etcd 2.3
 
 
+def test_etcd_2_has_a_quorum_right_after_its_leader_was_removed(etcd_2: World) -> None:
+    cluster = etcd_2.a_cluster(3)
+    leader, follower = cluster.leader(), cluster.followers()[0]
+
+    etcd_2.api.remove_member(etcd_2.hosts.endpoint(follower), cluster.member(leader).member_id)
+
+    assert etcd_2.api.read(etcd_2.hosts.endpoint(follower)).error == ""
+
+
 def test_etcd_2_accepts_additions_that_lose_the_quorum_permanently(etcd_2: World) -> None:
     cluster, hosts, api = etcd_2.a_cluster(3), etcd_2.hosts, etcd_2.api
 

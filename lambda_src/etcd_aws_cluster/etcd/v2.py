@@ -1,5 +1,6 @@
 """The v2 members API, which is all that etcd 2.x offers. It has no learners and no leadership transfer."""
 
+import time
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
@@ -11,6 +12,10 @@ from . import wire
 from .login import Login
 from .transport import Answer, Transport
 
+ELECTION_WAIT_S = 6.0
+"""A removed leader runs for another second. By default each round of the election takes up to two more."""
+
+_ELECTION_POLL_S = 0.2
 _ALREADY_REMOVED = ("No such member:", "Member permanently removed:")
 _parse_members = partial(wire.parse_members, id_field="id", base=16)
 
@@ -31,14 +36,25 @@ class V2Api:
         endpoint = known.endpoint
         response = self._send("GET", endpoint, "/v2/members")
         members = _parse_members(response.json())
+        stats = self._send("GET", endpoint, "/v2/stats/self")
         status = replace(
             known,
             supports_learners=False,
             cluster_id=ClusterId(int(response.headers["X-Etcd-Cluster-Id"], 16)),
-            member_id=self._own_id(endpoint, members),
+            member_id=_own_id(endpoint, stats, members),
             unproven_members=members,
         )
 
+        # Without a leadership transfer, removing the leader causes an election. That is not a loss of the quorum.
+        wait_s = ELECTION_WAIT_S if _was_leader_removed(stats, members) else 0
+        deadline = time.monotonic() + wait_s
+        while (confirmed := self._confirm(status)).error and time.monotonic() < deadline:
+            time.sleep(_ELECTION_POLL_S)
+        return confirmed
+
+    def _confirm(self, status: MemberStatus) -> MemberStatus:
+        """Add the leader and the member list that a quorum confirms, or else an error."""
+        endpoint = status.endpoint
         try:
             # This request fails if there is no leader, which avoids waiting for the quorum read below to time out.
             # /v2/stats/self cannot be used for that, because it still names a leader that has failed.
@@ -66,24 +82,30 @@ class V2Api:
             if not error.message.startswith(_ALREADY_REMOVED):
                 raise
 
-    def _own_id(self, endpoint: str, members: tuple[Member, ...]) -> MemberId:
-        """Return the ID of the member at this endpoint."""
-        response = self._send("GET", endpoint, "/v2/stats/self")
-        if response.body:
-            return MemberId(int(response.json()["id"], 16))
-
-        # The body is empty because of an etcd bug: if the last second had only one raft message, etcd divides by zero
-        # when it calculates the message rate.
-        # https://github.com/etcd-io/etcd/blob/v3.4.23/etcdserver/api/v2stats/queue.go (Rate)
-        # Find the member by its client URL instead, ignoring the scheme.
-        address = urlsplit(endpoint).netloc
-        matches = [member for member in members if address in {urlsplit(url).netloc for url in member.client_urls}]
-        if len(matches) != 1:
-            raise EtcdError(
-                f"cannot find the member's ID: {response.request} returned an empty response, and the member list has "
-                f"{len(matches)} members with the client URL {endpoint}, expected 1"
-            )
-        return matches[0].member_id
-
     def _send(self, method: str, endpoint: str, path: str, body: Mapping[str, object] | None = None) -> Answer:
         return self._transport.send(method, endpoint, path, body, headers=self._login.basic_auth_header())
+
+
+def _own_id(endpoint: str, stats: Answer, members: tuple[Member, ...]) -> MemberId:
+    """Return the ID of the member at this endpoint."""
+    if stats.body:
+        return MemberId(int(stats.json()["id"], 16))
+
+    # The body is empty because of an etcd bug: if the last second had only one raft message, etcd divides by zero
+    # when it calculates the message rate.
+    # https://github.com/etcd-io/etcd/blob/v3.4.23/etcdserver/api/v2stats/queue.go (Rate)
+    # Find the member by its client URL instead, ignoring the scheme.
+    address = urlsplit(endpoint).netloc
+    matches = [member for member in members if address in {urlsplit(url).netloc for url in member.client_urls}]
+    if len(matches) != 1:
+        raise EtcdError(
+            f"cannot find the member's ID: {stats.request} returned an empty response, and the member list has "
+            f"{len(matches)} members with the client URL {endpoint}, expected 1"
+        )
+    return matches[0].member_id
+
+
+def _was_leader_removed(stats: Answer, members: tuple[Member, ...]) -> bool:
+    """Whether the last leader that a member has heard from is missing from its member list."""
+    leader = stats.json()["leaderInfo"]["leader"] if stats.body else ""
+    return bool(leader) and int(leader, 16) not in {member.member_id for member in members}

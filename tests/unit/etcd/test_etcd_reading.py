@@ -242,6 +242,20 @@ def test_etcd_2_without_a_leader_gets_no_quorum_read(client: EtcdClient) -> None
     assert "During election" in reading.error
     assert reading.unproven_members is not None
     assert server.asked("/v2/keys/?quorum=true") == []
+    assert len(server.asked("/v2/members/leader")) == 1
+
+
+def test_etcd_2_gets_time_for_the_election_after_its_leader_was_removed(client: EtcdClient, monkeypatch) -> None:
+    of_removed_leader = ok(r.V2_SELF.replace("425a8a6a3470190f", "3039"))
+    electing = http(503, r.V2_DURING_ELECTION.encode())
+    with serving(**v2(v2_self=of_removed_leader, v2_leader=[electing, electing, ok(r.V2_LEADER)])) as server:
+        elected = client.read(server.endpoint)
+        server.answers["/v2/members/leader"] = electing
+        monkeypatch.setattr("etcd_aws_cluster.etcd.v2.ELECTION_WAIT_S", 0.1)
+        never_elected = client.read(server.endpoint)
+
+    assert elected.is_linearizable
+    assert "During election" in never_elected.error
 
 
 def test_etcd_2_is_identified_by_its_client_url_if_it_does_not_report_its_id(client: EtcdClient) -> None:
