@@ -39,6 +39,7 @@ nav:
       - change-a-setting.md
       - template.md
       - construct.md
+      - team.md
       - network.md
       - images.md
       - attach.md

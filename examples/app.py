@@ -11,6 +11,8 @@ from constructs import Construct
 
 from etcd_aws_cdk import EtcdCluster
 
+ADMIN_ROLE = "Admin"  # your own IAM role, with which you run etcd-aws connect and etcd-aws restore
+
 
 class Shop(cdk.Stack):
     """Orders are stored in etcd."""
@@ -27,6 +29,8 @@ class Shop(cdk.Stack):
             auth=True,
             member_logs=True,
             session_manager=True,
+            clients=[{"role": ADMIN_ROLE, "user": "admin", "admin": True}],
+            backup_operator_role=ADMIN_ROLE,
             vpc=vpc,
         )
         app = ec2.Instance(

@@ -11,6 +11,8 @@ from constructs import Construct
 
 from etcd_aws_cdk import EtcdCluster
 
+ADMIN_ROLE = "Admin"  # your own IAM role, with which you run etcd-aws connect and etcd-aws restore
+
 
 class Shop(cdk.Stack):
     """Orders are stored in etcd, which runs in dedicated subnets."""
@@ -38,6 +40,8 @@ class Shop(cdk.Stack):
             auth=True,
             member_logs=True,
             session_manager=True,
+            clients=[{"role": ADMIN_ROLE, "user": "admin", "admin": True}],
+            backup_operator_role=ADMIN_ROLE,
             vpc=vpc,
             vpc_subnets=ec2.SubnetSelection(subnet_group_name="Data"),
             volume_kms_key=kms.Key(self, "Key", enable_key_rotation=True),

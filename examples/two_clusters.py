@@ -9,6 +9,8 @@ from constructs import Construct
 
 from etcd_aws_cdk import EtcdCluster
 
+ADMIN_ROLE = "Admin"  # your own IAM role, with which you run etcd-aws connect and etcd-aws restore
+
 
 class Shop(cdk.Stack):
     """The cluster for orders survives failures. The cluster for tests is stopped outside working hours."""
@@ -25,6 +27,8 @@ class Shop(cdk.Stack):
             auth=True,
             member_logs=True,
             session_manager=True,
+            clients=[{"role": ADMIN_ROLE, "user": "admin", "admin": True}],
+            backup_operator_role=ADMIN_ROLE,
             vpc=vpc,
         )
         EtcdCluster(
@@ -36,6 +40,8 @@ class Shop(cdk.Stack):
             auth=True,
             member_logs=True,
             session_manager=True,
+            clients=[{"role": ADMIN_ROLE, "user": "admin", "admin": True}],
+            backup_operator_role=ADMIN_ROLE,
             vpc=vpc,
             working_hours="Mon-Fri 7:00-19:00 UTC",
         )

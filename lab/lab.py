@@ -43,6 +43,7 @@ class Lab(FaultInjection):
         directory: the folder for the lab's files. The default is the folder that ``make lab-up`` uses.
         etcd: a binary for all hosts, with etcdctl beside it. By default a host runs the release that its stack names.
         etcds: binaries to run in place of certain releases, by release.
+        account: the id of the AWS account. :meth:`deploy` works only with the default.
         detached: keep running after this process ends. Otherwise the lab dies with the thread that started it.
         enforce_iam: the local AWS checks signatures and the policies of roles, as AWS does.
         links: route the traffic between members through proxies, so that :meth:`cut_links` can block it.
@@ -57,6 +58,7 @@ class Lab(FaultInjection):
         *,
         etcd: Path | None = None,
         etcds: Mapping[str, Path] | None = None,
+        account: str = ACCOUNT,
         detached: bool = False,
         enforce_iam: bool = True,
         links: bool = False,
@@ -68,6 +70,7 @@ class Lab(FaultInjection):
         self._sources = ROOT
         self._etcd = etcd
         self._etcds = etcds or {}
+        self._account = account
         self._enforce_iam = enforce_iam
         self._links = links
         self._small_disks = small_disks
@@ -111,6 +114,7 @@ class Lab(FaultInjection):
         with processes.one_at_a_time(CACHE / "lab-start.lock"):
             aws_port, control_port = processes.free_ports(2)
             self._state = LabState(aws_port=aws_port, control_port=control_port, cidr=free_cidr(), etcd=str(etcd))
+            self._state.account = self._account
             self._state.enforce_iam = self._enforce_iam
             self._state.links = self._links
             self._state.small_disks = small_disks
@@ -217,7 +221,8 @@ class Lab(FaultInjection):
 
     def make_role(self, name: str) -> None:
         """Create an IAM role without permissions, which everybody in the account may assume."""
-        root = {"Effect": "Allow", "Principal": {"AWS": f"arn:aws:iam::{ACCOUNT}:root"}, "Action": "sts:AssumeRole"}
+        account = f"arn:aws:iam::{self.state.account}:root"
+        root = {"Effect": "Allow", "Principal": {"AWS": account}, "Action": "sts:AssumeRole"}
         trust = json.dumps({"Version": "2012-10-17", "Statement": [root]})
         self.client("iam").create_role(RoleName=name, AssumeRolePolicyDocument=trust)
 

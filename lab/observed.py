@@ -14,7 +14,7 @@ from etcd_aws_cluster.api.clients import user_secret_name
 from etcd_aws_cluster.api.names import signer_name, stack_name
 from lab.client_tls import CLIENT, ROLE, ClientTls
 from lab.control import Control
-from lab.deployment import ACCOUNT, aws_environment
+from lab.deployment import aws_environment
 from lab.etcdctl import Etcdctl
 from lab.hosts.user_data import environment_file
 from lab.local_aws.habits.model import OBSERVER_SESSION
@@ -149,7 +149,7 @@ class Observed:
 
     def _as_client(self, role: str = ROLE, session: str = OBSERVER_SESSION) -> dict[str, str]:
         """The variables of a program that has a role, by default the lab's client, which the bad habits spare."""
-        arn = f"arn:aws:iam::{ACCOUNT}:role/{role}"
+        arn = f"arn:aws:iam::{self.state.account}:role/{role}"
         keys = self.client("sts").assume_role(RoleArn=arn, RoleSessionName=session)["Credentials"]
         return {
             **aws_environment(self.state.aws_endpoint),

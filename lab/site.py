@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
+from lab.deployment import ACCOUNT
 from lab.paths import LabError
 from lab.processes import Started
 
@@ -29,6 +30,7 @@ class LabState:
         control_port: port of its control.
         cidr: addresses of the lab's VPC; no two labs share one.
         etcd: the etcd binary of hosts whose user data names no release. The lab's etcdctl is beside it.
+        account: the id of the lab's AWS account.
         cluster: name of the cluster, once deployed.
         app: the synthesized app, once deployed.
         enforce_iam: whether the local AWS checks signatures and policies.
@@ -42,6 +44,7 @@ class LabState:
     control_port: int
     cidr: str
     etcd: str
+    account: str = ACCOUNT
     cluster: str = "etcd"
     app: str = ""
     enforce_iam: bool = False

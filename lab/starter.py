@@ -56,6 +56,7 @@ class Starter:
         environment = {
             "PATH": os.pathsep.join([str(MINISTACK / "bin"), os.environ.get("PATH", os.defpath)]),
             "LAB_ETCDS": json.dumps([str(self._directory / ETCDS), str(FOLDER)]),
+            "LAB_ACCOUNT": self._state.account,
             "HOME": str(temporary),
             "TMPDIR": str(temporary),
             "AWS_ACCESS_KEY_ID": ACCESS_KEY_ID,

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
     from .fleet import Ec2Fleet
 
-ACCOUNT: Final = "000000000000"
+ACCOUNT: Final = os.environ.get("LAB_ACCOUNT", "000000000000")
 REGION: Final = "us-east-1"
 
 

@@ -43,7 +43,7 @@ etcd-aws() {
     backup) as_role etcd-aws "$@" ;;
     # Another page may have dropped etcd's history, and the examples' keys do not exist.
     restore-keys) command etcd-aws "$@" 2>&1 | tee answer || command grep -qE "has been compacted|neither now nor" answer ;;
-    # test_template.py, test_newcomer.py and test_attach.py run them.
+    # test_template.py, test_newcomer.py and test_etcd_2.py run them.
     template | connect | check-group)
       "$PYTHON" -c "import sys; from etcd_aws.__main__ import GROUPS, Parser; Parser(GROUPS).parse(sys.argv[1:])" "$@"
       ;;
@@ -92,10 +92,12 @@ python() {
   esac
 }
 .venv/bin/python() { python "$@"; }
+.venv/bin/etcd-aws() { etcd-aws "$@"; }
 
 # The agent. Clients run it with a signer; the lab's instances have run it without.
 python3() {
   case "$*" in
+    "-m venv "*) ;;
     *" --signer "*) as_role "$PYTHON" "$@" ;;
     *) "$PYTHON" "$1" --help >/dev/null ;;
   esac
@@ -109,6 +111,8 @@ terraform() { :; }
 
 # test_package.py installs the package.
 pip() { :; }
+.venv/bin/pip() { :; }
+npm() { :; }
 pipx() { :; }
 
 # The lab's instances have no systemd and no other users, and these are not on every machine.

@@ -1,20 +1,34 @@
-"""Installs the project as a package, and uses the command and the constructs without a clone."""
+"""Installs the project as a package, and deploys the examples of docs/team.md with the commands of that page."""
 
 from __future__ import annotations
 
+import json
 import os
+import re
+import shutil
 import subprocess
+import sys
+import textwrap
 from pathlib import Path
 
 import pytest
 
-from lab.paths import CACHE, HOME, ROOT
-from lab.setup import cdk_command
+from lab import Lab
+from lab.deployment import create_toolkit_stack, function_platform
+from lab.existing_vpc import create_vpc
+from lab.paths import CACHE, ROOT
+from lab.settings import OPERATOR_ROLE, with_lab_client
+from tests.end_to_end.conftest import SETTINGS, SETTLE_S
 from tests.end_to_end.installed import install
+from tests.end_to_end.terminal import Terminal
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
+
 PLACE = CACHE / "package"
 PYTHON = PLACE / "bin" / "python"
+PAGE = (ROOT / "docs" / "team.md").read_text("utf-8")
+_, BOOTSTRAP, PIPELINE, ADMINISTER, TYPESCRIPT = map(textwrap.dedent, re.findall(r"```sh\n(.*?) *```", PAGE, re.DOTALL))
+ACCOUNTS = {"staging": "111111111111", "production": "222222222222"}
 
 
 def run(*command: str | Path, **environment: str) -> None:
@@ -36,23 +50,92 @@ def test_the_command_needs_no_cdk() -> None:
     assert "etcd-aws-cluster[template]" in template_without_settings()
 
 
-def test_the_template_needs_no_node_on_the_machine() -> None:
+@pytest.fixture(scope="module")
+def _template_extra() -> None:
     install(PLACE, "[template]")
+
+
+@pytest.mark.usefixtures("_template_extra")
+def test_the_template_needs_no_node_on_the_machine() -> None:
     assert "missing.json: No such file" in template_without_settings()
     start = "from etcd_aws.commands.template.steps import _prepare_cdk; _prepare_cdk(); import constructs"
     run(PYTHON, "-I", "-c", start, PATH=str(PLACE / "bin"))
 
 
-def test_the_example_is_synthesized_with_its_code_and_agent(tmp_path: Path) -> None:
+@pytest.mark.usefixtures("_template_extra")
+def test_a_typescript_app_deploys_the_template(tmp_path: Path) -> None:
+    repository = shutil.copytree(ROOT / "examples" / "typescript", tmp_path / "repository")
+    npm_install, deploy = TYPESCRIPT.split("\n", 1)
+    tools = {
+        "PATH": os.pathsep.join([str(Path(sys.executable).parent), os.defpath]),
+        "npm_config_cache": str(CACHE / "npm"),
+    }
+    subprocess.run(npm_install.split(), cwd=repository, env=os.environ | tools, check=True)
+
+    with Lab(tmp_path / "lab", account=ACCOUNTS["staging"]) as lab:
+        lab._make_roles()
+        lab.state.cluster = "orders"
+        create_toolkit_stack(lab.client("cloudformation"))
+        settings = with_lab_client(SETTINGS) | function_platform() | {"etcd:size": 1, "etcd:vpc_cidr": lab.state.cidr}
+        (repository / "etcd.json").write_text(json.dumps(settings))
+        terminal = Terminal(lab, repository, python=PLACE / "bin")
+
+        terminal.run(deploy)
+
+        lab.run_now(SETTLE_S)  # this run enables authentication, unless an earlier one has
+        assert terminal.run("etcd-aws connect orders -- etcdctl put /a 1") == "OK\n"
+        assert "none of the stack's resources" in terminal.run("etcd-aws template orders")
+    shutil.rmtree(repository)
+
+
+@pytest.fixture(scope="module")
+def team_repository(tmp_path_factory):
+    """The team's example, with the wheel in place of the pinned commit."""
     install(PLACE, "[cdk]")
-    node = Path(cdk_command()[0]).parent
-    run(
-        PYTHON,
-        "examples/app.py",
-        CDK_OUTDIR=str(tmp_path),
-        HOME=str(HOME),
-        PATH=f"{node}{os.pathsep}{os.environ['PATH']}",
-    )
-    assert (tmp_path / "Shop.template.json").exists()
-    assert list(tmp_path.glob("asset.*/etcd_aws_cluster/handler.py"))
-    assert list(tmp_path.glob("asset.*.pyz"))
+    repository = shutil.copytree(ROOT / "examples" / "team", tmp_path_factory.mktemp("team") / "repository")
+    (repository / ".venv").symlink_to(PLACE)
+    (repository / "node_modules").symlink_to(ROOT / "node_modules")
+
+    platform = "".join(f"    {key.removeprefix('etcd:')}={value!r},\n" for key, value in function_platform().items())
+    edit(repository / "app.py", "    **SETTINGS", f"{platform}    **SETTINGS")  # the lab has only this machine's Python
+    edit(repository / "app.py", '"Admin"', repr(OPERATOR_ROLE))
+    edit(repository / "app.py", '"size": 3', '"size": 1')  # to save time
+    yield repository
+    shutil.rmtree(repository)
+
+
+def edit(file, old, new):
+    text = file.read_text()
+    assert old in text
+    file.write_text(text.replace(old, new))
+
+
+def make_pipeline_role(lab):
+    action, resource = re.search(r"role needs only `(.*?)` for `(.*?)`", PAGE).groups()
+    allowed = {"Effect": "Allow", "Action": action, "Resource": resource.replace("ACCOUNT", lab.state.account)}
+    lab.make_role("pipeline")
+    policy = json.dumps({"Statement": [allowed]})
+    lab.client("iam").put_role_policy(RoleName="pipeline", PolicyName="deploy", PolicyDocument=policy)
+
+
+@pytest.mark.parametrize("environment", ACCOUNTS)
+def test_a_pipeline_deploys_the_teams_example_to_each_account(environment, team_repository, tmp_path):
+    account = ACCOUNTS[environment]
+    with Lab(tmp_path, account=account) as lab:
+        lab._make_roles()
+        make_pipeline_role(lab)
+        lab.state.cluster = "orders"
+        vpc = create_vpc(lab.client("ec2"), lab.state.cidr)
+        edit(team_repository / "app.py", f"vpc-{account[0] * 17}", vpc.vpc_id)
+        terminal = Terminal(lab, team_repository, python=PLACE / "bin")
+
+        terminal.run(BOOTSTRAP.replace("staging", environment))
+        terminal.run(PIPELINE.replace("staging", environment), role="pipeline")
+
+        lab.run_now(SETTLE_S)  # this run enables authentication, unless an earlier one has
+        output = terminal.run(ADMINISTER)
+        assert "orders is healthy" in output
+        assert output.endswith("OK\n")
+        (stack,) = lab.client("cloudformation").describe_stacks(StackName="Etcd")["Stacks"]
+        assert stack["StackId"].split(":")[4] == account
+        assert stack["EnableTerminationProtection"] == (environment == "production")

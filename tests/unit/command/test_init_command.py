@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import importlib.metadata
 import io
 import json
@@ -221,12 +220,3 @@ def test_the_snippets_of_the_manual_can_be_pasted_into_both_files(snippet):
     settings = read_file(Path("etcd.json"), "orders").settings
     assert read_file(Path("cdk.json"), "orders").settings == settings
     assert clusters_from_context(json.loads(Path("cdk.json").read_text())["context"]) == (settings,)
-
-
-@pytest.mark.parametrize("example", sorted(ROOT.glob("examples/*.py")), ids=lambda path: path.name)
-def test_the_examples_have_the_recommended_settings(example):
-    calls = [each for each in ast.walk(ast.parse(example.read_text())) if isinstance(each, ast.Call)]
-    clusters = [call for call in calls if getattr(call.func, "id", "") == "EtcdCluster"]
-    assert clusters
-    for call in clusters:
-        assert {each.arg: each.value.value for each in call.keywords if each.arg in NEW_CLUSTER} == NEW_CLUSTER

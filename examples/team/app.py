@@ -1,0 +1,43 @@
+"""The cluster "orders" in two accounts. Choose one with ``-c environment=staging`` (docs/team.md)."""
+
+import sys
+
+import aws_cdk as cdk
+
+from etcd_aws_cdk import EtcdCluster
+
+ACCOUNTS = {
+    "staging": cdk.Environment(account="111111111111", region="us-east-1"),
+    "production": cdk.Environment(account="222222222222", region="us-east-1"),
+}
+SETTINGS = {
+    "staging": {"vpc_id": "vpc-11111111111111111", "size": 1},
+    "production": {
+        "vpc_id": "vpc-22222222222222222",
+        "size": 3,
+        "alarm_email": "on-call@example.com",
+        "continuous_backup": True,
+        "deletion_protection": True,
+    },
+}
+ADMIN_ROLE = "Admin"  # the name of an IAM role that exists in both accounts
+
+app = cdk.App()
+environment = app.node.try_get_context("environment")
+if environment not in ACCOUNTS:
+    sys.exit(f"-c environment: got {environment!r}, expected one of {', '.join(ACCOUNTS)}")
+
+stack = cdk.Stack(app, "Etcd", env=ACCOUNTS[environment])
+EtcdCluster(
+    stack,
+    "orders",
+    etcd_version="3.7",
+    operating_system="amazon-linux-2023-latest-kernel",
+    auth=True,
+    member_logs=True,
+    session_manager=True,
+    clients=[{"role": ADMIN_ROLE, "user": "admin", "admin": True}],
+    backup_operator_role=ADMIN_ROLE,
+    **SETTINGS[environment],
+)
+app.synth()

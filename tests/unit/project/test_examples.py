@@ -1,0 +1,56 @@
+"""The example apps: their settings, and the versions that they pin."""
+
+import ast
+import json
+import re
+import textwrap
+
+import pytest
+
+from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, for_administrator
+from lab.paths import ROOT
+
+EXAMPLES = ROOT / "examples"
+APPS = {str(app.relative_to(EXAMPLES)): app.read_text("utf-8") for app in sorted(EXAMPLES.rglob("*.py"))}
+SNIPPET = textwrap.dedent(
+    re.search(r"```python\n(.*?)```", (ROOT / "docs/construct.md").read_text("utf-8"), re.DOTALL)[1]
+)
+
+
+def clusters_in(source):
+    """Return the literal arguments of each EtcdCluster in a program, whose administrator has the role Admin."""
+    nodes = ast.walk(ast.parse(source.replace(": ADMIN_ROLE", ': "Admin"').replace("=ADMIN_ROLE", '="Admin"')))
+    calls = [node for node in nodes if isinstance(node, ast.Call) and ast.unparse(node.func) == "EtcdCluster"]
+    assert calls
+    return [
+        {
+            keyword.arg: ast.literal_eval(keyword.value)
+            for keyword in call.keywords
+            if isinstance(keyword.value, ast.Constant | ast.List)
+        }
+        for call in calls
+    ]
+
+
+@pytest.mark.parametrize("name", APPS)
+def test_the_examples_have_the_recommended_settings(name):
+    for arguments in clusters_in(APPS[name]):
+        assert arguments.items() >= NEW_CLUSTER.items()
+
+
+@pytest.mark.parametrize("source", [SNIPPET, *APPS.values()], ids=["construct.md", *APPS])
+def test_an_administrator_can_connect_to_the_cluster_of_each_example(source):
+    for arguments in clusters_in(source):
+        assert arguments.items() >= {"session_manager": True, **for_administrator("Admin")}.items()
+
+
+def test_the_examples_pin_the_tested_versions_of_cdk():
+    def npm_packages(folder):
+        return json.loads((folder / "package.json").read_bytes())["dependencies"]
+
+    tested = dict(re.findall(r"^([\w-]+)==([\d.]+)", (ROOT / "requirements.txt").read_text("utf-8"), re.MULTILINE))
+    tested |= npm_packages(ROOT)
+
+    assert npm_packages(EXAMPLES / "team").items() <= tested.items()
+    assert npm_packages(EXAMPLES / "typescript").items() <= tested.items()
+    assert f"aws-cdk-lib=={tested['aws-cdk-lib']}\n" in (EXAMPLES / "team/requirements.txt").read_text("utf-8")
