@@ -111,7 +111,7 @@ terraform: dev ## apply docs/template.md to the lab with OpenTofu; needs microma
 
 # In a mount namespace of its own: what is mounted there ends with it.
 hosts: dev .cache/rootfs ## boot whole instances in a plain Debian; needs root and apt
-	python -m tools.etcd --exact 3.5 3.7
+	python -m tools.etcd --exact 2.3 3.5 3.7
 	unshare --mount pytest -r s tests/images
 
 .PHONY: clients

@@ -1,20 +1,23 @@
-"""A group that runs the bash container: without lifecycle hooks, and its hosts without the agent."""
+"""Groups that run the bash container: without lifecycle hooks, and their hosts without the agent."""
 
 from __future__ import annotations
 
 import base64
-import ipaddress
 import json
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from lab.deployment import IMAGE, ZONES
+from lab.deployment import IMAGE
+from lab.existing_vpc import ExistingVpc, create_vpc
 from lab.hosts.user_data import OLD_CONTAINER, OLD_UNIT_ENV
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-_OLD: Final = f"""#!/bin/bash
+NAME_TAG: Final = "etcd in production"
+"""The ``Name`` tag of the members' group, by which the proxies find it."""
+
+MEMBER_USER_DATA: Final = f"""#!/bin/bash
 private_ipv4=$(curl --silent http://169.254.169.254/latest/meta-data/local-ipv4)
 cat > {OLD_UNIT_ENV} <<EOF
 ETCD_DATA_DIR=/var/lib/etcd/data
@@ -28,10 +31,23 @@ docker run --net=host -v /etc/sysconfig/:/etc/sysconfig/ {OLD_CONTAINER}
 systemctl start etcd
 """
 
+# By default a proxy reads the member list every 30 seconds. The lab can replace all members faster than that.
+_PROXY_USER_DATA: Final = f"""#!/bin/bash
+private_ipv4=$(curl --silent http://169.254.169.254/latest/meta-data/local-ipv4)
+cat > {OLD_UNIT_ENV} <<EOF
+ETCD_DATA_DIR=/var/lib/etcd/data
+ETCD_LISTEN_CLIENT_URLS=http://$private_ipv4:2379
+ETCD_PROXY_REFRESH_INTERVAL=500
+EOF
+docker run --net=host -e PROXY_ASG="{NAME_TAG}" -e ASG_BY_TAG=true -v /etc/sysconfig/:/etc/sysconfig/ {OLD_CONTAINER}
+systemctl start etcd
+"""
+_CONTAINER_ACTIONS: Final = ["autoscaling:DescribeAutoScalingGroups", "ec2:DescribeInstances"]
+
 
 @dataclass(frozen=True)
 class OldGroup:
-    """The resources that :func:`old_group` has created.
+    """The resources that :func:`old_group` has created. Each group's role and launch template have the group's name.
 
     Attributes:
         client: makes boto3 clients by service.
@@ -39,85 +55,78 @@ class OldGroup:
 
     client: Callable[[str], Any]
     name: str
-    vpc_id: str
+    vpc: ExistingVpc
     security_group_id: str
-    launch_template_id: str
 
-    def take(self, script: str) -> None:
+    def add_proxies(self, name: str) -> None:
+        """Add a group with one proxy, which finds the members by their group's tag."""
+        ec2 = self.client("ec2")
+        security_group = ec2.create_security_group(GroupName=name, Description="proxies", VpcId=self.vpc.vpc_id)
+        proxies = OldGroup(self.client, name, self.vpc, security_group["GroupId"])
+        _create_group(proxies, _PROXY_USER_DATA, size=1, name_tag=name)
+
+    def set_user_data(self, script: str) -> None:
         """Give the group a launch template version with another user data script."""
-        self.client("ec2").create_launch_template_version(
-            LaunchTemplateId=self.launch_template_id,
-            LaunchTemplateData=_launch_data(self.name, self.security_group_id, script),
-        )
+        version = self.client("ec2").create_launch_template_version(
+            LaunchTemplateName=self.name, LaunchTemplateData=_launch_data(self, script)
+        )["LaunchTemplateVersion"]
         self.client("autoscaling").update_auto_scaling_group(
             AutoScalingGroupName=self.name,
-            LaunchTemplate={"LaunchTemplateId": self.launch_template_id, "Version": "$Latest"},
+            LaunchTemplate={"LaunchTemplateId": version["LaunchTemplateId"], "Version": "$Latest"},
         )
 
 
 def old_group(client: Callable[[str], Any], *, name: str, size: int, cidr: str) -> OldGroup:
-    """Make a VPC of three isolated subnets, a security group, a role, a launch template and the group.
+    """Create a VPC, and a group of members in its private subnets.
 
     Args:
         client: makes boto3 clients by service.
-        name: name of the group, and of its launch template and role.
         size: number of instances.
         cidr: addresses of the VPC.
     """
     ec2 = client("ec2")
-    vpc_id = ec2.create_vpc(CidrBlock=cidr)["Vpc"]["VpcId"]
-    ec2.modify_vpc_attribute(VpcId=vpc_id, EnableDnsHostnames={"Value": True})
-    parts = ipaddress.ip_network(cidr).subnets(prefixlen_diff=2)
-    subnets = [
-        ec2.create_subnet(VpcId=vpc_id, CidrBlock=str(part), AvailabilityZone=zone)["Subnet"]["SubnetId"]
-        for part, zone in zip(parts, ZONES, strict=False)
-    ]
-    security_group_id = ec2.create_security_group(GroupName=name, Description="etcd", VpcId=vpc_id)["GroupId"]
-    _profile(client("iam"), name)
-    template = ec2.create_launch_template(
-        LaunchTemplateName=name, LaunchTemplateData=_launch_data(name, security_group_id, _OLD)
-    )["LaunchTemplate"]["LaunchTemplateId"]
-    client("autoscaling").create_auto_scaling_group(
-        AutoScalingGroupName=name,
-        LaunchTemplate={"LaunchTemplateId": template, "Version": "1"},
+    vpc = create_vpc(ec2, cidr)
+    security_group_id = ec2.create_security_group(GroupName=name, Description="etcd", VpcId=vpc.vpc_id)["GroupId"]
+    group = OldGroup(client, name, vpc, security_group_id)
+    _create_group(group, MEMBER_USER_DATA, size=size, name_tag=NAME_TAG)
+    return group
+
+
+def _create_group(group: OldGroup, script: str, *, size: int, name_tag: str) -> None:
+    _create_profile(group.client("iam"), group.name)
+    template = group.client("ec2").create_launch_template(
+        LaunchTemplateName=group.name, LaunchTemplateData=_launch_data(group, script)
+    )["LaunchTemplate"]
+    group.client("autoscaling").create_auto_scaling_group(
+        AutoScalingGroupName=group.name,
+        LaunchTemplate={"LaunchTemplateId": template["LaunchTemplateId"], "Version": "1"},
         MinSize=1,
         MaxSize=size + 1,
         DesiredCapacity=size,
-        VPCZoneIdentifier=",".join(subnets),
-    )
-    return OldGroup(
-        client=client,
-        name=name,
-        vpc_id=vpc_id,
-        security_group_id=security_group_id,
-        launch_template_id=template,
+        VPCZoneIdentifier=",".join(group.vpc.subnet_ids),
+        Tags=[{"Key": "Name", "Value": name_tag, "PropagateAtLaunch": True}],
     )
 
 
-def _launch_data(name: str, security_group_id: str, script: str) -> dict[str, Any]:
+def _launch_data(group: OldGroup, script: str) -> dict[str, Any]:
     return {
         "ImageId": IMAGE,
         "InstanceType": "m5.large",
-        "IamInstanceProfile": {"Name": name},
-        "SecurityGroupIds": [security_group_id],
+        "IamInstanceProfile": {"Name": group.name},
+        "SecurityGroupIds": [group.security_group_id],
         "UserData": base64.b64encode(script.encode()).decode(),
     }
 
 
-def _profile(iam: Any, name: str) -> None:  # noqa: ANN401  # a boto3 client
-    """A role with what the container needs, and what the agent will need (docs/attach.md)."""
+def _create_profile(iam: Any, name: str) -> None:  # noqa: ANN401  # a boto3 client
+    """Create an instance profile whose role has the container's permissions, and no others."""
     trust = {"Effect": "Allow", "Principal": {"Service": "ec2.amazonaws.com"}, "Action": "sts:AssumeRole"}
-    groups = ["autoscaling:DescribeAutoScalingGroups", "autoscaling:DescribeAutoScalingInstances"]
-    record = f"arn:aws:ssm:*:*:parameter/etcd-aws-cluster/{name}/record"
-    statements: list[dict[str, Any]] = [
-        {"Effect": "Allow", "Action": [*groups, "ec2:DescribeInstances"], "Resource": "*"},
-        {"Effect": "Allow", "Action": "ssm:GetParameter", "Resource": record},
-    ]
-    iam.create_role(RoleName=name, AssumeRolePolicyDocument=_policy([trust]))
-    iam.put_role_policy(RoleName=name, PolicyName="hosts", PolicyDocument=_policy(statements))
+    allowed = {"Effect": "Allow", "Action": _CONTAINER_ACTIONS, "Resource": "*"}
+    iam.create_role(RoleName=name, AssumeRolePolicyDocument=_policy(trust))
+    iam.put_role_policy(RoleName=name, PolicyName="container", PolicyDocument=_policy(allowed))
     iam.create_instance_profile(InstanceProfileName=name)
     iam.add_role_to_instance_profile(InstanceProfileName=name, RoleName=name)
 
 
-def _policy(statements: list[dict[str, Any]]) -> str:
-    return json.dumps({"Version": "2012-10-17", "Statement": statements})
+def _policy(statement: dict[str, Any]) -> str:
+    return json.dumps({"Version": "2012-10-17", "Statement": [statement]})

@@ -45,10 +45,12 @@ LONGEST_FIRST = (
     "end_to_end/test_torture.py",
     "end_to_end/test_versions.py",
     "contract/test_tls_and_users.py",
+    "end_to_end/test_package.py",
     "end_to_end/test_template.py",
     "end_to_end/test_newcomer.py",
     "end_to_end/test_life_of_a_cluster.py",
     "end_to_end/test_attach.py",
+    "end_to_end/test_etcd_2.py",
     "end_to_end/test_strictest_account.py",
     "contract/test_damaged_database.py",
     "end_to_end/test_backups.py",
@@ -63,9 +65,7 @@ LONGEST_FIRST = (
     "contract/test_repair_calls.py",
     "lab/test_fault_injection.py",
     "end_to_end/test_first_deployment.py",
-    "end_to_end/test_package.py",
     "contract/test_snapshots.py",
-    "end_to_end/test_etcd_2.py",
     "end_to_end/test_own_pki.py",
 )
 """Parallel workers finish at about the same time if they start with the longest files.

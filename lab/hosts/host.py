@@ -19,7 +19,8 @@ from lab.hosts.user_data import (
     environment_file,
     etcd_installation,
     etcd_release,
-    old_unit_environment,
+    old_container_environment,
+    own_unit_environment,
 )
 from lab.loopback_only import sealed, sealed_go
 
@@ -96,6 +97,7 @@ class Host(threading.Thread):
         self.folder = site.folder / self._id
         self.volume = facts["volume"]
         self._binary = site.etcd
+        self._own_unit = own_unit_environment(str(facts["user_data"]), private_ipv4=str(facts["address"]))
         self._off = threading.Event()
         self._grace_s = 0.0
         self._renew_now = threading.Event()
@@ -146,9 +148,9 @@ class Host(threading.Thread):
         if self._facts["foreign"]:
             self._serve_a_cluster_of_its_own()
             return
-        old = old_unit_environment(str(self._facts["user_data"]), private_ipv4=str(self._facts["address"]))
-        if old is not None:
-            self._serve_the_old_way(old)
+        container = old_container_environment(str(self._facts["user_data"]))
+        if container is not None:
+            self._serve_the_old_way(container)
             return
         try:
             given = agent_environment(str(self._facts["user_data"]))
@@ -189,12 +191,12 @@ class Host(threading.Thread):
         process, _ = self._start("etcd", [self._site.etcd], variables)
         self._wait(process)
 
-    def _serve_the_old_way(self, unit: dict[str, str]) -> None:
+    def _serve_the_old_way(self, container: dict[str, str]) -> None:
         """Run the bash container once, then etcd with the file that it wrote."""
-        environment = self._agent_environment({"ETCD_DATA_DIR": unit["ETCD_DATA_DIR"]})
+        environment = self._agent_environment({**container, "ETCD_DATA_DIR": self._own_unit["ETCD_DATA_DIR"]})
         while not self._off.is_set():
             process, _ = self._start("agent", [sys.executable, _OLD_WAY], environment)
-            if self._wait(process) == 0 and self._etcd(environment, unit) == 0:
+            if self._wait(process) == 0 and self._etcd(environment, {}) == 0:
                 self._note("etcd-stays-down")
                 return
             self._off.wait(self._site.restart_s)
@@ -231,11 +233,12 @@ class Host(threading.Thread):
     def _etcd(self, environment: dict[str, str], unit: Mapping[str, str]) -> int:
         """Run etcd with the variables of the written file, those of its unit, and no others.
 
-        A proxy restarts when its file changes.
+        A proxy restarts when its file changes, unless it has its owner's unit, to which the guide adds no watcher.
         """
         peers = Path(environment["ETCD_PEERS_FILE"])
         written = peers.read_text(encoding="utf-8")
-        variables = {**unit, "ETCD_DATA_DIR": environment["ETCD_DATA_DIR"], **environment_file(written)}
+        variables = {**self._own_unit, **unit, "ETCD_DATA_DIR": environment["ETCD_DATA_DIR"]}
+        variables |= environment_file(written)
         variables |= processes.passed_on()
         if self._site.links and _LISTEN_PEERS in variables:
             try:
@@ -244,7 +247,8 @@ class Host(threading.Thread):
                 self._note("etcd-ended", code=1, error=str(error))
                 return 1
         ended = threading.Event()
-        watcher = self._watch(environment) if variables.get("ETCD_PROXY") == "on" else None
+        is_watched_proxy = variables.get("ETCD_PROXY") == "on" and not self._own_unit
+        watcher = self._watch(environment) if is_watched_proxy else None
         process, started = self._start("etcd", [self._binary], variables)
         if self._site.links:
             self._site.links.runs(self._id, started.pid)

@@ -3,6 +3,7 @@
 It lists the instances of its group with their addresses, each under its instance id, and writes the file once; one
 that is there is left alone. The container takes whatever the group has at that moment, so that hosts may see different
 lists; here each waits until the group is whole. Joining a cluster, and evicting members from it, is not simulated.
+A proxy lists the instances of the group that ``PROXY_ASG`` names.
 """
 
 from __future__ import annotations
@@ -31,19 +32,24 @@ def main() -> int:
         return 0
     me = identity()
     session = boto3.session.Session(region_name=me["region"])
+    is_proxy = "PROXY_ASG" in os.environ
     addresses = wait_for_the_group(session, me["instanceId"])
     if not addresses:
         return _NO_GROUP
+
     # As the container: a cluster that lists this instance already is one that is forming with it.
-    if any(me["instanceId"] not in names for names in map(members_at, addresses.values()) if names):
+    is_joining = any(me["instanceId"] not in names for names in map(members_at, addresses.values()) if names)
+    if is_joining and not is_proxy:
         sys.stderr.write("a member answers that does not list this instance: joining is not simulated\n")
         return _JOINING_FAILED
+
     initial = ",".join(f"{instance_id}=http://{address}:2380" for instance_id, address in sorted(addresses.items()))
+    state = "existing" if is_proxy else "new"
+    text = f'ETCD_INITIAL_CLUSTER_STATE={state}\nETCD_NAME={me["instanceId"]}\nETCD_INITIAL_CLUSTER="{initial}"\n'
+    if is_proxy:
+        text += "ETCD_PROXY=on\n"
     path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(
-        f'ETCD_INITIAL_CLUSTER_STATE=new\nETCD_NAME={me["instanceId"]}\nETCD_INITIAL_CLUSTER="{initial}"\n',
-        encoding="utf-8",
-    )
+    path.write_text(text, encoding="utf-8")
     return 0
 
 
@@ -59,14 +65,13 @@ def identity() -> dict[str, str]:
 
 
 def wait_for_the_group(session: Any, instance_id: str) -> dict[str, str]:  # noqa: ANN401  # a boto3 session
-    """The addresses of all instances of an instance's group by instance id; empty if they do not come."""
+    """The addresses of all instances of the members' group by instance id; empty if they do not come."""
     autoscaling, ec2 = session.client("autoscaling"), session.client("ec2")
     pause = threading.Event()
     for _ in range(int(_WAIT_S / _POLL_S)):
-        mine = autoscaling.describe_auto_scaling_instances(InstanceIds=[instance_id])["AutoScalingInstances"]
-        names = [each["AutoScalingGroupName"] for each in mine]
-        groups = autoscaling.describe_auto_scaling_groups(AutoScalingGroupNames=names)["AutoScalingGroups"]
-        listed = [each["InstanceId"] for each in groups[0]["Instances"]] if names and groups else []
+        all_groups = autoscaling.describe_auto_scaling_groups()["AutoScalingGroups"]
+        groups = [group for group in all_groups if is_members_group(group, instance_id)]
+        listed = [each["InstanceId"] for each in groups[0]["Instances"]] if groups else []
         if listed and len(listed) == groups[0]["DesiredCapacity"]:
             found = ec2.describe_instances(InstanceIds=listed)["Reservations"]
             instances = [each for reservation in found for each in reservation["Instances"]]
@@ -75,6 +80,15 @@ def wait_for_the_group(session: Any, instance_id: str) -> dict[str, str]:  # noq
                 return addresses
         pause.wait(_POLL_S)
     return {}
+
+
+def is_members_group(group: dict[str, Any], instance_id: str) -> bool:
+    """Whether this is the instance's own group, or on a proxy the group that its variables name."""
+    if "ASG_BY_TAG" in os.environ:
+        return any(tag["Value"] == os.environ["PROXY_ASG"] for tag in group["Tags"])
+    if "PROXY_ASG" in os.environ:
+        return bool(group["AutoScalingGroupName"] == os.environ["PROXY_ASG"])
+    return any(instance["InstanceId"] == instance_id for instance in group["Instances"])
 
 
 def members_at(address: str) -> set[str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import re
 import shlex
+from itertools import pairwise
 from typing import TYPE_CHECKING, Any, Final
 
 import yaml
@@ -18,6 +19,7 @@ _SETUP: Final = "/usr/local/lib/etcd-aws-cluster/setup"
 OLD_UNIT_ENV: Final = "/etc/sysconfig/etcd"
 OLD_CONTAINER: Final = "monsantoco/etcd-aws-cluster"
 _OLD_HEREDOC: Final = re.compile(rf"^cat > {re.escape(OLD_UNIT_ENV)} <<EOF\n(.*?)^EOF$", re.MULTILINE | re.DOTALL)
+_OLD_DOCKER_RUN: Final = re.compile(rf"^docker run .*{OLD_CONTAINER}$", re.MULTILINE)
 _HEREDOC: Final = re.compile(r"^cat > (\S+) <<'EOF'\n(.*?)^EOF$", re.MULTILINE | re.DOTALL)
 _ARCHIVE: Final = re.compile(r"/etcd-v([0-9.]+)-linux-")
 _FIRST_LINE: Final = "#cloud-config\n"
@@ -74,18 +76,28 @@ def written_files(text: str) -> dict[str, str]:
     return {str(file["path"]): str(file["content"]) for file in config.get("write_files", [])}
 
 
-def old_unit_environment(user_data: str, *, private_ipv4: str) -> dict[str, str] | None:
-    """The environment file of etcd's unit on a host that runs the old container; None for any other host.
+def old_container_environment(user_data: str) -> dict[str, str] | None:
+    """The variables that a host passes to the bash container; None if it does not run that container.
+
+    Args:
+        user_data: as EC2 keeps it, in base64.
+    """
+    docker_run = _OLD_DOCKER_RUN.search(base64.b64decode(user_data).decode())
+    if not docker_run:
+        return None
+    words = shlex.split(docker_run[0])
+    return environment_file("\n".join(value for option, value in pairwise(words) if option == "-e"))
+
+
+def own_unit_environment(user_data: str, *, private_ipv4: str) -> dict[str, str]:
+    """The variables that the owner of an attached group gives to etcd's unit; empty for any other host.
 
     Args:
         user_data: as EC2 keeps it, in base64.
         private_ipv4: stands for ``$private_ipv4``, which the script asks the metadata service for.
     """
-    script = base64.b64decode(user_data).decode()
-    found = _OLD_HEREDOC.search(script)
-    if OLD_CONTAINER not in script or not found:
-        return None
-    return environment_file(found[1].replace("$private_ipv4", private_ipv4))
+    found = _OLD_HEREDOC.search(base64.b64decode(user_data).decode())
+    return environment_file(found[1].replace("$private_ipv4", private_ipv4)) if found else {}
 
 
 def environment_file(text: str) -> dict[str, str]:

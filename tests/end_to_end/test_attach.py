@@ -1,4 +1,4 @@
-"""The steps of docs/attach.md: attach a group that runs the bash container, replace its instances, and detach it.
+"""Attaches a group with backups and alarms, replaces its instances, and detaches it. test_etcd_2.py follows the guide.
 
 The group has etcd 3.4 with the v2 API, a static member list, and no hooks. The tests run in the order written.
 """
@@ -7,11 +7,9 @@ from __future__ import annotations
 
 import json
 import os
-import re
 import shutil
 import subprocess
 import sys
-import textwrap
 import urllib.request
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -22,10 +20,11 @@ import pytest
 
 from lab import Lab
 from lab.clients import Clients
-from lab.deployment import aws_environment
-from lab.old_group import OldGroup
+from lab.deployment import ACCOUNT, REGION, aws_environment
+from lab.old_group import MEMBER_USER_DATA, OldGroup
 from lab.paths import LabError
 from lab.settings import without
+from tests import attach_guide
 from tests.end_to_end.conftest import SETTINGS, SETTLE_S, Deployed
 from tests.real_etcd import find_binary
 
@@ -52,9 +51,8 @@ class Attachment:
             **without(SETTINGS, *refused, "clients"),  # declared clients need etcd 3.5, and the group has 3.4
             "etcd:attach": "true",
             "etcd:cluster_name": NAME,
-            "etcd:vpc_id": self.group.vpc_id,
+            "etcd:vpc_id": self.group.vpc.vpc_id,
             "etcd:members_security_group_id": self.group.security_group_id,
-            "etcd:egress": "endpoints",
             "etcd:etcd_client_scheme": "http",
             "etcd:etcd_peer_scheme": "http",
         }
@@ -96,6 +94,10 @@ def attachment(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Attachment]
 
     with Lab(tmp_path_factory.mktemp("attach"), etcd=programs / "etcd") as lab:
         group = lab.add_old_group(NAME)
+        policy = attach_guide.filled_in(
+            attach_guide.POLICY, {"legacy-etcd": NAME, "ACCOUNT": ACCOUNT, "REGION": REGION}
+        )
+        lab.client("iam").put_role_policy(RoleName=NAME, PolicyName="agent", PolicyDocument=policy)
         lab.wait_in_service(3, SETTLE_S)
         lab.wait_for(lambda: has_formed(lab), SETTLE_S, "the bash container to form a cluster")
         yield Attachment(lab, group)
@@ -111,11 +113,8 @@ def has_formed(lab: Lab) -> bool:
         return False
 
 
-def script_of_the_guide() -> str:
-    """The user data that the guide gives to hosts, with the group's name in the place of its example."""
-    guide = (ROOT / "docs" / "attach.md").read_text(encoding="utf-8")
-    (script,) = re.findall(r"^ *```sh\n( *#!/bin/bash\n.*?)^ *```$", guide, re.MULTILINE | re.DOTALL)
-    return textwrap.dedent(script).replace("legacy-etcd", NAME)
+def user_data_with_agent() -> str:
+    return attach_guide.with_agent(MEMBER_USER_DATA, attach_guide.PYTHON_HOST_LINES.replace("legacy-etcd", NAME))
 
 
 def v2_members(url: str) -> set[str]:
@@ -163,7 +162,7 @@ def test_an_unknown_group_and_a_wrong_security_group_are_refused(attachment: Att
     code, output = attachment.check_group("unknown")
     assert (code, "0 Auto Scaling groups" in output) == (1, True)
     other = attachment.lab.client("ec2").create_security_group(
-        GroupName="other", Description="x", VpcId=attachment.group.vpc_id
+        GroupName="other", Description="x", VpcId=attachment.group.vpc.vpc_id
     )
     code, output = attachment.check_group(NAME, "--members-security-group-id", other["GroupId"])
     assert (code, "unable to connect to them" in output) == (1, True)
@@ -205,7 +204,7 @@ def test_a_refresh_to_hosts_with_the_agent_loses_no_write(attachment: Attachment
     lab, cluster = attachment.lab, Deployed(attachment.lab)
     before = set(lab.instances())
     cluster_id = (lab.record() or {})["cluster_id"]
-    attachment.group.take(script_of_the_guide())
+    attachment.group.set_user_data(user_data_with_agent())
     with Clients(lab.client_urls) as clients:
         lab.refresh()
         lab.wait_for(lambda: lab.refresh_status()[0] == "Successful", SETTLE_S, "the instance refresh")
@@ -290,7 +289,7 @@ def test_the_group_is_restored_once_its_instances_are_prepared(attachment: Attac
     lab.deploy({**attachment.settings, "etcd:members_role_name": NAME})
     cluster_name = f"CLUSTER_NAME={NAME}\n"
     bucket = f"BACKUP_BUCKET={lab.backup_bucket()}\n"
-    attachment.group.take(script_of_the_guide().replace(cluster_name, cluster_name + bucket))
+    attachment.group.set_user_data(user_data_with_agent().replace(cluster_name, cluster_name + bucket))
     lab.etcdctl.run("put", "orders", "right")
     (snapshot,) = json.loads(lab.etcd_aws("backup", "-o", "json"))
     lab.etcdctl.run("put", "orders", "wrong")

@@ -47,6 +47,7 @@ PROGRAMS = (
     "tail",
     "tee",
     "timeout",
+    "tr",
     "true",
     "xargs",
 )
@@ -61,8 +62,6 @@ def commands(page: str) -> str:
             block = "" if block else fence[1] or "text"
             lines.append("")
         elif block:
-            if line.lstrip().startswith("#!"):  # a host's boot script, which test_attach.py runs
-                block = "script"
             if block == "console":  # commands follow a prompt, and the rest is their output
                 is_continued = lines[-1].endswith("\\")
                 lines.append(line if is_continued else "".join(re.findall(r"^ *\$ (.*)", line)))

@@ -1,55 +1,207 @@
-"""etcd 2.3, which users of the bash container still run. It has proxies, but no learners and no quorum checks."""
+"""Follows docs/attach.md word for word, with a group and a proxy that run etcd 2.3 and the bash container.
 
-from __future__ import annotations
+The commands, the settings, the policy and the lines for the user data all come from the page.
+"""
 
+import itertools
+import json
+import os
+import re
+import subprocess
+import sys
+import textwrap
+import threading
+from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
 
 import pytest
 import requests
 
 from lab import Lab
-from lab.settings import without
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S
-from tests.real_etcd import eventually, find_binary
+from lab.deployment import ACCOUNT, REGION, create_toolkit_stack, function_platform
+from lab.loopback_only import sealed
+from lab.old_group import NAME_TAG
+from lab.paths import ROOT
+from lab.site import METADATA_PORT
+from tests import attach_guide
+from tests.attach_guide import filled_in
+from tests.end_to_end.aws_cli import aws_cli
+from tests.end_to_end.conftest import SETTLE_S, Deployed
+from tests.end_to_end.terminal import Terminal
+from tests.real_etcd import find_binary
 
-pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(1200)]
 
-HTTP = {"etcd:etcd_client_scheme": "http", "etcd:etcd_peer_scheme": "http"}
+MEMBERS = "legacy-etcd"
+PROXIES = "proxies"
+INSTALL, CHECK, DEPLOY_CAUTIOUSLY, STATUS, DEPLOY, DOWNLOAD, UPLOAD, REFRESH = attach_guide.blocks("Steps", "sh")
 
 
-def ask(lab: Lab, instance_id: str, path: str, **put: str) -> dict[str, Any]:
-    """Return the v2 API's answer on an instance, or nothing while it has none."""
-    address = next(each["address"] for each in lab.hosts() if each["instance_id"] == instance_id)
+def addresses(lab, group):
+    return [host["address"] for host in lab.hosts() if host["group"] == group and host["powered"]]
+
+
+def call_etcd(lab, group, path, **form):
+    """Send a request of the v2 API to a group's first host that responds. Return None if none does."""
     with requests.Session() as session:
         session.trust_env = False
-        try:
-            url = f"http://{address}:2379/v2/{path}"
-            answer = session.put(url, data=put, timeout=9) if put else session.get(url, timeout=9)
-            answer.raise_for_status()
-        except requests.RequestException:
-            return {}
-    found: dict[str, Any] = answer.json()
-    return found
+        for address in addresses(lab, group):
+            try:
+                method = "PUT" if form else "GET"
+                response = session.request(method, f"http://{address}:2379/v2/{path}", data=form, timeout=9)
+                response.raise_for_status()
+                return response.json()
+            except requests.RequestException:
+                continue
+    return None
 
 
-def test_members_are_replaced_with_their_data_and_a_proxy_follows(tmp_path: Path) -> None:
-    with Lab(tmp_path, etcd=find_binary("2.3")) as lab:
-        # The lab chooses the binary. Users and continuous backup need the v3 API, and the proxy has no certificate.
-        lab.deploy(without(SETTINGS, "etcd_version", "auth", "clients", "continuous_backup") | HTTP)
+def member_names(lab):
+    members = (call_etcd(lab, MEMBERS, "members") or {}).get("members", [])
+    return {member["name"] for member in members}
+
+
+@contextmanager
+def writing_through_proxies(lab):
+    """Write new keys in the background, and yield the list of those that etcd has acknowledged."""
+    acknowledged = []
+    stop = threading.Event()
+
+    def write():
+        for number in itertools.count():
+            if call_etcd(lab, PROXIES, f"keys/written/{number}", value="yes"):
+                acknowledged.append(f"/written/{number}")
+            if stop.wait(0.1):
+                return
+
+    writer = threading.Thread(target=write)
+    writer.start()
+    try:
+        yield acknowledged
+    finally:
+        stop.set()
+        writer.join()
+
+
+def wait_for_another_write(lab, acknowledged):
+    count = len(acknowledged)
+    lab.wait_for(lambda: len(acknowledged) > count, SETTLE_S, "a write through a proxy")
+
+
+@pytest.fixture
+def lab(tmp_path):
+    with Lab(tmp_path / "lab", etcd=find_binary("2.3")) as lab:
+        lab._make_roles()
+        group = lab.add_old_group(MEMBERS)
+        lab.autoscaling.update_auto_scaling_group(AutoScalingGroupName=MEMBERS, MaxSize=3)
         lab.wait_in_service(3, SETTLE_S)
-        first = set(lab.instances())
-        lab.add_proxy_group("proxies")
-        (proxy,) = eventually(lambda: lab.instances("proxies"))
-        assert eventually(lambda: ask(lab, proxy, "keys/kept", value="yes"))
+        lab.wait_for(lambda: member_names(lab) == set(lab.instances()), SETTLE_S, "the container to form a cluster")
+        group.add_proxies(PROXIES)
+        yield lab
 
-        lab.kill(min(first))
-        lab.wait_for(lambda: min(first) not in lab.instances(), SETTLE_S, "the dead host to be gone")
-        lab.wait_in_service(3, SETTLE_S)
-        lab.refresh()
-        lab.wait_for(lambda: not first & set(lab.instances()), SETTLE_S, "the others to be replaced")
-        lab.wait_in_service(3, SETTLE_S)
 
-        assert eventually(lambda: ask(lab, proxy, "keys/kept"))["node"]["value"] == "yes"
-        members = eventually(lambda: ask(lab, min(lab.instances()), "members"))["members"]
-        assert {each["name"] for each in members} == set(lab.instances())
+@pytest.fixture
+def terminal(lab, tmp_path):
+    """A terminal in a clone after the guide's first step, which test_newcomer.py runs."""
+    readme = (ROOT / "README.md").read_text("utf-8")
+    assert all(f"\n{command}" in readme for command in INSTALL.splitlines())
+    create_toolkit_stack(lab.client("cloudformation"))
+    clone = tmp_path / "clone"
+    clone.mkdir()
+    for name in ("app.py", "node_modules", "package.json"):
+        (clone / name).symlink_to(ROOT / name)
+
+    config = json.loads((ROOT / "cdk.json").read_text())
+    config["context"] = {key: value for key, value in config["context"].items() if not key.startswith("etcd:")}
+    (clone / "cdk.json").write_text(json.dumps(config))
+
+    # The reader answers y, and the lab runs the functions with this machine's Python.
+    defaults = {"requireApproval": "never", "context": function_platform()}
+    return Terminal(lab, clone, python=Path(sys.executable).parent, cdk_defaults=defaults)
+
+
+def check_group_and_paste_settings(terminal):
+    check, make_room = CHECK.splitlines()
+    report = terminal.run(check)
+    terminal.run(make_room.replace("--max-size N", re.search(r"--max-size \d+", report)[0]))
+
+    ids = {
+        "vpc-0123456789abcdef0": re.search(r"^VPC +(.*)", report, re.MULTILINE)[1],
+        "sg-0123456789abcdef0": re.search(r"instances have: (.*)", report)[1],
+    }
+    settings = filled_in(attach_guide.SETTINGS, ids)
+    assert "".join(re.findall(r'^  "etcd:.*\n', report, re.MULTILINE)) == textwrap.indent(settings, "  ")
+    cdk_json = terminal.folder / "cdk.json"
+    cdk_json.write_text(cdk_json.read_text().replace('"context": {', f'"context": {{{settings}'))
+
+
+def add_policy(lab):
+    policy = filled_in(attach_guide.POLICY, {"ACCOUNT": ACCOUNT, "REGION": REGION})
+    for role in (MEMBERS, PROXIES):
+        lab.client("iam").put_role_policy(RoleName=role, PolicyName="agent", PolicyDocument=policy)
+
+
+def agent_lines(deployment_output):
+    """Return the guide's lines for the user data, with the outputs of the deployment."""
+    outputs = dict(re.findall(r"\.(Agent\w+) = (.*)", deployment_output))
+    values = {"AGENT-URL": outputs["AgentUrl"], "AGENT-SHA256": outputs["AgentSha256"]}
+    return filled_in(attach_guide.PYTHON_HOST_LINES, values)
+
+
+def download_agent_as_host(lab, lines, folder):
+    """Run the lines that download and verify the agent, with a member's role. The lab's hosts run no user data."""
+    commands = "\n".join(line for line in lines.splitlines() if line.startswith(("aws ", "echo ")))
+    environment = {
+        "PATH": os.pathsep.join([str(aws_cli()), os.defpath]),
+        "HOME": str(folder),
+        "AWS_ENDPOINT_URL": lab.state.aws_endpoint,
+        "AWS_EC2_METADATA_SERVICE_ENDPOINT": f"http://{addresses(lab, MEMBERS)[0]}:{METADATA_PORT}",
+    }
+    script = commands.replace("/usr/local/lib/etcd-aws-cluster", str(folder))
+    subprocess.run(["bash", "-e", "-c", script], env=sealed(environment), check=True)
+    assert (folder / "etcd-aws-agent.pyz").exists()
+
+
+def replace_container(lab, terminal, group, lines):
+    template = lab.group(group)["LaunchTemplate"]
+    values = {"lt-...": template["LaunchTemplateId"], "VERSION": template["Version"], MEMBERS: group}
+    terminal.run(filled_in(DOWNLOAD, values))
+    user_data = terminal.folder / "user-data"
+    user_data.write_text(attach_guide.with_agent(user_data.read_text(), lines))
+    terminal.run(filled_in(UPLOAD, values))
+
+
+def replace_instances(lab, terminal, group):
+    old = set(lab.instances(group))
+    terminal.run(REFRESH.replace(MEMBERS, group))
+    lab.wait_for(lambda: old.isdisjoint(lab.instances(group)), 2 * SETTLE_S, f"the refresh of {group}")
+    lab.wait_in_service(len(old), SETTLE_S, group)
+
+
+def test_a_group_with_a_proxy_moves_from_the_bash_container_and_loses_no_write(lab, terminal, tmp_path):
+    with writing_through_proxies(lab) as acknowledged:
+        wait_for_another_write(lab, acknowledged)
+        check_group_and_paste_settings(terminal)
+        add_policy(lab)
+
+        terminal.run(DEPLOY_CAUTIOUSLY)
+        lab.run_now(SETTLE_S)  # in place of the minute that the guide waits
+        assert f"{MEMBERS} is healthy" in terminal.run(STATUS)
+        member_lines = agent_lines(terminal.run(DEPLOY))
+        download_agent_as_host(lab, member_lines, tmp_path)
+
+        proxy_variables = attach_guide.PROXY_VARIABLES.replace(MEMBERS, NAME_TAG)
+        replace_container(lab, terminal, MEMBERS, member_lines)
+        replace_container(lab, terminal, PROXIES, member_lines.replace(f"CLUSTER_NAME={MEMBERS}\n", proxy_variables))
+        assert not re.search("runs the container|does not contain the agent", terminal.run(CHECK.splitlines()[0]))
+
+        replace_instances(lab, terminal, MEMBERS)
+        wait_for_another_write(lab, acknowledged)  # the container's proxy has followed
+        replace_instances(lab, terminal, PROXIES)
+        lab.wait_for(lambda: len(addresses(lab, PROXIES)) == 1, SETTLE_S, "the old proxy to be off")
+        wait_for_another_write(lab, acknowledged)
+
+    stored = call_etcd(lab, PROXIES, "keys/written?quorum=true")["node"]["nodes"]
+    assert set(acknowledged) <= {node["key"] for node in stored}
+    assert member_names(lab) == set(lab.instances())
+    assert "QUORUM_LOST" not in {entry["reason"] for entry in Deployed(lab).logged("decision")}

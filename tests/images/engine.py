@@ -49,7 +49,7 @@ class Engine:
 
     def run(self, *command: str, network: str) -> subprocess.CompletedProcess[str]:
         """``docker run --network host``, in the given network namespace."""
-        host = () if "--network" in command else ("--network=host",)
+        host = () if {"--network", "--net=host"} & set(command) else ("--network=host",)
         return self.do("run", *_LIMITS, *host, *command, network=network)
 
     def close(self) -> None:

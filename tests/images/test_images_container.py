@@ -11,10 +11,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+import yaml
 
 from bootstrap_agent.build import build
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cdk.user_data import host_files
+from tests import attach_guide
 from tests.images import engine as engines
 from tests.images.cloud import ADDRESS, Cloud, CloudServer
 from tests.images.conftest import ALONE, STARTED
@@ -108,6 +110,24 @@ def test_a_started_member_needs_its_data_directory_mounted(engine: Engine, host:
     assert "gone" not in unmounted.stderr
     assert empty.returncode == 16, empty.stderr
     assert "its data is gone" in empty.stderr
+
+
+def test_the_guides_command_line_sees_the_members_data(engine: Engine, host: Host) -> None:
+    agent_env, drop_in = (file["content"] for file in yaml.safe_load(attach_guide.COREOS_FILES)["write_files"])
+    command = attach_guide.DOCKER_RUN_DIFF.splitlines()[1].removeprefix("+")
+    assert f"ExecStartPre=/usr/bin/{command}\n" in drop_in
+    (host.root / "etc/etcd-aws-cluster/agent.env").write_text(agent_env)
+    log = host.root / "var/lib/etcd2/data/member/wal/0000000000000000-0000000000000000.wal"
+    log.parent.mkdir(parents=True)
+    log.touch()
+    host.cloud.ssm = [STARTED]
+    options = [f"{host.root}{word}" if word.startswith("/") else word for word in shlex.split(command)[2:-1]]
+
+    done = engine.run(*options, *_ENDPOINT, IMAGE, network=host.network)
+
+    assert done.returncode == 0, done.stderr
+    assert "has run before and has its data" in done.stderr
+    assert f"ETCD_NAME={INSTANCE}" in host.peers
 
 
 def test_the_image_runs_without_root_if_its_user_owns_the_folders(engine: Engine, host: Host) -> None:

@@ -4,24 +4,29 @@ import base64
 import copy
 import gzip
 import json
+import textwrap
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
 import boto3
 import pytest
-from aws_cdk import App, Environment
+from aws_cdk import App, Environment, Stack
 from aws_cdk.assertions import Annotations, Match
 from botocore.awsrequest import AWSResponse
 from botocore.compat import HTTPHeaders
 from botocore.model import OperationModel
 from botocore.validate import validate_parameters
 
+from etcd_aws.commands.template.lookups import Lookups
 from etcd_aws_cdk.attach import __main__ as command
 from etcd_aws_cdk.attach import at_synth
 from etcd_aws_cdk.attach.check import ExistingGroup, recommendations, refusals
+from etcd_aws_cdk.attach.report import Report, check
+from etcd_aws_cdk.parts.network import Network
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.core.trust import only_ec2_may_assume
+from tests import attach_guide
 from tests.infra.stacks import ATTACHED, SOMEWHERE, make_stack
 from tests.unit.certificates.callers import TRUST_POLICIES
 
@@ -52,6 +57,11 @@ class Aws:
         return AWSResponse("", 200, HTTPHeaders(), None), copy.deepcopy(answer)  # botocore decodes policies in it
 
 
+VPC = "vpc-0123456789abcdef0"
+SECURITY_GROUP = "sg-0123456789abcdef0"
+SUBNETS = {"a": "subnet-0000000a", "b": "subnet-0000000b"}
+NAT = {"NatGatewayId": "nat-1"}
+INTERNET = {"GatewayId": "igw-1"}
 RECORD = {"schema": 1, "generation": 1, "token": "token", "created_at": 1, "cluster_id": "c1", "members": []}
 
 
@@ -104,6 +114,19 @@ def record(value: object) -> dict[str, Any]:
 
 def overrides(*weights: str) -> dict[str, Any]:
     return {"LaunchTemplate": {"Overrides": [{"WeightedCapacity": each} for each in weights] or [{}]}}
+
+
+def default_routes(**targets: dict[str, str]) -> dict[str, Any]:
+    """Return route tables that give subnets a default route. Other subnets have none."""
+    tables = [
+        {"Associations": [{"SubnetId": SUBNETS[zone]}], "Routes": [{"DestinationCidrBlock": "0.0.0.0/0", **target}]}
+        for zone, target in targets.items()
+    ]
+    return {"RouteTables": tables}
+
+
+def endpoints(*services: str) -> dict[str, Any]:
+    return {"VpcEndpoints": [{"ServiceName": f"com.amazonaws.eu-west-1.{service}"} for service in services]}
 
 
 GROUP: dict[str, Any] = {
@@ -277,6 +300,12 @@ def test_the_bash_container_is_recognized() -> None:
     assert "adds and removes members automatically" in lines[1]
 
 
+@pytest.mark.parametrize("user_data", [attach_guide.PYTHON_HOST_LINES, attach_guide.COREOS_FILES], ids=["sh", "yaml"])
+def test_the_user_data_of_the_guide_is_not_mistaken_for_the_container(user_data: str) -> None:
+    (line,) = recommendations(a_group(DescribeLaunchTemplateVersions=launches(user_data)))
+    assert "does not set BACKUP_BUCKET" in line
+
+
 @pytest.mark.parametrize(("statements", "expected"), TRUST_POLICIES)
 def test_the_check_evaluates_trust_policies_as_the_signer_does(statements: object, *, expected: bool) -> None:
     assert only_ec2_may_assume({"Statement": statements}) is expected
@@ -296,15 +325,79 @@ def test_the_command_exits_with_2_if_a_call_failed(
     assert "not authorized" in capsys.readouterr().err
 
 
-def test_the_command_finds_vpc_and_security_group_if_there_is_one_choice(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    answers = {**FINE, "DescribeAutoScalingGroups": {"AutoScalingGroups": [GROUP]}}
-    monkeypatch.setattr(boto3.session, "Session", lambda **_: Aws(answers))
-    assert command.main(["legacy", "--members-security-group-id", "sg-1"]) == 0
-    message = capsys.readouterr().out
-    assert '"etcd:vpc_id": "vpc-1",' in message
-    assert "groups that all instances have: sg-1, sg-2" in message
+def report_of(name: str = "legacy-etcd", security_group: str = SECURITY_GROUP, **answers: Answer) -> Report:
+    """Check a suitable group, with these AWS answers replaced. Its instances have two security groups."""
+    subnets = [{"SubnetId": subnet, "AvailabilityZone": zone, "VpcId": VPC} for zone, subnet in SUBNETS.items()]
+    suitable = {
+        "DescribeAutoScalingGroups": {"AutoScalingGroups": [GROUP]},
+        "DescribeInstances": hosts(name, SECURITY_GROUP),
+        "DescribeSecurityGroups": {"SecurityGroups": [{"VpcId": VPC}]},
+        "DescribeSubnets": {"Subnets": subnets},
+        "DescribeRouteTables": default_routes(a=NAT, b=NAT),
+        "DescribeVpcEndpoints": endpoints(),
+    }
+    session: Any = Aws(FINE | suitable | answers)
+    return check(session, name, vpc_id="", security_group=security_group)
+
+
+def test_the_report_has_the_settings_of_the_guide_and_the_launch_template() -> None:
+    report = str(report_of())
+    assert textwrap.indent(attach_guide.SETTINGS, "  ") in report
+    assert "template     lt-1, version 3" in report
+
+
+def test_the_report_does_not_propose_to_remove_the_backups_of_an_attached_group() -> None:
+    settings = report_of(**IS_ATTACHED).settings
+    assert settings["etcd:attach"] is True
+    assert "etcd:backup_interval_min" not in settings
+
+
+@pytest.mark.parametrize(
+    ("facts", "message"),
+    [
+        ({"DescribeRouteTables": default_routes(a=INTERNET, b=INTERNET)}, "has only public subnets"),
+        (
+            {"DescribeRouteTables": default_routes(), "DescribeVpcEndpoints": endpoints("ssm", "s3")},
+            "add VPC endpoints for autoscaling, ec2 ",
+        ),
+        ({"DescribeRouteTables": default_routes(a=NAT | {"State": "blackhole"})}, "have no egress"),
+        ({"name": "my group"}, "etcd:cluster_name: got 'my group', expected "),
+        ({"security_group": ""}, f"have these in common: {SECURITY_GROUP}, sg-2"),
+    ],
+)
+def test_the_report_refuses_what_the_deployment_would_refuse(facts: dict[str, Any], message: str) -> None:
+    report = report_of(**facts)
+    (reason,) = report.refused
+    assert message in reason
+    assert not report.settings
+
+
+@pytest.mark.parametrize(
+    ("routes", "zones"),
+    [
+        (default_routes(a=NAT, b=NAT), "ab"),
+        (default_routes(a=INTERNET, b=NAT), "b"),
+        (default_routes(a=INTERNET, b={"InstanceId": "i-nat"}), "b"),
+        (default_routes(a=NAT, b=NAT | {"State": "blackhole"}), "a"),
+        (default_routes(), "ab"),
+    ],
+    ids=["NAT gateways", "public members", "NAT instance", "deleted NAT gateway", "endpoints"],
+)
+def test_with_the_reported_settings_the_stack_selects_subnets_with_egress(routes: dict[str, Any], zones: str) -> None:
+    report = report_of(DescribeRouteTables=routes, DescribeVpcEndpoints=endpoints("ssm", "autoscaling", "ec2", "s3"))
+    settings = read_settings(report.settings)
+    subnets = [{"SubnetId": subnet, "AvailabilityZone": zone} for zone, subnet in SUBNETS.items()]
+    vpc = {"DescribeVpcs": {"Vpcs": [{"OwnerId": SOMEWHERE.account}]}, "DescribeSubnets": {"Subnets": subnets}}
+    session: Any = Aws(vpc | {"DescribeRouteTables": routes})
+    lookup_key = (
+        f"vpc-provider:account={SOMEWHERE.account}:filter.vpc-id={VPC}:region={SOMEWHERE.region}"
+        ":returnAsymmetricSubnets=true"
+    )
+    lookup = Lookups(session, settings, []).answer("vpc-provider", {"region": SOMEWHERE.region})
+
+    network = Network(Stack(App(context={lookup_key: lookup}), env=SOMEWHERE), "Network", settings=settings)
+
+    assert [subnet.subnet_id for subnet in network.subnets] == [SUBNETS[zone] for zone in zones]
 
 
 def notes_of(

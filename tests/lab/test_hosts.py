@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from lab import processes
-from lab.hosts.user_data import agent_environment, environment_file, old_unit_environment
+from lab.hosts.user_data import agent_environment, environment_file, old_container_environment, own_unit_environment
 from lab.local_aws.faults import Fault, Faults
 from lab.local_aws.imds import MetadataService, answers
 from tests.real_etcd import eventually
@@ -115,11 +115,12 @@ def test_user_data_without_the_agents_environment_is_refused_and_quoted(text: st
 
 def test_a_bash_container_host_gets_its_own_address_in_the_environment_of_etcd() -> None:
     unit = "cat > /etc/sysconfig/etcd <<EOF\nETCD_LISTEN_PEER_URLS=http://$private_ipv4:2380\nEOF\n"
-    container = "docker run -v /etc/sysconfig/:/etc/sysconfig/ monsantoco/etcd-aws-cluster\n"
+    container = "docker run -e PROXY_ASG=etcd -v /etc/sysconfig/:/etc/sysconfig/ monsantoco/etcd-aws-cluster\n"
     encoded = base64.b64encode((unit + container).encode()).decode()
-    found = old_unit_environment(encoded, private_ipv4="127.64.0.4")
+    found = own_unit_environment(encoded, private_ipv4="127.64.0.4")
     assert found == {"ETCD_LISTEN_PEER_URLS": "http://127.64.0.4:2380"}
-    assert old_unit_environment(base64.b64encode(unit.encode()).decode(), private_ipv4="127.64.0.4") is None
+    assert old_container_environment(encoded) == {"PROXY_ASG": "etcd"}
+    assert old_container_environment(base64.b64encode(unit.encode()).decode()) is None
 
 
 def test_an_environment_file_may_quote_and_comment() -> None:

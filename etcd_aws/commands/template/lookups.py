@@ -1,12 +1,12 @@
 """Looks up the zones, the image and the VPC, as the CDK CLI would. Choices of an earlier template are kept."""
 
 from collections.abc import Mapping, Sequence
-from operator import itemgetter
 from typing import Any
 
 import boto3.session
 
 from etcd_aws_cdk.settings.model import Settings, SettingsError, problem
+from etcd_aws_cdk.support.subnets import read_subnets
 
 from .content import Template, existing_subnets, of_type, own_metadata
 from .settings_file import SOME_SUBNET, SOME_VPC
@@ -108,22 +108,10 @@ class Lookups:
 
     def _subnet_groups(self) -> list[dict[str, Any]]:
         """Describe the subnets that the cluster may use in CDK's format, as one subnet group for each subnet."""
-        in_vpc: Any = [{"Name": "vpc-id", "Values": [self._settings.vpc_id]}]
-        route_tables = {}
-        for table in self._ec2.get_paginator("describe_route_tables").paginate(Filters=in_vpc).search("RouteTables"):
-            for association in table["Associations"]:
-                key = "main" if association.get("Main") else association.get("SubnetId")
-                route_tables[key] = table
-
-        subnets = self._ec2.get_paginator("describe_subnets").paginate(Filters=in_vpc).search("Subnets")
-        groups = {}
-        for subnet in sorted(subnets, key=itemgetter("AvailabilityZone", "SubnetId")):
-            subnet_id = subnet["SubnetId"]
-            table = route_tables.get(subnet_id) or route_tables.get("main", {})  # the VPC's default table
-            table_id = table.get("RouteTableId", "unknown")
-            groups[subnet_id] = _subnet_group(
-                subnet_id, _subnet_type(subnet, table), subnet["AvailabilityZone"], table_id
-            )
+        groups = {
+            subnet.subnet_id: _subnet_group(subnet.subnet_id, subnet.cdk_type, subnet.zone, subnet.route_table_id)
+            for subnet in read_subnets(self._ec2, self._settings.vpc_id)
+        }
 
         # Keep the subnets of an earlier template. Using a subnet that was added since would replace all members.
         if not self._settings.subnet_ids:
@@ -132,21 +120,6 @@ class Lookups:
                 if used_subnets and all(subnet_id in groups for subnet_id in used_subnets):
                     return [groups[subnet_id] for subnet_id in used_subnets]
         return list(groups.values())
-
-
-def _subnet_type(subnet: Mapping[str, Any], route_table: Mapping[str, Any]) -> str:
-    """Classify a subnet as the CDK CLI does, so that both choose the same subnets."""
-    tags = {tag["Key"]: tag["Value"] for tag in subnet.get("Tags", ())}
-    if tagged_type := tags.get("aws-cdk:subnet-type"):
-        return str(tagged_type)
-
-    routes = route_table.get("Routes", ())
-    if subnet.get("MapPublicIpOnLaunch") or any(route.get("GatewayId", "").startswith("igw-") for route in routes):
-        return "Public"
-
-    default_routes = [route for route in routes if route.get("DestinationCidrBlock") == "0.0.0.0/0"]
-    has_egress = any(route.get("NatGatewayId") or route.get("TransitGatewayId") for route in default_routes)
-    return "Private" if has_egress else "Isolated"
 
 
 def _subnet_group(subnet_id: str, subnet_type: str, zone: str, table_id: str) -> dict[str, Any]:

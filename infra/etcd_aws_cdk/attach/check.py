@@ -23,7 +23,8 @@ from etcd_aws_cluster.core.trust import only_ec2_may_assume
 from ..settings.model import MAX_MEMBERS
 
 _AGENT_PATTERN = re.compile(r"etcd-aws-agent|/etc/etcd-aws-cluster/agent\.env")
-_BASH_CONTAINER_PATTERN = re.compile(r"monsantoco/etcd-aws-cluster|docker run[^\n]*etcd-aws-cluster")
+# The agent's own command line has this name too, as a folder.
+_BASH_CONTAINER_PATTERN = re.compile(r"monsantoco/etcd-aws-cluster|docker run[^\n]*etcd-aws-cluster(?!/)")
 _NEEDED_PROCESSES = ("Launch", "Terminate", "HealthCheck", "ReplaceUnhealthy", "InstanceRefresh")
 _RUNNING_REFRESH_STATUSES = frozenset({"Pending", "InProgress", "Cancelling", "RollbackInProgress", "Baking"})
 _NOT_DEPLOYED_PREFIXES = ("REVIEW_", "CREATE_FAILED", "ROLLBACK_", "DELETE_")
@@ -127,12 +128,16 @@ class ExistingGroup:
         policy = self.description.get("MixedInstancesPolicy") or {}
         return policy.get("LaunchTemplate") or {}
 
+    @property
+    def launch_template(self) -> Mapping[str, str] | None:
+        """The id and version of the group's launch template. None if the group has a launch configuration."""
+        mixed_template = self.mixed_instances_template.get("LaunchTemplateSpecification")
+        return self.description.get("LaunchTemplate") or mixed_template
+
     @cached_property
     def launch_data(self) -> Mapping[str, Any] | None:
         """The launch template's data, or a launch configuration in the same form; None if it is unknown."""
-        mixed_template = self.mixed_instances_template.get("LaunchTemplateSpecification")
-        template = self.description.get("LaunchTemplate") or mixed_template
-        if template:
+        if template := self.launch_template:
             versions = self.ec2.describe_launch_template_versions(
                 LaunchTemplateId=template["LaunchTemplateId"], Versions=[template.get("Version") or "$Default"]
             )["LaunchTemplateVersions"]

@@ -6,8 +6,9 @@ from typing import NamedTuple
 
 import boto3.session
 
-from ..settings.model import KEY_PREFIX
+from ..settings.model import SettingsError
 from .check import ExistingGroup, recommendations, refusals
+from .proposal import propose_settings
 
 
 class Report(NamedTuple):
@@ -57,10 +58,15 @@ def check(session: boto3.session.Session, name: str, *, vpc_id: str, security_gr
         group.security_group = group.security_group or _only_value(group.common_security_groups)
 
     refused = refusals(group)
+    settings: Mapping[str, object] = {}
+    if group_exists:
+        try:
+            settings = propose_settings(group)
+        except SettingsError as error:
+            refused += str(error).splitlines()
+
     summary = _summary(group) if group_exists else []
-    recommended = recommendations(group)
-    settings = {} if refused else _settings(group)
-    return Report(summary, refused, recommended, settings)
+    return Report(summary, refused, recommendations(group), {} if refused else settings)
 
 
 def _only_value(values: Collection[str]) -> str:
@@ -81,20 +87,15 @@ def _summary(group: ExistingGroup) -> list[str]:
         f"attached     {attached} {group.own_stack}",
         f"capacity     {description['DesiredCapacity']} desired, {description['MinSize']} to {description['MaxSize']}",
         f"instances    {instances or 'none'}",
+        f"template     {_launch_template(group)}",
         f"hooks        {hooks or 'none'}",
         f"VPC          {vpcs or 'none'}",
         f"in common    security groups that all instances have: {security_groups or 'none'}",
     ]
 
 
-def _settings(group: ExistingGroup) -> dict[str, object]:
-    """Return the CDK context that attaches the group. The user has to fill in the values that are ``...``."""
-    settings = {
-        "attach": True,
-        "cluster_name": group.name,
-        "vpc_id": group.vpc_id or "...",
-        "members_security_group_id": group.security_group or "...",
-        "etcd_client_scheme": "http",
-        "etcd_peer_scheme": "http",
-    }
-    return {KEY_PREFIX + name: value for name, value in settings.items()}
+def _launch_template(group: ExistingGroup) -> str:
+    template = group.launch_template
+    if not template:
+        return "none"
+    return f"{template['LaunchTemplateId']}, version {template.get('Version') or '$Default'}"

@@ -1,0 +1,88 @@
+"""Chooses settings with which an existing group can be deployed, or explains why there are none."""
+
+from collections.abc import Iterable, Sequence
+
+from ..settings.model import KEY_PREFIX, Settings, SettingsError
+from ..settings.recommended import MEMBERSHIP_ONLY
+from ..settings.rules import needed_endpoints, read_settings
+from ..support.subnets import Subnet, read_subnets
+from .check import ExistingGroup
+
+
+def propose_settings(group: ExistingGroup) -> dict[str, object]:
+    """Return the CDK context that attaches the group.
+
+    Raises:
+        SettingsError: The deployment would fail. Each line of the message is one reason.
+    """
+    if not group.vpc_id:
+        raise SettingsError("the group has neither subnets nor instances, so its VPC is unknown: pass --vpc-id")
+    if not group.security_group:
+        shared = ", ".join(sorted(group.common_security_groups)) or "none"
+        raise SettingsError(
+            "the controller needs a rule in one security group that all instances have. Choose it with "
+            f"--members-security-group-id. The instances have these in common: {shared}"
+        )
+
+    values: dict[str, object] = {
+        "attach": True,
+        "cluster_name": group.name,
+        "vpc_id": group.vpc_id,
+        "members_security_group_id": group.security_group,
+        "etcd_client_scheme": "http",
+        "etcd_peer_scheme": "http",
+    }
+    if group.is_attached:  # its stack may have backups and alarms, which the small settings would remove
+        return _as_context(values)
+
+    values |= MEMBERSHIP_ONLY
+    settings = read_settings(_as_context(values))
+    return _as_context(values | _egress_settings(group, settings))
+
+
+def _as_context(values: dict[str, object]) -> dict[str, object]:
+    return {KEY_PREFIX + name: value for name, value in values.items()}
+
+
+def _egress_settings(group: ExistingGroup, settings: Settings) -> dict[str, str]:
+    """Return the settings that put the functions into subnets from which they can call AWS.
+
+    parts/network.py selects the subnets with these settings, and the preflight check then tests the calls.
+    """
+    # A Lambda function gets no public address, so it has no egress in a public subnet.
+    subnets = [subnet for subnet in read_subnets(group.ec2, group.vpc_id) if subnet.cdk_type != "Public"]
+    private = [subnet for subnet in subnets if subnet.cdk_type == "Private"]
+    routed = [subnet for subnet in subnets if subnet.has_default_route]
+
+    if private and all(subnet.has_default_route for subnet in private):
+        return {}  # the stack selects these by default
+    if routed:
+        return {"subnet_ids": _ids(routed)}
+
+    remedy = "Add private subnets with a route to a NAT gateway"
+    if not subnets:
+        raise SettingsError(
+            f"{group.vpc_id} has only public subnets, from which the controller cannot call AWS. {remedy}. The "
+            "instances can stay where they are (docs/network.md#your-own-vpc)"
+        )
+    if missing := _missing_endpoints(group, needed_endpoints(settings)):
+        raise SettingsError(
+            f"the subnets of {group.vpc_id} have no egress, so the controller cannot call AWS. {remedy}, or add "
+            f"VPC endpoints for {', '.join(missing)} (docs/network.md#without-internet-access)"
+        )
+    return {"egress": "endpoints", "subnet_ids": _ids(subnets)}
+
+
+def _ids(subnets: Iterable[Subnet]) -> str:
+    """Return a value for ``subnet_ids`` with one subnet of each zone."""
+    id_by_zone = {subnet.zone: subnet.subnet_id for subnet in subnets}
+    return ",".join(id_by_zone.values())
+
+
+def _missing_endpoints(group: ExistingGroup, services: Sequence[str]) -> list[str]:
+    """Return the services for which the group's VPC has no endpoint."""
+    paginator = group.ec2.get_paginator("describe_vpc_endpoints")
+    pages = paginator.paginate(Filters=[{"Name": "vpc-id", "Values": [group.vpc_id]}])
+    # A service's name looks like com.amazonaws.us-east-1.ssm.
+    present = {name.rpartition(".")[2] for name in pages.search("VpcEndpoints[].ServiceName")}
+    return [service for service in services if service not in present]

@@ -1,0 +1,35 @@
+"""Reads docs/attach.md, so that the tests use the guide's own commands, settings, policy and user data."""
+
+import re
+import textwrap
+
+from lab.paths import ROOT
+
+GUIDE = (ROOT / "docs" / "attach.md").read_text(encoding="utf-8")
+
+
+def blocks(heading, language):
+    """Return the code blocks of one language in the section with this heading."""
+    section = GUIDE.partition(f"# {heading}\n")[2].partition("\n##")[0]
+    found = re.findall(rf"^ *```{language}\n(.*?)^ *```$", section, re.MULTILINE | re.DOTALL)
+    return [textwrap.dedent(block) for block in found]
+
+
+def filled_in(text, values):
+    """Replace the guide's placeholders with a reader's values."""
+    for placeholder, value in values.items():
+        text = text.replace(placeholder, value)
+    return text
+
+
+def with_agent(user_data, lines):
+    """Return a shell script with these lines in place of the container's ``docker run``."""
+    (docker_run,) = re.findall(r"^docker run .*\n", user_data, re.MULTILINE)
+    return user_data.replace(docker_run, lines)
+
+
+SETTINGS, POLICY = blocks("Steps", "json")
+(PYTHON_HOST_LINES,) = blocks("Hosts with Python", "bash")
+(COREOS_FILES,) = blocks("CoreOS and other hosts with Docker", "yaml")
+(DOCKER_RUN_DIFF,) = blocks("CoreOS and other hosts with Docker", "diff")
+(PROXY_VARIABLES,) = blocks("Proxies", "ini")
