@@ -3,11 +3,14 @@
 import re
 from collections.abc import Callable
 from typing import NamedTuple
+from unittest.mock import Mock
 
 import pytest
 from botocore.exceptions import EndpointConnectionError, NoCredentialsError
 
+from etcd_aws.client.group import Group, Size
 from etcd_aws.client.pause import current_pause
+from tests.fakes.fake_clock import FakeClock
 from tests.unit.command.operated import Operated
 from tests.unit.command.unreliable_aws import Fault, UnreliableAws, aws_error
 from tests.unit.controller.operations import has_all_data, running, scale
@@ -243,3 +246,19 @@ def test_a_change_that_aws_never_confirms_is_reported_as_unknown(monkeypatch, ca
     exit_code, output = cluster.run("pause etcd --for 1h --reason test")
     assert exit_code == 2
     assert "it is unknown whether AWS has made the change" in output
+
+
+@pytest.mark.parametrize(("old_size_lasts_s", "expected_size"), [(20, 0), (3600, 3)])
+def test_the_size_from_before_a_resize_is_believed_only_if_it_lasts(old_size_lasts_s, expected_size):
+    clock = FakeClock()
+
+    def describe(**_request):
+        size = 3 if clock.monotonic() < old_size_lasts_s else 0
+        return {"AutoScalingGroups": [{"DesiredCapacity": size}]}
+
+    autoscaling = Mock(describe_auto_scaling_groups=describe)
+    group = Group(Mock(client=lambda _: autoscaling), "etcd", clock)
+    group.read()
+    group.resize(Size(0, 0))
+
+    assert group.read()["DesiredCapacity"] == expected_size
