@@ -18,6 +18,7 @@ SETTINGS = {
         "alarm_email": "on-call@example.com",
         "continuous_backup": True,
         "deletion_protection": True,
+        "etcd_alarm_days": 120,
     },
 }
 ADMIN_ROLE = "Admin"  # the name of an IAM role that exists in both accounts

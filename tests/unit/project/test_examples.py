@@ -7,7 +7,7 @@ import textwrap
 
 import pytest
 
-from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, for_administrator
+from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION, for_administrator
 from lab.paths import ROOT
 
 EXAMPLES = ROOT / "examples"
@@ -42,6 +42,11 @@ def test_the_examples_have_the_recommended_settings(name):
 def test_an_administrator_can_connect_to_the_cluster_of_each_example(source):
     for arguments in clusters_in(source):
         assert arguments.items() >= {"session_manager": True, **for_administrator("Admin")}.items()
+
+
+def test_the_teams_production_has_the_settings_for_production():
+    settings = ast.literal_eval(re.search(r"^SETTINGS = (.*?^})", APPS["team/app.py"], re.DOTALL | re.MULTILINE)[1])
+    assert settings["production"].items() >= PRODUCTION.items()
 
 
 def test_the_examples_pin_the_tested_versions_of_cdk():
