@@ -21,6 +21,7 @@ from etcd_aws_cluster.backup.divergence import find_divergence, take_diverged
 from etcd_aws_cluster.backup.final import report_final, take_final
 from etcd_aws_cluster.backup.replaced import ReplacedCluster
 from etcd_aws_cluster.buckets.snapshots import as_time
+from etcd_aws_cluster.controller.blindness import Blindness
 from etcd_aws_cluster.controller.reconcile import BackgroundTask, Reconciler, RunReport
 from etcd_aws_cluster.controller.tasks.hash_check import HashCheck
 from etcd_aws_cluster.controller.tasks.member_metrics import MetricsReader
@@ -189,6 +190,7 @@ class World:
         self.is_setup_unfinished = lambda _: False
         self.certificates = CertificateEnds()
         self.defragmented: dict[MemberId, float] = {}
+        self.blindness = Blindness()
         self.clock.on_advance = self.let_hosts_act
         self.group.instances.on_new_volume = self.etcd.wipe
 
@@ -209,6 +211,7 @@ class World:
             certificates=lambda: self.certificates,
             defragmented=self.defragmented,
             matching_lineages=self.hash_check.matching_lineages,
+            blindness=self.blindness,
         )
         try:
             with (

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager, contextmanager
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import NamedTuple
 from unittest.mock import Mock, patch
@@ -65,6 +66,15 @@ def paused(it, fault):
     it.world.pause(minutes=0)
 
 
+def invalid_record(it):
+    stored = replace(it.world.store.read(), record=None, error="not JSON")
+    return patch.object(it.world.store, "read", return_value=stored)
+
+
+def aws_errors(it):
+    return patch.object(it.world.store, "read", side_effect=AwsError("unavailable"))
+
+
 def full_database(it):
     return patch.object(it.world.etcd, "alarms", {EtcdAlarm(it.world.etcd.clusters[-1].leader_id, "NOSPACE")})
 
@@ -118,13 +128,13 @@ def failing_task(it):
 
 FAULTS = {
     "QuorumLost": Fault(lost_quorum, 2, 2),
-    "QuorumAtRisk": Fault(lambda it: paused(it, down(it, 1)), 5, 2),
+    "QuorumAtRisk": Fault(lambda it: paused(it, down(it, 1)), 15, 7),
     "NoLeader": Fault(lost_quorum, 3, 2),
     "LeaderChanges": Fault(having(reported=lambda now: {"raft_term": 2 + int(now // 60 % 1440)}), 5, 16),
     "QuorumInOneZone": Fault(one_zone, 30, 2),
     "MemberCountMismatch": Fault(no_launches, 30, 3),
     "JoinTimeout": Fault(host_that_never_joins, 17, 22),
-    "ChangesRefused": Fault(lost_quorum, 15, 2),
+    "ChangesRefused": Fault(invalid_record, 15, 2),
     "NoSpace": Fault(lambda it: paused(it, full_database(it)), 1, 1),
     "Corrupt": Fault(lambda it: paused(it, corrupt_member(it)), 1, 10),
     "DataNotSaved": Fault(no_final_snapshot, 4, 7),
@@ -136,7 +146,7 @@ FAULTS = {
     "CaExpiring": Fault(lambda it: patch.object(it.world, "certificates", CertificateEnds(cas=it.now + DAY_S)), 2, 1),
     "AuthenticationDisabled": Fault(having(has_authentication=False), 2, 1),
     "FunctionErrors": Fault(having(of_aws={"Errors": 1}), 2, 5),
-    "ReconcileErrors": Fault(lambda it: patch.object(it.world.store, "read", side_effect=AwsError("denied")), 5, 1),
+    "ReconcileErrors": Fault(aws_errors, 5, 1),
     "BackgroundTaskErrors": Fault(failing_task, 5, 1),
     "DeadLetters": Fault(having(of_aws={"ApproximateNumberOfMessagesVisible": 1}), 1, 4),
     "ControllerNotRunning": Fault(having(runs_controller=False), 5, 1),
@@ -175,6 +185,75 @@ def test_each_alarm_fires_for_its_fault_and_clears_afterwards(name, context):
         with fault.during(it):
             wait_for(it, name, ALARM, fault.fires_min)
         wait_for(it, name, OK, fault.clears_min)
+
+
+@pytest.fixture
+def cluster():
+    with Monitored(synthesize(EVERYTHING), MONDAY) as it:
+        it.deploy()
+        it.live(3)
+        yield it
+
+
+def pages(it):
+    return {name for name in it.fired if ALARMS[name].is_urgent}
+
+
+def test_a_lost_quorum_sends_one_page(cluster):
+    with lost_quorum(cluster):
+        cluster.live(25)
+    cluster.live(10)
+
+    assert pages(cluster) == {"QuorumLost"}
+    assert max(value for _, value in cluster.points["QuorumAtRisk"]) == 1, "the metric keeps its meaning"
+
+
+def test_a_cluster_without_a_leader_pages_even_if_the_controller_refuses_for_another_reason(cluster):
+    cluster.reported = lambda _now: {"cluster_id": 0xF0}
+    cluster.live(3)
+
+    assert cluster.world.run(run_s=0).reason == "FOREIGN_CLUSTER"
+    assert pages(cluster) == {"QuorumLost"}
+
+
+def test_a_quorum_that_is_lost_in_every_other_minute_pages(cluster):
+    for _ in range(2):
+        with lost_quorum(cluster):
+            cluster.live(1)
+        cluster.live(1)
+
+    assert pages(cluster) == {"QuorumLost"}
+
+
+def test_a_host_whose_replacement_takes_ten_minutes_pages_nobody(cluster):
+    with down(cluster, 1):
+        with patch.object(cluster.world.group.instances, "launch", side_effect=ApiError("InsufficientCapacity", "")):
+            cluster.live(10)
+        cluster.live(10)
+
+        assert cluster.world.is_as_desired()
+    assert sum(value for _, value in cluster.points["QuorumAtRisk"]) >= 10
+    assert not pages(cluster)
+
+
+def test_a_member_that_is_down_for_most_of_the_time_pages(cluster):
+    cluster.world.pause(minutes=60)
+    for _ in range(4):
+        with down(cluster, 1):
+            cluster.live(4)
+        cluster.live(1)
+
+    assert pages(cluster) == {"QuorumAtRisk"}
+
+
+def test_errors_of_aws_open_a_ticket_and_page_only_if_the_controller_stays_blind(cluster):
+    with aws_errors(cluster):
+        cluster.live(90)
+        assert "ReconcileErrors" in cluster.fired
+        assert not pages(cluster)
+
+        cluster.live(5)
+        assert pages(cluster) == {"ControllerNotRunning"}
 
 
 @pytest.mark.parametrize("context", [EVERYTHING, {"etcd:backup_interval_min": 1440}], ids=["default", "daily backups"])

@@ -27,14 +27,18 @@ def alarms(template: Template) -> dict[str, dict[str, Any]]:
 
 
 def of_one_metric(alarm: dict[str, Any]) -> dict[str, Any]:
-    """An alarm whose expression reads one metric by several statistics, as if the expression were a statistic."""
+    """An alarm with an expression, as if the expression were a statistic of its first metric."""
     if "Metrics" not in alarm:
         return alarm
     expression, *read = alarm["Metrics"]
+    read.sort(key=lambda query: query["Id"] == "exempt")
     statistic, stats = expression["Expression"], [each["MetricStat"] for each in read]
     for each in read:
-        statistic = statistic.replace(each["Id"], each["MetricStat"]["Stat"])
-    assert all(stat["Metric"] == stats[0]["Metric"] for stat in stats)
+        operand = each["MetricStat"]["Stat"]
+        if each["MetricStat"]["Metric"] != stats[0]["Metric"]:
+            operand += f"({each['MetricStat']['Metric']['MetricName']})"
+        statistic = statistic.replace(each["Id"], operand)
+    assert len({stat["Period"] for stat in stats}) == 1
     found: dict[str, Any] = alarm | stats[0]["Metric"] | {"Statistic": statistic, "Period": stats[0]["Period"]}
     return found
 
@@ -51,14 +55,14 @@ def with_tls() -> Template:
 OWN_PKI = {"etcd:pki": "own", "etcd:controller_tls_source": "ssm:/tls"}
 WATCHED = {
     "AuthenticationDisabled": f"AuthenticationDisabled Minimum/60 s {AT_LEAST} 1, 2 of 2, missing",
-    "QuorumLost": f"QuorumLost Maximum/60 s {AT_LEAST} 1, 2 of 2, ignore",
-    "QuorumAtRisk": f"QuorumAtRisk Minimum/60 s {AT_LEAST} 1, 5 of 5, missing",
+    "QuorumLost": f"QuorumLost Maximum/60 s {AT_LEAST} 1, 2 of 3, ignore",
+    "QuorumAtRisk": f"QuorumAtRisk Maximum - Maximum(QuorumLost)/60 s {AT_LEAST} 1, 15 of 20, missing",
     "NoLeader": f"HasLeader Maximum/60 s {BELOW} 1, 3 of 3, missing",
     "LeaderChanges": f"RaftTerm Maximum - Minimum/900 s {AT_LEAST} 4, 1 of 1, missing",
     "QuorumInOneZone": f"QuorumInOneZone Minimum/300 s {AT_LEAST} 1, 6 of 6, missing",
     "MemberCountMismatch": f"MemberCountMismatch Minimum/300 s {AT_LEAST} 1, 6 of 6, missing",
     "JoinTimeout": f"JoinDuration Maximum/60 s {AT_LEAST} 900, 1 of 20, missing",
-    "ChangesRefused": f"ChangesRefused Minimum/300 s {AT_LEAST} 1, 3 of 3, missing",
+    "ChangesRefused": f"ChangesRefused Minimum - Maximum(QuorumLost)/300 s {AT_LEAST} 1, 3 of 3, missing",
     "NoSpace": f"NoSpace Maximum/60 s {AT_LEAST} 1, 1 of 1, missing",
     "Corrupt": f"Corrupt Maximum/60 s {AT_LEAST} 1, 1 of 1, missing",
     "DataNotSaved": f"DataNotSaved Maximum/60 s {AT_LEAST} 1, 3 of 5, notBreaching",
@@ -72,7 +76,9 @@ WATCHED = {
     "ReconcileErrors": f"ReconcileErrors Sum/60 s {AT_LEAST} 1, 5 of 5, missing",
     "BackgroundTaskErrors": f"BackgroundTaskErrors Sum/60 s {AT_LEAST} 1, 5 of 5, missing",
     "DeadLetters": f"ApproximateNumberOfMessagesVisible Maximum/60 s {AT_LEAST} 1, 1 of 1, notBreaching",
-    "ControllerNotRunning": f"RunsCompleted FILL(Maximum, 0)/300 s {BELOW} 1, 1 of 1, breaching",
+    "ControllerNotRunning": (
+        f"RunsCompleted FILL(Maximum, 0) + Maximum(ToleratedBlindRuns)/300 s {BELOW} 1, 1 of 1, breaching"
+    ),
     "BackupOverdue": f"BackupSize FILL(SampleCount, 0)/900 s {BELOW} 1, 3 of 3, breaching",
     "BackupUnproven": f"BackupKeys FILL(SampleCount, 0)/86400 s {BELOW} 1, 2 of 2, breaching",
     "ChangesNotStored": f"ChangesStored FILL(Average, 0)/900 s {BELOW} 0.5, 1 of 1, breaching",
@@ -94,7 +100,7 @@ def watched(alarm: dict[str, Any]) -> str:
     )
 
 
-def test_each_alarm_evaluates_one_metric_and_missing_data_is_never_ok(with_tls: Template) -> None:
+def test_each_alarm_has_its_condition_and_its_treatment_of_missing_data(with_tls: Template) -> None:
     assert {name: watched(alarm) for name, alarm in alarms(with_tls).items()} == WATCHED
 
 
@@ -170,7 +176,7 @@ def test_without_a_dashboard_only_metrics_of_alarms_are_published(with_tls: Temp
     without = synthesize(HTTPS | AUTH | {"etcd:dashboard": "false"})
     assert not of_type(without, "AWS::CloudWatch::Dashboard")
     read = {alarm["MetricName"] for alarm in alarms(without).values() if alarm["Namespace"] == "EtcdAwsCluster"}
-    assert settings_of(without).published_metrics == read | OF_BACKUPS
+    assert settings_of(without).published_metrics == read | OF_BACKUPS | {"ToleratedBlindRuns", "EtcdAge"}
     assert settings_of(with_tls).published_metrics == set(Metric)
 
 

@@ -219,6 +219,7 @@ def _controller_graphs(settings: Settings, metrics: Metrics, controller: Control
         _graph(
             "Runs and errors",
             metrics.get(Metric.RUNS_COMPLETED, "Sum", label="completed runs"),
+            metrics.get(Metric.TOLERATED_BLIND_RUNS, "Sum", label="runs that could not read AWS, before a page"),
             metrics.get(Metric.RECONCILE_ERRORS, "Sum", label="failed AWS calls"),
             metrics.get(Metric.BACKGROUND_TASK_ERRORS, "Sum", label="failed background tasks"),
         ),

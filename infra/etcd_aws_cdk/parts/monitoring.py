@@ -82,13 +82,19 @@ class Metrics:
         look at older data first, and fire much later:
         https://docs.aws.amazon.com/AmazonCloudWatch/latest/monitoring/alarms-and-missing-data.html
         """
-        metric = self.get(str(condition.metric), condition.statistic, minutes=self.alarm_period_min(condition))
+        period_min = self.alarm_period_min(condition)
+        metric = self.get(str(condition.metric), condition.statistic, minutes=period_min)
         fires_if_nothing_happens = condition.below and condition.missing == "BREACHING"
-        if fires_if_nothing_happens:
-            return cloudwatch.MathExpression(
-                expression="FILL(found, 0)", using_metrics={"found": metric}, period=metric.period
-            )
-        return metric
+        if not fires_if_nothing_happens and not condition.unless:
+            return metric
+
+        expression = "FILL(found, 0)" if fires_if_nothing_happens else "found"
+        operands = {"found": metric}
+        if condition.unless:
+            # This moves the value to the good side of the threshold. In arithmetic, a missing value counts as 0.
+            expression += " + exempt" if condition.below else " - exempt"
+            operands["exempt"] = self.get(condition.unless, minutes=period_min)
+        return cloudwatch.MathExpression(expression=expression, using_metrics=operands, period=metric.period)
 
 
 class Monitoring(Construct):
@@ -160,6 +166,7 @@ class Monitoring(Construct):
         period_min = metrics.alarm_period_min(condition)
         # A condition has either a duration in minutes (for_min) or a number of periods.
         periods = math.ceil(condition.for_min / period_min) if condition.for_min else condition.periods
+        needed = math.ceil(condition.needed_min / period_min) if condition.needed_min else condition.needed
         operator = _BELOW if condition.below else _AT_LEAST
         alarm = cloudwatch.Alarm(
             self,
@@ -168,7 +175,7 @@ class Monitoring(Construct):
             metric=special_metric or metrics.for_alarm(condition),
             threshold=condition.threshold,
             evaluation_periods=periods,
-            datapoints_to_alarm=condition.needed,
+            datapoints_to_alarm=needed,
             comparison_operator=operator,
             treat_missing_data=TreatMissingData[condition.missing],
         )

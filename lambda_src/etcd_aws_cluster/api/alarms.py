@@ -16,6 +16,8 @@ from .restore import STUCK_AFTER
 
 MISSED_RUNS = 5
 """How many runs of the controller must be missed before ControllerNotRunning fires."""
+TOLERATED_BLINDNESS_MIN = 90
+"""For how long a run that cannot read AWS does not count as missed."""
 MISSED_BACKUPS = 3
 """How many snapshots must be missed before BackupOverdue fires."""
 DATABASE_ALARM_PERCENT = 80
@@ -59,9 +61,11 @@ class Condition(NamedTuple):
         below: If true, values below the threshold breach it. If false, values at or above the threshold breach it.
         period_min: The period in minutes. It is extended if a run of the controller can take longer.
         periods: How many periods are evaluated.
-        for_min: An alternative to ``periods``: for how many minutes the threshold must be breached.
+        for_min: An alternative to ``periods``: how many minutes are evaluated.
         needed: How many of the evaluated periods must breach the threshold. None means all of them.
+        needed_min: An alternative to ``needed``, in minutes.
         missing: How CloudWatch treats a period without data.
+        unless: A period does not breach the threshold if this metric is 1 in it. Both metrics must be 0 or 1.
     """
 
     metric: Metric | None
@@ -72,7 +76,9 @@ class Condition(NamedTuple):
     periods: int = 1
     for_min: float = 0
     needed: int | None = None
+    needed_min: float = 0
     missing: Literal["MISSING", "IGNORE", "NOT_BREACHING", "BREACHING"] = "MISSING"
+    unless: Metric | None = None
 
 
 class Alarm(NamedTuple):
@@ -85,7 +91,8 @@ class Alarm(NamedTuple):
         needs: The feature without which a cluster does not get this alarm.
         in_status: The alarm's position among those that the status detects from a single observation. 0 if the status
             cannot detect it that way.
-        is_urgent: Whether to wake somebody up, because etcd is unavailable or soon will be, or data is at risk.
+        is_urgent: Whether to wake somebody up, because a person must act now
+            (docs/contributing/decisions/0035-pages.md).
         is_advisory: Whether the status still reports the cluster as healthy while this alarm fires.
         is_data_at_risk: Whether data is, or may be, at risk. ``is_risk_certain`` says which.
     """
@@ -128,7 +135,7 @@ class Alarm(NamedTuple):
 ALARMS: Mapping[str, Alarm] = {
     "QuorumLost": Alarm(
         # Missing data does not clear the alarm. Only a run that sees a quorum does.
-        Condition(Metric.QUORUM_LOST, periods=2, missing="IGNORE"),
+        Condition(Metric.QUORUM_LOST, periods=3, needed=2, missing="IGNORE"),
         "most voting members are unreachable, and etcd accepts no writes.",
         "Terminate nothing. If instances are stopped, start them.",
         "most voting members are healthy again. The controller then replaces the others",
@@ -137,21 +144,20 @@ ALARMS: Mapping[str, Alarm] = {
         is_data_at_risk=True,
     ),
     "QuorumAtRisk": Alarm(
-        # The minimum, because the controller replaces a failed member within some minutes.
-        Condition(Metric.QUORUM_AT_RISK, "Minimum", for_min=5),
+        # The controller and AWS get 15 minutes to replace a failed member.
+        Condition(Metric.QUORUM_AT_RISK, for_min=20, needed_min=15, unless=Metric.QUORUM_LOST),
         "if one more voter fails, etcd accepts no writes.",
         "Terminate nothing, and start no instance refresh.",
-        "all voters are healthy",
+        "all voters are healthy. The alarm stays on for a few more minutes",
         in_status=2,
         is_urgent=True,
     ),
     "NoLeader": Alarm(
-        # The maximum, because an election takes a second or two.
+        # The maximum, because an election takes a second or two. QuorumLost sends the page.
         Condition(Metric.HAS_LEADER, below=True, periods=3),
-        "etcd has no leader and accepts no writes.",
+        "etcd has no leader and accepts no writes. QuorumLost pages for this.",
         "Undo the last change to security groups, network ACLs or instance types.",
         "one member has the role `leader`",
-        is_urgent=True,
     ),
     "LeaderChanges": Alarm(
         # The limit of etcd's own alert, etcdHighNumberOfLeaderChanges.
@@ -181,7 +187,7 @@ ALARMS: Mapping[str, Alarm] = {
         "a new instance is `InService`. The alarm stays on for a few more minutes",
     ),
     "ChangesRefused": Alarm(
-        Condition(Metric.CHANGES_REFUSED, "Minimum", period_min=5, for_min=15),
+        Condition(Metric.CHANGES_REFUSED, "Minimum", period_min=5, for_min=15, unless=Metric.QUORUM_LOST),
         "for 15 minutes the controller has refused an unsafe change to the members.",
         "Terminate nothing. Find out why the controller refuses.",
         "the status no longer says `Refusing changes`",
@@ -302,8 +308,8 @@ ALARMS: Mapping[str, Alarm] = {
         "no event has failed for an hour. The messages in the dead-letter queue then have expired",
     ),
     "ControllerNotRunning": Alarm(
-        Condition(Metric.RUNS_COMPLETED, below=True, missing="BREACHING"),
-        "the controller is not running. Failed members are not replaced, and new ones cannot join.",
+        Condition(Metric.RUNS_COMPLETED, below=True, missing="BREACHING", unless=Metric.TOLERATED_BLIND_RUNS),
+        "the controller is not running, or cannot read AWS. Failed members are not replaced, and new ones cannot join.",
         "Enable the controller: `etcd-aws enable {cluster}`.",
         "the controller has run again. It runs every minute",
         is_urgent=True,
@@ -368,7 +374,9 @@ ALARMS: Mapping[str, Alarm] = {
 }
 """All alarms by name. The name is also the heading of the alarm's section in the runbook."""
 
-DASHBOARD_ONLY = frozenset(Metric) - {alarm.condition.metric for alarm in ALARMS.values()}
+DASHBOARD_ONLY = frozenset(Metric) - {
+    metric for alarm in ALARMS.values() for metric in (alarm.condition.metric, alarm.condition.unless)
+}
 """Metrics that no alarm reads."""
 
 REASONS: Mapping[str, str] = {reason.name: reason.remedy for reason in Reason if reason.remedy}

@@ -24,6 +24,7 @@ class Metric(StrEnum):
         return metric
 
     RUNS_COMPLETED = "RunsCompleted", "Count", True
+    TOLERATED_BLIND_RUNS = "ToleratedBlindRuns"
     DESIRED_MEMBERS = "DesiredMembers"
     VOTERS = "Voters"
     HEALTHY_VOTERS = "HealthyVoters"

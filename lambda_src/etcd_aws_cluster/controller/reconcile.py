@@ -21,6 +21,7 @@ from ..core.ports import Clock, EtcdApi, InstanceGroup, RecordStore, SnapshotReq
 from ..core.view import View
 from ..runtime.observe import Observer
 from ..runtime.telemetry import Telemetry
+from .blindness import Blindness
 from .execute import MAX_ATTEMPTS, ActionExecutor
 
 _MAX_PARALLEL_READS = 32
@@ -71,6 +72,7 @@ class Reconciler:
         defragmented: Members whose defragmentation was started. Lambda keeps this in memory for some hours, so a
             database that does not shrink is not defragmented again in every run.
         matching_lineages: The result of the last comparison by ``tasks.hash_check``.
+        blindness: Remembers the last observation from one run to the next.
     """
 
     members: EtcdApi
@@ -87,6 +89,7 @@ class Reconciler:
     certificates: Callable[[], CertificateEnds] = CertificateEnds
     defragmented: dict[MemberId, float] = field(default_factory=dict)
     matching_lineages: Mapping[MemberId, str] = field(default_factory=dict)
+    blindness: Blindness = field(default_factory=Blindness)
 
     def run(self, time_left: Callable[[], float]) -> RunReport:
         """Work until nothing is left to do, or until ``time_left()`` (seconds) is down to the shutdown margin.
@@ -127,7 +130,10 @@ class Reconciler:
             except GroupGoneError:
                 raise
             except Exception as error:
-                self._measure_failed_run(log, error, observer.memory.longest_wait_s)
+                if log.last_plan:
+                    self._measure_failed_run(*log.last_plan, error, observer.memory.longest_wait_s)
+                elif isinstance(error, AwsError):
+                    self._measure_blind_run(time_left)
                 raise
             finally:
                 if observer.may_have_active_hooks:
@@ -236,16 +242,18 @@ class Reconciler:
                 if time_left() <= self.clock.monotonic() - call_began_at:
                     return  # another call as slow as this one would outlast the function
 
-    def _measure_failed_run(self, log: _DecisionLog, error: Exception, waited_s: float) -> None:
+    def _measure_failed_run(self, view: View, decision: Decision, error: Exception, waited_s: float) -> None:
         """Record the metrics of the run's last observation. The alarms need them most while a repair keeps failing."""
-        if log.last_plan is None:
-            return
-        view, decision = log.last_plan
         self._measure(view, decision, waited_s)
         if isinstance(error, AwsError | RecordError):  # any other error fails the function
-            self.telemetry.count(
-                Metric.RUNS_COMPLETED
-            )  # the alarm to fire is ReconcileErrors, not ControllerNotRunning
+            # The alarm to fire is ReconcileErrors, not ControllerNotRunning.
+            self.telemetry.count(Metric.RUNS_COMPLETED)
+
+    def _measure_blind_run(self, time_left: Callable[[], float]) -> None:
+        """Hold back the alarm ControllerNotRunning while AWS's errors may still end without a person."""
+        has_time = time_left() > self.poll_intervals.shutdown_margin.total_seconds()
+        if self.blindness.is_tolerated(self.clock.now(), may_call_aws=has_time):
+            self.telemetry.gauge(Metric.TOLERATED_BLIND_RUNS, 1)
 
     def _measure(self, view: View, decision: Decision, waited_s: float) -> None:
         """Record the cluster's health metrics at the end of a run, and log any outage.
@@ -253,6 +261,7 @@ class Reconciler:
         Args:
             waited_s: The longest time that a launching instance or a learner had been waiting during this run.
         """
+        self.blindness.note_observation(self.clock.now())
         for error in view.group.errors:
             self.telemetry.warning(
                 "the EC2 state or status checks of some instances cannot be read", error, Metric.RECONCILE_ERRORS

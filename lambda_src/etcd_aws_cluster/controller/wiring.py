@@ -23,6 +23,7 @@ from ..core.view import View
 from ..runtime.connect import CLIENT_CONFIG, Connections, SystemClock, connect, read_user
 from ..runtime.settings import FunctionSettings
 from ..runtime.telemetry import Telemetry
+from .blindness import Blindness
 from .events import EventFilter
 from .reconcile import BackgroundTask, Reconciler, RunReport
 from .tasks.dns import DnsSync
@@ -103,6 +104,7 @@ def build(settings: FunctionSettings, session: boto3.session.Session) -> Control
         is_setup_unfinished=setup.is_unfinished,
         certificates=get_certificate_expiries,
         matching_lineages=hash_check.matching_lineages,
+        blindness=Blindness(cluster.store.last_run),
     )
 
     def run(time_left: Callable[[], float]) -> RunReport:

@@ -74,6 +74,9 @@ def measure(
     values |= _mismatch_metric(view, membership)
     if has_cluster(record):
         values |= _quorum_metrics(view, record, membership, statuses)
+        # QuorumLost is the only page for this, so it must not depend on the reason that the planner gives.
+        if not values[Metric.HAS_LEADER]:
+            values[Metric.QUORUM_LOST] = 1
     values |= _zone_metric(view, membership)
     values |= _database_metrics(statuses, quota_bytes)
     values |= _alarm_metrics(statuses)

@@ -26,7 +26,7 @@ class Functions:
 
     def __init__(self, monkeypatch):
         self.world = world = formed()
-        settings = read()
+        self._settings = settings = read()
         connections = Connections(world.group, world.store, world.etcd, None, None, (), Mock())
         monkeypatch.setattr(FakeEtcd, "__enter__", lambda _: None, raising=False)
         monkeypatch.setattr(FakeEtcd, "__exit__", lambda *_: None, raising=False)
@@ -40,8 +40,11 @@ class Functions:
         monkeypatch.setattr(status_function, "has_authentication", lambda *_: False)
         monkeypatch.setattr(status_function, "oldest_image", lambda *_: None)
         monkeypatch.setattr(world.group, "interventions", lambda: None)
-        self._controller = wiring.build(settings, MagicMock())
+        self.start_new_process()
         self.live(minutes=1)
+
+    def start_new_process(self):
+        self._controller = wiring.build(self._settings, MagicMock())
 
     def live(self, *, minutes):
         """Run the controller once in each minute. Only the metrics of the last run are kept."""
@@ -106,9 +109,29 @@ def test_a_run_that_observes_nothing_publishes_no_health_and_does_not_count(func
         deny(patch, functions.world.group.api, "describe_auto_scaling_groups")
         functions.live(minutes=1)
 
-    assert not functions.world.telemetry.gauges
+    assert functions.world.telemetry.gauges == {Metric.TOLERATED_BLIND_RUNS: 1}
     assert Metric.RUNS_COMPLETED not in functions.world.telemetry.counts
     assert "DescribeAutoScalingGroups" in functions.status()["last_run_error"]
+
+
+def test_a_new_process_continues_the_count_of_blind_minutes(functions, monkeypatch):
+    deny(monkeypatch, functions.world.group.api, "describe_auto_scaling_groups")
+    for expected in ({Metric.TOLERATED_BLIND_RUNS: 1}, {}):
+        functions.world.clock.advance(timedelta(hours=1))
+        functions.start_new_process()
+
+        functions.live(minutes=1)
+
+        assert functions.world.telemetry.gauges == expected
+
+
+def test_a_blind_run_is_not_tolerated_if_the_time_of_the_last_observation_is_unknown(functions, monkeypatch):
+    deny(monkeypatch, functions.world.store.ssm, "get_parameters")
+    functions.start_new_process()
+
+    functions.live(minutes=1)
+
+    assert not functions.world.telemetry.gauges
 
 
 def test_the_status_and_waiting_commands_name_the_failing_call(functions, monkeypatch, capsys):
