@@ -1,4 +1,7 @@
-"""The README's commands, typed into a fresh clone by somebody who has signed in with ``aws login``."""
+"""The README's commands, typed into a fresh clone by somebody who has signed in with ``aws login``.
+
+From the deployment that succeeds onwards, AWS has its bad habits.
+"""
 
 from __future__ import annotations
 
@@ -12,12 +15,14 @@ import shutil
 import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
 
 from lab import Lab
 from lab.deployment import ACCOUNT, function_platform
+from lab.local_aws.habits.model import MAX_READ_LAG_S
 from lab.loopback_only import sealed
 from lab.paths import CACHE, ROOT
 from lab.settings import OPERATOR_ROLE, OPERATOR_SESSION
@@ -31,6 +36,13 @@ pytestmark = [
     pytest.mark.timeout(1500),
     pytest.mark.skipif(platform.machine() != "x86_64", reason="PyPI has the AWS CLI for no other processor"),
 ]
+HABITS_SEED = 1
+RETRY_NOTICE = re.compile(r"^.*\. Retrying[.:].*\n", re.MULTILINE)
+
+
+def outwait_late_reads():
+    """A command may truthfully report what AWS shows, which can be the state from before the last change."""
+    time.sleep(MAX_READ_LAG_S)
 
 
 def readme_commands():
@@ -99,7 +111,7 @@ class Shell:
             said = process.communicate()[0]
         sys.stdout.write(f"$ {line}\n{said}")  # pytest shows it if the test fails
         assert process.returncode == exit_code
-        return said
+        return RETRY_NOTICE.sub("", said)
 
     def export_path(self, line: str) -> None:
         """Run a line that changes the PATH, and keep the result for later commands."""
@@ -144,8 +156,12 @@ def test_the_readme_deploys_a_cluster_and_a_failed_first_attempt_shows_the_remed
     (unprotect,) = re.findall("aws cloudformation update-termination-protection .*", shell.run(deploy, 1))
     shell.run(unprotect)
 
+    shell.lab.enable_bad_habits(HABITS_SEED)
     shell.run(deploy)
     shell.lab.run_now(SETTLE_S)  # this run enables authentication, unless an earlier one has
+
+    shell.lab.enable_bad_habits(HABITS_SEED)  # again, so that some of the new functions go inactive
+    outwait_late_reads()
     assert "orders is healthy" in shell.run(status)
     assert shell.run(connect) == "OK\n"
 
@@ -161,7 +177,7 @@ def test_connect_uses_etcdctl_and_cleans_up(shell):
 def test_connect_cleans_up_after_a_signal(shell, how):
     line = "etcd-aws connect orders -- sh -c 'echo open; exec sleep 600'"
     with shell.start(line, process_group=0, preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL)) as process:
-        assert process.stdout.readline() == "open\n"
+        assert "open\n" in process.stdout  # reads up to that line
         os.killpg(process.pid, how)  # as a terminal does
         assert process.wait(SETTLE_S) == 128 + how
     assert shell.has_cleaned_up()
@@ -178,10 +194,13 @@ def test_the_command_lists_suggests_and_explains(shell):
 def test_stop_start_and_refresh_wait_and_keep_the_data(shell):
     assert "orders is stopped" in shell.run("etcd-aws stop orders -y")
     assert not shell.lab.instances()
+    outwait_late_reads()
     assert "no member responds: orders is stopped" in shell.run("etcd-aws connect orders -- etcdctl get /a", 2)
 
     assert "orders is ready" in shell.run("etcd-aws start orders")
+    outwait_late_reads()
     old = set(shell.lab.instances())
     assert "Instances replaced: 100 %" in shell.run("etcd-aws refresh orders -y")
     assert old.isdisjoint(each for each, state in shell.lab.instances().items() if state == "InService")
+    outwait_late_reads()
     assert shell.run("etcd-aws connect orders -- etcdctl get /a") == "/a\nkept\n"

@@ -32,7 +32,7 @@ class CommandGround:
         bad_habits: whether AWS is late, slow and sometimes fails.
     """
 
-    def __init__(self, folder: Path, *, keep_all: bool = False, bad_habits: bool = False) -> None:
+    def __init__(self, folder: Path, *, keep_all: bool = False, bad_habits: bool = True) -> None:
         self._bad_habits = bad_habits
         self._folder = folder
         self._keep_all = keep_all
