@@ -148,7 +148,7 @@ def wrong_membership(final: FinalState) -> list[str]:
 def unexpected_errors(function_log: Iterable[str]) -> list[str]:
     """Lines of the controller's log that no fault explains: broken safety rules, unexpected exceptions."""
     problems = []
-    for line in _without_failed_snapshots(function_log):
+    for line in _without_explained_errors(function_log):
         entry = _entry(line)
         if entry.get("message") == _VERIFICATION_FAILED:  # failed_verifications() judges it
             continue
@@ -205,13 +205,14 @@ def decisions(function_log: Iterable[str]) -> list[str]:
     return [str(entry["reason"]) for entry in entries if entry.get("message") == "decision"]
 
 
-def _without_failed_snapshots(function_log: Iterable[str]) -> Iterator[str]:
-    """The log without the backup function's errors that a fault explains, as log entries or as tracebacks."""
+def _without_explained_errors(function_log: Iterable[str]) -> Iterator[str]:
+    """The log without the failed snapshots and failed AWS calls that a fault explains, as entries or as tracebacks."""
     for is_text, group in itertools.groupby(function_log, lambda line: not line.startswith(("{", "START", "END"))):
         lines = list(group)
         raised = [found[1] for found in map(_EXCEPTION.match, lines) if found]
         in_backup = any("etcd_aws_cluster/backup/function.py" in line for line in lines)
-        if is_text and in_backup and raised and raised[-1] in _NO_SNAPSHOT:
+        explained = _NO_SNAPSHOT if in_backup else {"AwsError"}
+        if is_text and raised and raised[-1] in explained:
             continue
         for line in lines:
             entry = _entry(line)

@@ -208,7 +208,7 @@ def traceback(file, error):
     return ["Traceback (most recent call last):", f'  File "/code/etcd_aws_cluster/{file}", line 8, in handle', error]
 
 
-def test_only_a_snapshot_may_fail_because_of_a_fault():
+def test_only_a_snapshot_may_fail_because_etcd_has_failed():
     no_quorum = "etcd_aws_cluster.runtime.members.NoQuorumError: no answer"
     explained = traceback("backup/function.py", no_quorum)
     assert checker.unexpected_errors(["START 1", *explained, "END 1"]) == []
@@ -221,6 +221,11 @@ def test_only_a_snapshot_may_fail_because_of_a_fault():
     assert checker.unexpected_errors([json.dumps(entry)]) == []
     assert checker.unexpected_errors([json.dumps({**entry, "exception_name": "KeyError"})])
     assert checker.unexpected_errors([json.dumps({**entry, "function_name": "Controller"})])
+
+
+def test_any_function_may_fail_because_aws_has_failed():
+    failed_call = "etcd_aws_cluster.core.errors.AwsError: GetParameters failed: ThrottlingException"
+    assert checker.unexpected_errors(traceback("status/function.py", failed_call)) == []
 
 
 def test_a_backup_may_fail_verification_only_if_a_member_was_corrupted():
