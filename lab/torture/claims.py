@@ -9,7 +9,7 @@ _RESIZE: Final = re.compile(r"somebody has (stopped|started|resized|changed)", r
 _RESTORE: Final = re.compile(r"another (request|restore)|somebody ran etcd-aws restore", re.IGNORECASE)
 _NO_QUORUM: Final = re.compile(r"no quorum|without a quorum|lost its quorum")
 _DENIAL: Final = re.compile(
-    r"has not succeeded|has failed|nothing was changed|changed nothing|(is|was) not stopped|To go back to the data",
+    r"has not succeeded|restore has failed|nothing was changed|changed nothing|(is|was) not stopped|To go back to the data",
     re.IGNORECASE,
 )
 _DOUBT: Final = re.compile(r"unknown|not known|(does|do) not know|continues|may still be running", re.IGNORECASE)

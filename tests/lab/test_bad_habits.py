@@ -3,6 +3,7 @@
 import io
 import itertools
 import json
+import time
 import zipfile
 
 import boto3.session
@@ -228,7 +229,8 @@ def test_a_new_permission_of_a_role_in_use_works_only_later(lab):
     assert outcome(ssm.describe_parameters) == "AccessDeniedException"
 
     policy = json.dumps({"Statement": [{"Effect": "Allow", "Action": "ssm:*", "Resource": "*"}]})
+    granted_at = time.monotonic()
     lab.client("iam").put_role_policy(RoleName="late", PolicyName="read", PolicyDocument=policy)
 
-    assert outcome(ssm.describe_parameters) == "AccessDeniedException"
     lab.wait_for(lambda: outcome(ssm.describe_parameters) == "ok", SETTLE_S, "the permission to work")
+    assert time.monotonic() - granted_at >= 3

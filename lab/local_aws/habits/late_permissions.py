@@ -22,7 +22,8 @@ from .timeline import Timeline
 if TYPE_CHECKING:
     from .model import Habits
 
-_DELAY_S: Final = (3.0, 8.0)
+_MIN_DELAY_S: Final = 3.0
+_MAX_DELAY_S: Final = 8.0
 
 
 class _Role(NamedTuple):
@@ -59,7 +60,7 @@ class LatePermissions:
 
         with self._lock:
             if name not in self._roles:
-                delay_s = self._habits.dice(Habit.LATE_PERMISSIONS, name).uniform(*_DELAY_S)
+                delay_s = self._habits.dice(Habit.LATE_PERMISSIONS, name).uniform(_MIN_DELAY_S, _MAX_DELAY_S)
                 self._roles[name] = _Role(account, delay_s, Timeline(present))
             role = self._roles[name]
             effective = role.policies.at(time.monotonic() - role.delay_s)

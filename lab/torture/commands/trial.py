@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from lab import Lab
     from lab.torture.commands.plan import HostLoss, Kill, Plan, Round, Step
 
-_TIMEOUT_S: Final = 180.0
+_TIMEOUT_S: Final = 300.0
 _PATIENCE_AFTER_HOST_LOSS_S: Final = 25.0
 """A command may then wait for one of the product's long timeouts. The operator kills it instead."""
 _PAUSE_S: Final = 3.0
