@@ -68,6 +68,7 @@ class Transport:
         self._adapters: dict[str, HTTPAdapter] = {}
         self._abandoned_threads: dict[str, Thread] = {}
         self._certificate_ends_at: dict[str, float] = {}
+        self.lacks_certificate = False  # whether a request since ``close`` has failed for that reason
 
     def send(
         self,
@@ -130,6 +131,7 @@ class Transport:
     def close(self) -> None:
         """Close all connections, and forget when their certificates expire. The next request connects again."""
         self._certificate_ends_at.clear()
+        self.lacks_certificate = False
         while self._adapters:
             _endpoint, adapter = self._adapters.popitem()
             adapter.close()
@@ -160,6 +162,7 @@ class Transport:
             try:
                 self._adapters[endpoint] = _TlsAdapter(self._tls()) if endpoint.startswith("https:") else HTTPAdapter()
             except ClusterError as error:
+                self.lacks_certificate = True
                 raise EtcdError(f"{endpoint}: the controller has no certificate: {error}") from error
         return self._adapters[endpoint]
 

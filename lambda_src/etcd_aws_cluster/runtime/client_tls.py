@@ -25,12 +25,12 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from ..aws.errors import aws_call
 from ..core.errors import AwsError, CertificateError, ClusterError
 from ..core.health import CertificateEnds
+from ..etcd.login import CREDENTIALS_RETRY_DELAY
 
 if TYPE_CHECKING:
     import boto3.session
 
 _RENEW_EVERY = timedelta(minutes=30)
-_RETRY_AFTER = timedelta(seconds=5)  # after a failure, so that the threads do not all repeat the slow call
 _RETRY_WHILE_VALID = timedelta(seconds=30)  # so that a run of a minute is not spent on calls that hang
 _SIGNER_CONFIG = Config(connect_timeout=2, read_timeout=8, retries={"mode": "standard", "total_max_attempts": 1})
 
@@ -242,7 +242,7 @@ class ClientTls:
                 self._warn(error)
                 self._next_renewal_at = min(failed_at + _RETRY_WHILE_VALID.total_seconds(), self._expires_at)
             else:  # the caller raises the error
-                self._next_renewal_at = failed_at + _RETRY_AFTER.total_seconds()
+                self._next_renewal_at = failed_at + CREDENTIALS_RETRY_DELAY.total_seconds()
             return
 
         self._credentials = credentials

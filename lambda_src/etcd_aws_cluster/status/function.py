@@ -52,6 +52,7 @@ from ..core.restoring import running_restore
 from ..core.stage import has_cluster, is_retired
 from ..core.tokens import password_clients
 from ..core.view import View, alarms_of, recorded_membership
+from ..etcd.login import CREDENTIALS_RETRY_DELAY
 from ..runtime.connect import CLIENT_CONFIG, SystemClock, connect
 from ..runtime.keep_active import ignore_keep_active
 from ..runtime.members import may_be_electing, retry_while
@@ -99,7 +100,7 @@ def handle(_event: object, _context: LambdaContext) -> Status:
     session = boto3.session.Session()
     cluster = connect(settings, session, Telemetry(settings.cluster_name))
     with cluster.etcd:
-        view = observe(cluster.etcd, cluster.group, cluster.store, SystemClock(), settings.policy)
+        view = observe_with_credentials(cluster.etcd, cluster.group, cluster.store, SystemClock(), settings.policy)
         is_auth_enabled = has_authentication(cluster.etcd, view)
 
     s3 = session.client("s3", config=CLIENT_CONFIG)
@@ -280,6 +281,22 @@ def add_setup(status: Status, setup: SetupReport | None) -> Status:
     has_problems = setup is not None and bool(setup["problems"])
     is_healthy = status["well"] and not has_problems
     return {**status, "setup": setup, "well": is_healthy}
+
+
+def observe_with_credentials(
+    etcd: EtcdClient, group: InstanceGroup, store: RecordStore, clock: Clock, policy: Policy
+) -> View:
+    """Observe the cluster, and once more if AWS has failed to supply the certificate or the password.
+
+    Otherwise a brief failure of the signer or of Secrets Manager would be reported as a lost quorum.
+    """
+    view = observe(etcd, group, store, clock, policy)
+    if not etcd.lacks_credentials:
+        return view
+
+    clock.sleep(CREDENTIALS_RETRY_DELAY.total_seconds())
+    etcd.close()
+    return observe(etcd, group, store, clock, policy)
 
 
 def observe(members: EtcdApi, group: InstanceGroup, store: RecordStore, clock: Clock, policy: Policy) -> View:

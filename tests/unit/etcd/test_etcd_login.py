@@ -182,6 +182,8 @@ def test_an_unreadable_secret_is_reported_and_is_requested_once_per_run() -> Non
     with serving(status=NO_NAME) as server, a_client(source) as client:
         for _ in range(2):
             assert "the etcd user cannot be read: GetSecretValue failed" in client.read(server.endpoint).error
+        assert client.lacks_credentials
+    assert not client.lacks_credentials
     assert len(asked) == 1
 
 

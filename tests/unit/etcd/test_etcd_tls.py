@@ -130,4 +130,6 @@ def test_a_controller_without_a_certificate_reports_the_reason() -> None:
 
     with listening(wait_for_the_client) as endpoint, a_client(none) as client:
         problem = client.read(endpoint).error
+        assert client.lacks_credentials
+    assert not client.lacks_credentials
     assert "the controller has no certificate: GetSecretValue failed: AccessDeniedException" in problem
