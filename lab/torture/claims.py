@@ -9,7 +9,8 @@ _RESIZE: Final = re.compile(r"somebody has (stopped|started|resized|changed)", r
 _RESTORE: Final = re.compile(r"another (request|restore)|somebody ran etcd-aws restore", re.IGNORECASE)
 _NO_QUORUM: Final = re.compile(r"no quorum|without a quorum|lost its quorum")
 _DENIAL: Final = re.compile(
-    r"has not succeeded|restore has failed|nothing was changed|changed nothing|(is|was) not stopped|To go back to the data",
+    r"has not succeeded|restore has failed|nothing was changed|changed nothing|(is|was) not stopped"
+    r"|To go back to the data",
     re.IGNORECASE,
 )
 _DOUBT: Final = re.compile(r"unknown|not known|(does|do) not know|continues|may still be running", re.IGNORECASE)
@@ -32,8 +33,8 @@ def blames_a_restore(output: str) -> bool:
 
 
 def denies_quorum(output: str) -> bool:
-    """Whether the error says that the cluster has no quorum."""
-    return bool(_NO_QUORUM.search(error_message(output)))
+    """Whether the error, or the headline of ``status``, says that the cluster has no quorum."""
+    return "NO QUORUM" in output or bool(_NO_QUORUM.search(error_message(output)))
 
 
 def denies_success(output: str) -> bool:

@@ -41,7 +41,7 @@ def judge(evidence: Evidence) -> list[str]:
         if run.exit_code == 0:
             problems += [f"{run} exited with 0, but {problem}" for problem in _false_claims(evidence, run)]
         elif run.has_failed and (truth := _refute_error(evidence, run)):
-            problems.append(f"{run} failed, but {truth}: {claims.error_message(run.output)}")
+            problems.append(f"{run} failed, but {truth}: {claims.error_message(run.output) or run.output}")
 
     problems += _unexplained_clusters(evidence)
     problems += some(f"lost: {write.key} is in no cluster and no named snapshot" for write in lost_writes(evidence))

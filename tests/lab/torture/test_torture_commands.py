@@ -226,6 +226,9 @@ def test_a_command_must_not_deny_the_quorum_of_a_cluster_that_accepts_writes(evi
     evidence.writes.append(write("d", STARTED, 60.5))
     assert has_problem(evidence, "failed, but the cluster has accepted writes")
 
+    evidence.runs[4].output = "etcd is UNAVAILABLE   0 of 3 voters healthy, NO QUORUM"
+    assert has_problem(evidence, "failed, but the cluster has accepted writes")
+
 
 def test_a_crash_is_noticed(evidence):
     evidence.runs.append(killed("status", 60, "Traceback (most recent call last):\nKeyError: 'id'"))
