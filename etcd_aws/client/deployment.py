@@ -15,7 +15,7 @@ from etcd_aws_cluster.api.names import stack_name
 
 from ..times import to_minute
 
-_QUICK = Config(connect_timeout=2, read_timeout=5, retries={"total_max_attempts": 2})
+QUICK = Config(connect_timeout=2, read_timeout=5, retries={"total_max_attempts": 2})
 _MAX_EVENTS = 2000
 STACK_TAG = "aws:cloudformation:stack-id"
 _STARTS = {"CREATE_IN_PROGRESS", "UPDATE_IN_PROGRESS"}
@@ -32,7 +32,7 @@ def describe_rollback(session: Session, cluster: str) -> str | None:
     This is only extra information, so errors such as a missing permission are ignored.
     """
     try:
-        cloudformation = session.client("cloudformation", config=_QUICK)
+        cloudformation = session.client("cloudformation", config=QUICK)
         stack = _find_stack(session, cloudformation, cluster)
     except (BotoCoreError, ClientError):
         return None
@@ -66,11 +66,16 @@ def _find_stack(session: Session, cloudformation: Any, cluster: str) -> Mapping[
         if "does not exist" not in str(error):
             raise
 
-    groups = session.client("autoscaling", config=_QUICK).describe_auto_scaling_groups(AutoScalingGroupNames=[cluster])
-    tags = {tag["Key"]: tag["Value"] for group in groups["AutoScalingGroups"] for tag in group.get("Tags", ())}
+    tags = group_tags(session, cluster)
     if STACK_TAG not in tags:
         return None
     return dict(cloudformation.describe_stacks(StackName=tags[STACK_TAG])["Stacks"][0])
+
+
+def group_tags(session: Session, cluster: str) -> Mapping[str, str]:
+    """Return the tags of the cluster's Auto Scaling group. They are empty if there is no such group."""
+    groups = session.client("autoscaling", config=QUICK).describe_auto_scaling_groups(AutoScalingGroupNames=[cluster])
+    return {tag["Key"]: tag["Value"] for group in groups["AutoScalingGroups"] for tag in group.get("Tags", ())}
 
 
 def _first_failure(newest_first: Iterable[Mapping[str, Any]], stack: str) -> str | None:

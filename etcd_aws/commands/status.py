@@ -25,6 +25,7 @@ from etcd_aws_cluster.api.restore import Phase
 from etcd_aws_cluster.api.version import VERSION
 from etcd_aws_cluster.core.releases import permissions_warning
 
+from ..client.alarm_recipients import describe_missing_recipients
 from ..client.backup_limits import describe_backup_limits
 from ..client.deployment import describe_rollback
 from ..client.group import REPLACING, termination_blockers
@@ -75,6 +76,8 @@ def status_command(session: Session, options: Namespace) -> int:
         say(json.dumps({**status.response, "command_version": VERSION}))
     else:
         show(show_status(status))
+        if warning := describe_missing_recipients(session, options.cluster):
+            say(f"\n{warning}")
         if rollback := describe_rollback(session, options.cluster):
             say(f"\n{rollback}")
     return 0 if status.is_healthy else 1

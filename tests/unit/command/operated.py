@@ -74,6 +74,7 @@ class Operated:
         self.clock = SimpleNamespace(monotonic=self.world.clock.monotonic, now=self.world.clock.now, sleep=self.step)
         monkeypatch.setattr("etcd_aws_cluster.runtime.members._ELECTION_S", 0)
         monkeypatch.setattr("etcd_aws.commands.status.describe_rollback", lambda *_: None)
+        monkeypatch.setattr("etcd_aws.commands.status.describe_missing_recipients", lambda *_: None)
         monkeypatch.setattr("etcd_aws.__main__.Parser", lambda _: _PARSER)
         monkeypatch.setattr("boto3.session.Session", lambda **_: self.session)
 
