@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 _RESERVED: Final = "ReservedConcurrentExecutions"
 _KEY: Final = "KmsKeyId"
 _AWS_KEY: Final = "alias/aws/ebs"
+_ELASTIC_IP_ADDRESSES: Final = 5
 _FREE_TYPES: Final = frozenset({"t3.micro", "t3.small", "t4g.micro", "t4g.small", "c7i-flex.large", "m7i-flex.large"})
 """https://docs.aws.amazon.com/AWSEC2/latest/UserGuide/ec2-free-tier-usage.html"""
 _SCALING_ROLE: Final = "role/aws-service-role/autoscaling.amazonaws.com/AWSServiceRoleForAutoScaling"
@@ -69,7 +70,7 @@ def install() -> None:
     ec2._ACTION_MAP["DescribeInstanceTypes"] = _with_facts(ec2._ACTION_MAP["DescribeInstanceTypes"])
     router.SERVICE_PATTERNS["servicequotas"] = {"target_prefixes": ["ServiceQuotasV20190624.GetServiceQuota"]}
     iam_actions.SERVICE_TO_IAM_NAMESPACE["servicequotas"] = "servicequotas"
-    app.SERVICE_HANDLERS["servicequotas"] = _vcpu_quota
+    app.SERVICE_HANDLERS["servicequotas"] = _quota
     router.SERVICE_PATTERNS["freetier"] = {"target_prefixes": ["AWSFreeTierService.GetAccountPlanState"]}
     iam_actions.SERVICE_TO_IAM_NAMESPACE["freetier"] = "freetier"
     app.SERVICE_HANDLERS["freetier"] = _plan
@@ -247,9 +248,11 @@ def _concurrency(properties: dict[str, Any]) -> None:
         )
 
 
-async def _vcpu_quota(*_: object) -> object:
+async def _quota(_method: str, _path: str, _headers: object, body: bytes, *_: object) -> object:
     """Answer GetServiceQuota: https://docs.aws.amazon.com/servicequotas/2019-06-24/apireference/API_GetServiceQuota.html."""
-    return json_response({"Quota": {"ServiceCode": "ec2", "QuotaCode": "L-1216C47A", "Value": float(LIMITS.vcpus)}})
+    code = json.loads(body)["QuotaCode"]
+    value = {"L-1216C47A": LIMITS.vcpus, "L-0263D0A3": _ELASTIC_IP_ADDRESSES}[code]
+    return json_response({"Quota": {"ServiceCode": "ec2", "QuotaCode": code, "Value": float(value)}})
 
 
 @functools.cache

@@ -66,6 +66,10 @@ def test_an_existing_group_without_backups_needs_neither_s3_nor_a_quota() -> Non
     assert "InstanceType" not in only(template, ACCOUNT_CHECK)
 
 
+def test_the_addresses_of_a_new_vpcs_gateways_are_checked(template: Template) -> None:
+    assert only(template, ACCOUNT_CHECK)["NatGateways"] == len(of_type(template, "AWS::EC2::EIP")) == 1
+
+
 def test_the_check_can_be_disabled() -> None:
     template = synthesize({"etcd:preflight": False})
     first, second = (each["Properties"] for each in of_type(template, PREFLIGHT).values())

@@ -19,6 +19,7 @@ ACCOUNT_CHECK = "Custom::EtcdAccountCheck"
 _READ_ACTIONS = [
     "autoscaling:DescribeAutoScalingGroups",
     "autoscaling:DescribeLifecycleHooks",
+    "ec2:DescribeAddresses",
     "ec2:DescribeImages",
     "ec2:DescribeInstances",
     "ec2:DescribeInstanceTypeOfferings",
@@ -173,6 +174,8 @@ class Preflight(Construct):
             checks["Subnets"] = self._subnet_ids
         else:  # a new VPC's subnets are created only after this check
             checks["Zones"] = [subnet.availability_zone for subnet in functions.subnets]
+            if settings.egress == "nat":
+                checks["NatGateways"] = min(settings.nat_gateways, len(functions.subnets))  # one subnet per zone
         if settings.vpc_id and settings.dns_zone_name:
             checks["Zone"] = "existing" if settings.dns_zone_id else "new"  # the DNS zone, not an availability zone
         if settings.vpc_id and settings.backup_interval_min and settings.egress == "nat":  # a new VPC has an endpoint

@@ -9,7 +9,7 @@ import json
 import logging
 import re
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from enum import StrEnum
 from functools import partial
@@ -18,6 +18,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from ..api.findings import Finding, Severity
+from ..api.names import stack_name
 from .routes import subnets_with_nat_to_s3
 
 _VCPU_QUOTA_CODE = "L-1216C47A"
@@ -25,6 +26,8 @@ _VCPU_QUOTA_CODE = "L-1216C47A"
 
 https://docs.aws.amazon.com/ec2/latest/instancetypes/ec2-instance-quotas.html
 """
+_ADDRESS_QUOTA_CODE = "L-0263D0A3"
+"""EC2-VPC Elastic IPs."""
 _STANDARD_FAMILY = re.compile(r"([acdhimrtz]|im|is)[0-9]")
 _AUTO_SCALING_ROLE = "AWSServiceRoleForAutoScaling"
 _KEY_POLICY_DOCS = "https://docs.aws.amazon.com/autoscaling/ec2/userguide/key-policy-requirements-EBS-encryption.html"
@@ -45,6 +48,7 @@ class Check(StrEnum):
     ZONES = "The instance type's availability zones"
     PLAN = "The account's plan"
     QUOTA = "The vCPU quota"
+    ADDRESSES = "The quota of Elastic IP addresses"
     IMAGE = "The image"
     DEFAULT_KEY = "The default key for EBS"
     VPC = "The VPC"
@@ -98,6 +102,10 @@ class Account:
         for arn in arns:
             yield from self._run_or_warn(f"The role {arn}", partial(self._check_role, arn))
 
+    def added_gateway_findings(self, count: int) -> Iterator[Finding]:
+        """Yield what keeps an existing cluster from getting this many more NAT gateways."""
+        yield from self._run_or_warn(Check.ADDRESSES, lambda: self._check_address_quota(count, self._addresses()))
+
     def _checks(self) -> dict[Check, _CheckFunction]:
         """Return the checks that apply. A property is set only if its checks do."""
         checks_by_property: Mapping[str, Mapping[Check, _CheckFunction]] = {
@@ -106,6 +114,7 @@ class Account:
                 Check.PLAN: self._check_free_plan,
                 Check.QUOTA: self._check_vcpu_quota,
             },
+            "NatGateways": {Check.ADDRESSES: self._check_new_vpcs_addresses},
             "Image": {Check.IMAGE: self._check_image},
             "DefaultKey": {Check.DEFAULT_KEY: self._check_default_key},
             "Zone": {Check.VPC: self._check_vpc},  # the hosted zone; "Zones" are availability zones
@@ -210,8 +219,7 @@ class Account:
         size = int(self._properties["Size"])
         cluster_vcpus = size * instance_vcpus
 
-        quotas = self._client("service-quotas")
-        quota = int(quotas.get_service_quota(ServiceCode="ec2", QuotaCode=_VCPU_QUOTA_CODE)["Quota"]["Value"])
+        quota = self._quota(_VCPU_QUOTA_CODE)
         # Other instances count only for a launch now: their usage at a stopped cluster's next start is unknown.
         used = _vcpus_used_by_others(self._ec2, self._properties["Group"]) if self._launches_now else 0
 
@@ -225,10 +233,47 @@ class Account:
         yield Finding(
             f"{size} instances of {self._instance_type} need {cluster_vcpus} vCPUs, and each update needs "
             f"{instance_vcpus} more. The account's quota is {quota}{usage}. Choose a smaller "
-            "etcd:instance_type or etcd:size, or raise the quota with `aws service-quotas "
-            f"request-service-quota-increase --region {self._ec2.meta.region_name} --service-code ec2 "
-            f"--quota-code {_VCPU_QUOTA_CODE} --desired-value {needed_to_update}`",
+            f"etcd:instance_type or etcd:size, or {self._how_to_raise(_VCPU_QUOTA_CODE, needed_to_update)}",
             severity,
+        )
+
+    def _check_new_vpcs_addresses(self) -> Iterator[Finding]:
+        """Check that each NAT gateway of a new VPC can get an Elastic IP address."""
+        if not self._launches_now:
+            return  # a stopped cluster keeps its gateways
+
+        # A running cluster is checked too, when it is upgraded from a release without the preflight check.
+        own_tag = {"Key": "aws:cloudformation:stack-name", "Value": stack_name(self._properties["Group"])}
+        others = [address for address in self._addresses() if own_tag not in address.get("Tags", ())]
+        yield from self._check_address_quota(int(self._properties["NatGateways"]), others)
+
+    def _check_address_quota(self, gateways: int, used: Sequence[object]) -> Iterator[Finding]:
+        quota = self._quota(_ADDRESS_QUOTA_CODE)
+        needed = len(used) + gateways
+        if needed > quota:
+            yield Finding(
+                f"Each NAT gateway needs an Elastic IP address, so the VPC needs {gateways} more. The account's quota "
+                f"is {quota}, of which {len(used)} are in use. Release unused addresses, or "
+                f"{self._how_to_raise(_ADDRESS_QUOTA_CODE, needed)}"
+            )
+
+    def _addresses(self) -> list[Mapping[str, Any]]:
+        """Return the Elastic IP addresses that certainly count against the quota."""
+        return [
+            address
+            for address in self._ec2.describe_addresses()["Addresses"]
+            if address.get("PublicIpv4Pool") == "amazon" and not address.get("ServiceManaged")
+        ]
+
+    def _quota(self, code: str) -> int:
+        response = self._client("service-quotas").get_service_quota(ServiceCode="ec2", QuotaCode=code)
+        return int(response["Quota"]["Value"])
+
+    def _how_to_raise(self, quota_code: str, value: int) -> str:
+        return (
+            "raise the quota with `aws service-quotas request-service-quota-increase "
+            f"--region {self._ec2.meta.region_name} --service-code ec2 "
+            f"--quota-code {quota_code} --desired-value {value}`"
         )
 
     def _check_image(self) -> Iterator[Finding]:

@@ -116,9 +116,9 @@ def _findings(event: Mapping[str, Any]) -> Sequence[Finding]:
 def _check_account(event: Mapping[str, Any]) -> Sequence[Finding]:
     """Check the AWS account, and return the problems and warnings.
 
-    A creation runs all checks. An update checks the added IAM roles, and runs the other checks only if it changes the
-    launch template of a stopped cluster. Problems are reduced to warnings where the deployment must not fail: if it
-    may be a rollback, or if it may only add this custom resource to an existing cluster.
+    A creation runs all checks. An update checks the added IAM roles and NAT gateways, and runs the other checks only
+    if it changes the launch template of a stopped cluster. Problems are reduced to warnings where the deployment must
+    not fail: if it may be a rollback, or if it may only add this custom resource to an existing cluster.
     """
     session = boto3.session.Session()
     new = event["ResourceProperties"]
@@ -137,6 +137,8 @@ def _check_account(event: Mapping[str, Any]) -> Sequence[Finding]:
     old = event["OldResourceProperties"]
     added_roles = [arn for arn in new.get("Roles", ()) if arn not in old.get("Roles", ())]
     findings = list(account.role_findings(added_roles))
+    if added_gateways := _count_added_gateways(old, new):
+        findings += account.added_gateway_findings(added_gateways)
     if _changes_stopped_cluster(session, event):
         findings += account.findings()
     if not findings:
@@ -144,6 +146,13 @@ def _check_account(event: Mapping[str, Any]) -> Sequence[Finding]:
     if _is_forward_update(session, event):
         return findings
     return _as_warnings(findings)
+
+
+def _count_added_gateways(old: Mapping[str, Any], new: Mapping[str, Any]) -> int:
+    """Return how many NAT gateways an update certainly adds. The properties of earlier releases lack their number."""
+    if "NatGateways" not in old or "NatGateways" not in new:
+        return 0
+    return max(0, int(new["NatGateways"]) - int(old["NatGateways"]))
 
 
 def _manage_archives(event: Mapping[str, Any]) -> Sequence[Finding]:

@@ -180,6 +180,41 @@ def test_backups_through_a_nat_gateway_get_a_warning_with_the_price(tables, serv
     assert [message.startswith(warning) for message in messages] == ([True] if warns else [])
 
 
+AMAZONS = {"PublicIpv4Pool": "amazon"}
+OWN_STACK = {"Tags": [{"Key": "aws:cloudformation:stack-name", "Value": "etcd-aws-cluster-etcd"}]}
+
+
+@pytest.mark.parametrize(
+    ("eighth_address", "is_refused"),
+    [
+        (AMAZONS, True),
+        (AMAZONS | OWN_STACK, False),
+        (AMAZONS | {"ServiceManaged": "alb"}, False),
+        ({"PublicIpv4Pool": "ipv4pool-ec2-1"}, False),
+    ],
+)
+def test_nat_gateways_are_refused_if_the_quota_has_no_addresses_for_them(eighth_address, is_refused):
+    responses = quota(10) | {"DescribeAddresses": {"Addresses": [AMAZONS] * 7 + [eighth_address]}}
+
+    messages = findings(responses, {"NatGateways": "3"})
+
+    assert [message.startswith("Each NAT gateway needs") for message in messages] == ([True] if is_refused else [])
+    assert all(message.endswith("--quota-code L-0263D0A3 --desired-value 11`") for message in messages)
+    assert findings(responses, {"NatGateways": "3"}, launches_now=False) == []
+
+
+def test_added_gateways_need_addresses_beyond_those_that_the_cluster_has():
+    answers.update(quota(5) | {"DescribeAddresses": {"Addresses": [AMAZONS] * 3 + [AMAZONS | OWN_STACK]}})
+    account = Account(client, PROPERTIES, launches_now=False)
+
+    assert [len(list(account.added_gateway_findings(count))) for count in (1, 2)] == [0, 1]
+
+
+def test_addresses_that_cannot_be_read_are_only_a_warning():
+    (message,) = findings({"DescribeAddresses": DENIED}, {"NatGateways": "3"})
+    assert message.startswith("Warning: The quota of Elastic IP addresses could not be checked")
+
+
 def test_the_advice_for_the_quota_includes_a_replacement():
     assert findings(quota(7))[0].endswith("--desired-value 10`")
 

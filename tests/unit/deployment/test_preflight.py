@@ -231,6 +231,7 @@ def step(monkeypatch):
         account = Mock(
             role_findings=lambda arns: [Finding(f"No {arn}") for arn in arns], findings=lambda: problems("No quota")
         )
+        account.added_gateway_findings = lambda count: problems(f"No {count} addresses")
         monkeypatch.setattr("boto3.session.Session.client", lambda *_, **__: aws)
         monkeypatch.setattr(preflight, "Account", Mock(return_value=account))
         monkeypatch.setattr(preflight, "copy_archives", lambda *_: problems("No copy"))
@@ -263,6 +264,14 @@ def test_an_update_is_refused_for_an_added_role_and_for_new_instances_of_a_stopp
     assert "deployment. No bank. If" in problem
     problem, _ = step("Update", "UPDATE_IN_PROGRESS", ACCOUNT, {"Template": "old"}, size=0)
     assert "deployment. No quota. If" in problem
+
+
+def test_an_update_is_checked_only_for_the_nat_gateways_that_it_adds(step):
+    three = ACCOUNT | {"NatGateways": "3"}
+    problem, _ = step("Update", "UPDATE_IN_PROGRESS", three, {"NatGateways": "1"}, size=3)
+    assert "deployment. No 2 addresses. If" in problem
+    assert step("Update", "UPDATE_IN_PROGRESS", three, {"NatGateways": "4"}, size=3) == ("", "none")
+    assert step("Update", "UPDATE_ROLLBACK_IN_PROGRESS", three, {"NatGateways": "1"}) == ("", "No 2 addresses.")
 
 
 def test_a_required_copy_fails_a_deployment_but_no_rollback_and_no_deletion(step):
