@@ -9,6 +9,8 @@ from etcd_aws_cluster.api.alarms import ALARMS, DASHBOARD_ONLY, Feature
 _HOURS_PER_MONTH = 730
 # All prices are in dollars.
 _INSTANCE_PER_HOUR = {"m7g.medium": 0.0408, "t4g.small": 0.0168}
+NAT_GATEWAY_PER_MONTH = 0.05 * _HOURS_PER_MONTH
+"""With its public address."""
 _ENDPOINT_PER_HOUR = 0.01
 _GIB_PER_MONTH = 0.08
 _FUNCTIONS_PER_MONTH = 0.59
@@ -21,7 +23,7 @@ _ALARM_METRIC_COUNT = sum(
 """The metrics that are always published. The prices of the backup features include their own metrics."""
 _RESOURCES = {
     "AWS::EC2::VPC": ("VPC", 0),
-    "AWS::EC2::NatGateway": ("NAT gateway", 0.05 * _HOURS_PER_MONTH),
+    "AWS::EC2::NatGateway": ("NAT gateway", NAT_GATEWAY_PER_MONTH),
     "AWS::CloudWatch::Alarm": ("alarm", 0.10),
     "AWS::CloudWatch::Dashboard": ("dashboard", 3),
     "AWS::Route53::HostedZone": ("private hosted zone", 0.50),

@@ -39,11 +39,15 @@ class Advice(NamedTuple):
         changes: The settings with which the cluster fits the account.
         messages: The reasons for the changes, and then what the user still has to fix.
         knows_limits: Whether the account's plan, its vCPU quota and Lambda's limits could all be read.
+        zone_count: The number of zones that a new VPC gets, if it is known.
+        gateway_obstacle: Why the account cannot have a NAT gateway in each of these zones, if that is known.
     """
 
     changes: Mapping[str, Any]
     messages: Sequence[str]
     knows_limits: bool
+    zone_count: int | None = None
+    gateway_obstacle: str | None = None
 
 
 class _Result(NamedTuple):
@@ -117,7 +121,19 @@ class _Advisor:
             self._messages += map(_describe, check_findings)
 
         knows_limits = knows_lambda_limits and findings.keys() >= {Check.PLAN, Check.QUOTA}
-        return Advice(self._changes, self._messages, knows_limits)
+        if self._request.vpc_id:
+            return Advice(self._changes, self._messages, knows_limits)
+
+        zone_count = len(result.zones)
+        self._messages += map(_describe, self._check_gateways(1))
+        obstacle = next((finding.message for finding in self._check_gateways(zone_count)), None)
+        return Advice(self._changes, self._messages, knows_limits, zone_count, obstacle)
+
+    def _check_gateways(self, count: int) -> Sequence[Finding]:
+        """Return why a new VPC cannot have this many NAT gateways. Empty also if that cannot be checked."""
+        properties = {"Group": self._request.name, "NatGateways": count}
+        account = Account(self._client, properties, launches_now=True, retry_s=0)
+        return account.completed_checks().get(Check.ADDRESSES, ())
 
     def _change(self, settings: Mapping[str, Any], reason: str) -> None:
         self._changes |= settings

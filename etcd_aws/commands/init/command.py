@@ -9,7 +9,7 @@ from argparse import BooleanOptionalAction, Namespace
 from collections.abc import Callable, Iterator, Mapping
 from enum import StrEnum
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from boto3.session import Session
 from botocore.exceptions import BotoCoreError, ClientError, NoCredentialsError
@@ -28,15 +28,12 @@ from ...console import ask, say
 from ...errors import CommandError, with_remedy
 from ...subcommand import CLUSTER, Option, command, option, switch
 from .account_limits import SHORT_TIMEOUTS, Advice, Members, Request, advise
+from .questions import ANSWERS, PREFIX, ask_for_settings, ask_yes, validate, with_prefix
+from .unattended import ask_for_production, ask_for_recipients, recommendations
 
-if TYPE_CHECKING:
-    from etcd_aws_cdk.settings.model import Settings
-
-_PREFIX = "etcd:"
 _ASSUMED_ROLE = re.compile(r":assumed-role/([^/]+)")
 _CLUSTER_NAME = re.compile(r'cluster_name"\s*:\s*"\s*([^"]*?)\s*"')
 """The settings file may have comments or syntax errors, so it is searched instead of parsed."""
-_ANSWERS = {"y": True, "yes": True, "n": False, "no": False}
 
 
 class Purpose(StrEnum):
@@ -96,7 +93,7 @@ def init(session: Session, options: Namespace) -> None:
     try:
         config = json.loads(path.read_bytes()) if in_clone else {}
         context = config.get("context", {})
-        has_settings = any(key.startswith(_PREFIX) for key in context) if in_clone else path.exists()
+        has_settings = any(key.startswith(PREFIX) for key in context) if in_clone else path.exists()
         if has_settings and not options.force:
             _agree_to_replace(path, options.cluster.strip(), is_interactive=is_interactive)
 
@@ -104,8 +101,8 @@ def init(session: Session, options: Namespace) -> None:
         cost = _estimate_cost(settings)
 
         if in_clone:
-            other_context = {key: value for key, value in context.items() if not key.startswith(_PREFIX)}
-            config["context"] = _with_prefix(settings) | other_context
+            other_context = {key: value for key, value in context.items() if not key.startswith(PREFIX)}
+            config["context"] = with_prefix(settings) | other_context
         document = config if in_clone else settings
         path.write_text(json.dumps(document, indent=2) + "\n", encoding="utf-8")
     except (OSError, ValueError) as error:
@@ -140,45 +137,43 @@ def _agree_to_replace(path: Path, cluster: str, *, is_interactive: bool) -> None
     danger = f"{path} already has settings for {cluster}. If that cluster is running, new settings can damage it"
     if not is_interactive:
         raise CommandError(f"nothing was changed. {danger}. To replace the settings, add --force")
-    if not _ask_yes(f"{danger}. Replace the settings?"):
+    if not ask_yes(f"{danger}. Replace the settings?"):
         raise CommandError("nothing was changed")
 
 
 def _choose_settings(session: Session, options: Namespace, *, is_interactive: bool) -> tuple[dict[str, Any], Advice]:
     """Return the settings, and the advice for the account. In a terminal, prompt for each value that is unknown."""
     settings: dict[str, Any] = {"cluster_name": options.cluster.strip(), **NEW_CLUSTER}
-    _validate(settings)  # reject an invalid name before asking any question
+    validate(settings)  # reject an invalid name before asking any question
 
     def add(
         option_value: str | None, question: str, as_settings: Callable[[str], Mapping[str, Any]], default: str = ""
     ) -> None:
         """Add the settings for an option's value, the user's answer, or the default. An empty value adds nothing."""
-        if option_value is not None:
-            value = option_value.strip()
-        elif is_interactive:
-            value = _ask_until_valid(question, default, settings, as_settings).strip()
-        else:
-            value = default
 
-        if value:
-            settings.update(as_settings(value))
+        def settings_for(value: str) -> Mapping[str, Any]:
+            return as_settings(value) if value else {}
+
+        if option_value is not None:
+            settings.update(settings_for(option_value.strip()))
+        elif is_interactive:
+            settings.update(ask_for_settings(question, settings, lambda answer: settings_for(answer or default)))
+        else:
+            settings.update(settings_for(default))
 
     purpose = options.purpose
     if purpose is None:
         purpose = _ask_purpose() if is_interactive else Purpose.TEST
     settings |= _SETTINGS_BY_PURPOSE[purpose]
 
-    if purpose is not Purpose.TRIAL:
-        add(options.alarm_email, "E-mail address for alarms [none]", lambda address: {"alarm_email": address})
-    elif options.alarm_email and options.alarm_email.strip():
-        raise CommandError("a trial has no alarms to send. Remove --alarm-email, or choose --test")
+    settings |= _choose_recipients(options.alarm_email, settings, purpose, is_interactive=is_interactive)
     vpc_question = "ID of the VPC in which your applications run. This cannot change later [create a new VPC]"
     add(options.vpc_id, vpc_question, lambda vpc: {"vpc_id": vpc})
 
     advice = _fit_to_account(session, settings, purpose, is_new_account=options.new_account)
     # A trial fits a new account anyway.
     should_ask = is_interactive and options.new_account is None and purpose is not Purpose.TRIAL
-    if should_ask and not advice.knows_limits and _ask_yes("Is the AWS account new, with low limits?"):
+    if should_ask and not advice.knows_limits and ask_yes("Is the AWS account new, with low limits?"):
         advice = _fit_to_account(session, settings, purpose, is_new_account=True)
     settings |= advice.changes
 
@@ -187,11 +182,29 @@ def _choose_settings(session: Session, options: Namespace, *, is_interactive: bo
     add(options.admin_role, role_question, for_administrator, default=own_role or "")
     has_administrator = "clients" in settings
     if has_administrator:  # replace the role's name with its ARN, which includes the role's path
-        _validate(settings)
+        validate(settings)
         admin_role = settings["backup_operator_role"]  # for_administrator has stored the role there
         role_arn = _role_arn(session, admin_role)
         settings |= for_administrator(role_arn)
+
+    if purpose is Purpose.PRODUCTION:
+        if is_interactive:
+            settings |= ask_for_production(settings, advice)
+        advice = advice._replace(messages=[*recommendations(settings, advice), *advice.messages])
     return settings, advice
+
+
+def _choose_recipients(
+    addresses: str | None, settings: Mapping[str, Any], purpose: Purpose, *, is_interactive: bool
+) -> Mapping[str, Any]:
+    """Return the settings that say who gets the alarms. ``addresses`` is the value of ``--alarm-email``."""
+    if addresses is None and is_interactive and purpose is not Purpose.TRIAL:
+        return ask_for_recipients(settings, is_production=purpose is Purpose.PRODUCTION)
+    if addresses is None or not addresses.strip():
+        return {}
+    if purpose is Purpose.TRIAL:
+        raise CommandError("a trial has no alarms to send. Remove --alarm-email, or choose --test")
+    return {"alarm_email": addresses.strip()}
 
 
 def _fit_to_account(
@@ -208,11 +221,11 @@ def _fit_to_account(
         if purpose is not Purpose.PRODUCTION:
             assumed |= ONE_SMALL_MEMBER
 
-    requested = _validate({**settings, **assumed})
+    requested = validate({**settings, **assumed})
     request = Request(
         name=requested.cluster_name,
         members=Members(requested.size, requested.instance_type),
-        production_type=_validate(PRODUCTION).instance_type,
+        production_type=validate(PRODUCTION).instance_type,
         zone_count=requested.az_count,
         vpc_id=requested.vpc_id,
         has_low_memory=requested.function_memory_mib is not None,
@@ -223,28 +236,13 @@ def _fit_to_account(
 
 
 def _ask_purpose() -> Purpose:
-    answers = {answer: Purpose.PRODUCTION if is_yes else Purpose.TEST for answer, is_yes in _ANSWERS.items()}
+    answers = {answer: Purpose.PRODUCTION if is_yes else Purpose.TEST for answer, is_yes in ANSWERS.items()}
     answers |= {purpose.value: purpose for purpose in Purpose}
     while True:
         answer = ask("Is it for production? For one small member, answer trial [y/N/trial]: ").lower() or "n"
         if answer in answers:
             return answers[answer]
         say("Answer y, n or trial.")
-
-
-def _ask_until_valid(
-    question: str, default: str, settings: Mapping[str, Any], as_settings: Callable[[str], Mapping[str, Any]]
-) -> str:
-    """Repeat a question until the answer is valid together with the settings so far, and return that answer."""
-    while True:
-        answer = ask(f"{question}: ") or default
-        try:
-            new_settings = as_settings(answer) if answer else {}
-            _validate({**settings, **new_settings})
-        except CommandError as error:
-            say(str(error))
-        else:
-            return answer
 
 
 def _warnings(settings: Mapping[str, Any]) -> Iterator[str]:
@@ -267,7 +265,9 @@ def _warnings(settings: Mapping[str, Any]) -> Iterator[str]:
         )
     if settings.get("monitoring") is False:
         yield "A trial has no monitoring, so nobody is notified of a failure. To grow it later, see docs/trial.md."
-    elif "alarm_email" not in settings:
+    elif "alarm_email" in settings:
+        yield "After the deployment, open the link in AWS's e-mail within two days. Otherwise you get no alarms."
+    elif "alarm_topic_arn" not in settings:
         yield "Nobody gets the alarms until you set alarm_email."
 
 
@@ -286,14 +286,6 @@ def _hints_at_limits(settings: Mapping[str, Any]) -> Iterator[str]:
             "If the account is on AWS's free plan, upgrade it to the paid plan before you deploy. "
             "The free plan cannot launch these instances (docs/limits.md#new-accounts)."
         )
-
-
-def _ask_yes(question: str) -> bool:
-    while True:
-        answer = ask(f"{question} [y/N]: ").lower() or "n"
-        if answer in _ANSWERS:
-            return _ANSWERS[answer]
-        say("Answer y or n.")
 
 
 def _callers_role(session: Session) -> str | None:
@@ -333,27 +325,7 @@ def _role_arn(session: Session, role: str) -> str:
     return role
 
 
-def _with_prefix(settings: Mapping[str, Any]) -> dict[str, Any]:
-    return {_PREFIX + name: value for name, value in settings.items()}
-
-
-def _validate(settings: Mapping[str, Any]) -> Settings:
-    """Validate the settings, and return them with their defaults.
-
-    Raises:
-        CommandError: The settings are invalid.
-    """
-    # Importing the settings would slow down all commands.
-    from etcd_aws_cdk.settings.model import SettingsError  # noqa: PLC0415
-    from etcd_aws_cdk.settings.rules import read_settings  # noqa: PLC0415
-
-    try:
-        return read_settings(_with_prefix(settings))
-    except SettingsError as error:
-        raise CommandError(str(error)) from error
-
-
 def _estimate_cost(settings: Mapping[str, Any]) -> str:
     from ...cost import estimate  # noqa: PLC0415 - it imports the settings
 
-    return estimate(_validate(settings))
+    return estimate(validate(settings))

@@ -30,6 +30,8 @@ class FakeAccount:
     plan: str = "PAID"
     vcpus: int = 64
     concurrency: int = 1000
+    used_addresses: int = 0
+    zone_count: int = len(ZONES)
     default_key: str = "alias/aws/ebs"
     missing_types: dict = field(default_factory=dict)
     has_dns_hostnames: bool = True
@@ -59,6 +61,8 @@ class FakeAccount:
                 (name,) = request["InstanceTypes"]
                 facts = {"FreeTierEligible": name.endswith(".small"), "VCpuInfo": {"DefaultVCpus": VCPUS[name]}}
                 return {"InstanceTypes": [facts]}
+            case "GetServiceQuota":
+                return {"Quota": {"Value": {"L-1216C47A": self.vcpus, "L-0263D0A3": 5}[request["QuotaCode"]]}}
             case "DescribeKey":
                 arn, manager = (OWN_KEY, "CUSTOMER") if request["KeyId"] == OWN_KEY else (AWS_KEY, "AWS")
                 return {"KeyMetadata": {"Arn": arn, "KeyManager": manager}}
@@ -69,7 +73,8 @@ class FakeAccount:
 
         zones = [{"ZoneName": zone, "State": "available", "ZoneType": "availability-zone"} for zone in ZONES]
         return {
-            "DescribeAvailabilityZones": {"AvailabilityZones": zones},
+            "DescribeAddresses": {"Addresses": [{"PublicIpv4Pool": "amazon"}] * self.used_addresses},
+            "DescribeAvailabilityZones": {"AvailabilityZones": zones[: self.zone_count]},
             "DescribeInstances": {"Reservations": []},
             "DescribeVpcAttribute": {
                 "EnableDnsSupport": {"Value": True},
@@ -80,18 +85,20 @@ class FakeAccount:
             "GetCallerIdentity": {"Account": ACCOUNT},
             "GetEbsDefaultKmsKeyId": {"KmsKeyId": self.default_key},
             "GetKeyPolicy": {"Policy": json.dumps({"Statement": []})},
-            "GetServiceQuota": {"Quota": {"Value": self.vcpus}},
             "ListGrants": {"Grants": []},
         }[operation]
 
 
 @pytest.fixture
 def init(tmp_path, monkeypatch, capsys):
-    """Run init in a terminal. Return the settings that it has chosen beyond the usual ones, and its output."""
+    """Run init in a terminal. Return the settings that it has chosen beyond the usual ones, and its output.
+
+    By default, the user declines the window and the gateways that init proposes for production.
+    """
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("time.sleep", lambda _: pytest.fail("a person does not wait for permissions"))
 
-    def run(*options, answers="", **account):
+    def run(*options, answers="no\nno\n", **account):
         monkeypatch.setattr("boto3.session.Session", lambda **_: FakeAccount(**account))
         terminal = io.StringIO(answers)
         terminal.isatty = lambda: True
@@ -152,6 +159,32 @@ def test_production_is_never_lowered_and_each_limit_to_raise_is_named(init):
 def test_production_gets_other_zones_if_the_first_ones_lack_its_instance_type(init):
     settings, _ = init("--production", missing_types={"m7g.medium": ZONES[1:2]})
     assert settings == {**PRODUCTION, "zones": "eu-west-1a,eu-west-1c,eu-west-1d"}
+
+
+@pytest.mark.parametrize(
+    ("account", "gateways", "price"),
+    [({"used_addresses": 2}, 3, "$73"), ({"zone_count": 2}, 2, "$36"), ({"denied": ("DescribeAddresses",)}, 3, "$73")],
+)
+def test_production_gets_a_gateway_in_each_zone_by_default(init, account, gateways, price):
+    settings, output = init("--production", answers="\n\n", **account)
+
+    assert settings == {**PRODUCTION, "maintenance_window": "Sun 03:00", "nat_gateways": gateways}
+    assert f"{price} a month more" in output.partition("Create a NAT gateway")[0]
+    assert "Recommended" not in output
+
+
+def test_gateways_that_exceed_the_quota_of_addresses_are_not_offered(init):
+    settings, output = init("--production", answers="no\nyes\n", used_addresses=3)
+
+    assert settings == PRODUCTION
+    assert "Recommended once the quota allows it: set nat_gateways to 3" in output
+    assert "--quota-code L-0263D0A3 --desired-value 6" in output
+    assert "Fix this" not in output
+
+
+def test_an_account_without_an_address_for_one_gateway_must_be_fixed(init):
+    _, output = init("--test", used_addresses=5)
+    assert "Fix this before you deploy: Each NAT gateway needs an Elastic IP address" in output
 
 
 def test_a_trial_gets_three_zones_in_which_it_can_grow_into_production(init):

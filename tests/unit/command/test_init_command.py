@@ -71,20 +71,81 @@ def test_by_default_init_writes_the_recommended_settings_and_warns_of_missing_on
 
 def test_prompts_and_flags_yield_the_same_settings_and_an_invalid_answer_repeats_the_prompt(monkeypatch, capsys):
     role = "arn:aws:iam::111122223333:role/team/Admin"
-    answers(monkeypatch, "perhaps", "Y", "nobody", " a@example.com ", "vpc-0123abcd", "yes", role)
+    answers(monkeypatch, "perhaps", "Y", "ops", " a@example.com ", "vpc-0123abcd", "yes", role, "none")
     assert main(["init", "orders"]) == 0
     asked = written()
     said = capsys.readouterr().out
-    assert "alarm_email: got 'nobody'" in said
+    assert "alarm_email: got 'ops'" in said
     assert "VPC in which your applications run. This cannot change later" in said
     assert "upgrade it to the paid plan before you deploy" in said
 
     flags = ["--production", "--alarm-email=a@example.com", "--vpc-id=vpc-0123abcd", "--new-account"]
-    assert main(["init", "orders", *flags, f"--admin-role={role}", "--force"]) == 0
+    assert main(["init", "orders", *flags, f"--admin-role={role}", "--force", "--yes"]) == 0
     assert written() == asked
     assert PRODUCTION.items() <= asked.items()
     settings = read_file(Path("etcd.json"), "orders").settings
     assert (settings.backup_operator_role, settings.clients[0].admin, settings.size) == ("team/Admin", True, 3)
+
+
+PRODUCTION_WITH_ADMIN = ["init", "orders", "--production", "--admin-role=arn:aws:iam::111122223333:role/Admin"]
+
+
+@pytest.mark.parametrize("has_terminal", [True, False])
+def test_without_questions_the_window_and_the_gateways_are_only_recommended(has_terminal, monkeypatch, capsys):
+    answers(monkeypatch)
+    monkeypatch.setattr("sys.stdin.isatty", lambda: has_terminal)
+
+    assert main([*PRODUCTION_WITH_ADMIN, *(["--yes"] if has_terminal else [])]) == 0
+
+    assert written().keys() == {"cluster_name", "clients", "backup_operator_role", *NEW_CLUSTER, *PRODUCTION}
+    output = capsys.readouterr().out
+    assert re.search('Recommended: set maintenance_window to "Sun 03:00".*experimental', output)
+    assert re.search(r"Recommended: set nat_gateways to 3.*\$73 a month more", output)
+    assert "Nobody gets the alarms" in output
+
+
+@pytest.mark.parametrize(
+    ("answer", "window"),
+    [("", "Sun 03:00"), ("Yes", "Sun 03:00"), ("Sat 04:00 Europe/Berlin", "Sat 04:00 Europe/Berlin"), ("No", None)],
+)
+def test_the_proposed_window_can_be_accepted_changed_or_declined(answer, window, monkeypatch, capsys):
+    answers(monkeypatch, "sometime", answer)
+
+    assert main([*PRODUCTION_WITH_ADMIN, "--alarm-email=", "--vpc-id=vpc-0123abcd", "--no-new-account"]) == 0
+
+    assert written().get("maintenance_window") == window
+    output = capsys.readouterr().out
+    assert "experimental" in output.partition("Maintenance window, in UTC")[0]
+    assert "maintenance_window: got 'sometime'" in output
+    assert "NAT gateway" not in output  # the VPC exists
+
+
+@pytest.mark.parametrize(
+    ("answer", "expected"),
+    [
+        ("a@example.com", {"alarm_email": "a@example.com"}),
+        ("arn:aws:sns:eu-west-1:111122223333:ops", {"alarm_topic_arn": "arn:aws:sns:eu-west-1:111122223333:ops"}),
+        ("None", {}),
+    ],
+)
+def test_production_needs_an_explicit_answer_about_the_alarms(answer, expected, monkeypatch, capsys):
+    answers(monkeypatch, "", answer, "none")
+
+    assert main([*PRODUCTION_WITH_ADMIN, "--vpc-id=vpc-0123abcd", "--no-new-account"]) == 0
+
+    assert {name: value for name, value in written().items() if name.startswith("alarm_")} == expected
+    output = capsys.readouterr().out
+    assert output.count("Who gets the alarms?") == 2
+    assert ("Nobody gets the alarms" in output) is (not expected)
+
+
+def test_a_test_cluster_needs_no_recipient_and_gets_no_recommendation(monkeypatch, capsys):
+    answers(monkeypatch, "", "", "")
+
+    assert main(["init", "orders", "--test", "--no-new-account"]) == 0
+
+    assert written() == {"cluster_name": "orders", **NEW_CLUSTER}
+    assert "Recommended" not in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(("options", "row"), [([], "A [trial](trial.md)"), (["--vpc-id=vpc-0123abcd"], "own VPC")])
