@@ -56,17 +56,23 @@ def retry(
     timeout_s: float = MAX_OUTAGE_S,
     may_retry: Callable[[Exception], bool] = is_transient,
 ) -> T:
-    """Repeat a call until it succeeds. After the timeout, raise its last error."""
-    deadline = clock.monotonic() + timeout_s
+    """Repeat a call until it succeeds. After the timeout, raise its last error.
+
+    The timeout begins at the first failure, so that a slow call gets a second attempt too.
+    """
+    deadline: float | None = None
     delay_s = 1
     while True:
         try:
             return call()
         except FAILED_CALL as error:
-            if not may_retry(error) or clock.monotonic() >= deadline:
+            if not may_retry(error):
                 raise
-            if delay_s == 1:
+            if deadline is None:
+                deadline = clock.monotonic() + timeout_s
                 say(f"A call has failed. Retrying: {error}", file=sys.stderr)
+            elif clock.monotonic() >= deadline:
+                raise
         clock.sleep(delay_s)
         delay_s = min(2 * delay_s, _MAX_DELAY_S)
 

@@ -53,6 +53,16 @@ def test_a_function_that_is_not_ready_gets_minutes_to_wake_up(code, status):
     assert function_that_fails(repeat(aws_error(code, status), 20), FakeClock()).invoke() == "done"
 
 
+def test_a_query_that_fails_after_minutes_is_repeated():
+    clock = FakeClock()
+
+    def fail_slowly():
+        clock.sleep(120)
+        yield aws_error("ServiceException", 500)
+
+    assert function_that_fails(fail_slowly(), clock).query() == "done"
+
+
 def test_a_function_that_never_wakes_up_is_awaited_only_once():
     clock = FakeClock()
     function = function_that_fails(repeat(aws_error("ENINotReadyException", 502)), clock)
