@@ -270,6 +270,11 @@ class _Cluster:
             raise CommandError(
                 f"nothing was changed, because the controller is not running. To enable it: etcd-aws enable {self.name}"
             )
+        if "ReconcileErrors" in self.status.alarms and self.status.last_run_error:
+            raise CommandError(
+                f"nothing was changed, because the controller keeps failing: {self.status.last_run_error}\n"
+                "For the remedy: etcd-aws explain ReconcileErrors"
+            )
 
         blockers = list(termination_blockers(self.group))
         if blockers:

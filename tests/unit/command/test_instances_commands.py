@@ -40,6 +40,7 @@ def run(monkeypatch, capsys):
         ("stop etcd -y", {"failure_tolerance": -1}, {}, "without a quorum"),
         ("stop etcd -y", PAUSED, {}, "etcd-aws resume etcd"),
         ("stop etcd -y", {"alarms": ["ControllerNotRunning"]}, {}, "etcd-aws enable etcd"),
+        ("stop etcd -y", {"alarms": ["ReconcileErrors"], "last_run_error": "denied"}, {}, "keeps failing: denied"),
         ("stop etcd -y", {}, {"Instances": [{"InstanceId": "i-1", "LifecycleState": "Standby"}]}, "i-1 is on standby"),
         ("start etcd", {}, {"DesiredCapacity": 0}, "Add --size"),
         ("start etcd --size 3", PAUSED, {"DesiredCapacity": 0}, "is paused"),
