@@ -11,7 +11,7 @@ from boto3.session import Session
 
 from ..clock import Clock
 from ..errors import NotFoundError
-from .retries import MAX_READ_LAG_S, make_change, reread
+from .retries import MAX_READ_LAG_S, make_change, reread, retry
 
 _OWN_LOGICAL_ID = "MembersGroupASG"
 _LAUNCH_AND_TERMINATE = ("Launch", "Terminate")
@@ -56,6 +56,13 @@ class Group:
         self._desired = group["DesiredCapacity"]
         return group
 
+    def require_permission_to_resize(self) -> None:
+        """Raise AWS's error if it refuses updates of the group.
+
+        The update names no size. A size from a late read could undo somebody's resize.
+        """
+        retry(partial(self.api.update_auto_scaling_group, AutoScalingGroupName=self._name), self._clock)
+
     def resize(self, size: Size) -> None:
         """Set the size of a group that has been read before."""
         update = partial(
@@ -86,7 +93,11 @@ def describe_group(autoscaling: Any, cluster: str) -> Mapping[str, Any]:  # noqa
 
 
 def may_be_attached(group: Mapping[str, Any]) -> bool:
-    """Whether a group may be one that the user has made, and not the cluster's stack."""
+    """Whether a group may be one that the user has made, and not the cluster's stack.
+
+    CloudFormation tags each group that it creates with its logical id:
+    https://docs.aws.amazon.com/AWSCloudFormation/latest/TemplateReference/aws-properties-autoscaling-autoscalinggroup-tagproperty.html
+    """
     tags = {tag["Key"]: tag["Value"] for tag in group.get("Tags", ())}
     return _OWN_LOGICAL_ID not in tags.get("aws:cloudformation:logical-id", "")
 

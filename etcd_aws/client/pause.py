@@ -13,11 +13,7 @@ from etcd_aws_cluster.api.parameters import MAX_PAUSE, Parameter, read_pause, ti
 from ..clock import Clock
 from ..errors import CommandError
 from .group import describe_group
-from .retries import (
-    USUAL_READ_LAG_S,
-    reread,
-    write_parameter,
-)
+from .retries import USUAL_READ_LAG_S, reread, write_parameter
 
 
 class Pause(NamedTuple):

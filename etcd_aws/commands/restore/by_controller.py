@@ -13,7 +13,6 @@ from etcd_aws_cluster.core.record import ClusterRecord
 from etcd_aws_cluster.core.stage import has_cluster, is_forming
 
 from ...client.backups import RestorePoint
-from ...client.group import Size
 from ...client.health import status_hint
 from ...client.progress import continues
 from ...client.record import read_parameter
@@ -143,9 +142,7 @@ class ControllerRestore:
         self._target.require_not_paused()
         self._target.require_same_cluster(record)
         if not self._target.group()["DesiredCapacity"]:
-            # A stopped group has to be scaled up later. This resize changes nothing, but if AWS refuses it for any
-            # reason, the command fails before a request is stored.
-            self._target.resize(Size(0, 0))
+            self._target.require_permission_to_resize()  # a stopped group has to be scaled up after the request
 
         def write_once() -> _StoredRequest:
             # If a response was lost, do not write again: that would change the time of a request that may have begun.

@@ -104,9 +104,7 @@ class ResizingRestore:
         self._target.require_same_cluster(record)
         record_before_stop = self._target.record()
         group = self._target.group()
-        # This resize changes nothing, but if AWS refuses it for any reason, the command fails before the request is
-        # stored. A leftover request would apply at the next stop.
-        self._target.resize(Size(group["MinSize"], group["DesiredCapacity"]))
+        self._target.require_permission_to_resize()  # a leftover request would apply at the next stop
 
         version = self._write_request(agreement, size, negotiation.typed_point, group["AutoScalingGroupARN"])
         with unfinished("The restore is unfinished. To finish it, run this command again."):

@@ -21,10 +21,7 @@ from ...client.pause import current_pause
 from ...client.progress import Progress
 from ...client.ready import MAX_SETUP_S, SETUP_NOT_BEGUN, Readiness, setup_gaps
 from ...client.record import read_parameter, read_record
-from ...client.retries import (
-    USUAL_READ_LAG_S,
-    reread,
-)
+from ...client.retries import USUAL_READ_LAG_S, reread
 from ...client.status import Status, status_reader
 from ...clock import Clock
 from ...errors import CommandError, OperationFailedError, TentativeError
@@ -88,6 +85,10 @@ class Target:
             # record lists those with a member in ``instances``, and those without a member in ``strays``.
             serving -= {*record.member_instances, *restore.strays}
         return record, sorted(serving)
+
+    def require_permission_to_resize(self) -> None:
+        """Raise AWS's error if it refuses updates of the group."""
+        self._group.require_permission_to_resize()
 
     def resize(self, size: Size) -> None:
         """Set the group's size."""

@@ -213,8 +213,9 @@ class Operated:
         return {"AutoScalingGroups": [group | {"Tags": self.group_tags}]}
 
     def update_auto_scaling_group(self, **request):
-        self.resizes.append(request["DesiredCapacity"])
-        self.world.group.desired = request["DesiredCapacity"]
+        if "DesiredCapacity" in request:
+            self.resizes.append(request["DesiredCapacity"])
+            self.world.group.desired = request["DesiredCapacity"]
 
     def get_parameter(self, *, Name):  # noqa: N803 - boto3's
         name = Name.removeprefix(parameter_prefix("etcd"))

@@ -92,6 +92,8 @@ class Stack:
         return {"AutoScalingGroups": [group]}
 
     def update_auto_scaling_group(self, **request):
+        if "DesiredCapacity" not in request:
+            return
         self.desired = request["DesiredCapacity"]
         self.calls.append(f"size {self.desired}")
         if not self.desired:
