@@ -14,7 +14,7 @@ from etcd_aws_cluster.api.handlers import Handler
 
 from ..client.functions import Function
 from ..client.pause import current_pause
-from ..client.retries import make_change
+from ..client.retries import make_change, retry
 from ..console import say
 from ..errors import CommandError, NotFoundError
 from ..subcommand import CLUSTER, command
@@ -39,7 +39,8 @@ def enable(session: Session, options: Namespace) -> None:
     if not disabled_parts:
         say("Nothing was disabled.")
 
-    if pause := current_pause(session.client("ssm"), cluster, options.clock):
+    read_pause = partial(current_pause, session.client("ssm"), cluster, options.clock)
+    if pause := retry(read_pause, options.clock):
         say(f"{cluster} is {pause}. To end the pause: etcd-aws resume {cluster}")
 
     controller = Function(session, function_name, options.clock)

@@ -14,6 +14,7 @@ from etcd_aws_cluster.api.payloads import KeySelection, LostKeys, Selection
 
 from ..client.backups import BackupClient
 from ..client.repair import CompactedError, RepairClient, names
+from ..client.retries import FAILED_CALL
 from ..console import say
 from ..errors import CommandError
 from ..subcommand import AT, CLUSTER, WITHOUT_SNAPSHOT, YES, command, option, switch
@@ -253,6 +254,11 @@ def _write_until_interrupted(writer: _Writer) -> None:
         writer.stop.set()
         _report_interruption(writer, outcome)
         raise
+    except FAILED_CALL as error:  # the failed call may have written keys too
+        raise CommandError(
+            f"the outcome is unknown: {error}\nAt least {writer.written} of {writer.lost_keys['writes']['count']} "
+            "keys were written. To see what is left, run the command again with --dry-run."
+        ) from error
 
 
 def _report_interruption(writer: _Writer, outcome: Future[None]) -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from etcd_aws import console
 from etcd_aws.__main__ import main
-from etcd_aws.client.functions import Function
+from etcd_aws.client.functions import Function, FunctionFailedError
 from etcd_aws.commands import restore_keys
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.names import backup_name, repair_name
@@ -344,6 +344,16 @@ def test_ctrl_c_during_the_last_call_of_an_earlier_stack_waits_and_leaves_nothin
     output = stack.run("/app/1", "--before", "71", "--yes", exit_code=130)
     assert "which takes up to 13 minutes" in output
     assert "Stopped. 1 of 1 keys were written.\n" in output
+
+
+def test_a_call_without_a_response_reports_a_minimum_count(stack):
+    def fail_second_call():
+        if stack.written:
+            raise FunctionFailedError("no response")
+
+    stack.during_write = fail_second_call
+    output = stack.run("/app/", "--prefix", "--before", "71", "--yes", exit_code=2)
+    assert "the outcome is unknown: no response\nAt least 1 of 3 keys were written" in output
 
 
 def test_a_call_that_fails_after_ctrl_c_reports_a_minimum_count(stack, press_ctrl_c):

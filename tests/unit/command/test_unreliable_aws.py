@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable
+from pathlib import Path
 from typing import NamedTuple
 from unittest.mock import Mock
 
@@ -12,6 +13,7 @@ from etcd_aws.client.group import Group, Size
 from etcd_aws.client.pause import current_pause
 from tests.fakes.fake_clock import FakeClock
 from tests.unit.command.operated import Operated
+from tests.unit.command.toolbox import LOST_KEYS, SNAPSHOT_FILE, OperatedWithTools
 from tests.unit.command.unreliable_aws import Fault, UnreliableAws, aws_error
 from tests.unit.controller.operations import has_all_data, running, scale
 
@@ -50,6 +52,10 @@ def paused(cluster):
 
 def with_protected_instance(cluster):
     cluster.world.group.protect(min(cluster.world.in_service()))
+
+
+def disabled(cluster):
+    cluster.disabled = {"function", "queue", "rule"}
 
 
 # What a command has done, once, if it reports success
@@ -115,17 +121,52 @@ def has_freed_space(cluster, output):
     has_no_pause(cluster, output)
 
 
-def is_reported_healthy(_cluster, output):
-    assert "is healthy" in output
+def is_enabled(cluster, _output):
+    assert not cluster.disabled
+    assert cluster.manual_runs == 1
+
+
+def has_repaired_record(cluster, _output):
+    assert cluster.record_writes == [cluster.valid_record]
+
+
+def has_restored_keys(cluster, output):
+    assert cluster.restored_keys == LOST_KEYS
+    has_one_snapshot(cluster, output)
+
+
+def is_imported(cluster, output):
+    is_restored_by_controller(cluster, output)
+    assert cluster.world.etcd.clusters[1].data >= cluster.data_of("v1")
+    assert "Stored the import as imported.db" in output
+
+
+def is_exported(cluster, output):
+    exported = Path("out.db")
+    assert exported.read_bytes() == SNAPSHOT_FILE
+    exported.unlink()
+    has_one_snapshot(cluster, output)
+
+
+def prints(text):
+    def check(_cluster, output):
+        assert text in output
+
+    return check
 
 
 class Scenario(NamedTuple):
-    """A command line, what precedes it, and what must hold if it succeeds."""
+    """A command line, what precedes it, and what must hold if it succeeds.
+
+    Attributes:
+        faulty_operations: Limits the faults to these, if another scenario covers the other calls.
+    """
 
     line: str
     prepare: Callable
     check: Callable
     is_old_stack: bool = False
+    faulty_operations: tuple[str, ...] = ()
 
 
 SCENARIOS = {
@@ -141,14 +182,26 @@ SCENARIOS = {
     "discard": Scenario("discard etcd --yes", as_it_is, may_discard),
     "backup": Scenario("backup etcd", as_it_is, has_one_snapshot),
     "free-space": Scenario("free-space etcd --yes", as_it_is, has_freed_space),
-    "status": Scenario("status etcd", as_it_is, is_reported_healthy),
+    "status": Scenario("status etcd", as_it_is, prints("is healthy")),
+    "enable": Scenario("enable etcd", disabled, is_enabled),
+    "repair-record": Scenario("repair-record etcd --yes", as_it_is, has_repaired_record),
+    "restore-keys": Scenario("restore-keys etcd /app/ --prefix --before 5 --yes", as_it_is, has_restored_keys),
+    "import": Scenario(
+        "restore etcd --from cluster:etcd --yes", backed_up, is_imported, faulty_operations=("head_object", "copy")
+    ),
+    "export": Scenario("backup etcd --out out.db", as_it_is, is_exported),
+    "backup-list": Scenario("backup etcd --list", backed_up, prints("hourly.db")),
+    "history": Scenario("history etcd /app/", as_it_is, prints("Found no change")),
+    "list": Scenario("list", as_it_is, prints("etcd  healthy")),
+    "logs": Scenario("logs etcd", as_it_is, prints("the controller has crashed")),
+    "plan": Scenario("plan etcd", as_it_is, prints("nothing to do")),
 }
 
 
 def check_run(scenario, capsys, faulty_call=None, fault=None):
     """Run a command with one fault, check what it claims, and return its calls."""
     with pytest.MonkeyPatch.context() as patch:
-        cluster = Operated(patch, capsys, size=1)
+        cluster = OperatedWithTools(patch, capsys, size=1)
         cluster.is_old_stack = scenario.is_old_stack
         aws = UnreliableAws(cluster, faulty_call, fault)
         aws.remember()
@@ -173,15 +226,18 @@ def check_failure(aws, output, faulty_call, fault):
         assert "may still be running" in output
         assert aws.calls.count(faulty_call) == 1
     else:
-        assert not [call for call in aws.changes if not call.takes_snapshot]
+        assert not [call for call in aws.changes if not call.stores_snapshot]
     assert not re.search("has not succeeded|To go back to the data", output)
-    assert fault is not Fault.LOSES_RESPONSE or faulty_call.operation == "invoke"
+    assert fault is not Fault.LOSES_RESPONSE or faulty_call.operation in {"invoke", "copy"}
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_one_fault_in_any_call_leaves_the_claim_true(name, capsys):
+def test_one_fault_in_any_call_leaves_the_claim_true(name, capsys, monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
     scenario = SCENARIOS[name]
     for call in check_run(scenario, capsys):
+        if scenario.faulty_operations and call.operation not in scenario.faulty_operations:
+            continue
         for fault in call.faults:
             check_run(scenario, capsys, call, fault)
 
@@ -246,6 +302,26 @@ def test_a_change_that_aws_never_confirms_is_reported_as_unknown(monkeypatch, ca
     exit_code, output = cluster.run("pause etcd --for 1h --reason test")
     assert exit_code == 2
     assert "it is unknown whether AWS has made the change" in output
+
+
+@pytest.mark.parametrize("name", ["restore-stopped", "restore-old-stack"])
+def test_a_restore_never_writes_back_a_size_that_it_has_read(name, monkeypatch, capsys):
+    """After a late read, that would undo somebody's resize."""
+    cluster = Operated(monkeypatch, capsys, size=1)
+    cluster.is_old_stack = SCENARIOS[name].is_old_stack
+    SCENARIOS[name].prepare(cluster)
+
+    assert cluster.run(SCENARIOS[name].line)[0] == 0
+    assert cluster.resizes == ([0, 1] if cluster.is_old_stack else [1])
+
+
+def test_a_stopped_cluster_gets_no_request_if_its_group_may_not_be_resized(monkeypatch, capsys):
+    cluster = Operated(monkeypatch, capsys, size=1)
+    stopped(cluster)
+    cluster.update_auto_scaling_group = Mock(side_effect=aws_error("AccessDenied", 403))
+
+    assert cluster.run("restore etcd --yes")[0] == 2
+    assert "restore-request" not in cluster.world.store.parameters
 
 
 @pytest.mark.parametrize(("old_size_lasts_s", "expected_size"), [(20, 0), (3600, 3)])

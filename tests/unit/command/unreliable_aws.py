@@ -10,6 +10,11 @@ from typing import NamedTuple
 
 from botocore.exceptions import ClientError, ConnectionClosedError
 
+from tests.unit.command.toolbox import CONTROLLER
+
+_LATE_READS = ("get_parameter", "describe_parameters", "describe_auto", "describe_instance", "describe_stacks")
+"""The reads of Parameter Store, Auto Scaling and CloudFormation. S3 and etcd are consistent."""
+
 
 def aws_error(code, status):
     return ClientError({"Error": {"Code": code}, "ResponseMetadata": {"HTTPStatusCode": status}}, "Call")
@@ -32,13 +37,18 @@ class Call(NamedTuple):
 
     @property
     def is_read(self):
-        if self.operation == "invoke":
-            return not json.loads(self.request["Payload"]).keys() & {"take", "free_space"}
-        return self.operation.startswith(("describe", "get", "list"))
+        if self.operation != "invoke":
+            return self.operation.startswith(("describe", "get", "list", "filter", "head", "download"))
+        runs_controller = self.request["FunctionName"] == CONTROLLER
+        return not runs_controller and not self._event.keys() & {"take", "free_space", "bring_back"}
 
     @property
-    def takes_snapshot(self):
-        return self.operation == "invoke" and "take" in json.loads(self.request["Payload"])
+    def stores_snapshot(self):
+        return self.operation == "copy" or "take" in self._event
+
+    @property
+    def _event(self):
+        return json.loads(self.request.get("Payload", "{}"))
 
     @property
     def faults(self):
@@ -46,7 +56,7 @@ class Call(NamedTuple):
         if not self.is_read:
             return [Fault.FAILS, Fault.LOSES_RESPONSE]
         is_status = self.request.get("FunctionName") == "etcd-status-etcd"
-        can_be_late = is_status or self.operation != "invoke"  # S3 and etcd are consistent
+        can_be_late = is_status or self.operation.startswith(_LATE_READS)
         return [Fault.FAILS, Fault.IS_LATE] if can_be_late else [Fault.FAILS]
 
 
@@ -89,7 +99,7 @@ class UnreliableAws:
         if self._fault is Fault.IS_LATE and len(self.calls) <= self._faulty_call.number:
             self._earlier_results.append(self._result_of(self._faulty_call))
 
-    def _call(self, operation, **request):
+    def _call(self, operation, *arguments, **request):
         call = Call(len(self.calls), operation, request)
         if not call.is_read:
             self.remember()
@@ -101,7 +111,7 @@ class UnreliableAws:
         if fault is Fault.IS_LATE:
             return self._previous_response(call)
 
-        response = getattr(self._cluster, operation)(**request)
+        response = getattr(self._cluster, operation)(*arguments, **request)
         if not call.is_read:
             self.changes.append(call)
         if fault is Fault.LOSES_RESPONSE:
