@@ -1,9 +1,21 @@
 """Fixtures of the command's tests."""
 
+import os
+
 import pytest
 
 from etcd_aws.client.functions import Function
 from tests.unit.command.restore_stack import Stack
+
+
+@pytest.fixture(autouse=True)
+def _no_credentials(monkeypatch):
+    """Keep a real boto3 session from finding the contributor's account or asking the instance metadata service."""
+    for name in [name for name in os.environ if name.startswith("AWS_")]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
+    for name in ("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE"):
+        monkeypatch.setenv(name, os.devnull)
 
 
 @pytest.fixture
