@@ -99,7 +99,7 @@ class First:
         """Return the steps that need the stack."""
         quick = self.sign, self.start_cold, self.use_memory, self.complete_without_group, self.read_errors
         slow = self.terminate_at_once, self.go_back, self.watch_alarms, self.delete
-        return *quick, self.read_what_was_written, self.use_zone_alias, *slow
+        return *quick, self.read_what_was_written, self.update_nothing, self.use_zone_alias, *slow
 
     def create(self) -> Iterator[str]:
         """Does CloudFormation survive that the first instance of a group is abandoned?"""
@@ -207,6 +207,12 @@ class First:
 
         yield f"AWS, Parameter Store: {_late_reads(write_parameter, read_parameter)}"
         yield f"AWS, Auto Scaling: {_late_reads(write_max_size, read_max_size)}"
+
+    def update_nothing(self) -> Iterator[str]:
+        """Does Auto Scaling accept an update without a property? A restore checks its permission with one."""
+        yield "expected: yes"
+        self._autoscaling.update_auto_scaling_group(AutoScalingGroupName=NAME)
+        yield "AWS: yes"
 
     def terminate_at_once(self) -> Iterator[str]:
         """Does TerminateInstanceInAutoScalingGroup end an instance at once if the group launches before terminating?"""
