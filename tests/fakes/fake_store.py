@@ -57,7 +57,8 @@ class Parameters(UserDict[str, str]):
                 found.append(parameter | ({"Selector": f":{version}"} if version else {}))
         return {"Parameters": found}
 
-    def put_parameter(self, *, Name: str, Value: str, Overwrite: bool, Type: str, Tier: str) -> dict[str, Any]:  # noqa: N803
+    def put_parameter(self, *, Name: str, Value: str, Overwrite: bool, Type: str, Tier: str, Description: str = ""):  # noqa: N803
+        assert len(Description) <= 1024, "AWS's limit"
         assert (Type, Tier) == ("String", "Standard"), "other tiers cost money, and cannot be changed back"
         name = Name.removeprefix("/")
         if name in self and not Overwrite:

@@ -312,6 +312,7 @@ class Clients(Construct):
             self,
             key,
             parameter_name=f"{clients_path(self._settings.cluster_name)}/{key}",
+            description="A declared client of the etcd cluster. To change it, deploy the stack.",
             string_value=json.dumps(client._asdict()),
             tier=ssm.ParameterTier.STANDARD,
         )

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from datetime import datetime, timedelta
 from enum import StrEnum
+from functools import partial
 from typing import TYPE_CHECKING
 
 from .names import parameter_prefix
@@ -43,16 +45,45 @@ class Parameter(StrEnum):
         return f"{parameter_prefix(cluster_name)}/{self}"
 
 
+DESCRIPTIONS: Mapping[str, str] = {
+    Parameter.RECORD: "The cluster's members and stage. The controller writes it, the agents read it. Do not edit it.",
+    Parameter.INITIAL_CLUSTER: "The current members, in the format of ETCD_INITIAL_CLUSTER. For your own tools.",
+    Parameter.RESTORE_REQUEST: "The last request of etcd-aws restore. Writing it starts a restore.",
+    Parameter.RESTORE: "The last request for a restore that resizes the group.",
+    Parameter.SETUP: "What the controller still has to set up: users, authentication and DNS records.",
+    Parameter.PAUSE: "The last etcd-aws pause. It has no effect after the time in it.",
+    Parameter.DISCARD: "The last permission to terminate all members without a final snapshot. Valid for an hour.",
+    Parameter.FINAL_SNAPSHOT: "The progress of the last final snapshot, which precedes a stop, a restore or a repair.",
+    Parameter.UNCHANGED: "The last period in which the data did not change, so that no snapshot was needed.",
+    Parameter.LAST_BACKUP: "The cluster's newest snapshot.",
+    Parameter.LAST_RUN: "The latency and load that the controller measured in its last run.",
+    Parameter.LAST_FAILURE: "The last error that ended a run of the controller. It is over once last-run is newer.",
+    Parameter.ETCD_RELEASE: "The deployed etcd release and its date, for the alarm EtcdOutdated.",
+    Parameter.PREFLIGHT: "Written by the preflight check to test the controller's permissions. Nothing reads it.",
+}
+"""What the console and ``aws ssm describe-parameters`` show, by the last part of the parameter's name."""
+
+
+def description_of(name: str) -> str:
+    """Return the description for a parameter's full name."""
+    last_part = name.rpartition("/")[2]
+    is_of_generation = last_part.isdigit() or last_part == "outcome"
+    if is_of_generation:
+        return "One attempt to form the cluster, or its outcome. It prevents a second cluster. Do not delete it."
+    return DESCRIPTIONS[last_part]
+
+
 def overwrite(ssm: SSMClient, name: str, value: str) -> int:
     """Write a parameter in the free standard tier, whatever the account's default tier is. Return its new version."""
+    put = partial(ssm.put_parameter, Name=name, Value=value, Description=description_of(name), Type="String")
     try:
-        return ssm.put_parameter(Name=name, Value=value, Type="String", Tier="Standard", Overwrite=True)["Version"]
+        return put(Tier="Standard", Overwrite=True)["Version"]
     except Exception as error:  # a ClientError, but this package must not import botocore
         if "uses the advanced-parameter tier" not in str(error):
             raise
 
     # etcd-aws 0.3.0 or older may have created the parameter in the advanced tier, and SSM cannot downgrade it.
-    return ssm.put_parameter(Name=name, Value=value, Type="String", Tier="Advanced", Overwrite=True)["Version"]
+    return put(Tier="Advanced", Overwrite=True)["Version"]
 
 
 def timed_request(until: datetime, reason: str) -> str:

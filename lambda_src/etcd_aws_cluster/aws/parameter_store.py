@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..api.metrics import Metric
-from ..api.parameters import Parameter, overwrite, read_discard, read_pause, timed_request
+from ..api.parameters import Parameter, description_of, overwrite, read_discard, read_pause, timed_request
 from ..api.payloads import SetupReport, Snapshot
 from ..api.restore import RestoreRequest
 from ..core.errors import AwsError, RecordError
@@ -331,7 +331,9 @@ class SsmRecordStore:
         """Create a parameter with this record. Return False if the parameter already exists."""
         text = record.to_json()
         with aws_call("PutParameter", name), expect("ParameterAlreadyExists"):
-            self._ssm.put_parameter(Name=name, Value=text, Type="String", Tier="Standard", Overwrite=False)
+            self._ssm.put_parameter(
+                Name=name, Value=text, Description=description_of(name), Type="String", Tier="Standard", Overwrite=False
+            )
             return True
         return False
 

@@ -199,8 +199,11 @@ class CaSecret:
     def _note(self, number: int) -> None:
         """Record in Parameter Store that a CA generation exists. Errors are ignored: each launch tries again."""
         name = self._note_name(number)
+        purpose = "Records that this CA has existed, so that a lost CA is never silently replaced. Do not delete it."
         with suppress(AwsError), aws_call("PutParameter", name), expect("ParameterAlreadyExists"):
-            self._ssm().put_parameter(Name=name, Value=self._secret, Type="String", Tier="Standard")
+            self._ssm().put_parameter(
+                Name=name, Value=self._secret, Description=purpose, Type="String", Tier="Standard"
+            )
 
     def _note_name(self, number: int) -> str:
         """Return the name of the parameter that records that this CA generation exists."""

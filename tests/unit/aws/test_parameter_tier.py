@@ -3,11 +3,11 @@
 import pytest
 from botocore.exceptions import ClientError
 
-from etcd_aws_cluster.api.parameters import overwrite
+from etcd_aws_cluster.api.parameters import DESCRIPTIONS, Parameter, overwrite
 from lab.paths import ROOT
 from tests.unit.aws.stubs import SESSION, scripted
 
-PUT = {"Name": "/pause", "Value": "text", "Type": "String", "Overwrite": True}
+PUT = {"Name": "/pause", "Value": "text", "Description": DESCRIPTIONS["pause"], "Type": "String", "Overwrite": True}
 # AWS's own message, as Terraform's AWS provider quotes it.
 IS_ADVANCED = (
     "This parameter uses the advanced-parameter tier. You can't downgrade a parameter from the advanced-parameter "
@@ -31,6 +31,10 @@ def test_another_error_does_not_make_a_parameter_advanced():
         answers.add_client_error("put_parameter", "ValidationException", "Standard tier parameters support 4096")
         with pytest.raises(ClientError):
             overwrite(ssm, "/pause", "text")
+
+
+def test_each_parameter_has_a_description():
+    assert DESCRIPTIONS.keys() == set(Parameter)
 
 
 def test_the_command_has_no_other_way_to_write_a_parameter():

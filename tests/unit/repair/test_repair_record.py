@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 import pytest
+from botocore.stub import ANY
 
 from etcd_aws.client.repair import RepairClient
 from etcd_aws.commands.repair_record import repair_record
@@ -65,7 +66,7 @@ def refusal_of(
         group.add_response("describe_auto_scaling_groups", asg(*map(asg_instance, instances)))
         written = {"Name": "/etcd-aws-cluster/orders/record", "Value": "good", "Type": "String", "Tier": "Standard"}
         if is_written:
-            ssm.add_response("put_parameter", {"Version": 2}, {**written, "Overwrite": True})
+            ssm.add_response("put_parameter", {"Version": 2}, {**written, "Description": ANY, "Overwrite": True})
         try:
             repair_record(RepairClient(SESSION, "orders", ask=False))
         except CommandError as error:
