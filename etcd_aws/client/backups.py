@@ -135,7 +135,8 @@ class BackupClient:
 
     def __init__(self, session: boto3.session.Session, cluster: str, clock: Clock = SYSTEM_CLOCK) -> None:
         self._cluster = cluster
-        self._function = Function(session, backup_name(cluster), clock)
+        no_backups = "the cluster has no backups. To get them, remove etcd:backup_interval_min=0 and deploy"
+        self._function = Function(session, backup_name(cluster), clock, if_missing=no_backups)
 
     def take(self) -> Snapshot:
         """Take a snapshot now.

@@ -48,6 +48,9 @@ class FunctionFailedError(InconclusiveError):
 class Function:
     """A Lambda function of one cluster.
 
+    Args:
+        if_missing: The likely cause and the remedy if the cluster exists but the function does not.
+
     Attributes:
         log: The end of the log of its most recent invocation.
     """
@@ -58,7 +61,10 @@ class Function:
         name: str,
         clock: Clock = SYSTEM_CLOCK,
         config: Config = _LONG_TIMEOUT_NO_RETRIES,
+        *,
+        if_missing: str = "the stack was deployed without this function: deploy it again",
     ) -> None:
+        self._if_missing = if_missing
         self._clock = clock
         self._lambda = session.client("lambda", config=config)
         self._name = name
@@ -94,7 +100,7 @@ class Function:
         if error.response["Error"]["Code"] == "ResourceNotFoundException":
             return NotFoundError(
                 f"there is no function {self._name} in {self._lambda.meta.region_name}. Check the cluster's name and "
-                "the region. If both are right, the stack was deployed without this function: deploy it again"
+                f"the region. If both are right, {self._if_missing}"
             )
         if error.response["Error"]["Code"] == "ServiceException":  # Lambda may have started the function
             return self._no_response(error)

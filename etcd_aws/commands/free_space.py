@@ -73,8 +73,8 @@ def _announce(repair: RepairClient, database: SpaceReport) -> None:
 
     say(
         f"{repair.announcement}:\n"
-        "- drops etcd's history. Deleted keys cannot be restored after that, and clients whose watches are behind\n"
-        "  have to read their keys again\n"
+        "- drops etcd's history. Deleted keys can then be restored only from backups, and clients whose watches\n"
+        "  are behind have to read their keys again\n"
         f"- defragments {len(members)} members, one after the other and the leader last. Each is unresponsive\n"
         "  meanwhile, for a few seconds per GB. The controller is paused until all are done\n"
         "- lets etcd accept writes again, if it was full"
