@@ -22,7 +22,8 @@ def render() -> str:
         (found,) = re.finditer(section, text, _FLAGS)
         text = text.replace(found[0], f"{begin}{found[1]}{end}")
     reasons = "".join(f"- `{name}`: {Reason[name].value}. {_remedy(advice)}\n" for name, advice in REASONS.items())
-    return re.sub(r"(?<=\n\n)- `QUORUM_LOST`.*?\n(?=\n)", lambda _: reasons, text, flags=_FLAGS)
+    (old_reasons,) = re.findall(r"^## Reasons\n\n[^\n]*\n\n(- .*?\n)\n", text, _FLAGS)
+    return text.replace(old_reasons, reasons)
 
 
 def _remedy(advice: str) -> str:

@@ -25,6 +25,7 @@ from etcd_aws_cluster.api.restore import Phase
 from etcd_aws_cluster.api.version import VERSION
 from etcd_aws_cluster.core.releases import permissions_warning
 
+from ..client import lost_quorum
 from ..client.alarm_recipients import describe_missing_recipients
 from ..client.backup_limits import describe_backup_limits
 from ..client.deployment import describe_rollback
@@ -399,7 +400,10 @@ def _alarms(status: Status) -> Iterator[Text]:
             notice = advice.notice_without_reassurance if is_data_at_risk else advice.notice
             style = "yellow" if advice.is_advisory else "red"
             yield Text(f"{name}: {notice}", style=style)
-            yield Text(f"  First: {advice.first.format(cluster=status.cluster)}", style="bold")
+            first_step = advice.first.format(cluster=status.cluster)
+            if name == "QuorumLost":
+                first_step = lost_quorum.first_step(status)
+            yield Text(f"  First: {first_step}", style="bold")
         else:  # an alarm of a stack that is newer than this command
             yield Text(name, style="red")
         yield Text(f"  Then:  etcd-aws explain {name}")
@@ -460,6 +464,7 @@ def _interventions(status: Status) -> Iterator[Text]:
 
     if group["launch_error"]:
         yield Text(f"AWS could not launch an instance: {group['launch_error']}", style="red")
+        yield Text("  If AWS lacks capacity, deploy another etcd:instance_type. If a quota is reached, raise it.")
     if refresh := group["refresh"]:
         since = f" since {to_minute(refresh['since'])}" if refresh["since"] else ""
         reason = f". {refresh['reason']}" if refresh["reason"] else ""

@@ -137,7 +137,8 @@ ALARMS: Mapping[str, Alarm] = {
         # Missing data does not clear the alarm. Only a run that sees a quorum does.
         Condition(Metric.QUORUM_LOST, periods=3, needed=2, missing="IGNORE"),
         "most voting members are unreachable, and etcd accepts no writes.",
-        "Terminate nothing. If instances are stopped, start them.",
+        "Terminate nothing. If instances are stopped, start them. If most members are permanently lost, run "
+        "`etcd-aws restore {cluster}`.",
         "most voting members are healthy again. The controller then replaces the others",
         in_status=1,
         is_urgent=True,
@@ -147,7 +148,7 @@ ALARMS: Mapping[str, Alarm] = {
         # The controller and AWS get 15 minutes to replace a failed member.
         Condition(Metric.QUORUM_AT_RISK, for_min=20, needed_min=15, unless=Metric.QUORUM_LOST),
         "if one more voter fails, etcd accepts no writes.",
-        "Terminate nothing, and start no instance refresh.",
+        "Terminate nothing, and start no instance refresh. Fix what keeps the controller from replacing the voter.",
         "all voters are healthy. The alarm stays on for a few more minutes",
         in_status=2,
         is_urgent=True,
@@ -207,7 +208,9 @@ ALARMS: Mapping[str, Alarm] = {
     "Corrupt": Alarm(
         Condition(Metric.CORRUPT),
         "the members have different data, and etcd accepts no writes.",
-        "Terminate nothing. Check which members differ.",
+        "Terminate nothing while the controller tries to replace the corrupt members. If it refuses, take EBS "
+        "snapshots of all members. Then terminate, one at a time, those whose checksum in the status differs from the "
+        "oldest members' checksum.",
         "all members have the same data. The controller then lets etcd accept writes again",
         in_status=5,
         is_urgent=True,
@@ -228,7 +231,8 @@ ALARMS: Mapping[str, Alarm] = {
         # The metric is published only while it is 1, because each metric costs money.
         Condition(Metric.RESTORE_STUCK, periods=5, needed=3, missing="NOT_BREACHING"),
         f"a restore has not finished after {STUCK_AFTER.seconds // 60} minutes, and etcd accepts no writes.",
-        "Check what the controller is waiting for, and whether AWS can launch instances.",
+        "End a pause, and fix any error that keeps AWS from launching instances. If new instances form no cluster, "
+        "read their console output in EC2.",
         "the restored cluster has formed",
         needs=Feature.BACKUPS,
         in_status=7,
@@ -275,7 +279,8 @@ ALARMS: Mapping[str, Alarm] = {
         # Two periods, because the controller enables authentication again within one run.
         Condition(Metric.AUTHENTICATION_DISABLED, "Minimum", periods=2),
         "etcd's authentication is disabled, so every client can read and write everything.",
-        "Find out why the controller cannot enable authentication: `etcd-aws logs {cluster}`.",
+        "If the controller is paused, run `etcd-aws resume {cluster}`. Otherwise read why it cannot enable "
+        "authentication: `etcd-aws logs {cluster}`.",
         "the controller has enabled authentication",
         needs=Feature.AUTH,
         is_urgent=True,
@@ -310,7 +315,8 @@ ALARMS: Mapping[str, Alarm] = {
     "ControllerNotRunning": Alarm(
         Condition(Metric.RUNS_COMPLETED, below=True, missing="BREACHING", unless=Metric.TOLERATED_BLIND_RUNS),
         "the controller is not running, or cannot read AWS. Failed members are not replaced, and new ones cannot join.",
-        "Enable the controller: `etcd-aws enable {cluster}`.",
+        "Enable the controller: `etcd-aws enable {cluster}`. If nothing was disabled, read its errors: "
+        "`etcd-aws logs {cluster}`.",
         "the controller has run again. It runs every minute",
         is_urgent=True,
     ),

@@ -100,7 +100,7 @@ i-0002    us-east-1b  10.0.0.5  InService, terminated  15b014379efa80fb  unhealt
 i-0003    us-east-1c  10.0.0.6  InService              399a3270387af0cb  leader           0    312.0 MB  280.0 MB   5 d
 
 QuorumAtRisk: Data is safe, but if one more voter fails, etcd accepts no writes.
-  First: Terminate nothing, and start no instance refresh.
+  First: Terminate nothing, and start no instance refresh. Fix what keeps the controller from replacing the voter.
   Then:  etcd-aws explain QuorumAtRisk
 Next: remove member: 15b014379efa80fb (i-0002, http://10.0.0.5:2380), because the instance is terminated
 Quota used: 15 %
@@ -113,6 +113,34 @@ Authentication is disabled. Every client can read and write everything (docs/use
 Would:    remove member: 15b014379efa80fb (i-0002, http://10.0.0.5:2380)
 Because:  the instance is terminated"""
     )
+
+
+@pytest.mark.parametrize("count", [2, 3])
+def test_with_most_voters_terminated_the_first_step_is_a_restore(count, capsys):
+    world = formed()
+    for instance in world.group.in_service()[:count]:
+        world.group.lose(instance)
+    world.let_hosts_act()
+
+    text = printed(capsys, status(world))
+
+    assert f"First: The quorum cannot return, with {count} of 3 voters terminated." in text
+    assert "`etcd-aws restore etcd`" in text
+    assert "start them" not in text
+
+    text = printed(capsys, status(world) | {"size_zero_code": "no-backups"})
+    assert "save a member's data by hand" in text
+    assert "etcd-aws restore" not in text
+
+
+def test_an_unresponsive_voter_does_not_count_as_terminated(capsys):
+    world = formed()
+    terminated, unresponsive, _ = world.group.in_service()
+    world.group.lose(terminated)
+    world.let_hosts_act()
+    hang(world, unresponsive)
+
+    assert "First: Terminate nothing. If instances are stopped, start them." in printed(capsys, status(world))
 
 
 def test_five_voters_are_not_healthy_if_one_is_unresponsive() -> None:
@@ -225,7 +253,7 @@ def test_a_disabled_controller_is_reported_with_its_remedy(capsys: pytest.Captur
         view, last_run = observed(world), world.store.last_run()
         found = add_alarms(status(world), [*find_overdue(view, read(), last_run, None)])
         text = printed(capsys, found | {"last_run_at": "2023-11-14T22:00:00+00:00"})
-        assert ("\n  First: Enable the controller: `etcd-aws enable etcd`.\n" in text) is is_off
+        assert ("\n  First: Enable the controller: `etcd-aws enable etcd`." in text) is is_off
         assert ("The controller last ran at 2023-11-14 22:00 UTC" in text) is is_off
         assert ("\nWaiting: " in text or "\nNext: " in text) is not is_off
 

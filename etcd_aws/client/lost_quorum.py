@@ -1,0 +1,30 @@
+"""Chooses the first step after a loss of quorum, which depends on whether the lost voters can return."""
+
+from __future__ import annotations
+
+from etcd_aws_cluster.api.alarms import ALARMS
+from etcd_aws_cluster.api.stage import StopObstacle
+
+from .health import SAVE_BY_HAND
+from .status import Status
+
+_TERMINATED_STATES = frozenset({"shutting-down", "terminated", "absent"})
+"""An instance is absent if neither EC2 nor its group lists it any more."""
+
+
+def first_step(status: Status) -> str:
+    """Return what the operator should do first about the alarm QuorumLost."""
+    if status.is_restoring:
+        return "Wait for the restore that is running."
+
+    voters = [member for member in status.members or () if member["role"] != "learner"]
+    terminated = sum(voter["instance_state"] in _TERMINATED_STATES for voter in voters)
+    quorum = len(voters) // 2 + 1
+    may_recover = len(voters) - terminated >= quorum
+    if may_recover or not voters:
+        return ALARMS["QuorumLost"].first.format(cluster=status.cluster)
+
+    cause = f"The quorum cannot return, with {terminated} of {len(voters)} voters terminated."
+    if status.stop_obstacle is StopObstacle.NO_BACKUPS:
+        return f"{cause} The cluster has no backups, so terminate nothing. {SAVE_BY_HAND}"
+    return f"{cause} Terminate nothing, and restore the newest data: `etcd-aws restore {status.cluster}`."
