@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
 from etcd_aws_cdk.settings.known_releases import newest
 from etcd_aws_cdk.settings.recommended import as_context
+from etcd_aws_cluster.api.parameters import Parameter
 from etcd_aws_cluster.core.releases import permissions_problem
 from lab.clients import Clients
 from lab.lab import Lab
@@ -66,22 +67,22 @@ class Demo:
         self.form()
         self.follow_along()
         with Clients(self._lab.client_urls, self._lab.tls) as clients:
-            for title, step in (
-                ("A host dies: kill -9 of its etcd and everything else on it", self.lose_a_host),
-                ("Instance refresh: all three instances are replaced", self.refresh),
-                ("Scale 3 -> 5", lambda: self.scale(5)),
-                ("Scale 5 -> 3", lambda: self.scale(3)),
-            ):
-                self._under_writes(clients, title, step)
+            self._under_writes(clients, "A host dies: kill -9 of its etcd and everything else on it", self.lose_a_host)
+            self.show_member_list()
+            self._under_writes(clients, "Instance refresh: all three instances are replaced", self.refresh)
+            self._under_writes(clients, "Scale 3 -> 5", lambda: self.scale(5))
+            self._under_writes(clients, "Scale 5 -> 3", lambda: self.scale(3))
         self.check_writes(clients)
+        self.show_status()
         self.sleep(clients)
         self.lose_everything(clients)
-        self.show()
+        self.check_proxy()
 
     def form(self) -> None:
         """Deploy, and have three instances form a cluster."""
         with self._step("cdk deploy into the local AWS (real CLI, real stack)") as say:
             settings = as_context() | {"etcd:cluster_name": "orders", "etcd:etcd_version": self._minor}
+            settings["etcd:alarm_email"] = "on-call@example.com"  # the lab sends no mail
             if permissions_problem(newest(self._minor)):
                 del settings["etcd:auth"]
             self._lab.deploy(settings, cdk_cli=True)
@@ -152,8 +153,9 @@ class Demo:
 
     def lose_everything(self, clients: Clients) -> None:
         """Take a snapshot, lose all hosts at once, and restore the data with one command."""
-        with self._step("All hosts die at once: `etcd-aws restore orders` recovers every write") as say:
-            _print_indented(self._lab.etcd_aws("backup"))
+        with self._step("All hosts die just after a backup, and `etcd-aws restore orders` restores it") as say:
+            self._lab.etcd_aws("backup")
+            say("took a snapshot. Later writes would be lost, but the clients have stopped")
             for instance_id in self._lab.instances():
                 self._lab.kill(instance_id)
             _print_indented(self._lab.etcd_aws("restore", "--yes", "--force"))
@@ -161,21 +163,32 @@ class Demo:
                 raise LabError("; ".join(problems))
             say(f"{len(clients.history.writes)} of {len(clients.history.writes)} writes found")
 
-    def show(self) -> None:
-        """Show what an operator sees, and the peers files."""
+    def show_member_list(self) -> None:
+        """Show the member list in Parameter Store, and the peers file of the instance that has joined last."""
+        with self._step("The member list in Parameter Store, and on the new host") as say:
+            name = Parameter.INITIAL_CLUSTER.of(self._lab.state.cluster)
+            say(name)
+            _print_indented(self._lab.ssm.get_parameter(Name=name)["Parameter"]["Value"])
+
+            launched = [each["instance"] for each in self._lab.transitions() if each.get("to") == "Pending:Wait"]
+            say(f"/etc/sysconfig/etcd-peers of {launched[-1]}")
+            _print_indented(self._lab.peers_file(launched[-1]))
+
+    def show_status(self) -> None:
+        """Show what an operator sees."""
         with self._step("How things stand: `etcd-aws status orders`"):
             _print_indented(self._status())
-        with self._step("What the agents wrote at boot") as say:
-            newest = min(self._lab.instances())
-            say(f"/etc/sysconfig/etcd-peers of {newest}, as its agent wrote it at boot")
-            _print_indented(self._lab.peers_file(newest))
+
+    def check_proxy(self) -> None:
+        """Wait until the proxy's peers file has the current members."""
+        with self._step("The proxy has followed along") as say:
             record = self._lab.record() or {}
-            wanted = {url for member in record["members"] for url in member["peer_urls"]}
+            peer_urls = {url for member in record["members"] for url in member["peer_urls"]}
             (proxy,) = self._lab.instances(_PROXIES)
             self._lab.wait_for(
-                lambda: all(url in self._lab.peers_file(proxy) for url in wanted), _SETTLE_S, "the proxy to catch up"
+                lambda: all(url in self._lab.peers_file(proxy) for url in peer_urls), _SETTLE_S, "the proxy to catch up"
             )
-            say(f"/etc/sysconfig/etcd-peers of the proxy {proxy}, which followed along")
+            say(f"/etc/sysconfig/etcd-peers of {proxy}")
             _print_indented(self._lab.peers_file(proxy))
 
     # -- inside ---------------------------------------------------------------------------------------------------

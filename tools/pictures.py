@@ -1,4 +1,7 @@
-"""Runs ``make demo`` and draws parts of its output as the README's pictures: ``make pictures``."""
+"""Runs ``make demo`` and draws parts of its output as the README's pictures: ``make pictures``.
+
+The whole output stays in build/demo.log. It also has the parameter and the peers file that the README quotes.
+"""
 
 from __future__ import annotations
 
@@ -14,49 +17,60 @@ from typing import Final
 from rich.console import Console
 from rich.text import Text
 
-_DOCS: Final = Path(__file__).parents[1] / "docs"
-_MOST_LINES: Final = 12
-_MOST_COLUMNS: Final = 130
-_PICTURES: Final = {
-    "demo": ("make demo", ("A host dies", "All hosts die")),
-    "status": ("etcd-aws status", ("How things stand",)),
-}
-"""For each picture its title, and the steps of the demo that it shows."""
+_ROOT: Final = Path(__file__).parents[1]
+_LOG: Final = _ROOT / "build" / "demo.log"
+_FIRST_LINES: Final = 2
+_LAST_LINES: Final = 6
+_COLUMNS: Final = 120
+_INDENT: Final = " " * 12
 
 
 def main() -> int:
-    """Draw all pictures."""
-    environment = os.environ | {"FORCE_COLOR": "1"}
-    command = [sys.executable, "-m", "lab.demo"]
-    done = subprocess.run(command, env=environment, stdout=subprocess.PIPE, text=True, check=True)
-    steps = [f"== {step}".splitlines() for step in done.stdout.split("\n== ")[1:]]
-    for name, (title, wanted) in _PICTURES.items():
-        chosen = [step for step in steps if step[0].removeprefix("== ").startswith(wanted)]
-        if len(chosen) == 1:  # one command's output: show all of it, and leave the heading to the picture's title
-            output = textwrap.dedent("\n".join(chosen[0][1:])).rstrip()
-        else:
-            output = "\n\n".join(map(_shortened, chosen))
-        lines = Text.from_ansi(output).split()
-        for line in lines:
-            line.truncate(_MOST_COLUMNS, overflow="ellipsis")
-        text = Text("\n").join(lines)
-        text.highlight_regex(r"(?m)^== .*", "bold cyan")
-        text.highlight_regex(r"is InService|\d+ of \d+ writes found", "bold green")
-        console = Console(record=True, file=io.StringIO(), width=max(map(len, text.plain.splitlines())))
-        console.print(text)
-        # Rich would load its font from another host.
-        picture = re.sub(r"@font-face \{.*?\}\s*", "", console.export_svg(title=title), flags=re.DOTALL)
-        picture = picture.replace("<text ", '<text xml:space="preserve" ')  # some viewers drop leading spaces
-        (_DOCS / f"{name}.svg").write_text(picture, encoding="utf-8")
+    """Run the demo, and draw the pictures."""
+    _LOG.parent.mkdir(exist_ok=True)
+    with _LOG.open("w", encoding="utf-8") as log:
+        subprocess.run(
+            [sys.executable, "-m", "lab.demo"], env=os.environ | {"FORCE_COLOR": "1"}, stdout=log, check=True
+        )
+    draw_pictures(_LOG.read_text("utf-8"))
     return 0
 
 
+def draw_pictures(demo_output: str) -> None:
+    """Write docs/demo.svg and docs/status.svg."""
+    failures = [_shortened(_step(demo_output, title)) for title in ("A host dies", "All hosts die")]
+    _draw("demo", "make demo", "\n\n".join(failures))
+
+    _heading, *status = _step(demo_output, "How things stand")
+    _draw("status", "etcd-aws status orders", textwrap.dedent("\n".join(status)))
+
+
+def _step(demo_output: str, title: str) -> list[str]:
+    """Return the heading and the output of the step whose title begins with these words."""
+    (step,) = [step for step in demo_output.split("\n== ") if step.startswith(title)]
+    return f"== {step}".rstrip().splitlines()
+
+
 def _shortened(step: list[str]) -> str:
-    """Leave out the middle of a long step."""
+    """Leave out the middle of a long step, and wrap long lines."""
     lines = [line.rstrip() for line in step if line.strip()]
-    if len(lines) > _MOST_LINES:
-        lines = [*lines[:3], "            …", *lines[4 - _MOST_LINES :]]
-    return "\n".join(lines)
+    if len(lines) > _FIRST_LINES + 1 + _LAST_LINES:
+        lines = [*lines[:_FIRST_LINES], f"{_INDENT}…", *lines[-_LAST_LINES:]]
+    return "\n".join(textwrap.fill(line, _COLUMNS, subsequent_indent=_INDENT) for line in lines)
+
+
+def _draw(name: str, title: str, output: str) -> None:
+    """Draw a terminal that is as wide as the longest line."""
+    text = Text.from_ansi(output)
+    text.highlight_regex(r"(?m)^== .*", "bold cyan")
+    text.highlight_regex(r"is InService|\d+ of \d+ writes found", "bold green")
+    console = Console(record=True, file=io.StringIO(), width=max(map(len, text.plain.splitlines())))
+    console.print(text)
+
+    # Rich would load its font from another host.
+    picture = re.sub(r"@font-face \{.*?\}\s*", "", console.export_svg(title=title), flags=re.DOTALL)
+    picture = picture.replace("<text ", '<text xml:space="preserve" ')  # some viewers drop leading spaces
+    (_ROOT / "docs" / f"{name}.svg").write_text(picture, encoding="utf-8")
 
 
 if __name__ == "__main__":
