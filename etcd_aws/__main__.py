@@ -41,16 +41,16 @@ from .errors import CommandError, NotFoundError, with_remedy
 from .parser import Parser
 
 GROUPS = {
-    "Create and delete": (init, template, copy_template.copy_template, check_group.check_group, destroy),
-    "Inspect": (clusters.list_command, status.status_command, log.log, explain.explain),
-    "Connect": (connect.connect, certificate.certificate),
-    "Back up and restore": (
+    "Everyday": (
+        status.status_command,
+        clusters.list_command,
+        connect.connect,
         backup.backup,
-        restore,
-        history.history,
-        restore_keys.restore_keys,
-        restore_keys.bring_back,
+        log.log,
+        explain.explain,
     ),
+    "Recover data": (restore, history.history, restore_keys.restore_keys, restore_keys.bring_back),
+    "Set up and delete": (init, template, check_group.check_group, certificate.certificate, destroy),
     "Maintain": (
         instances.stop,
         instances.start,
@@ -59,8 +59,14 @@ GROUPS = {
         pause.resume_command,
         free_space.free_space,
     ),
-    "Repair": (status.plan_command, enable.enable, repair_record.repair_record_command, discard.discard),
-    "Shell": (completion.completion,),
+    "Rarely needed": (
+        status.plan_command,
+        enable.enable,
+        repair_record.repair_record_command,
+        discard.discard,
+        copy_template.copy_template,
+        completion.completion,
+    ),
 }
 
 

@@ -11,8 +11,7 @@ from etcd_aws_cluster.core.stage import stage_of
 from etcd_aws_cluster.core.view import View
 
 _PAGE = Path(__file__).parents[1] / "docs" / "how-it-decides.md"
-_ARROW = re.compile(r"(\w+)\S*(?: record\]\))? -->\|(.+)\| (\w+)")
-_SUBGRAPH = re.compile(r"subgraph (\w+)(.*?)\n    end", re.DOTALL)
+_ARROW = re.compile(r"^(\w*) +[─┬├└]+ (.+?) ─+> (\w+)$", re.MULTILINE)
 NO_RECORD = "NoRecord"
 
 
@@ -26,14 +25,13 @@ class Arrow(NamedTuple):
 
 @functools.cache
 def arrows() -> frozenset[Arrow]:
-    """Return the diagram's arrows. An arrow that begins at a box counts once for each stage in the box."""
-    page = _PAGE.read_text(encoding="utf-8")
-    boxes = {name: {source for source, _, _ in _ARROW.findall(body)} for name, body in _SUBGRAPH.findall(page)}
-
+    """Return the diagram's arrows. An arrow on a line without a source begins at the stage above it."""
     drawn = set()
-    for source, label, target in _ARROW.findall(page):
-        for transition in label.replace(" ", "_").split(",_"):
-            drawn |= {Arrow(stage, transition, target) for stage in boxes.get(source, {source})}
+    source = None
+    for named_source, label, target in _ARROW.findall(_PAGE.read_text(encoding="utf-8")):
+        source = named_source or source
+        for transition in label.split(", "):
+            drawn.add(Arrow(source, transition.replace(" ", "_"), target))
     return frozenset(drawn)
 
 

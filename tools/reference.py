@@ -16,7 +16,6 @@ DOCS = Path(__file__).parents[1] / "docs"
 _GENERATED = re.compile(r"(?<=<!-- generated -->\n).*?(?=<!-- /generated -->)", re.DOTALL)
 _COMMON_OPTIONS = {"--output", "--yes"}
 """The page's introduction explains them."""
-_AT = "[a time, a revision or a snapshot](#times)"
 
 
 def table(head: Iterable[str], rows: Iterable[Iterable[str]]) -> str:
@@ -43,30 +42,32 @@ def _command(command: Command) -> str:
     options = [each for each in command.options if each.properties.get("help") != SUPPRESS]
     arguments = [_usage(each) for each in options if not each.flags[0].startswith("-")]
     flags = [each for each in options if each.flags[0].startswith("-") and each.flags[-1] not in _COMMON_OPTIONS]
-    lines = "".join(
-        f"- `{_usage(each)}`: {_AT if '--at' in each.flags else each.properties['help']}\n" for each in flags
-    )
-    summary = f"**`{' '.join([command.name, *arguments])}`**: {_sentence(command.summary)}.\n\n"
-    return summary + (lines and f"{lines}\n")
+    entry = f"- **`{' '.join([command.name, *arguments])}`**: {_sentence(command.summary)}."
+    if flags:
+        entry += f" Options: {', '.join(f'`{_usage(flag)}`' for flag in flags)}."
+    return f"{entry}\n"
 
 
 def _commands() -> str:
     return "".join(
-        f"## {title}\n\n" + "".join(_command(each) for each in commands if each.is_listed)
+        f"## {title}\n\n" + "".join(_command(each) for each in commands if each.is_listed) + "\n"
         for title, commands in GROUPS.items()
     )
 
 
 def _alarms() -> str:
-    rows = (
-        (
-            f"[{name}](runbook.md#{name.lower()})",
-            f"`{alarm.condition.metric}`" if alarm.condition.metric else "From AWS",
-            "Page" if alarm.is_urgent else "Ticket",
-        )
-        for name, alarm in ALARMS.items()
-    )
-    return table(("Alarm", "Metric", "Urgency"), rows)
+    pages = [_alarm(name) for name, alarm in ALARMS.items() if alarm.is_urgent]
+    tickets = [_alarm(name) for name, alarm in ALARMS.items() if not alarm.is_urgent]
+    return table(("Urgency", "Alarms"), [("Page", ", ".join(pages)), ("Ticket", ", ".join(tickets))])
+
+
+def _alarm(name: str) -> str:
+    """Return a link to the runbook, and the alarm's metric unless it has the same name."""
+    link = f"[{name}](runbook.md#{name.lower()})"
+    metric = ALARMS[name].condition.metric
+    if metric is None:
+        return f"{link} (from AWS)"
+    return link if metric == name else f"{link} (`{metric}`)"
 
 
 def _outputs() -> str:

@@ -7,7 +7,6 @@ from typing import Any, Literal, get_args, get_origin
 
 from pydantic.fields import FieldInfo
 
-from etcd_aws_agent.errors import ExitCode
 from etcd_aws_agent.settings import SETTINGS
 from etcd_aws_cdk.settings.markers import MayBeConstruct
 from etcd_aws_cdk.settings.model import KEY_PREFIX, AttachSettings, Settings, expected, marked
@@ -18,6 +17,30 @@ AGENT = ROOT / "docs" / "agent.md"
 _WIDTH = 120  # of the formatter
 _HEADING = "## All settings\n"
 _COLUMNS = "| Setting | Default | Description | Values |\n|---|---|---|---|\n"
+_RARELY_NEEDED = (
+    "preflight",
+    "client_roles",
+    "etcd_user_secret_arn",
+    "pki",
+    "controller_tls_source",
+    "host_tls_source",
+    "certificate_hours",
+    "tls_transition",
+    "peer_cn_check",
+    "function_architecture",
+    "function_runtime",
+    "log_level",
+    "ec2_events",
+    "gather_window_s",
+    "formation_timeout_s",
+    "join_timeout_s",
+    "replacement_wait_s",
+    "unresponsive_grace_s",
+    "launch_hook_timeout_s",
+    "terminate_hook_timeout_s",
+    "function_timeout_s",
+)
+"""The page lists these settings last, and not in their groups."""
 _ARGUMENTS = '''\
 """The arguments of ``EtcdCluster``, for editors and type checkers. Written by ``python -m tools.settings_table``."""
 # ruff: noqa: PYI051 - editors offer the literals, and texts from elsewhere are fine too
@@ -46,18 +69,18 @@ def render() -> str:
     """Return the document with new tables, which are its end."""
     text = DOCUMENT.read_text(encoding="utf-8").partition(_HEADING)[0] + _HEADING
     for group in Settings.__bases__:
-        text += f"\n### {(group.__doc__ or '').removesuffix('.')}\n\n{_COLUMNS}"
-        for name in group.__annotations__:
-            field = Settings.model_fields[name]
-            cells = (
-                f"`{KEY_PREFIX}{name}`",
-                # Writing this default into the settings would not be the same as leaving it out.
-                "automatic" if name == "backup_interval_min" else _default(field) and f"`{_default(field)}`",
-                field.description or "",
-                _values(field),
-            )
-            text += f"| {' | '.join(cell.replace('|', '&#124;') for cell in cells)} |\n"
-    return text
+        if rows := [_row(name) for name in group.__annotations__ if name not in _RARELY_NEEDED]:
+            text += f"\n### {(group.__doc__ or '').removesuffix('.')}\n\n{_COLUMNS}{''.join(rows)}"
+    return text + f"\n## Rarely needed settings\n\n{_COLUMNS}{''.join(map(_row, _RARELY_NEEDED))}"
+
+
+def _row(name: str) -> str:
+    field = Settings.model_fields[name]
+    default = _default(field) and f"`{_default(field)}`"
+    if name == "backup_interval_min":
+        default = "automatic"  # writing its default into the settings would not be the same as leaving it out
+    cells = (f"`{KEY_PREFIX}{name}`", default, field.description or "", _values(field))
+    return f"| {' | '.join(cell.replace('|', '&#124;') for cell in cells)} |\n"
 
 
 def render_arguments() -> str:
@@ -77,23 +100,21 @@ def render_arguments() -> str:
 
 
 def render_agent() -> str:
-    """Return the agent's page with new tables of its settings and exit codes."""
-    tables = {
-        "| variable | default | meaning |\n|---|---|---|\n": [
-            f"| `{name}` | {each.default and f'`{each.default}`'} | {each.meaning} |\n"
-            for name, each in SETTINGS.items()
-        ],
-        "| code | meaning |\n|---|---|\n": [f"| {code.value} | {code.meaning} |\n" for code in ExitCode],
-    }
-    text = AGENT.read_text(encoding="utf-8")
-    for head, rows in tables.items():
-        before, old = text.split(head)
-        text = before + head + "".join(rows) + old[old.index("\n\n") + 1 :]
-    return text
+    """Return the agent's page with a new table of its settings."""
+    head = "| variable | default | meaning |\n|---|---|---|\n"
+    rows = [
+        f"| `{name}` | {setting.default and f'`{setting.default}`'} | {setting.meaning} |\n"
+        for name, setting in SETTINGS.items()
+    ]
+    before, old_table = AGENT.read_text(encoding="utf-8").split(head)
+    _, _, after = old_table.partition("\n\n")
+    return f"{before}{head}{''.join(rows)}\n{after}"
 
 
 def _values(field: FieldInfo) -> str:
     """Return what an error message expects, without the words that a table does not need."""
+    if isinstance(field.default, bool):
+        return ""  # the default shows that it is a switch
     return expected(field).removeprefix("a whole number from ").removeprefix("one of ").removesuffix(", or empty")
 
 

@@ -87,6 +87,7 @@ def placeholders(lab: Lab) -> dict[str, str]:
         "orders.etcd.internal": address,
         "127.0.0.1:2379": f"{address}:2379",
         "/etc/etcd/pki/": f"{lab.folder(instance_id)}/etc/etcd/pki/",
+        "head -3 /etc/": f"head -3 {lab.folder(instance_id)}/etc/",
         "/var/tmp/": "",
         "BUCKET": lab.backup_bucket(),
         "restore staging": "restore orders",

@@ -225,7 +225,7 @@ def actions_by_role(template):
 
 
 def test_the_manuals_access_table_matches_the_template(template):
-    rows = re.findall(r"^\| [^|]*\(`(\w+)`\) \|.*\| (.*) \|$", REVIEW, re.MULTILINE)
+    rows = re.findall(r"^\| [^|]*\(`(\w+)`\) \|.*\| (.*) \|$", PAGE, re.MULTILINE)
     assert {name: set(re.findall("`(.*?)`", actions)) for name, actions in rows} == actions_by_role(template)
     roles = of_type(template, "AWS::IAM::Role")
     managed = {name for name, each in roles.items() if each["Properties"].get("ManagedPolicyArns")}

@@ -120,5 +120,5 @@ def test_a_missing_group_exits_with_4_like_the_bash_container() -> None:
     assert int(ExitCode.GROUP_UNKNOWN) == 4
 
 
-def test_the_documentation_has_all_settings_and_exit_codes() -> None:
+def test_the_documentation_has_all_settings() -> None:
     assert AGENT.read_text(encoding="utf-8") == render_agent(), "run: python -m tools.settings_table"

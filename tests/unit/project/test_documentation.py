@@ -9,8 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from etcd_aws import cost
+from etcd_aws_cdk.settings.clusters import clusters_from_context
 from etcd_aws_cdk.settings.etcd_versions import TESTED
-from etcd_aws_cdk.settings.recommended import NEW_CLUSTER
+from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION, TRIAL, for_administrator
 from etcd_aws_cluster.core.etcd_alarms import write_fence
 from tools import reference
 
@@ -83,6 +85,28 @@ def test_the_recommended_settings_are_those_that_init_writes() -> None:
     readme, settings = ((ROOT / name).read_text(encoding="utf-8") for name in ("README.md", "docs/settings.md"))
     assert "".join(f'"etcd:{name}": {json.dumps(value)},\n' for name, value in NEW_CLUSTER.items()) in settings
     assert f"recommends etcd {NEW_CLUSTER['etcd_version']}," in readme
+
+
+def test_the_settings_page_begins_with_settings_that_exist():
+    common, _, tables = (ROOT / "docs" / "settings.md").read_text("utf-8").partition("## Write settings")
+    names = re.findall(r"`(\w+)`", common)
+    assert names
+    assert [name for name in names if f"| `etcd:{name}` |" not in tables] == []
+
+
+def test_no_page_has_a_diagram_that_only_github_draws():
+    assert [page.name for page in PAGES if "```mermaid" in page.read_text("utf-8")] == []
+
+
+@pytest.mark.parametrize("size", [TRIAL, PRODUCTION], ids=["trial", "production"])
+def test_the_readme_has_the_prices_that_init_prints(size):
+    prices = []
+    for network in ({}, {"vpc_id": "vpc-0123abcd"}):
+        values = {**NEW_CLUSTER, **for_administrator("Admin"), **size, **network}
+        (settings,) = clusters_from_context({f"etcd:{name}": value for name, value in values.items()})
+        prices.append(re.search(r"\$\d+", cost.estimate(settings))[0])
+
+    assert "**{}**, or {} in your VPC".format(*prices) in (ROOT / "README.md").read_text("utf-8")
 
 
 def test_a_new_cluster_is_told_to_have_the_newest_etcd() -> None:
