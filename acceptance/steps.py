@@ -89,10 +89,12 @@ class Acceptance(Driver):
             raise RuntimeError(f"these have fired: {', '.join(fired)}")
 
     def lose_an_instance(self) -> None:
-        """Terminate an instance."""
+        """Terminate an instance, and see that its replacement pages nobody."""
         lost = self._instances()[:1]
         self._ec2.terminate_instances(InstanceIds=lost)
         self._settle(SIZE, without=lost)
+        if any(self._has_fired(name) for name in self._alarms() if "QuorumAtRisk" in name):
+            raise RuntimeError("QuorumAtRisk has fired, although the instance was replaced automatically")
 
     def refresh(self) -> None:
         """Replace all instances."""

@@ -276,9 +276,10 @@ class World:
                 if process and process.is_running:
                     self.etcd.stop(instance.instance_id)
             elif self.boots.get(instance.instance_id, True) and not (process and process.is_running):
-                self._boot(instance.instance_id, record)
+                self.boot(instance.instance_id, record)
 
-    def _boot(self, instance_id: InstanceId, record: ClusterRecord | None) -> None:
+    def boot(self, instance_id: InstanceId, record: ClusterRecord | None) -> None:
+        """Start etcd on a host, if the record lists it."""
         mine = _entry(record, instance_id)
         if record is None or mine is None or is_retired(record):
             return

@@ -37,6 +37,7 @@ class FakeGroup(AutoScalingInstanceGroup):
     Attributes:
         api: boto3's client, for whatever else an operator does.
         instances: All instances, terminated ones too.
+        pace: How long AWS takes. By default, no time.
         completed: The completions that found an active lifecycle action, in order.
     """
 
@@ -44,7 +45,8 @@ class FakeGroup(AutoScalingInstanceGroup):
         self._clock = clock
         self.name = name
         self.instances = FakeEc2(clock)
-        self._aws = auto_scaling(clock, self.instances, Outbox(), Pace(0, 0, 0))
+        self.pace = Pace(0, 0, 0)
+        self._aws = auto_scaling(clock, self.instances, Outbox(), self.pace)
         self.api = AutoScalingClient(self._aws)
         super().__init__(autoscaling=self.api, ec2=self.instances, name=name, hook_names=HOOKS)  # type: ignore[arg-type]
         self.api.create_auto_scaling_group(
@@ -150,6 +152,18 @@ class FakeGroup(AutoScalingInstanceGroup):
         """Return the instances that are InService."""
         return [InstanceId(i.instance_id) for i in self._group.instances if i.state is State.IN_SERVICE]
 
+    def images(self) -> set[str]:
+        """Return the images that the group's instances run."""
+        return {instance.image_id for instance in self._group.instances}
+
+    @property
+    def is_steady(self) -> bool:
+        """Whether the group has its desired instances and no others, spread evenly over the zones, and no refresh."""
+        group = self._group
+        per_zone = [sum(instance.zone == zone for instance in group.instances) for zone in group.zones]
+        is_balanced = max(per_zone) - min(per_zone) <= 1
+        return is_balanced and not group.refresh and len(group.instances) == group.desired
+
     # The port
 
     def read(self, also: Collection[InstanceId]) -> Group:
@@ -201,4 +215,7 @@ class FakeGroup(AutoScalingInstanceGroup):
         """Move instances through the states that take no time."""
         for instance in list(self._group.instances):
             while instance.state in _PASS_BY_THEMSELVES:
+                state = instance.state
                 self._aws.lifecycle.step(self._group, instance, self._clock.now())
+                if instance.state is state:  # ``pace`` gives this state a duration
+                    break

@@ -21,6 +21,7 @@ from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.api.snapshots import DAILY, FINAL, HOURLY, OWNER
 from etcd_aws_cluster.backup import function as backup_function
 from etcd_aws_cluster.backup.inspection import Findings
+from etcd_aws_cluster.backup.last_record import LastRecord
 from etcd_aws_cluster.backup.restores import Restores
 from etcd_aws_cluster.backup.schedule import Backoff
 from etcd_aws_cluster.buckets.metadata import MEMBER, Owner, SnapshotInfo, metadata_of
@@ -44,6 +45,11 @@ from tests.world import OneAfterTheOther, World
 DAY_S = 24 * 3600
 RUN_S = 10.2
 """A little more than the shutdown margin. These hosts act at once, so a longer run would find nothing new."""
+LONG_RUN_S = 18
+"""Long enough for the controller to rule out a brief stall, and to replace an unresponsive member."""
+FUNCTION_ARN = "arn:aws:lambda:eu-west-1:111122223333:function:backup"
+_TOLERANCE_S = 30
+"""A schedule counts as due this early, because a run of the controller shifts the clock by some seconds."""
 _UNITS_MIN = {"minute": 1, "hour": 60, "day": 24 * 60}
 
 
@@ -57,15 +63,18 @@ class Monitored(ExitStack):
         fired: The alarms that have been in the state ALARM.
     """
 
+    ETCD_VERSION = "3.5.29"
+
     def __init__(self, template, began: datetime, watched: str = "") -> None:
         super().__init__()
-        self._template, self._watched = template, watched
-        self.world = world = World(desired=0)
+        self.template, self._watched = template, watched
+        self.world = world = World(desired=0, version=self.ETCD_VERSION)
         world.clock.advance(timedelta(seconds=began.timestamp() - world.clock.now()))
         self.reported = lambda _now: {}
         self.counted = lambda _now: {}
         self.of_aws = {"Errors": 0}
         self.runs_controller = self.has_authentication = self.takes_snapshots = self.stores_changes = True
+        self.runs_backups = True
         self.restore_problem, self.failed_verifications, self.replication = "", 0, "COMPLETED"
         self.run_s, self.newer_image = RUN_S, ""
         self.etcd_released_at = self.now
@@ -82,12 +91,12 @@ class Monitored(ExitStack):
 
     def deploy(self) -> None:
         """Create the parts in the stack's order, with pauses as long as on AWS."""
-        for rule in of_type(self._template, "AWS::Events::Rule").values():
+        for rule in of_type(self.template, "AWS::Events::Rule").values():
             rate = re.fullmatch(r"rate\((\d+) (\w+?)s?\)", rule["Properties"].get("ScheduleExpression", ""))
             if rate and "Backups" in json.dumps(target := rule["Properties"]["Targets"][0]):
                 seconds = int(rate[1]) * _UNITS_MIN[rate[2]] * 60
                 self._schedules.append([self.now + seconds, seconds, json.loads(target["Input"])])
-        for each in of_type(self._template, "Custom::EtcdSnapshot").values():
+        for each in of_type(self.template, "Custom::EtcdSnapshot").values():
             if "Create" in each["Properties"]["On"]:
                 self._invoke(
                     {"RequestType": "Create", "LogicalResourceId": "", "ResourceProperties": each["Properties"]}
@@ -100,7 +109,7 @@ class Monitored(ExitStack):
 
     def make_alarms(self, created_at, points) -> dict[str, Alarm]:
         """Return the watched alarm, or all."""
-        found = of_type(self._template, "AWS::CloudWatch::Alarm").items()
+        found = of_type(self.template, "AWS::CloudWatch::Alarm").items()
         named = {re.sub(r"^Monitoring(\w+?)[0-9A-F]{8}$", r"\1", name): each["Properties"] for name, each in found}
         return {
             name: Alarm(properties, created_at, lambda metric: points[metric["MetricName"]])
@@ -128,7 +137,16 @@ class Monitored(ExitStack):
             self._step(3600)
 
     def _step(self, seconds: int) -> None:
-        began, world = round(self.now), self.world
+        began = round(self.now)
+        self._run_everything(until=self.now + _TOLERANCE_S)
+        self.world.clock.advance(timedelta(seconds=began + seconds - self.now))
+        for name, alarm in self.alarms.items():
+            if (seconds == 60 or alarm.is_hourly) and alarm.evaluate(self.now) == ALARM:
+                self.fired.add(name)
+
+    def _run_everything(self, *, until: float) -> None:
+        """Let AWS and the hosts act, and run the controller. Run each schedule once that is due by ``until``."""
+        world = self.world
         self._scale()
         world.group.advance()
         world.let_hosts_act()
@@ -138,19 +156,17 @@ class Monitored(ExitStack):
             final = {"time": as_time(self.now), "key": FINAL, "version": version, "bytes": 10**6}
             self._taken.append(SnapshotInfo(final, {}, self.replication))
         for schedule in self._schedules:
-            if schedule[0] <= self.now:
-                schedule[0] += schedule[1] * (1 + (self.now - schedule[0]) // schedule[1])
+            if self.runs_backups and schedule[0] <= until:
+                # The runs that a long step skips stay due, so the next step begins with one.
+                while schedule[0] <= self.now + _TOLERANCE_S:
+                    schedule[0] += schedule[1]
                 self._invoke(schedule[2])
         for name, value in self.of_aws.items():
             self._publish(name, value)
-        world.clock.advance(timedelta(seconds=began + seconds - self.now))
-        for name, alarm in self.alarms.items():
-            if (seconds == 60 or alarm.is_hourly) and alarm.evaluate(self.now) == ALARM:
-                self.fired.add(name)
 
     def _scale(self) -> None:
         """Run the scheduled actions that have become due. The tests' working hours are in UTC."""
-        for action in of_type(self._template, "AWS::AutoScaling::ScheduledAction").values():
+        for action in of_type(self.template, "AWS::AutoScaling::ScheduledAction").values():
             minute, hour, _, _, days = action["Properties"]["Recurrence"].split()
             today = datetime.fromtimestamp(self.now, UTC)
             due = today.replace(hour=int(hour), minute=int(minute), second=0).timestamp()
@@ -172,7 +188,7 @@ class Monitored(ExitStack):
         logger.setLevel("CRITICAL")
         self._patch("runtime.telemetry.publish", self._publish)
         self._patch("runtime.telemetry.metrics", Mock())
-        world.telemetry = Telemetry("etcd", settings_of(self._template).published_metrics)
+        world.telemetry = Telemetry("etcd", settings_of(self.template).published_metrics)
         # Both would take half of the time.
         self._patch("core.record.ClusterRecord.from_json", functools.cache(ClusterRecord.from_json))
         world.check_promises = lambda: None
@@ -214,17 +230,15 @@ class Monitored(ExitStack):
     def _connect_backup_function(self) -> None:
         world, clock = self.world, SimpleNamespace(time=lambda: self.now, monotonic=lambda: self.now)
         etcd = type("Client", (nullcontext,), {"__getattr__": lambda _, name: getattr(world.etcd, name)})()
-        copy = function(self._template, Handler.BACKUP)["Environment"]["Variables"].get("BACKUP_COPY", "")
-        settings = replace(settings_of(self._template, Handler.BACKUP), policy=world.policy, backup_copy=copy)
-        connections = settings, None, SimpleNamespace(etcd=etcd, store=world.store, group=world.group)
+        copy = function(self.template, Handler.BACKUP)["Environment"]["Variables"].get("BACKUP_COPY", "")
+        settings = replace(settings_of(self.template, Handler.BACKUP), policy=world.policy, backup_copy=copy)
+        connections = SimpleNamespace(etcd=etcd, store=world.store, group=world.group, users=None)
         world.group.is_older_template = Mock()
-        parts = Restores(self, SimpleNamespace(for_restore_test=lambda: None), self), "the bucket of changes"
+        self._connect_storage(settings, connections, clock)
         for name, value in {
-            "backup.function._connect": lambda: connections,
-            "backup.function._build": lambda *_, **__: parts,
             "backup.function.publish": self._publish,
-            "backup.function.capture": lambda *_, **__: self.stores_changes,
-            "backup.function.verify": lambda *_: {"doubts": self.failed_verifications},
+            "backup.last_record.LAST_RECORD": LastRecord(),
+            "backup.last_record.time": clock,
             "backup.schedule.BACKOFF": Backoff(),
             "backup.function.time": clock,
             "backup.schedule.time": clock,
@@ -235,9 +249,19 @@ class Monitored(ExitStack):
         }.items():
             self._patch(name, value)
 
+    def _connect_storage(self, settings, connections, _clock) -> None:
+        parts = Restores(self, SimpleNamespace(for_restore_test=lambda: None), self), "the bucket of changes"
+        self._patch("backup.function._connect", lambda: (settings, None, connections))
+        self._patch("backup.function._build", lambda *_, **__: parts)
+        self._patch("backup.function.capture", lambda *_, **__: self.stores_changes)
+        self._patch("backup.function.verify", lambda *_: {"doubts": self.failed_verifications})
+
     def _invoke(self, event) -> None:
+        context = SimpleNamespace(
+            get_remaining_time_in_millis=lambda: 900_000, invoked_function_arn=FUNCTION_ARN, memory_limit_in_mb=2048
+        )
         with suppress(ClusterError):  # the invocation fails
-            inspect.unwrap(backup_function.handle)(event, SimpleNamespace(get_remaining_time_in_millis=lambda: 900_000))
+            inspect.unwrap(backup_function.handle)(event, context)
 
     def take(self, etcd, member, key):
         if not self.takes_snapshots:

@@ -21,7 +21,7 @@ from etcd_aws_cluster.core.health import CertificateEnds
 from etcd_aws_cluster.core.model import EtcdAlarm
 from lab.local_aws.alarm_rules import ALARM, OK, UNKNOWN, Alarm, decide
 from lab.local_aws.autoscaling.ports import ApiError
-from tests.infra.monitored import DAY_S, Monitored
+from tests.infra.monitored import DAY_S, LONG_RUN_S, Monitored
 from tests.infra.stacks import HTTPS, synthesize
 from tests.unit.controller.operations import request_restore
 
@@ -226,6 +226,7 @@ def test_a_quorum_that_is_lost_in_every_other_minute_pages(cluster):
 
 
 def test_a_host_whose_replacement_takes_ten_minutes_pages_nobody(cluster):
+    cluster.run_s = LONG_RUN_S
     with down(cluster, 1):
         with patch.object(cluster.world.group.instances, "launch", side_effect=ApiError("InsufficientCapacity", "")):
             cluster.live(10)

@@ -17,7 +17,7 @@ from etcd_aws_cluster.runtime.connect import Connections
 from etcd_aws_cluster.status import function as status_function
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_membership import FakeEtcd
-from tests.unit.runtime.test_settings import read
+from tests.unit.runtime.function_settings import read
 from tests.world import RUN_S, formed
 
 

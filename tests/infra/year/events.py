@@ -1,0 +1,170 @@
+"""What happens to the cluster. Each function returns when the cluster has recovered."""
+
+import math
+from contextlib import contextmanager, nullcontext
+from dataclasses import replace
+from unittest.mock import Mock, patch
+
+from botocore.exceptions import ClientError
+
+from etcd_aws_cluster.deployment.guard.window import window_problems
+from tests.infra.monitored import DAY_S
+
+from .cluster import REBALANCE_S
+from .report import Intervention
+
+ETCD_RELEASE_AGE_DAYS = 20
+"""The age of etcd's newest release, whenever somebody deploys it. There is about one each month."""
+
+
+# Faults
+
+
+def terminate_host(cluster, instance_id):
+    """EC2 terminates an instance, and says so at once."""
+    cluster.cause = "a terminated host"
+    cluster.world.group.lose(instance_id)
+    _wait_for_replacement(cluster, instance_id)
+
+
+def break_hardware(cluster, instance_id):
+    """A host dies, and fails EC2's system status check a minute later."""
+    cluster.cause = "failed hardware"
+    cluster.world.stop_for_good(instance_id)
+    cluster.live(1)
+    cluster.world.group.instances[instance_id].system_status = "impaired"
+    _wait_for_replacement(cluster, instance_id)
+
+
+def hang_host(cluster, instance_id):
+    """A host stops responding, and EC2 finds nothing wrong with it."""
+    cluster.cause = "a hung host"
+    cluster.world.etcd.hang(_endpoint(cluster, instance_id))
+    _wait_for_replacement(cluster, instance_id)
+
+
+def fail_aws_apis(cluster):
+    """Auto Scaling and Parameter Store return errors for an hour."""
+    cluster.cause = "an hour of errors from AWS"
+    with _unreachable_apis(cluster):
+        cluster.live(60)
+    cluster.settle(then_min=15)
+
+
+def lose_zone(cluster):
+    """The first zone loses its network for three hours. If there is only one NAT gateway, it is in that zone."""
+    cluster.cause = "a zone outage of three hours"
+    group, etcd = cluster.world.group, cluster.world.etcd
+    zone = min(group.instances[instance_id].zone for instance_id in group.in_service())
+    (victim,) = (instance_id for instance_id in group.in_service() if group.instances[instance_id].zone == zone)
+
+    etcd.hang(_endpoint(cluster, victim))
+    group.instances.disrupted = {zone}
+    group.pace.rebalance_s = math.inf  # the model would keep trying to move an instance into that zone
+    with _unreachable_apis(cluster) if cluster.settings.nat_gateways == 1 else nullcontext():
+        cluster.live(3 * 60)
+
+    group.instances.disrupted = set()
+    group.pace.rebalance_s = REBALANCE_S
+    if group.instances[victim].is_up:
+        etcd.heal(_endpoint(cluster, victim))
+    cluster.settle(then_min=15)
+
+
+def slow_down_disk(cluster):
+    """The leader's WAL syncs take 0.3 s for half an hour.
+
+    Real etcd then keeps its leader and responds to the controller in time, and writes take half a second.
+    """
+    cluster.cause = "a slow disk"
+    etcd = cluster.world.etcd
+    read_fast_metrics = etcd.read_metrics
+    began = cluster.now
+
+    def read_metrics(endpoint):
+        metrics = read_fast_metrics(endpoint)
+        status = etcd.read(endpoint)
+        slow_syncs = cluster.now - began if status.member_id == status.leader_id else 0
+        fast_syncs = metrics.wal_syncs - slow_syncs
+        histogram = (
+            (0.002, fast_syncs),
+            (0.256, fast_syncs),
+            (0.512, metrics.wal_syncs),
+            (math.inf, metrics.wal_syncs),
+        )
+        return replace(metrics, wal_sync_s=histogram)
+
+    with patch.object(etcd, "read_metrics", read_metrics):
+        cluster.live(30)
+    cluster.settle(then_min=5)
+
+
+# Maintenance
+
+
+def publish_image(cluster):
+    cluster.images[f"ami-{len(cluster.images) + 1}"] = cluster.now
+
+
+def open_maintenance_window(cluster):
+    """Deploy the newest image, if there is a newer one and the shipped check permits it."""
+    group = cluster.world.group
+    if group.instances.image_id == list(cluster.images)[-1]:
+        return
+    voters = [cluster.world.etcd.read(_endpoint(cluster, instance_id)) for instance_id in group.in_service()]
+    if not any(window_problems(group.desired, voters, is_rollback=lambda: False)):
+        cluster.cause = "the maintenance window"
+        _replace_members(cluster)
+        cluster.report.image_updates += 1
+
+
+def work_on_tickets(cluster):
+    """Have a person act on each alarm that has been on for a day."""
+    for alarm, firing in list(cluster.firing.items()):
+        is_handled = any(done.alarm == alarm and done.day >= firing.day for done in cluster.report.interventions)
+        if is_handled or cluster.day - firing.day < 1:
+            continue
+
+        step = {"EtcdOutdated": "deploys a newer etcd", "Outdated": "deploys a newer image"}.get(alarm)
+        cluster.report.interventions.append(Intervention(cluster.day, alarm, step or "has to investigate"))
+        if step:
+            cluster.cause = f"a person {step}"
+            if alarm == "EtcdOutdated":
+                cluster.etcd_released_at = cluster.now - ETCD_RELEASE_AGE_DAYS * DAY_S
+            _replace_members(cluster)
+
+
+def _replace_members(cluster):
+    """Do what a deployment does: take a snapshot, and refresh the instances with the newest image."""
+    group = cluster.world.group
+    cluster.take_manual_snapshot()
+    group.instances.image_id = list(cluster.images)[-1]
+    group.instances.latest += 1
+    preferences = {"MinHealthyPercentage": 100, "MaxHealthyPercentage": 100, "InstanceWarmup": 0}
+    group.api.start_instance_refresh(AutoScalingGroupName=group.name, Strategy="Rolling", Preferences=preferences)
+    cluster.settle(then_min=3)
+
+
+def _wait_for_replacement(cluster, instance_id):
+    for _ in range(30):
+        cluster.live(1)
+        if instance_id not in cluster.world.in_service():
+            cluster.settle(then_min=10)
+            return
+    raise AssertionError(f"{cluster.cause} was not replaced")
+
+
+@contextmanager
+def _unreachable_apis(cluster):
+    error = ClientError({"Error": {"Code": "ServiceUnavailable", "Message": "Try again later."}}, "Call")
+    fail = Mock(side_effect=error)
+    with (
+        patch.multiple(cluster.world.store.ssm, get_parameters=fail, put_parameter=fail),
+        patch.object(cluster.world.group.api, "describe_auto_scaling_groups", fail),
+        patch.object(cluster, "can_reach_aws", new=False),
+    ):
+        yield
+
+
+def _endpoint(cluster, instance_id):
+    return cluster.world.policy.client_url(cluster.world.group.instances[instance_id].private_ip)
