@@ -91,6 +91,7 @@ def placeholders(lab: Lab) -> dict[str, str]:
         "/var/tmp/": "",
         "BUCKET": lab.backup_bucket(),
         "restore staging": "restore orders",
+        "status legacy-etcd": "status orders",
         '"2 hours ago"': "now",
         "--max-size N": "--max-size 4",
         "--before 18302": "--before 2",
