@@ -21,6 +21,7 @@ from etcd_aws_cluster.backup.divergence import find_divergence, take_diverged
 from etcd_aws_cluster.backup.final import report_final, take_final
 from etcd_aws_cluster.backup.replaced import ReplacedCluster
 from etcd_aws_cluster.buckets.snapshots import as_time
+from etcd_aws_cluster.controller import reconcile
 from etcd_aws_cluster.controller.blindness import Blindness
 from etcd_aws_cluster.controller.reconcile import BackgroundTask, Reconciler, RunReport
 from etcd_aws_cluster.controller.tasks.hash_check import HashCheck
@@ -28,7 +29,6 @@ from etcd_aws_cluster.controller.tasks.member_metrics import MetricsReader
 from etcd_aws_cluster.core.actions import Action
 from etcd_aws_cluster.core.errors import AwsError, SnapshotError
 from etcd_aws_cluster.core.health import CertificateEnds
-from etcd_aws_cluster.core.invariants import check
 from etcd_aws_cluster.core.model import EtcdAlarm, InstanceId, MemberId, MemberStatus, Result, Transition
 from etcd_aws_cluster.core.policy import Policy
 from etcd_aws_cluster.core.polling import PollIntervals
@@ -215,7 +215,7 @@ class World:
         )
         try:
             with (
-                patch("etcd_aws_cluster.controller.reconcile.check", _check_with_diagram),
+                patch.object(reconcile, "check", partial(_check_with_diagram, reconcile.check)),
                 patch("etcd_aws_cluster.controller.reconcile.ThreadPoolExecutor", OneAfterTheOther),
                 patch("etcd_aws_cluster.controller.tasks.member_metrics.ThreadPoolExecutor", OneAfterTheOther),
             ):
@@ -343,7 +343,7 @@ class World:
         assert instance_id not in names - came_back, f"INV-5: {instance_id} was terminated as a member"
 
 
-def _check_with_diagram(view: View, action: Action) -> None:
+def _check_with_diagram(check: Callable[[View, Action], None], view: View, action: Action) -> None:
     check(view, action)
     check_against_diagram(view, action)
 
