@@ -102,4 +102,5 @@ def _report_release(annotations: Annotations, version: str) -> None:
             f"{minor_version}.",
         )
     elif warning := defragmentation_warning(version):
-        annotations.add_warning_v2("etcd-aws-cluster:etcd_defragmentation", f"{warning}.")
+        # The default releases have this defect, so a CDK warning would fail every `cdk deploy --strict`.
+        annotations.add_info_v2("etcd-aws-cluster:etcd_defragmentation", f"Warning: {warning}.")

@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.controller import wiring
 from etcd_aws_cluster.runtime.settings import FunctionSettings
@@ -56,5 +57,10 @@ def test_synthesis_gives_the_age_of_the_release():
 
 
 def test_synthesis_warns_of_lost_writes_until_a_fixed_release_is_pinned():
-    assert "fixed in 3.7.5 (docs/patching.md#pin-a-release)" in notices(LISTED, "warning")
-    assert "defragmentation" not in notices(UNLISTED, "warning")
+    assert "fixed in 3.7.5 (docs/patching.md#pin-a-release)" in notices(LISTED, "info")
+    assert "defragmentation" not in notices(UNLISTED, "info")
+
+
+@pytest.mark.parametrize("context", [{}, as_context(production=True)], ids=["defaults", "production"])
+def test_the_usual_settings_cause_no_warning_that_fails_a_strict_deployment(context):
+    assert notices(context, "warning") == ""
