@@ -67,7 +67,8 @@ def _describe(session: Session, alarms: Sequence[Mapping[str, Any]]) -> str | No
 
 def _describe_topics(session: Session, topics: Sequence[str]) -> str | None:
     """Return why these SNS topics notify nobody, or None if one of them has a confirmed subscription."""
-    paginator = session.client("sns", config=QUICK).get_paginator("list_subscriptions_by_topic")
+    sns = session.client("sns", config=QUICK)
+    paginator = sns.get_paginator("list_subscriptions_by_topic")
     existing_topics = []
     subscription_arns: list[str] = []
     for topic in topics:
@@ -85,7 +86,10 @@ def _describe_topics(session: Session, topics: Sequence[str]) -> str | None:
     if not existing_topics:
         return f"{_HEADLINE}: the topic {topics[0]} does not exist.\n  First: {_SET_RECIPIENT}"
 
-    subscribe = f"aws sns subscribe --topic-arn {existing_topics[0]} --protocol email --notification-endpoint ADDRESS"
+    subscribe = (
+        f"aws sns subscribe --topic-arn {existing_topics[0]} --region {sns.meta.region_name} --protocol email "
+        "--notification-endpoint ADDRESS"
+    )
     if _UNCONFIRMED in subscription_arns:
         return (
             f"{_HEADLINE}: no subscription has been confirmed.\n"

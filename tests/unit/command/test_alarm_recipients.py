@@ -83,7 +83,7 @@ def test_a_topic_without_a_confirmed_subscription_is_reported(aws, warning, subs
     message = warning()
 
     assert message.startswith(f"No alarm reaches anybody: {reason}")
-    assert f"aws sns subscribe --topic-arn {TOPIC}" in message
+    assert f"aws sns subscribe --topic-arn {TOPIC} --region {aws['sns'].client.meta.region_name} " in message
 
 
 def test_a_topic_that_does_not_exist_is_reported(aws, warning):
