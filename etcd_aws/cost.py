@@ -95,7 +95,7 @@ def _excluded_costs(settings: Settings) -> Iterator[str]:
         yield f"the {settings.instance_type} instances"
     if settings.model_fields_set & {"data_volume_iops", "data_volume_mib_s"}:
         yield "faster volumes"
-    if settings.backup_interval_min > 0:
+    if settings.has_backups:
         yield "backups (about $5)"
     if settings.continuous_backup:
         yield "continuous backup (about $4)"

@@ -86,7 +86,7 @@ def make_parts(
     if monitoring and settings.dashboard:
         Dashboard(scope, "Dashboard", settings=settings, controller=controller, alarms=monitoring.alarms)
 
-    backups = Backups(scope, "Backups", **shared) if settings.backup_interval_min else None
+    backups = Backups(scope, "Backups", **shared) if settings.has_backups else None
     backup_bucket = backups.bucket if backups else None
     controller_log = controller.function.log_group.log_group_name
     status = StatusFunction(scope, "StatusFunction", backups=backup_bucket, controller_log=controller_log, **shared)

@@ -57,7 +57,7 @@ def _add_warnings(cluster: Construct, settings: Settings) -> None:
     # The owner of an attached group creates the VPC endpoints. A signer needs the endpoint for Lambda anyway, so only
     # a cluster without a signer is likely to lack it.
     uses_own_endpoints = settings.attach and settings.egress == "endpoints"
-    if uses_own_endpoints and settings.backup_interval_min and not settings.has_signer:
+    if uses_own_endpoints and settings.has_backups and not settings.has_signer:
         annotations.add_warning_v2(
             "etcd-aws-cluster:lambda_endpoint",
             "The VPC needs an endpoint for Lambda, through which the controller requests snapshots. Without "

@@ -53,7 +53,7 @@ class Archives(Construct):
         archives = [{"Url": url, "Sha256": sha256, "Required": is_required}]
         # The daily restore test runs in Lambda, so it may need the archive of another processor or patch release.
         test_url, test_sha256 = restore_test_archive(settings)
-        if settings.backup_interval_min and test_url and test_sha256 != sha256:
+        if settings.has_backups and test_url and test_sha256 != sha256:
             archives.append({"Url": test_url, "Sha256": test_sha256, "Required": False})
 
         self.copy = preflight.add_step(self, "Copy", ARCHIVES, Bucket=self._bucket.bucket_name, Archives=archives)

@@ -89,7 +89,7 @@ def restore_test_archive(settings: Settings) -> tuple[str, str]:
 def has_restore_test(settings: Settings) -> bool:
     """Whether the backup function tests a restore every day."""
     # The URL and the checksum are both empty if there is no etcd archive to test with.
-    return settings.backup_interval_min > 0 and any(restore_test_archive(settings))
+    return settings.has_backups and any(restore_test_archive(settings))
 
 
 class Backups(Construct):

@@ -110,8 +110,7 @@ class Controller(Construct):
             "autoscaling:RecordLifecycleActionHeartbeat",
             "autoscaling:SetInstanceHealth",
         ]
-        has_backups = bool(settings.backup_interval_min)
-        if has_backups:
+        if settings.has_backups:
             change.append("autoscaling:TerminateInstanceInAutoScalingGroup")  # for a restore
         group_arn = stack.format_arn(
             service="autoscaling", resource="autoScalingGroup:*:autoScalingGroupName", resource_name=name
@@ -122,7 +121,7 @@ class Controller(Construct):
         allow_parameters(self.function, ["ssm:GetParameters", "ssm:PutParameter"], name)
         allow_parameters(self.function, ["ssm:DeleteParameters"], f"{name}/generations")
 
-        if has_backups:
+        if settings.has_backups:
             self.function.add_to_role_policy(invoke_statement(self, backup_name(name)))
 
     def _create_event_rules(self, settings: Settings) -> None:
@@ -147,7 +146,7 @@ class Controller(Construct):
             schedule=events.Schedule.rate(_RUN_INTERVAL),
             targets=[target],
         )
-        if settings.backup_interval_min:  # only a cluster with backups can be restored
+        if settings.has_backups:  # only a cluster with backups can be restored
             events.Rule(
                 self,
                 "RestoreRule",

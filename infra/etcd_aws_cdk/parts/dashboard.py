@@ -133,7 +133,7 @@ def _capacity_graphs(settings: Settings, metrics: Metrics) -> list[GraphWidget]:
 
 def _backups_graphs(settings: Settings, metrics: Metrics) -> list[GraphWidget]:
     graphs = []
-    if settings.backup_interval_min:
+    if settings.has_backups:
         graphs.append(_graph("Newest snapshot (bytes)", metrics.get(Metric.BACKUP_SIZE)))
     if has_restore_test(settings):
         graphs.append(_graph("Keys in the daily restore test", metrics.get(Metric.BACKUP_KEYS)))

@@ -53,7 +53,7 @@ class KeyCheck(Construct):
 
 def _key_uses(settings: Settings) -> list[str]:
     """Return what the cluster encrypts with ``kms_key``."""
-    creates_backup_bucket = settings.backup_interval_min and not settings.backup_bucket
+    creates_backup_bucket = settings.has_backups and not settings.backup_bucket
     creates_secrets = settings.has_signer or settings.manages_users
 
     uses = []

@@ -107,7 +107,7 @@ class Monitoring(Construct):
             None: True,  # for alarms that need no feature
             Feature.TLS: settings.uses_tls,
             Feature.AUTH: bool(settings.auth),
-            Feature.BACKUPS: settings.backup_interval_min > 0,
+            Feature.BACKUPS: settings.has_backups,
             Feature.RESTORE_TEST: has_restore_test(settings),
             Feature.CONTINUOUS_BACKUP: settings.continuous_backup,
             Feature.BACKUP_COPY: bool(settings.backup_copy),

@@ -40,7 +40,7 @@ _READ_ACTIONS = [
 
 def needs_s3(settings: Settings) -> bool:
     """Whether the VPC must reach S3. Backups go there, and the stack's own instances download the agent from there."""
-    return settings.backup_interval_min > 0 or not settings.attach
+    return settings.has_backups or not settings.attach
 
 
 class EgressCheck(Construct):
@@ -130,8 +130,7 @@ class Preflight(Construct):
 
         # No API returns the account's limit for Lambda's memory. To test that limit early, this function, which is
         # created first, requests as much memory as the largest function.
-        has_backup_function = bool(settings.backup_interval_min)
-        largest_memory_mib = settings.backup_memory_mib if has_backup_function else settings.memory_mib
+        largest_memory_mib = settings.backup_memory_mib if settings.has_backups else settings.memory_mib
         self.function = functions.add(
             self,
             Handler.PREFLIGHT,
@@ -178,7 +177,7 @@ class Preflight(Construct):
                 checks["NatGateways"] = min(settings.nat_gateways, len(functions.subnets))  # one subnet per zone
         if settings.vpc_id and settings.dns_zone_name:
             checks["Zone"] = "existing" if settings.dns_zone_id else "new"  # the DNS zone, not an availability zone
-        if settings.vpc_id and settings.backup_interval_min and settings.egress == "nat":  # a new VPC has an endpoint
+        if settings.vpc_id and settings.has_backups and settings.egress == "nat":  # a new VPC has an endpoint
             checks["RouteToS3"] = True
 
         if not settings.attach:

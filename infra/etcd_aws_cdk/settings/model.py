@@ -557,6 +557,11 @@ class Settings(
         return (*role_clients, *self.clients)
 
     @property
+    def has_backups(self) -> bool:
+        """Whether the stack has the backup function. Without it, the cluster can be neither stopped nor restored."""
+        return self.backup_interval_min > 0
+
+    @property
     def manages_users(self) -> bool:
         """Whether the settings make the controller manage etcd's users. ``grant_client`` calls are not counted."""
         is_auth_set = self.auth is not None  # with auth=false the controller still creates users

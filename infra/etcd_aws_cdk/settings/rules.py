@@ -104,7 +104,7 @@ def needed_endpoints(settings: Settings) -> tuple[str, ...]:
     # Each of these settings is empty, names an SSM parameter ("ssm:/..."), or is the ARN of a secret.
     sources = (settings.controller_tls_source, settings.host_tls_source, settings.etcd_user_secret_arn)
     reads_a_secret = any(source and not source.startswith("ssm:") for source in sources)
-    invokes_signer_or_backup = settings.has_signer or settings.backup_interval_min > 0
+    invokes_signer_or_backup = settings.has_signer or settings.has_backups
     needed = {
         "ssm": True,
         "autoscaling": True,
@@ -399,7 +399,7 @@ def _instance_family(settings: Settings) -> str:
 
 def _backup_conflicts(settings: Settings) -> Iterator[Conflict]:
     """Without backups, refuse the settings that need them. With backups, a restore must be possible and safe."""
-    if not settings.backup_interval_min:
+    if not settings.has_backups:
         for key in marked(NeedsBackups):
             if value := getattr(settings, key):
                 expected_value = "false" if value is True else "nothing"

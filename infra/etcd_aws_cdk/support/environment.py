@@ -30,7 +30,7 @@ def function_environment(settings: Settings, domain: dict[str, str] | None = Non
     unknown key in ``SETTINGS``.
     """
     signer = signer_name(settings.cluster_name) if settings.has_signer else ""
-    backup_function = backup_name(settings.cluster_name) if settings.backup_interval_min else ""
+    backup_function = backup_name(settings.cluster_name) if settings.has_backups else ""
     function_timeout_min = math.ceil(settings.function_timeout_s / 60)
     values: dict[str, Any] = {
         "cluster_name": settings.cluster_name,
@@ -94,7 +94,7 @@ def _policy(settings: Settings) -> dict[str, Any]:
         "peer_scheme": settings.etcd_peer_scheme,
         "client_port": settings.etcd_client_port,
         "peer_port": settings.etcd_peer_port,
-        "has_backups": settings.backup_interval_min > 0,
+        "has_backups": settings.has_backups,
         "longest_hook_s": settings.longest_terminate_hook_s,
         "oldest_recovery_s": max_snapshot_age_s,
     }

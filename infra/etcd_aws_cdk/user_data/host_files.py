@@ -181,7 +181,7 @@ def agent_environment(settings: Settings, architecture: str) -> dict[str, str | 
         variables["CLUSTER_DNS_NAME"] = domain(settings.cluster_name, settings.dns_zone_name)
     if settings.metrics_port:
         variables["METRICS_PORT"] = settings.metrics_port
-    if settings.backup_interval_min:
+    if settings.has_backups:
         variables["BACKUP_BUCKET"] = _placeholder("backup_bucket")
     if architecture == "arm64" and release(settings.etcd_version) < ARM64_SINCE:
         variables["ETCD_UNSUPPORTED_ARCH"] = architecture
