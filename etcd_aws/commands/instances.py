@@ -15,12 +15,12 @@ from ..client.group import Group, Size, termination_blockers
 from ..client.health import health, status_hint
 from ..client.progress import Progress, continues
 from ..client.ready import Readiness, lacks_authentication, require_writable, setup_gaps
-from ..client.restart_notice import restart_notice
 from ..client.retries import make_change
 from ..client.status import Status, status_reader
 from ..clock import Clock
 from ..console import Consent, say
 from ..errors import CommandError, InconclusiveError, TentativeError
+from ..messages.restart_notice import restart_notice
 from ..subcommand import CLUSTER, YES, command, option
 from ..times import to_minute
 

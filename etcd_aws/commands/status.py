@@ -27,16 +27,16 @@ from etcd_aws_cluster.core.releases import permissions_warning
 
 from ..client import lost_quorum
 from ..client.alarm_recipients import describe_missing_recipients
-from ..client.backup_limits import describe_backup_limits
 from ..client.deployment import describe_rollback
 from ..client.group import REPLACING, termination_blockers
 from ..client.health import SAVE_BY_HAND, health, is_unreadable, unhealthy_members, versions
-from ..client.patching import describe_patching
-from ..client.restart_notice import restart_notice
 from ..client.status import DecisionKind, Plan, Status, parse_status, status_reader
 from ..clock import Clock
 from ..console import say
 from ..errors import CommandError, NotFoundError
+from ..messages.backup_limits import describe_backup_limits
+from ..messages.patching import describe_patching
+from ..messages.restart_notice import restart_notice
 from ..subcommand import CLUSTER, OUTPUT, command, switch
 from ..times import between, to_minute
 

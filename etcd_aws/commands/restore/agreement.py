@@ -16,9 +16,9 @@ from etcd_aws_cluster.core.stage import has_cluster, is_forming
 
 from ...client.backups import BackupClient, ReplacedData, RestorePoint, Snapshot
 from ...client.transfer import Transfers
-from ...client.unfenced_snapshot import UnfencedSnapshot
 from ...console import Consent
 from ...errors import CommandError
+from ...messages.unfenced_snapshot import UnfencedSnapshot
 from ...times import show_time
 from .choice import LATEST
 from .target import Target

@@ -19,12 +19,12 @@ from ...client.backups import BackupClient, RestorePoint
 from ...client.functions import FunctionFailedError
 from ...client.group import may_be_attached
 from ...client.record import read_parameter
-from ...client.restart_notice import restart_notice
 from ...client.status import Status
 from ...client.transfer import Transfers
 from ...clock import SYSTEM_CLOCK, Clock
 from ...console import Consent, say
 from ...errors import CommandError, NotFoundError, with_remedy
+from ...messages.restart_notice import restart_notice
 from ...times import describe_selection, read_selection
 from .agreement import Negotiation
 from .by_controller import ControllerRestore

@@ -8,8 +8,8 @@ import pytest
 
 from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
-from etcd_aws.client.restart_notice import restart_notice
 from etcd_aws.client.status import parse_status
+from etcd_aws.messages.restart_notice import restart_notice
 from etcd_aws_cluster.api.clients import Client, clients_path
 from etcd_aws_cluster.core.tokens import password_clients
 from etcd_aws_cluster.status.function import describe, read_password_clients

@@ -41,7 +41,7 @@ ROOT = Path(__file__).parents[3]
 @pytest.fixture(autouse=True)
 def _without_etcd_releases(monkeypatch: pytest.MonkeyPatch) -> None:
     """Leave out the lines that change with the list of etcd's releases. test_status_of_old_software.py has them."""
-    monkeypatch.setattr("etcd_aws.client.patching._describe_releases", lambda _status: ())
+    monkeypatch.setattr("etcd_aws.messages.patching._describe_releases", lambda _status: ())
 
 
 def test_an_election_is_not_shown_as_a_lost_quorum() -> None:

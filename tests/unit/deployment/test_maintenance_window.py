@@ -5,8 +5,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from etcd_aws.client.patching import describe_patching
 from etcd_aws.client.status import parse_status
+from etcd_aws.messages.patching import describe_patching
 from etcd_aws_cluster.aws.images import oldest_image
 from etcd_aws_cluster.controller.tasks.image_age import ImageAge
 from etcd_aws_cluster.core.errors import AwsError

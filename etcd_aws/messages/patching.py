@@ -10,9 +10,9 @@ from rich.text import Text
 from etcd_aws_cdk.settings.known_releases import describe_age
 from etcd_aws_cluster.core.releases import can_corrupt_data, defragmentation_warning
 
+from ..client.health import versions
+from ..client.status import Status
 from ..times import between, to_minute
-from .health import versions
-from .status import Status
 
 _RESULTS = {
     "updated": "the stack was updated",

@@ -11,12 +11,12 @@ from botocore.exceptions import BotoCoreError
 from etcd_aws_cluster.api.payloads import MemberRow
 from etcd_aws_cluster.api.restore import AcceptedLoss
 
+from ..client.backups import BackupClient, ReplacedData
+from ..client.health import SAVE_BY_HAND
+from ..client.status import status_reader
 from ..clock import Clock
 from ..console import Consent
 from ..errors import CommandError
-from .backups import BackupClient, ReplacedData
-from .health import SAVE_BY_HAND
-from .status import status_reader
 
 _MAX_ERROR_CHARS = 300
 _GONE_STATES = frozenset({"shutting-down", "terminated"})

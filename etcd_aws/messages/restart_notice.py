@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from .status import Status
+from ..client.status import Status
 
 _MANUAL = "docs/clients.md#clients-with-a-password"
 

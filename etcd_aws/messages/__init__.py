@@ -1,0 +1,1 @@
+"""The notices and prompts that commands build from what the clients return."""
