@@ -59,6 +59,7 @@ class Driver:
         self._lambda = session.client("lambda")
         self._logs = session.client("logs")
         self._elsewhere = Elsewhere(session, NAME)
+        self._session = session
         self._s3 = session.resource("s3")
         self._scheduler = session.client("scheduler")
         self._ssm = session.client("ssm")

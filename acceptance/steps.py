@@ -35,6 +35,7 @@ from acceptance.names import CLIENT_STACK, NAME, OPERATOR_ROLE, PLAIN, STACK
 from acceptance.permissions import missing_log_events, use_own_session
 from acceptance.report import NotTriedError
 from acceptance.window import open_window
+from etcd_aws.client.alarm_recipients import describe_missing_recipients
 from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.api.names import stack_name
@@ -81,12 +82,19 @@ class Acceptance(Driver):
                 raise RuntimeError(f"a client could write {key}, expected that etcd denies it")
 
     def check_alarms(self) -> Iterator[str]:
-        """See that no alarm has fired for the new cluster."""
+        """See that no alarm has fired for the new cluster, and that the status knows who would get it."""
         self._wait(lambda: "OK" not in self._alarms().values() and "no alarm is evaluated yet", FIRST_EVALUATION_S)
         alarms = self._alarms()
         yield ", ".join(f"{count} {state}" for state, count in Counter(alarms.values()).items())
         if fired := [name for name, state in alarms.items() if state == "ALARM" or self._has_fired(name)]:
             raise RuntimeError(f"these have fired: {', '.join(fired)}")
+
+        # The status finds the alarms by the names that CloudFormation has given them.
+        warning = describe_missing_recipients(self._session, NAME)
+        yield f"about recipients, the status says: {warning.splitlines()[0] if warning else 'nothing'}"
+        has_recipient = self._settings.keys() & {"etcd:alarm_email", "etcd:alarm_topic_arn"}
+        if not warning and not has_recipient:
+            raise RuntimeError("the status does not notice that no alarm reaches anybody")
 
     def lose_an_instance(self) -> None:
         """Terminate an instance, and see that its replacement pages nobody."""
