@@ -21,7 +21,8 @@ _ROOT: Final = Path(__file__).parents[1]
 _LOG: Final = _ROOT / "build" / "demo.log"
 _FIRST_LINES: Final = 2
 _LAST_LINES: Final = 6
-_COLUMNS: Final = 120
+_COLUMNS: Final = 124
+"""Enough for the table of the status."""
 _INDENT: Final = " " * 12
 
 
@@ -60,11 +61,12 @@ def _shortened(step: list[str]) -> str:
 
 
 def _draw(name: str, title: str, output: str) -> None:
-    """Draw a terminal that is as wide as the longest line."""
+    """Draw the output in a terminal, which wraps long lines."""
     text = Text.from_ansi(output)
     text.highlight_regex(r"(?m)^== .*", "bold cyan")
     text.highlight_regex(r"is InService|\d+ of \d+ writes found", "bold green")
-    console = Console(record=True, file=io.StringIO(), width=max(map(len, text.plain.splitlines())))
+    longest_line = max(map(len, text.plain.splitlines()))
+    console = Console(record=True, file=io.StringIO(), width=min(longest_line, _COLUMNS))
     console.print(text)
 
     # Rich would load its font from another host.
