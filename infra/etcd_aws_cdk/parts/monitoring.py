@@ -21,7 +21,7 @@ from constructs import Construct
 from etcd_aws_cluster.api.alarms import ALARMS, MISSED_RUNS, Condition, Feature, cluster_marker, section
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.names import METRICS_NAMESPACE
-from etcd_aws_cluster.api.parameters import Parameter
+from etcd_aws_cluster.api.parameters import DESCRIPTIONS, Parameter
 
 from ..settings.known_releases import release_dates
 from ..settings.model import Settings
@@ -150,6 +150,7 @@ class Monitoring(Construct):
             self,
             "EtcdRelease",
             parameter_name=Parameter.ETCD_RELEASE.of(settings.cluster_name),
+            description=DESCRIPTIONS[Parameter.ETCD_RELEASE],
             string_value=json.dumps(content),
             tier=ssm.ParameterTier.STANDARD,
         )
