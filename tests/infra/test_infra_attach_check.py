@@ -352,6 +352,10 @@ def test_the_report_does_not_propose_to_remove_the_backups_of_an_attached_group(
     assert "etcd:backup_interval_min" not in settings
 
 
+def test_an_attached_group_is_not_refused_for_having_two_security_groups() -> None:
+    assert report_of(security_group="", **IS_ATTACHED).refused == []
+
+
 @pytest.mark.parametrize(
     ("facts", "message"),
     [

@@ -10,11 +10,23 @@ from .check import ExistingGroup
 
 
 def propose_settings(group: ExistingGroup) -> dict[str, object]:
-    """Return the CDK context that attaches the group.
+    """Return the CDK context that attaches the group. For an attached group, an unknown value is ``...``.
 
     Raises:
         SettingsError: The deployment would fail. Each line of the message is one reason.
     """
+    values: dict[str, object] = {
+        "attach": True,
+        "cluster_name": group.name,
+        "vpc_id": group.vpc_id or "...",
+        "members_security_group_id": group.security_group or "...",
+        "etcd_client_scheme": "http",
+        "etcd_peer_scheme": "http",
+    }
+    if group.is_attached:
+        # Its stack has chosen a VPC and a security group. It may have backups and alarms, which must not be removed.
+        return _as_context(values)
+
     if not group.vpc_id:
         raise SettingsError("the group has neither subnets nor instances, so its VPC is unknown: pass --vpc-id")
     if not group.security_group:
@@ -23,17 +35,6 @@ def propose_settings(group: ExistingGroup) -> dict[str, object]:
             "the controller needs a rule in one security group that all instances have. Choose it with "
             f"--members-security-group-id. The instances have these in common: {shared}"
         )
-
-    values: dict[str, object] = {
-        "attach": True,
-        "cluster_name": group.name,
-        "vpc_id": group.vpc_id,
-        "members_security_group_id": group.security_group,
-        "etcd_client_scheme": "http",
-        "etcd_peer_scheme": "http",
-    }
-    if group.is_attached:  # its stack may have backups and alarms, which the small settings would remove
-        return _as_context(values)
 
     values |= MEMBERSHIP_ONLY
     settings = read_settings(_as_context(values))
