@@ -10,6 +10,7 @@ from .status import Status
 
 _TERMINATED_STATES = frozenset({"shutting-down", "terminated", "absent"})
 """An instance is absent if neither EC2 nor its group lists it any more."""
+_RESCUE_VOLUME = "etcd-aws explain docs/restore.md#one-volume-is-left"
 
 
 def first_step(status: Status) -> str:
@@ -21,10 +22,15 @@ def first_step(status: Status) -> str:
     terminated = sum(voter["instance_state"] in _TERMINATED_STATES for voter in voters)
     quorum = len(voters) // 2 + 1
     may_recover = len(voters) - terminated >= quorum
+    has_backups = status.stop_obstacle is not StopObstacle.NO_BACKUPS
     if may_recover or not voters:
-        return ALARMS["QuorumLost"].first.format(cluster=status.cluster)
+        if has_backups:
+            return ALARMS["QuorumLost"].first.format(cluster=status.cluster)
+        return "Terminate nothing, because the cluster has no backups. If instances are stopped, start them."
 
     cause = f"The quorum cannot return, with {terminated} of {len(voters)} voters terminated."
-    if status.stop_obstacle is StopObstacle.NO_BACKUPS:
-        return f"{cause} The cluster has no backups, so terminate nothing. {SAVE_BY_HAND}"
-    return f"{cause} Terminate nothing, and restore the newest data: `etcd-aws restore {status.cluster}`."
+    if has_backups:
+        return f"{cause} Terminate nothing, and restore the newest data: `etcd-aws restore {status.cluster}`."
+    if terminated == len(voters):
+        return f"{cause} The cluster has no backups. If a volume has outlived its instance: {_RESCUE_VOLUME}"
+    return f"{cause} The cluster has no backups, so terminate nothing. {SAVE_BY_HAND}"

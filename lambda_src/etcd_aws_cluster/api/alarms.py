@@ -209,8 +209,8 @@ ALARMS: Mapping[str, Alarm] = {
         Condition(Metric.CORRUPT),
         "the members have different data, and etcd accepts no writes.",
         "Terminate nothing while the controller tries to replace the corrupt members. If it refuses, take EBS "
-        "snapshots of all members. Then terminate, one at a time, those whose checksum in the status differs from the "
-        "oldest members' checksum.",
+        "snapshots of all members. The status says whose data differs. Terminate, one at a time, those that differ "
+        "from the instances that EC2 launched first.",
         "all members have the same data. The controller then lets etcd accept writes again",
         in_status=5,
         is_urgent=True,

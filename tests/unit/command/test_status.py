@@ -115,8 +115,10 @@ Because:  the instance is terminated"""
     )
 
 
-@pytest.mark.parametrize("count", [2, 3])
-def test_with_most_voters_terminated_the_first_step_is_a_restore(count, capsys):
+@pytest.mark.parametrize(
+    ("count", "step_without_backups"), [(2, "#save-a-members-data-by-hand"), (3, "#one-volume-is-left")]
+)
+def test_with_most_voters_terminated_the_first_step_is_a_restore(count, step_without_backups, capsys):
     world = formed()
     for instance in world.group.in_service()[:count]:
         world.group.lose(instance)
@@ -129,7 +131,7 @@ def test_with_most_voters_terminated_the_first_step_is_a_restore(count, capsys):
     assert "start them" not in text
 
     text = printed(capsys, status(world) | {"size_zero_code": "no-backups"})
-    assert "save a member's data by hand" in text
+    assert step_without_backups in text
     assert "etcd-aws restore" not in text
 
 
@@ -141,6 +143,10 @@ def test_an_unresponsive_voter_does_not_count_as_terminated(capsys):
     hang(world, unresponsive)
 
     assert "First: Terminate nothing. If instances are stopped, start them." in printed(capsys, status(world))
+
+    text = printed(capsys, status(world) | {"size_zero_code": "no-backups"})
+    assert "If instances are stopped, start them." in text
+    assert "etcd-aws restore" not in text
 
 
 def test_five_voters_are_not_healthy_if_one_is_unresponsive() -> None:
