@@ -159,6 +159,12 @@ def test_the_manual_grows_a_trial_into_all_settings_of_production():
     assert PRODUCTION.items() <= added.items()
 
 
+def test_the_teams_example_has_all_settings_of_production():
+    app = (ROOT / "examples" / "team" / "app.py").read_text("utf-8")
+
+    assert [name for name, value in PRODUCTION.items() if f'"{name}": {value},' not in app] == []
+
+
 def test_a_trial_refuses_an_address_for_alarms(capsys):
     assert main(["init", "orders", "--trial", "--yes", "--alarm-email=a@example.com"]) == 2
     assert "a trial has no alarms to send" in capsys.readouterr().err
