@@ -9,7 +9,7 @@ from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.controller import wiring
 from etcd_aws_cluster.runtime.settings import FunctionSettings
-from tests.infra.stacks import GROUP, function, make_stack, needed_by, of_type, synthesize, text
+from tests.infra.stacks import GROUP, HTTPS, function, make_stack, needed_by, of_type, synthesize, text
 from tests.unit.aws.stubs import SESSION
 
 LISTED = {"etcd:etcd_alarm_days": 120, "etcd:etcd_version": "3.7.4"}
@@ -61,6 +61,6 @@ def test_synthesis_warns_of_lost_writes_until_a_fixed_release_is_pinned():
     assert "defragmentation" not in notices(UNLISTED, "info")
 
 
-@pytest.mark.parametrize("context", [{}, as_context(production=True)], ids=["defaults", "production"])
+@pytest.mark.parametrize("context", [HTTPS, HTTPS | as_context(production=True)], ids=["defaults", "production"])
 def test_the_usual_settings_cause_no_warning_that_fails_a_strict_deployment(context):
     assert notices(context, "warning") == ""
