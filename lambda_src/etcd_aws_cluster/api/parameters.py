@@ -52,7 +52,7 @@ DESCRIPTIONS: Mapping[str, str] = {
     Parameter.RESTORE: "The last request for a restore that resizes the group.",
     Parameter.SETUP: "What the controller still has to set up: users, authentication and DNS records.",
     Parameter.PAUSE: "The last etcd-aws pause. It has no effect after the time in it.",
-    Parameter.DISCARD: "The last permission to terminate all members without a final snapshot. Valid for an hour.",
+    Parameter.DISCARD: "Allows terminating all members without a final snapshot, but only until the time in it.",
     Parameter.FINAL_SNAPSHOT: "The progress of the last final snapshot, which precedes a stop, a restore or a repair.",
     Parameter.UNCHANGED: "The last period in which the data did not change, so that no snapshot was needed.",
     Parameter.LAST_BACKUP: "The cluster's newest snapshot.",
