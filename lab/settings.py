@@ -37,6 +37,11 @@ def without(context: Mapping[str, str], *names: str) -> dict[str, str]:
     return remaining
 
 
+def for_last_release(context: Mapping[str, str]) -> dict[str, str]:
+    """Return the context without the production settings that the last release does not know."""
+    return without(context, "etcd_alarm_days")
+
+
 def with_lab_client(context: Mapping[str, str]) -> dict[str, str]:
     """Return the context with access for the lab's own client, which ``Lab.etcdctl`` and ``Lab.tls`` use."""
     if "etcd:auth" in context:

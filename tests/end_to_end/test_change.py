@@ -137,9 +137,10 @@ def test_destroy_works_without_the_controller_and_leaves_only_backups_and_parame
     with pytest.raises(LabError, match="is protected"):
         lab.etcd_aws("destroy", "--yes")
     lab.disable_deletion_protection()
-    lab.control.tell("/faults", action="s3:PutObject", count=1, code="AccessDenied")
+    lab.control.tell("/faults", action="s3:PutObject", count=100, code="AccessDenied")  # the command retries
     with pytest.raises(LabError, match=r"nothing was changed.*add --force"):
         lab.etcd_aws("destroy", "--yes")
+    lab.control.tell("/faults/clear")
     assert lab.etcdctl.voters() == members
     assert set(lab.instances().values()) == {"InService"}
 

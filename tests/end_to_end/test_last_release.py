@@ -20,7 +20,7 @@ from lab import Lab
 from lab.clients import Clients
 from lab.deployment import aws_environment
 from lab.paths import ROOT
-from lab.settings import without
+from lab.settings import for_last_release, without
 from lab.setup import python_path
 from tests.end_to_end.conftest import SETTINGS, SETTLE_S, TIMEOUTS, Deployed
 from tests.end_to_end.released_policies import make_released_role
@@ -29,8 +29,9 @@ from tests.promises.releases import check_out, released
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
 OLDEST, *_, NEWEST = released()[0]
+RELEASED_SETTINGS = for_last_release(SETTINGS)
 # The oldest release has no init, and knows few of the settings that init writes. So it runs with its defaults.
-SETTINGS_OF = {OLDEST: TIMEOUTS | {"etcd:etcd_version": TESTED[DEFAULT]}, NEWEST: SETTINGS}
+SETTINGS_OF = {OLDEST: TIMEOUTS | {"etcd:etcd_version": TESTED[DEFAULT]}, NEWEST: RELEASED_SETTINGS}
 
 
 def ask(lab: Lab, sources: Path, command: str, *options: str) -> Any:
@@ -108,7 +109,7 @@ def test_restores_work_across_the_last_release_that_restores_by_resizing(tmp_pat
     """Each command runs with the permissions that release 0.4.0 has documented for it."""
     release = tmp_path / "release"
     check_out("0.4.0", release)
-    settings = SETTINGS | {"etcd:size": "1"}  # because each step replaces all instances
+    settings = RELEASED_SETTINGS | {"etcd:size": "1"}  # because each step replaces all instances
     with Lab(tmp_path / "lab") as lab:
         restorer, stopper, destroyer = (make_released_role(lab, name) for name in ("restore", "stop", "destroy"))
         lab.use_sources(release)
@@ -166,7 +167,9 @@ def test_a_cluster_that_is_upgraded_at_size_0_starts_with_its_data(tmp_path: Pat
     """Its final snapshot has no owner, and is in a bucket that the stack has not created."""
     check_out("0.3.0", tmp_path / "release")
     # That release lacks the first four settings and the newest 3.7, and refuses the fifth with backup_bucket.
-    settings = without(SETTINGS, "auth", "clients", "operating_system", "deletion_protection", "backup_operator_role")
+    settings = without(
+        RELEASED_SETTINGS, "auth", "clients", "operating_system", "deletion_protection", "backup_operator_role"
+    )
     settings |= {"etcd:etcd_version": TESTED[DEFAULT], "etcd:size": "1", "etcd:backup_bucket": "shared"}
     with Lab(tmp_path / "lab") as lab:
         lab.client("s3").create_bucket(Bucket="shared")
