@@ -15,7 +15,7 @@ export UV_DEFAULT_INDEX ?= $(or $(PIP_INDEX_URL),https://pypi.org/simple)
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help install dev check test fast-tests verify verify-change cdk-tests explorer-tests quiet-demo verify-nightly lab-tests repeat etcds etcd-releases acceptance terraform hosts agent-image demo explore torture mutants bench lock synth lab-up lab-status lab-kill lab-refresh lab-scale lab-down clean
+.PHONY: help install dev check test fast-tests verify verify-change cdk-tests explorer-tests quiet-demo verify-nightly lab-tests long-lab-tests repeat etcds etcd-releases acceptance terraform hosts agent-image demo explore torture mutants bench lock synth lab-up lab-status lab-kill lab-refresh lab-scale lab-down clean
 
 help: ## show this list
 	@grep -hE '^[a-z0-9. -]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*##/\t/' | expand -t 14
@@ -64,7 +64,7 @@ test: ## two minutes: the checks, the unit tests, the promises, and a synthesis 
 fast-tests: dev
 	pytest -n auto --dist worksteal tests/promises tests/synthesis tests/unit
 
-verify: verify-change verify-nightly ## forty minutes: all other tests, with each supported etcd
+verify: verify-change verify-nightly ## one to two hours: all other tests, with each supported etcd
 
 # What CI runs for each change, besides make test. The demo waits half of its time, so it runs beside the rest.
 verify-change: dev
@@ -81,12 +81,20 @@ quiet-demo: dev
 	python -m lab.demo >build/demo.log 2>&1 || { cat build/demo.log; exit 1; }
 	@printf '\nThe demo passed. Its output is in build/demo.log\n'
 
-verify-nightly: docs lab-tests
+verify-nightly: docs lab-tests long-lab-tests
 
 # Each worker takes whole files, the longest first. A lab needs about half a processor.
 WORKERS ?= 4
+LAB_OPTIONS = -n $(WORKERS) --dist loadfile --no-loadscope-reorder -r fEs --durations 15
+# These follow the manual's longer procedures. They take almost as long as all other tests in the lab together.
+LONG_LAB_TESTS := $(patsubst %,tests/end_to_end/test_%.py,acceptance documented_commands etcd_2 package patching \
+	strictest_account template tls tutorial versions)
+
 lab-tests: etcds
-	pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder -r fEs --durations 15 tests/contract tests/lab tests/planted tests/end_to_end
+	pytest $(LAB_OPTIONS) tests/contract tests/lab tests/planted tests/end_to_end $(addprefix --ignore=,$(LONG_LAB_TESTS))
+
+long-lab-tests: etcds
+	pytest $(LAB_OPTIONS) $(LONG_LAB_TESTS)
 
 repeat: dev ## find tests that fail by chance: make repeat N=10, or with RUN="pytest FILE"
 	python -m tools.repeat $(or $(N),10) $(or $(RUN),make --keep-going test verify)

@@ -52,10 +52,15 @@ def test_the_workflow_runs_the_cdk_tests_the_explorer_and_the_demo_for_each_chan
     assert any("python -m lab.demo" in command for command in commands_of(*targets))
 
 
-def test_ci_runs_all_of_make_verify_in_its_two_parts():
+def test_the_ci_script_runs_all_of_make_verify_but_the_long_lab_tests():
     script = (ROOT / ".ci/run").read_text(encoding="utf-8")
+    targets = set(" ".join(re.findall(r'"make --keep-going (.*)"', script)).split())
 
-    assert re.findall(r"make --keep-going (verify-\w+)", script) == ["verify-change", "verify-nightly"]
+    assert "long-lab-tests" not in targets
+    assert commands_of(*targets, "long-lab-tests") == commands_of("verify")
+
+
+def test_the_workflow_runs_all_of_make_verify_in_its_two_parts():
     assert WORKFLOW["nightly"]["steps"][-1] == {"run": "make verify-nightly"}
     assert commands_of("verify-change", "verify-nightly") == commands_of("verify")
 
