@@ -18,6 +18,7 @@ from botocore.exceptions import ClientError
 from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
 from etcd_aws.commands.restore.command import RestoreCommand
+from etcd_aws_cluster.api.parameters import Parameter
 from lab import Lab
 from lab.client_tls import ClientFiles
 from lab.clients import Clients
@@ -249,9 +250,12 @@ def test_an_interrupted_restore_recovers_a_cluster_that_lost_all_its_hosts(
 
     with pytest.raises(KeyboardInterrupt):
         RestoreCommand(boto3.session.Session(), "etcd", ask=False, force=True, say=interrupt).run("latest")
+    request = lab.ssm.get_parameter(Name=Parameter.RESTORE_REQUEST.of("etcd"))["Parameter"]["Value"]
     assert main(["restore", "etcd", "--yes"]) == 0
 
-    assert "Continuing the restore" in capsys.readouterr().out
+    # The controller may finish the restore before the second command has read the status.
+    assert re.search("Continuing the restore|This restore is done already", capsys.readouterr().out)
+    assert lab.ssm.get_parameter(Name=Parameter.RESTORE_REQUEST.of("etcd"))["Parameter"]["Value"] == request
     assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "right"
     lab.run_now(SETTLE_S)
     lab.etcdctl.run("put", "orders", "right")

@@ -30,6 +30,7 @@ class Functions:
         connections = Connections(world.group, world.store, world.etcd, None, None, (), Mock())
         monkeypatch.setattr(FakeEtcd, "__enter__", lambda _: None, raising=False)
         monkeypatch.setattr(FakeEtcd, "__exit__", lambda *_: None, raising=False)
+        monkeypatch.setattr(FakeEtcd, "lacks_credentials", False, raising=False)
         monkeypatch.setattr(world.telemetry, "publish", lambda: None)
         for module in (wiring, status_function):
             monkeypatch.setattr(module, "connect", lambda *_: connections)
