@@ -79,6 +79,8 @@ class FakeEtcdClient(FakeEtcd):
         on_snapshot: Called when a member begins to send a snapshot.
     """
 
+    lacks_credentials = False
+
     def __init__(self):
         super().__init__(version="3.5.30", catches_up_at_once=True)
         self.auth = FakeAuth()

@@ -78,6 +78,9 @@ def test_a_copy_of_a_running_members_database_has_its_last_commit_in_either_meta
         keys += 1
         member.etcdctl.run("put", f"/key{keys}", "last")
         saved(member, tmp_path)  # etcd commits before it sends a snapshot
+        if keys % 2:
+            # On a slow machine, etcd's periodic commit makes two in each round, so the same page would stay the newer.
+            saved(member, tmp_path)
         copy = member.database.read_bytes()
         is_first_newer = read_meta(copy).transaction > read_meta(copy[PAGE:]).transaction
 
