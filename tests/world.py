@@ -34,6 +34,7 @@ from etcd_aws_cluster.core.polling import PollIntervals
 from etcd_aws_cluster.core.record import ClusterRecord, FinalSnapshot, RecordedMember
 from etcd_aws_cluster.core.stage import has_cluster, is_forming, is_retired, stage_of
 from etcd_aws_cluster.core.view import View
+from etcd_aws_cluster.runtime.metrics_history import MetricsHistory
 from etcd_aws_cluster.runtime.telemetry import Telemetry
 from tests.fakes.etcd_hosts import Cluster, endpoint_of
 from tests.fakes.fake_clock import FakeClock
@@ -187,11 +188,12 @@ class World:
         self.boots: dict[InstanceId, bool] = {}
         self.hash_check = HashCheck(self.etcd)
         self.background_tasks: Sequence[BackgroundTask] = (
-            BackgroundTask("metrics", MetricsReader(self.etcd, [self.hash_check.compare]).run),
+            BackgroundTask("metrics", MetricsReader([self.hash_check.compare]).run),
         )
         self.is_setup_unfinished = lambda _: False
         self.certificates = CertificateEnds()
         self.defragmented: dict[MemberId, float] = {}
+        self.metrics_history = MetricsHistory()
         self.blindness = Blindness()
         self.clock.on_advance = self.let_hosts_act
         self.group.instances.on_new_volume = self.etcd.wipe
@@ -213,13 +215,13 @@ class World:
             certificates=lambda: self.certificates,
             defragmented=self.defragmented,
             matching_lineages=self.hash_check.matching_lineages,
+            metrics_history=self.metrics_history,
             blindness=self.blindness,
         )
         try:
             with (
                 patch.object(reconcile, "check", partial(_check_with_diagram, reconcile.check)),
                 patch("etcd_aws_cluster.controller.reconcile.ThreadPoolExecutor", OneAfterTheOther),
-                patch("etcd_aws_cluster.controller.tasks.member_metrics.ThreadPoolExecutor", OneAfterTheOther),
             ):
                 return reconciler.run(lambda: end - self.clock.monotonic())
         except AwsError:

@@ -211,7 +211,7 @@ class Monitored(ExitStack):
         performance = Performance(world.telemetry, lambda _instance_type: 4 * 1024**3)
         readers = [performance.measure, world.hash_check.compare, performance.measure_memory]
         world.background_tasks = [
-            BackgroundTask("metrics", MetricsReader(etcd, readers).run),
+            BackgroundTask("metrics", MetricsReader(readers).run),
             BackgroundTask("users", users.run),
             BackgroundTask("image age", ImageAge(world.telemetry, self._image).run),
             BackgroundTask("etcd age", EtcdAge(world.telemetry, lambda: self.etcd_released_at).run),

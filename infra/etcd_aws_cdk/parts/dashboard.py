@@ -105,7 +105,7 @@ def _latency_graphs(metrics: Metrics) -> list[GraphWidget]:
             "Commit, p99 of the slowest member (ms)", metrics.get(Metric.COMMIT_LATENCY), lines={"advised limit": 25}
         ),
         _graph("Round trip between members, p99 (ms)", metrics.get(Metric.PEER_LATENCY)),
-        _graph("WAL syncs slower than 0.5 s (%)", metrics.get(Metric.SLOW_WAL_SYNCS)),
+        _graph("WAL syncs slower than 64 ms (%)", metrics.get(Metric.SLOW_WAL_SYNCS)),
     ]
 
 

@@ -19,6 +19,7 @@ from ..core.policy import Policy
 from ..core.polling import PollIntervals
 from ..core.ports import Clock, EtcdApi, InstanceGroup, RecordStore, SnapshotRequests
 from ..core.view import View
+from ..runtime.metrics_history import MetricsHistory
 from ..runtime.observe import Observer
 from ..runtime.telemetry import Telemetry
 from .blindness import Blindness
@@ -72,6 +73,7 @@ class Reconciler:
         defragmented: Members whose defragmentation was started. Lambda keeps this in memory for some hours, so a
             database that does not shrink is not defragmented again in every run.
         matching_lineages: The result of the last comparison by ``tasks.hash_check``.
+        metrics_history: The members' metrics from earlier runs.
         blindness: Remembers the last observation from one run to the next.
     """
 
@@ -89,6 +91,7 @@ class Reconciler:
     certificates: Callable[[], CertificateEnds] = CertificateEnds
     defragmented: dict[MemberId, float] = field(default_factory=dict)
     matching_lineages: Mapping[MemberId, str] = field(default_factory=dict)
+    metrics_history: MetricsHistory = field(default_factory=MetricsHistory)
     blindness: Blindness = field(default_factory=Blindness)
 
     def run(self, time_left: Callable[[], float]) -> RunReport:
@@ -110,6 +113,7 @@ class Reconciler:
                 aws_max_age=self.poll_intervals.aws_cache_time,
                 executor=pool,
                 may_recount=True,  # it may make a member with a full database recount its free pages
+                metrics_history=self.metrics_history,
             )
             # These two dictionaries outlive the run, so they are shared and not copied.
             observer.memory.defragmented = self.defragmented
@@ -182,7 +186,9 @@ class Reconciler:
             pause = self.poll_intervals.after(view, self.policy, decision, self.clock.monotonic() - reason_since)
             if pause is None:  # the members need no further step in this run
                 pause = self._continue_setup(view, time_left)
-            if pause is None or time_left() <= (self.poll_intervals.shutdown_margin + pause).total_seconds():
+            # With slow members, the next step takes as long as this one, which can exceed the shutdown margin.
+            spare_s = time_left() - (self.clock.monotonic() - step_began_at)
+            if pause is None or spare_s <= (self.poll_intervals.shutdown_margin + pause).total_seconds():
                 self._measure(view, decision, observer.memory.longest_wait_s)
                 self._run_background_tasks_if_time_allows(view, time_left)
                 failed_call = _failed_call(decision, executor)

@@ -74,7 +74,7 @@ def build(settings: FunctionSettings, session: boto3.session.Session) -> Control
     host_memory = functools.cache(lambda instance_type: memory_of(ec2(), instance_type))
     performance = Performance(telemetry, host_memory)
     # measure_memory calls AWS. It comes last, so that a failed call does not skip the others.
-    metrics_reader = MetricsReader(cluster.etcd, [performance.measure, hash_check.compare, performance.measure_memory])
+    metrics_reader = MetricsReader([performance.measure, hash_check.compare, performance.measure_memory])
 
     cluster_tasks, setup = _cluster_tasks(settings, session, cluster, telemetry)
     tasks = [

@@ -75,7 +75,9 @@ def measure(
     if has_cluster(record):
         values |= _quorum_metrics(view, record, membership, statuses)
         # QuorumLost is the only page for this, so it must not depend on the reason that the planner gives.
-        if not values[Metric.HAS_LEADER]:
+        # A quorum read needs only heartbeats, so it can succeed in a cluster that commits nothing.
+        commits_nothing = any(status.is_linearizable and status.is_stalled for status in statuses)
+        if commits_nothing or not values[Metric.HAS_LEADER]:
             values[Metric.QUORUM_LOST] = 1
     values |= _zone_metric(view, membership)
     values |= _database_metrics(statuses, quota_bytes)

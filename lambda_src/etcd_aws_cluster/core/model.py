@@ -12,6 +12,7 @@ from enum import StrEnum
 from typing import NewType
 from urllib.parse import urlsplit
 
+from ..api.symptoms import Symptom
 from .errors import AwsError
 
 InstanceId = NewType("InstanceId", str)
@@ -249,8 +250,12 @@ class MemberMetrics:
 
     Attributes:
         wal_syncs: How often the member has synced its write-ahead log to disk.
-        slow_wal_syncs: The syncs that took more than half a second, the limit of etcd's own alert.
-            https://github.com/etcd-io/etcd/tree/main/contrib/mixin (etcdHighFsyncDurations)
+        slow_wal_syncs: The syncs that took longer than ``etcd.metrics.SLOW_SYNC_S``.
+        wal_sync_total_s: The time that all syncs took together.
+        started_at: When the process started, in epoch seconds of the host's clock.
+        committed_index: The last log entry that the member knows to be committed.
+        failed_proposals: The writes that were sent to this member, and were not applied in time.
+        open_files: The process's file descriptors. Each connection needs one.
         lineage: An ID that changes when the member restarts or receives a copy of the leader's database.
         compactions: How often the member has compacted its history.
         compact_revision: The revision of the latest compaction, which may still be running.
@@ -271,6 +276,11 @@ class MemberMetrics:
     lineage: str
     compactions: float
     compact_revision: int
+    wal_sync_total_s: float = 0
+    started_at: float | None = None
+    committed_index: int = 0
+    open_files: int = 0
+    max_open_files: int = 0
     wal_sync_s: Histogram = ()
     commit_s: Histogram = ()
     round_trip_s: Histogram = ()
@@ -286,6 +296,11 @@ class MemberMetrics:
     is_sending_snapshot: bool = False
     is_defragmenting: bool = False
     has_leader: bool | None = None
+
+    def continues(self, earlier: MemberMetrics) -> bool:
+        """Whether the counters of an earlier reading can be subtracted from these. A restart resets them."""
+        has_counters = earlier.wal_syncs > 0  # etcd 2.x reports none
+        return self.lineage == earlier.lineage and has_counters and earlier.wal_syncs <= self.wal_syncs
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -305,6 +320,12 @@ class MemberStatus:
         supports_learners: True since etcd 3.4.
         storage_version: The etcd version that the member's data requires. It can be lower than ``version``.
         error: What went wrong; empty if nothing did.
+        symptom: The kind of ``error``; None if there is no error, or it is of another kind.
+        metrics: The latest reading of a running member's metrics. The three attributes after it come from there.
+        started_at: When the process started, in epoch seconds of the host's clock; None if unknown.
+        recent_sync_s: The mean duration of the WAL syncs in about the last minute. None if there was no sync, or if
+            there is no earlier reading to compare with.
+        is_stalled: Whether writes to this member failed in about the last minute, and nothing was committed.
         database_bytes: Size of the database file, which counts against the quota; None if unknown.
         used_bytes: The file's size after a defragmentation; None if unknown. etcd reports it since 3.4.
         quota_bytes: None if unknown: etcd reports it since 3.6.
@@ -332,6 +353,11 @@ class MemberStatus:
     version: str = ""
     storage_version: str = ""
     error: str = ""
+    symptom: Symptom | None = None
+    metrics: MemberMetrics | None = None
+    started_at: float | None = None
+    recent_sync_s: float | None = None
+    is_stalled: bool = False
     database_bytes: int | None = None
     used_bytes: int | None = None
     quota_bytes: int | None = None

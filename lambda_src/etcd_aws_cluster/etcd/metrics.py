@@ -8,7 +8,8 @@ from ..core.model import Histogram, MemberMetrics
 _SAMPLE = re.compile(r"^([a-z_]+)(?:{(.*)})? (-?\d\S*)$", re.MULTILINE)
 _UPPER_BOUND = re.compile(r'(?:^|,)le="([^"]+)"')
 _WAL_SYNCS = "etcd_disk_wal_fsync_duration_seconds"
-_SLOW_SYNC_S = 0.512
+SLOW_SYNC_S = 0.064
+"""A bound of etcd's histogram. gp3 is designed for less than 10 ms, and a write waits for up to two syncs."""
 
 
 def parse_metrics(text: str) -> MemberMetrics:
@@ -38,10 +39,15 @@ def parse_metrics(text: str) -> MemberMetrics:
     return MemberMetrics(
         wal_syncs=syncs,
         # A histogram's bucket counts the syncs that took at most that long.
-        slow_wal_syncs=syncs - histograms[_WAL_SYNCS].get(_SLOW_SYNC_S, 0),
+        slow_wal_syncs=syncs - histograms[_WAL_SYNCS].get(SLOW_SYNC_S, 0),
         lineage=lineage,
         compactions=totals["etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count"],
         compact_revision=int(totals["etcd_debugging_mvcc_compact_revision"]),
+        wal_sync_total_s=totals[f"{_WAL_SYNCS}_sum"],
+        started_at=started_at,
+        committed_index=int(totals["etcd_server_proposals_committed_total"]),
+        open_files=int(totals["process_open_fds"]),
+        max_open_files=int(totals["process_max_fds"]),
         wal_sync_s=histogram(_WAL_SYNCS),
         commit_s=histogram("etcd_disk_backend_commit_duration_seconds"),
         round_trip_s=histogram("etcd_network_peer_round_trip_time_seconds"),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import json
 import ssl
 from collections.abc import Callable, Iterator, Mapping
@@ -16,6 +17,7 @@ import requests
 from requests.adapters import HTTPAdapter
 from urllib3.exceptions import HTTPError
 
+from ..api.symptoms import Symptom
 from ..core.errors import ClusterError, EtcdError, ResponseTooLongError
 
 MAX_BODY_BYTES = 1024 * 1024
@@ -154,7 +156,9 @@ class Transport:
                 yield response
         except (OSError, HTTPError) as error:  # requests' own errors are OSErrors
             timed_out = isinstance(error, requests.ReadTimeout)
-            raise EtcdError(f"{request.method} {request.url}: {_root_cause(error)}", timed_out=timed_out) from error
+            cause = _root_cause(error)
+            problem = f"{request.method} {request.url}: {type(cause).__name__}: {cause}"
+            raise EtcdError(problem, timed_out=timed_out, symptom=_connection_symptom(error)) from error
 
     def _adapter(self, endpoint: str) -> HTTPAdapter:
         """Return the endpoint's connection pool. Creating one for https may first fetch a client certificate."""
@@ -163,7 +167,8 @@ class Transport:
                 self._adapters[endpoint] = _TlsAdapter(self._tls()) if endpoint.startswith("https:") else HTTPAdapter()
             except ClusterError as error:
                 self.lacks_certificate = True
-                raise EtcdError(f"{endpoint}: the controller has no certificate: {error}") from error
+                problem = f"{endpoint}: the controller has no certificate: {error}"
+                raise EtcdError(problem, symptom=Symptom.NO_CREDENTIALS) from error
         return self._adapters[endpoint]
 
     def _record_certificate_expiry(self, endpoint: str, response: requests.Response) -> None:
@@ -210,8 +215,19 @@ def _error_message(body: bytes) -> str:
         return ""
 
 
-def _root_cause(error: BaseException) -> str:
-    """Describe the original error, which ``requests`` and urllib3 wrap up to three times."""
+def _connection_symptom(error: BaseException) -> Symptom | None:
+    """Return why no TCP connection was opened; None if one was. A TLS handshake that hangs is a ReadTimeout."""
+    cause = _root_cause(error)
+    if isinstance(cause, ConnectionRefusedError):
+        return Symptom.REFUSED
+    has_no_route = isinstance(cause, OSError) and cause.errno in {errno.EHOSTUNREACH, errno.ENETUNREACH}
+    if has_no_route or isinstance(error, requests.ConnectTimeout):
+        return Symptom.UNREACHABLE
+    return None
+
+
+def _root_cause(error: BaseException) -> BaseException:
+    """Return the original error, which ``requests`` and urllib3 wrap up to three times."""
     while isinstance(error, requests.RequestException | HTTPError) and error.__context__:
         error = error.__context__
-    return f"{type(error).__name__}: {error}"
+    return error

@@ -5,7 +5,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from ..core.errors import EtcdError
+from ..api.symptoms import Symptom
+from ..core.errors import LOCKED_OUT, EtcdError
 from ..core.model import ClusterId, DataHash, EtcdAlarm, Member, MemberId, MemberStatus
 from ..core.releases import minor_of
 
@@ -55,6 +56,21 @@ def problem(error: Exception) -> str:
     if isinstance(error, EtcdError):
         return str(error)
     return f"the response is not from etcd: {error!r}"
+
+
+def with_error(status: MemberStatus, error: Exception) -> MemberStatus:
+    """Return what was read of a member, with the error that prevented reading more."""
+    return replace(status, error=problem(error), symptom=_symptom(error, is_running=status.is_running))
+
+
+def _symptom(error: Exception, *, is_running: bool) -> Symptom | None:
+    if not isinstance(error, EtcdError):
+        return None
+    if error.is_timeout:
+        return Symptom.SLOW if is_running else Symptom.HANGS
+    if any(message in error.message for message in LOCKED_OUT):
+        return Symptom.LOGIN_REJECTED
+    return error.symptom
 
 
 def parse_versions(response: Mapping[str, str]) -> Versions:

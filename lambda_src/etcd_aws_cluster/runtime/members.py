@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar
 from urllib.parse import urlsplit
 
+from ..api.symptoms import Symptom
 from ..core.errors import EtcdError
 from ..core.membership import caught_up
 from ..core.model import InstanceId, MemberStatus
@@ -67,6 +68,8 @@ class NoQuorumError(EtcdError):
 
         if not statuses:
             message = "no voter is known to be running. Check the cluster with: etcd-aws status"
+        elif sum(status.symptom is Symptom.SLOW for status in statuses) >= majority(len(statuses)):
+            message = f"no quorum was confirmed in time ({detail}). Check the cluster with: etcd-aws status"
         elif any(status.raft_index or status.reports_no_leader for status in statuses):
             message = f"the cluster has no quorum ({detail}). For the remedy: etcd-aws explain QuorumLost"
         else:  # the cluster may be healthy, if this function has got no certificate or password

@@ -20,6 +20,7 @@ from ..core.model import (
     InstanceId,
     LifecycleAction,
     MemberId,
+    MemberMetrics,
     MemberStatus,
     Transition,
 )
@@ -30,6 +31,7 @@ from ..core.releases import can_recount_free_pages
 from ..core.restoring import may_end_cluster
 from ..core.view import View, add_recorded_addresses, alarms_of, endpoints_to_query, owner_of
 from .defragmentation import host_memory, needs_recount, with_metrics, with_recounted_size
+from .metrics_history import MIN_INTERVAL_S, MetricsHistory
 
 
 @dataclass(slots=True)
@@ -90,6 +92,7 @@ class Observer:
 
     Args:
         may_recount: Whether to make full members recount their free pages, which adds entries to the raft log.
+        metrics_history: The members' metrics from earlier runs.
 
     Attributes:
         is_fresh: Whether the last observation has read AWS too.
@@ -106,6 +109,7 @@ class Observer:
         aws_max_age: timedelta,
         executor: Executor,
         may_recount: bool = False,
+        metrics_history: MetricsHistory | None = None,
     ) -> None:
         self.memory = Memory()
         self.is_fresh = False  # whether the last observation read AWS, instead of using the cache
@@ -118,6 +122,9 @@ class Observer:
         self._began = clock.monotonic()
         self._executor = executor
         self._may_recount = may_recount  # whether full members may be made to recount their free pages
+        self._metrics_history = metrics_history or MetricsHistory()
+        self._metrics: dict[str, MemberMetrics | None] = {}  # by endpoint; None if they could not be read
+        self._metrics_read_at = self._began
         self._aws_cache: tuple[Group, Stored] | None = None
         self._aws_read_at = 0.0
         self._launching_hosts_up: frozenset[InstanceId] = frozenset()  # these pass both of EC2's status checks
@@ -140,6 +147,7 @@ class Observer:
         group, stored = self._read_aws()
         view = self._read_members(group, stored)
         self._remember(view)
+        view = self._with_member_metrics(view)
 
         # The following details are expensive to read, so they are added only when a decision may depend on them.
         if any(may_need_defragmentation(status) for status in view.statuses):
@@ -181,6 +189,37 @@ class Observer:
         for status in view.statuses:
             if status.member_id and status.is_linearizable and not may_need_defragmentation(status):
                 self.memory.defragmented.pop(status.member_id, None)
+
+    def _with_member_metrics(self, view: View) -> View:
+        """Return the view with the metrics of every member that runs, healthy or not.
+
+        A run can observe ten times a second. So it reads the metrics only at its start, at intervals, and when a member
+        has come back, possibly as a new process.
+        """
+        if self._clock.monotonic() - self._metrics_read_at >= MIN_INTERVAL_S:
+            self._metrics_read_at = self._clock.monotonic()
+            self._metrics = {}
+        running = [status.endpoint for status in view.statuses if status.is_running]
+        self._metrics = {endpoint: metrics for endpoint, metrics in self._metrics.items() if endpoint in running}
+
+        unread = [endpoint for endpoint in running if endpoint not in self._metrics]
+        for endpoint, metrics in zip(unread, self._executor.map(self._read_metrics, unread), strict=True):
+            self._metrics[endpoint] = metrics
+            if metrics:
+                self._metrics_history.add(endpoint, metrics, view.observed_at)
+        self._metrics_history.keep_only({status.endpoint for status in view.statuses})
+
+        def with_own_metrics(status: MemberStatus) -> MemberStatus:
+            metrics = self._metrics.get(status.endpoint)
+            return self._metrics_history.describe(status, metrics) if metrics else status
+
+        return replace(view, statuses=tuple(map(with_own_metrics, view.statuses)))
+
+    def _read_metrics(self, endpoint: str) -> MemberMetrics | None:
+        try:
+            return self._members.read_metrics(endpoint)
+        except EtcdError:
+            return None
 
     def _map_statuses(self, view: View, extend: Callable[[MemberStatus], MemberStatus]) -> View:
         """Return the view with ``extend`` applied to all statuses in parallel."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 from dataclasses import replace
 from datetime import timedelta
-from threading import Barrier
 from unittest.mock import Mock
 
 import pytest
@@ -13,6 +12,7 @@ import pytest
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.controller.tasks.member_metrics import MetricsReader
 from etcd_aws_cluster.controller.tasks.performance import Performance, percentile
+from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.model import MemberMetrics, MemberStatus
 from etcd_aws_cluster.etcd.client import EtcdClient
 from tests.builders import a_view
@@ -24,7 +24,7 @@ PATIENT = timedelta(seconds=30)
 
 def counted(syncs: str, *, fast: str) -> bytes:
     name = "etcd_disk_wal_fsync_duration_seconds"
-    return ok(f'# TYPE {name} histogram\n{name}_bucket{{le="0.512"}} {fast}\n{name}_sum 9.5\n{name}_count {syncs}\n')
+    return ok(f'# TYPE {name} histogram\n{name}_bucket{{le="0.064"}} {fast}\n{name}_sum 9.5\n{name}_count {syncs}\n')
 
 
 def test_the_share_of_slow_syncs_since_the_last_run_is_published() -> None:
@@ -41,20 +41,26 @@ def test_the_share_of_slow_syncs_since_the_last_run_is_published() -> None:
         EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as etcd,
     ):
         telemetry = RecordingTelemetry()
-        check = MetricsReader(etcd, [Performance(telemetry, Mock()).measure])
-        view = replace(a_view(), statuses=(MemberStatus(endpoint=server.endpoint, members=()),))
+        check = MetricsReader([Performance(telemetry, Mock()).measure])
+        view = a_view()
         for minute in range(len(answers)):
             telemetry.gauges.clear()
-            check.run(replace(view, observed_at=view.observed_at + 60 * minute))
+            unhealthy = MemberStatus(endpoint=server.endpoint, metrics=etcd.read_metrics(server.endpoint))
+            check.run(replace(view, statuses=(unhealthy,), observed_at=view.observed_at + 60 * minute))
             published.append(telemetry.gauges.get(Metric.SLOW_WAL_SYNCS))
     assert published == [None, 5, 0, None, 0]
 
 
-def test_the_metrics_of_all_members_are_read_at_the_same_time() -> None:
-    together, use = Barrier(3), Mock()
-    etcd = Mock(read_metrics=lambda _endpoint: together.wait(60))  # fails if one is only asked after another
-    MetricsReader(etcd, [use]).run(a_view())
-    assert len(use.call_args.args[1]) == 3
+def test_missing_metrics_of_a_healthy_voter_are_reported_after_the_others_were_used() -> None:
+    view = a_view()
+    unread, *others = view.statuses
+    statuses = (unread, *(replace(status, metrics=reading()) for status in others))
+    consumer = Mock()
+
+    with pytest.raises(EtcdError, match=unread.endpoint):
+        MetricsReader([consumer]).run(replace(view, statuses=statuses))
+
+    assert len(consumer.call_args.args[1]) == 2
 
 
 def reading(**values):

@@ -2,15 +2,18 @@
 
 import ssl
 from datetime import timedelta
-from unittest.mock import Mock
+from unittest.mock import Mock, create_autospec
 
 import pytest
 
+from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.core.errors import AwsError, EtcdError
+from etcd_aws_cluster.core.model import Member
 from etcd_aws_cluster.etcd import grpc
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login
 from etcd_aws_cluster.etcd.protobuf import encode
+from etcd_aws_cluster.etcd.transport import Transport
 from tests.unit.etcd import recorded
 from tests.unit.etcd.logins import LOGIN, NO_LEADER, NO_NAME, TOKEN, USER, WRONG
 from tests.unit.etcd.scripted_server import http, ok, serving_paths
@@ -54,6 +57,73 @@ def test_the_status_is_read_with_the_certificate(grpc_call, login):
     assert (status.cluster_id, status.member_id) == (CLUSTER_ID, MEMBER_ID)
     assert (status.revision, status.raft_index) == (REVISION, APPLIED_INDEX)
     assert (status.error, status.is_busy) == ("it knows no leader", False)
+
+
+def responses_with_a_leader(*, listed_by=MEMBER_ID):
+    """Return the gRPC responses to a request for the status, and for the member list."""
+    status = encode(encode(CLUSTER_ID, MEMBER_ID, REVISION), b"3.5.1", 4096, MEMBER_ID)
+    voter = encode(MEMBER_ID, b"i-1", b"http://10.0.0.1:2380", b"http://10.0.0.1:2379")
+    learner = encode(MEMBER_ID + 1, b"", b"http://10.0.0.2:2380", b"", 1)
+    return [[status], [encode(encode(CLUSTER_ID, listed_by), voter), encode(0, learner)]]
+
+
+def test_a_member_with_a_slow_login_is_healthy_if_a_quorum_confirms_its_list(grpc_call):
+    grpc_call.side_effect = responses_with_a_leader()
+    with member(TIMED_OUT) as server, client_with(lambda: ROOT_TLS) as etcd:
+        status = etcd.read(server.endpoint)
+
+    assert grpc_call.call_args.args[1:] == ("Cluster/MemberList", b"\x08\x01")  # linearizable
+    assert (status.error, status.symptom) == ("", Symptom.SLOW)
+    assert status.members == (
+        Member(
+            member_id=MEMBER_ID, name="i-1", peer_urls=("http://10.0.0.1:2380",), client_urls=("http://10.0.0.1:2379",)
+        ),
+        Member(member_id=MEMBER_ID + 1, name="", peer_urls=("http://10.0.0.2:2380",), is_learner=True),
+    )
+
+
+@pytest.mark.parametrize(
+    "member_list", [EtcdError("timed out"), responses_with_a_leader(listed_by=99)[1]], ids=["none", "another member's"]
+)
+def test_a_member_that_only_names_a_leader_is_not_healthy(grpc_call, member_list):
+    grpc_call.side_effect = [responses_with_a_leader()[0], member_list]
+    with member(TIMED_OUT) as server, client_with(lambda: ROOT_TLS) as etcd:
+        status = etcd.read(server.endpoint)
+
+    assert (status.leader_id, status.is_linearizable) == (MEMBER_ID, False)
+    assert status.error
+
+
+def test_the_list_of_etcd_3_4_is_not_trusted_because_it_is_never_linearizable(grpc_call):
+    grpc_call.side_effect = responses_with_a_leader()
+    with member(TIMED_OUT) as server, client_with(lambda: ROOT_TLS) as etcd:
+        server.answers["/version"] = ok('{"etcdserver":"3.4.23","etcdcluster":"3.4.0"}')
+        assert not etcd.read(server.endpoint).is_linearizable
+
+
+@pytest.mark.parametrize(("has_leader", "timeouts"), [(True, [None, timedelta(seconds=75)]), (False, [None])])
+def test_without_a_certificate_a_member_with_a_leader_gets_more_time_for_a_login(monkeypatch, has_leader, timeouts):
+    send = create_autospec(Transport.send, side_effect=Transport.send)
+    monkeypatch.setattr(Transport, "send", send)
+    with member(TIMED_OUT, has_leader=has_leader) as server, client_with(None) as etcd:
+        etcd.read(server.endpoint)
+
+    assert [call.kwargs["read_timeout"] for call in send.call_args_list if LOGIN in call.args] == timeouts
+
+
+def test_a_watch_uses_the_certificate_after_a_slow_login(grpc_call):
+    with member(TIMED_OUT) as server, client_with(lambda: ROOT_TLS) as etcd:
+        list(etcd.grpc_stream(server.endpoint, "Watch/Watch", b"", max_message_bytes=100))
+
+    assert grpc_call.call_args.kwargs["tls"] is ROOT_TLS
+
+
+def test_a_wrong_password_is_reported():
+    with member(WRONG) as server, client_with(lambda: ROOT_TLS) as etcd:
+        status = etcd.read(server.endpoint)
+
+    assert status.symptom is Symptom.LOGIN_REJECTED
+    assert "etcd rejected the user root" in status.error
 
 
 def test_a_login_that_times_out_in_the_client_may_lack_a_quorum():

@@ -31,6 +31,11 @@ class HashCheck:
 
         After a match, the checksums are compared again only when a lineage has changed.
         """
+        metrics = {
+            status.endpoint: metrics[status.endpoint]
+            for status in view.statuses
+            if status.is_linearizable and status.endpoint in metrics
+        }
         previous = self._latest_metrics
         self._latest_metrics = metrics
         self._keep_first_metrics(metrics)

@@ -11,10 +11,9 @@ from urllib.parse import urlsplit
 from ...api.metrics import Metric
 from ...core.model import Histogram, MemberMetrics
 from ...core.view import View
+from ...runtime.metrics_history import MIN_INTERVAL_S
 from ...runtime.telemetry import Telemetry
 
-_MIN_INTERVAL_S = 30
-"""Runs can follow each other closely, and a shorter interval would have too few samples."""
 _QUANTILE = 0.99
 
 
@@ -43,13 +42,13 @@ class Performance:
         etcd's counters are cumulative, so each member's new reading is compared with its previous reading.
         """
         elapsed_s = view.observed_at - self._measured_at
-        if elapsed_s < _MIN_INTERVAL_S:
+        if elapsed_s < MIN_INTERVAL_S:
             return
 
         pairs = []
         for endpoint, new in metrics.items():
             old = self._previous.get(endpoint)
-            if old is not None and _are_comparable(new, old):
+            if old is not None and new.continues(old):
                 pairs.append((new, old))
         self._previous = metrics
         self._measured_at = view.observed_at
@@ -72,13 +71,6 @@ class Performance:
 
         if percentages:
             self._telemetry.gauge(Metric.MEMORY_USAGE, max(percentages))
-
-
-def _are_comparable(new: MemberMetrics, old: MemberMetrics) -> bool:
-    """Whether two readings of a member can be subtracted. They cannot after a restart, which resets the counters."""
-    is_same_lineage = new.lineage == old.lineage  # a restart or a copy from the leader changes this ID
-    has_counters = old.wal_syncs > 0  # etcd 2.x reports none
-    return is_same_lineage and has_counters and old.wal_syncs <= new.wal_syncs
 
 
 def _differences(

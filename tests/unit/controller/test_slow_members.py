@@ -1,0 +1,97 @@
+"""What the controller measures of members that are slow, or that commit nothing."""
+
+from dataclasses import replace
+
+import pytest
+
+from etcd_aws_cluster.api.metrics import Metric
+from etcd_aws_cluster.controller.reconcile import BackgroundTask
+from etcd_aws_cluster.core.model import MemberMetrics, MemberStatus
+from etcd_aws_cluster.runtime.metrics_history import MetricsHistory
+from tests.world import POLL_INTERVALS, formed
+
+
+def count(world, counters):
+    """Add ``counters(now)`` to each member's metrics."""
+    read_metrics = world.etcd.read_metrics
+    world.etcd.read_metrics = lambda endpoint: replace(read_metrics(endpoint), **counters(world.clock.now()))
+
+
+def views_of_run(world, **options):
+    views = []
+    world.background_tasks = [BackgroundTask("test", views.append)]
+    world.run(**options)
+    return views
+
+
+def test_the_metrics_of_a_member_without_a_quorum_read_are_read():
+    world = formed()
+    count(world, lambda _now: {"started_at": 5.0})
+    read = world.etcd.read
+    world.etcd.read = lambda endpoint: replace(read(endpoint), members=None)
+
+    assert [status.started_at for status in views_of_run(world)[0].statuses] == [5.0] * 3
+
+
+@pytest.mark.parametrize(("commits", "has_failures", "is_lost"), [(0, 1, True), (1, 1, False), (0, 0, False)])
+def test_a_cluster_that_serves_quorum_reads_pages_if_writes_fail_and_nothing_is_committed(
+    commits, has_failures, is_lost
+):
+    world = formed()
+    count(
+        world,
+        lambda now: {"wal_syncs": 1, "committed_index": 10**6 + commits * now, "failed_proposals": has_failures * now},
+    )
+    world.run()
+    world.clock.sleep(60)
+    world.run()
+
+    assert world.telemetry.gauges[Metric.QUORUM_LOST] == is_lost
+
+
+def test_a_run_does_not_begin_a_slow_step_that_would_outlast_it():
+    world = formed()
+    read = world.etcd.read
+
+    def read_slowly(endpoint):
+        world.clock.sleep(3)
+        return replace(read(endpoint), members=None)
+
+    world.etcd.read = read_slowly
+    began = world.clock.monotonic()
+    world.run(run_s=POLL_INTERVALS.shutdown_margin.total_seconds() + 12)
+
+    assert world.clock.monotonic() - began < 12
+
+
+def recent_sync_s(*readings):
+    """Return the sync time after readings of (time, lineage, number of syncs, their total duration)."""
+    history = MetricsHistory()
+    for now, lineage, syncs, total_s in readings:
+        metrics = MemberMetrics(
+            lineage=lineage,
+            wal_syncs=syncs,
+            wal_sync_total_s=total_s,
+            slow_wal_syncs=0,
+            compactions=0,
+            compact_revision=0,
+        )
+        history.add("member", metrics, now)
+    return history.describe(MemberStatus(endpoint="member"), metrics).recent_sync_s
+
+
+@pytest.mark.parametrize(
+    ("later", "expected"),
+    [
+        ([], None),
+        ([(60, "a", 1010, 9)], 0.8),
+        ([(60, "a", 1010, 9), (61, "a", 1010, 9)], 0.8),
+        ([(60, "a", 1010, 9), (120, "a", 1020, 10)], 0.1),
+        ([(60, "a", 1000, 1)], None),
+        ([(60, "b", 1010, 9)], None),
+        ([(3600, "a", 1010, 9)], None),
+    ],
+    ids=["cold start", "slow", "runs in quick succession", "faster again", "idle", "restarted", "long ago"],
+)
+def test_the_sync_time_covers_only_the_recent_past(later, expected):
+    assert recent_sync_s((0, "a", 1000, 1), *later) == pytest.approx(expected)
