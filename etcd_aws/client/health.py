@@ -3,16 +3,25 @@
 from __future__ import annotations
 
 import re
-from collections import defaultdict
-from collections.abc import Iterator
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping
 
 from etcd_aws_cluster.api.payloads import MemberRow
 from etcd_aws_cluster.api.stage import StageName
+from etcd_aws_cluster.api.symptoms import Symptom
+from etcd_aws_cluster.core.quorum import majority
 
 from .status import DecisionKind, Status
 
 _REQUEST_PREFIX = re.compile(r"(?:https?://\S+: )?(?:GET|POST) \S+: ")
 _SHORT_CAUSES = {"ConnectionRefusedError": "connection refused", "Timeout": "timeout"}
+_CAUSES: Mapping[str | None, str] = {
+    Symptom.HANGS: "timeout. The connection opens, but etcd does not respond",
+    Symptom.UNREACHABLE: "timeout. The controller cannot reach it",
+}
+_MAY_SERVE_CLIENTS = frozenset(
+    {Symptom.SLOW, Symptom.HANGS, Symptom.UNREACHABLE, Symptom.NO_CREDENTIALS, Symptom.LOGIN_REJECTED}
+)
 SAVE_BY_HAND = "To save a member's data by hand: etcd-aws explain docs/restore.md#save-a-members-data-by-hand"
 
 
@@ -29,6 +38,26 @@ def health(status: Status) -> str:
         return "unavailable" if all_unhealthy else "unknown"
     has_lost_quorum = tolerance < 0
     return "unavailable" if has_lost_quorum else "degraded"
+
+
+def obstacle_to_confirming_quorum(status: Status) -> Symptom | None:
+    """Return the most common symptom of the voters, if no quorum was confirmed although there may be one.
+
+    Return None if a quorum was confirmed, or if a majority is known to be down or to have no leader.
+    """
+    if health(status) != "unavailable":
+        return None
+    voters = [member for member in status.members or () if member["role"] != "learner"]
+    # A member that knows no leader is evidence from inside the cluster, which outweighs what the controller cannot see.
+    if any(voter.get("symptom") == Symptom.NO_LEADER for voter in voters):
+        return None
+
+    on_live_hosts = [voter for voter in voters if voter["instance_state"] in {"running", "unknown"}]
+    symptoms = [Symptom(symptom) for voter in on_live_hosts if (symptom := voter.get("symptom")) in _MAY_SERVE_CLIENTS]
+    healthy = sum(voter["healthy"] and voter.get("symptom") is None for voter in voters)
+    if not symptoms or healthy + len(symptoms) < majority(len(voters)):
+        return None
+    return Counter(symptoms).most_common(1)[0][0]
 
 
 def status_hint(cluster: str) -> str:
@@ -69,6 +98,8 @@ def _cause(member: MemberRow, error: str) -> str:
     detail = _REQUEST_PREFIX.sub("", error)
     if is_unreadable(member):
         return f"etcd is running, but its status cannot be read: {detail}"
+    if cause := _CAUSES.get(member.get("symptom")):
+        return cause
     for error_name, short_cause in _SHORT_CAUSES.items():
         if error_name in error:
             return short_cause

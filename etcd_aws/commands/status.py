@@ -29,13 +29,21 @@ from ..client import lost_quorum
 from ..client.alarm_recipients import describe_missing_recipients
 from ..client.deployment import describe_rollback
 from ..client.group import REPLACING, termination_blockers
-from ..client.health import SAVE_BY_HAND, health, is_unreadable, unhealthy_members, versions
+from ..client.health import (
+    SAVE_BY_HAND,
+    health,
+    is_unreadable,
+    obstacle_to_confirming_quorum,
+    unhealthy_members,
+    versions,
+)
 from ..client.restore_requester import find_requester
 from ..client.status import DecisionKind, Plan, Status, parse_status, status_reader
 from ..clock import Clock
 from ..console import say
 from ..errors import CommandError, NotFoundError
 from ..messages.backup_limits import describe_backup_limits
+from ..messages.member_warnings import describe_member_warnings
 from ..messages.patching import describe_patching
 from ..messages.restart_notice import restart_notice
 from ..subcommand import CLUSTER, OUTPUT, command, switch
@@ -50,7 +58,7 @@ _RESTORE_STEPS: Mapping[str, str] = {
     Phase.REPLACING: "replacing the instances",
 }
 _LATENCIES = {Metric.WAL_SYNC_LATENCY: "WAL sync", Metric.COMMIT_LATENCY: "commit", Metric.PEER_LATENCY: "peers"}
-_MEMBER_COLUMNS = ("MEMBER", "ROLE", "LAG", "DB SIZE", "LIVE DATA", "CERT EXPIRES")
+_MEMBER_COLUMNS = ("MEMBER", "ROLE", "LAG", "SYNC", "UPTIME", "DB SIZE", "LIVE DATA", "CERT EXPIRES")
 _COLUMNS = ("INSTANCE", "ZONE", "ADDRESS", "LIFECYCLE", *_MEMBER_COLUMNS)
 
 
@@ -156,6 +164,8 @@ def _headline(status: Status) -> Text:
     if state == "stopped":
         return Text(f"{status.cluster} is stopped   {status.plan.detail}".rstrip(), style="bold yellow")
 
+    if obstacle_to_confirming_quorum(status):
+        state = "unknown"
     verdict = {"healthy": "is healthy", "unknown": "is of UNKNOWN health"}.get(state, f"is {state.upper()}")
     parts = [f"{status.cluster} {verdict}", quorum]
     if etcd_versions := versions(status):
@@ -176,7 +186,7 @@ def _describe_quorum(status: Status) -> str:
         return "it is unknown how many voters are healthy"
 
     if tolerance < 0:
-        margin = "NO QUORUM"
+        margin = "NO QUORUM CONFIRMED" if obstacle_to_confirming_quorum(status) else "NO QUORUM"
     elif tolerance == 0:
         margin = "tolerates NO failure"
     elif tolerance == 1:
@@ -219,6 +229,11 @@ def _cells(status: Status, instance: InstanceRow, member: MemberRow | None) -> I
     yield member["id"] or "?"
     yield member["role"] if member["healthy"] else f"unhealthy {member['role']}"
     yield "?" if member["behind"] is None else str(member["behind"])
+    sync_ms = member.get("sync_ms")
+    yield "?" if sync_ms is None else f"{sync_ms:.1f} ms"
+    started_at = member.get("started_at")
+    # The host's clock can be ahead of the function's.
+    yield "?" if started_at is None else between(min(started_at, status.observed_at), status.observed_at)
     yield "?" if member["database_bytes"] is None else decimal(member["database_bytes"])
     yield "?" if member["used_bytes"] is None else decimal(member["used_bytes"])
     expires_at = member["certificate_ends_at"]
@@ -229,6 +244,7 @@ def _notes(status: Status) -> Iterator[Text]:
     """Yield the lines below the table, with the most urgent first."""
     yield from _alarms(status)
     yield from _outage(status)
+    yield from describe_member_warnings(status)
     yield from _controller(status)
     yield from _restore(status)
     yield from _setup(status)

@@ -260,7 +260,7 @@ ALARMS: Mapping[str, Alarm] = {
     "SlowDisk": Alarm(
         Condition(Metric.SLOW_WAL_SYNCS, "Minimum", period_min=5, for_min=10),
         "a disk is too slow for etcd. Writes are slow, and the leader may change.",
-        "Compare the members' volumes in the EC2 console. If only the leader's is slow, move the leadership.",
+        "Compare the members in the column SYNC of the status. If only the leader is slow, move the leadership.",
         "disk syncs have been fast for ten minutes",
     ),
     "CertificateExpiring": Alarm(

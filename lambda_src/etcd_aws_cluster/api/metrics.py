@@ -68,3 +68,7 @@ class Metric(StrEnum):
     CHANGES_STORED = "ChangesStored"
     COPY_LAG = "CopyLag", "Seconds"
     FAILED_VERIFICATIONS = "BackupsInDoubt"
+
+
+MEMBER_SYNC_PREFIX = "SyncMs:"
+"""With a member's address, the key of its recent WAL sync time in ``last-run``. CloudWatch does not get this value."""

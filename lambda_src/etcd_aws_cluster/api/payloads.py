@@ -203,6 +203,11 @@ class MemberRow(TypedDict):
     certificate_ends_at: str | None
     error: NotRequired[str]
     running: NotRequired[bool]
+    symptom: NotRequired[str | None]
+    sync_ms: NotRequired[float | None]
+    started_at: NotRequired[str | None]
+    open_files_percent: NotRequired[float | None]
+    older_cluster_version: NotRequired[str | None]
 
 
 class EtcdAlarmRow(TypedDict):

@@ -10,6 +10,7 @@ So a healthy voter is removed after its replacement has joined, and a dead voter
 """
 
 from collections.abc import Collection, Sequence
+from datetime import UTC, datetime
 
 from . import actions
 from .actions import Act, Decision, Reason, Refuse, Wait
@@ -198,7 +199,8 @@ def replace_unresponsive_instances(cluster: FormedCluster) -> Decision | None:
         if cluster.view.is_waiting(instance, Transition.LAUNCHING):
             return complete(instance, Transition.LAUNCHING, Result.ABANDON, reason)
         if instance.lifecycle is Lifecycle.IN_SERVICE:
-            return Act(action=actions.MarkUnhealthy(instance_id), reason=reason, detail=f"{instance_id} since {since}")
+            detail = f"{instance_id} since {datetime.fromtimestamp(since, UTC):%H:%M:%S} UTC"
+            return Act(action=actions.MarkUnhealthy(instance_id), reason=reason, detail=detail)
     return None
 
 

@@ -318,6 +318,8 @@ class MemberStatus:
         members: The member list, confirmed by a linearizable read; None if that failed.
         unproven_members: The member's own list, which no quorum confirms. Only read if etcd has no learners.
         supports_learners: True since etcd 3.4.
+        older_cluster_version: The cluster's minor version, if that is lower than this member's. An upgrade causes that
+            too, so a downgrade has begun only if all members report it.
         storage_version: The etcd version that the member's data requires. It can be lower than ``version``.
         error: What went wrong; empty if nothing did.
         symptom: The kind of ``error``; None if there is no error, or it is of another kind.
@@ -351,6 +353,7 @@ class MemberStatus:
     unproven_members: tuple[Member, ...] | None = None
     supports_learners: bool = True
     version: str = ""
+    older_cluster_version: str | None = None
     storage_version: str = ""
     error: str = ""
     symptom: Symptom | None = None

@@ -181,3 +181,11 @@ def remembers_checksums(version: str) -> bool:
 
 def _format_release(minor: Minor, patch: int) -> str:
     return f"{format_minor(minor)}.{patch}"
+
+
+def downgrade_warning(cluster_version: str) -> str:
+    """Describe a downgrade that was begun with ``etcdctl downgrade enable``, and how to end it."""
+    return (
+        f"etcd's downgrade to {cluster_version} is in progress, and no new member can join until it ends. Cancel it "
+        "with `etcdctl downgrade cancel`, or complete it as in docs/versions.md#go-back-to-an-older-etcd."
+    )

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from ..api.symptoms import Symptom
 from ..core.errors import LOCKED_OUT, EtcdError
 from ..core.model import ClusterId, DataHash, EtcdAlarm, Member, MemberId, MemberStatus
-from ..core.releases import minor_of
+from ..core.releases import format_minor, minor_of
 
 MALFORMED = (ValueError, TypeError, LookupError, AttributeError)
 
@@ -36,6 +36,13 @@ class Versions(NamedTuple):
     def prefix(self) -> str:
         """The path of the v3 API: https://etcd.io/docs/v3.5/dev-guide/api_grpc_gateway/#notes."""
         return _PREFIXES.get(self.server, "/v3")
+
+    @property
+    def older_cluster_version(self) -> str | None:
+        """The cluster's version, such as ``3.6``, if it has been decided and is lower than this member's."""
+        if self.cluster is None or self.cluster == _UNDECIDED or self.cluster >= self.server:
+            return None
+        return format_minor(self.cluster)
 
     @property
     def supports_learners(self) -> bool:

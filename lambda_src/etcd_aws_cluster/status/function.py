@@ -18,7 +18,7 @@ import boto3.session
 from botocore.config import Config
 
 from ..api.alarms import ALARMS
-from ..api.metrics import Metric
+from ..api.metrics import MEMBER_SYNC_PREFIX, Metric
 from ..api.payloads import (
     BackupReport,
     EtcdAlarmRow,
@@ -31,6 +31,7 @@ from ..api.payloads import (
     WindowReport,
 )
 from ..api.stage import STOP_OBSTACLES, StopObstacle
+from ..api.symptoms import Symptom
 from ..api.version import VERSION
 from ..aws.alarms import firing_alarms
 from ..aws.autoscaling import AutoScalingInstanceGroup
@@ -126,6 +127,8 @@ def handle(_event: object, _context: LambdaContext) -> Status:
     ssm = session.client("ssm", config=_FAIL_FAST)
     instance_ids = [instance.instance_id for instance in view.group.instances]
     are_runs_completing = {"ControllerNotRunning", "ReconcileErrors"}.isdisjoint(detected_alarms)
+    # The controller measures these metrics, so they are outdated if it completes no run.
+    status = add_metrics(status, _read_metrics(cluster.store) if are_runs_completing else {})
     return {
         **status,
         "authentication": {"enabled": is_auth_enabled, "setting": settings.auth},
@@ -141,8 +144,6 @@ def handle(_event: object, _context: LambdaContext) -> Status:
         "changes": report_changes(changes, view.stored.record) if changes else None,
         "stack_version": VERSION,
         "endpoint": settings.endpoint,
-        # The controller measures these metrics, so they are outdated if it completes no run.
-        "metrics": _read_metrics(cluster.store) if are_runs_completing else {},
         "size": int(settings.size) if settings.size else None,
         "client_scheme": settings.policy.client_scheme,
         "client_port": settings.policy.client_port,
@@ -276,6 +277,17 @@ def add_alarms(status: Status, more_alarms: Sequence[str]) -> Status:
     return {**status, "alarms": alarms, "well": is_healthy}
 
 
+def add_metrics(status: Status, measured: Mapping[str, float]) -> Status:
+    """Add what the controller has measured between its runs. One observation cannot show a rate or a recent mean."""
+    members = status["members"]
+    if members:
+        members = [
+            {**member, "sync_ms": measured.get(f"{MEMBER_SYNC_PREFIX}{member['address']}")} for member in members
+        ]
+    metrics = {name: value for name, value in measured.items() if not name.startswith(MEMBER_SYNC_PREFIX)}
+    return {**status, "members": members, "metrics": metrics}
+
+
 def add_setup(status: Status, setup: SetupReport | None) -> Status:
     """Add the controller's report on users, authentication and DNS. A problem there makes the cluster unhealthy."""
     has_problems = setup is not None and bool(setup["problems"])
@@ -324,7 +336,8 @@ def describe(view: View, settings: FunctionSettings) -> Status:
     # The alarms that one observation can detect. Each fires when its metric is not 0.
     alarms = [name for _, name, metric in _DETECTABLE_ALARMS if metric and measured.get(metric)]
     are_all_voters_healthy = voters is not None and healthy_voters == voters
-    is_healthy = are_all_voters_healthy and not alarms and not running_restore(view)
+    is_slow = any(status.symptom is Symptom.SLOW for status in view.statuses)
+    is_healthy = are_all_voters_healthy and not is_slow and not alarms and not running_restore(view)
     return {
         "cluster": settings.cluster_name,
         "observed_at": as_time(view.observed_at),
@@ -448,9 +461,8 @@ def _members(view: View) -> Sequence[MemberRow] | None:
         members = record.members
         leader_id = None
 
-    errors = {urlsplit(status.endpoint).hostname: status.error for status in view.statuses if status.error}
     # A running etcd may report only its version. ``statuses`` has the members of this cluster that reported more.
-    running_hosts = {urlsplit(status.endpoint).hostname for status in view.statuses if status.is_running}
+    responses = {urlsplit(status.endpoint).hostname: status for status in view.statuses}
     statuses = {status.member_id: status for status in view.answering() if status.cluster_id == record.cluster_id}
     newest_index = max((status.raft_index for status in statuses.values()), default=0)
 
@@ -458,6 +470,7 @@ def _members(view: View) -> Sequence[MemberRow] | None:
     for member in members:
         status = statuses.get(member.member_id, _UNRESPONSIVE)
         address = urlsplit(member.peer_urls[0]).hostname
+        response = responses.get(address, _UNRESPONSIVE)
         row: MemberRow = {
             "id": None if member.member_id is None else f"{member.member_id:x}",
             "instance": member.instance,
@@ -471,11 +484,22 @@ def _members(view: View) -> Sequence[MemberRow] | None:
             "database_bytes": status.database_bytes,
             "used_bytes": status.used_bytes,
             "certificate_ends_at": _time(status.certificate_ends_at),
-            "error": errors.get(address, ""),
-            "running": address in running_hosts,
+            "error": response.error,
+            "running": response.is_running,
+            "symptom": response.symptom,
+            "sync_ms": None,  # see ``add_metrics``
+            "started_at": _time(response.started_at),
+            "open_files_percent": _open_files_percent(response),
+            "older_cluster_version": response.older_cluster_version,
         }
         rows.append(row)
     return rows
+
+
+def _open_files_percent(status: MemberStatus) -> float | None:
+    if status.metrics is None or not status.metrics.max_open_files:
+        return None
+    return 100 * status.metrics.open_files / status.metrics.max_open_files
 
 
 def _role(member_id: MemberId | None, leader_id: MemberId | None, *, is_learner: bool) -> str:

@@ -8,7 +8,7 @@ import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from urllib.parse import urlsplit
 
-from ...api.metrics import Metric
+from ...api.metrics import MEMBER_SYNC_PREFIX, Metric
 from ...core.model import Histogram, MemberMetrics
 from ...core.view import View
 from ...runtime.metrics_history import MIN_INTERVAL_S
@@ -26,11 +26,11 @@ class Performance:
         host_memory: Returns an instance type's memory in bytes.
 
     Attributes:
-        values: The values that were published last.
+        values: The values that were published last, and each member's sync time. The status function shows them.
     """
 
     def __init__(self, telemetry: Telemetry, host_memory: Callable[[str], int]) -> None:
-        self.values: dict[Metric, float] = {}  # the latest measurement, which is stored for the status function
+        self.values: dict[str, float] = {}
         self._telemetry = telemetry
         self._host_memory = host_memory
         self._previous: Mapping[str, MemberMetrics] = {}  # the previous readings, by endpoint
@@ -53,11 +53,17 @@ class Performance:
         self._previous = metrics
         self._measured_at = view.observed_at
 
-        self.values = dict(_differences(pairs, elapsed_s)) if pairs else {}
+        gauges = dict(_differences(pairs, elapsed_s)) if pairs else {}
         if metrics:
-            self.values[Metric.WATCHERS] = sum(reading.watchers for reading in metrics.values())
-        for metric, value in self.values.items():
+            gauges[Metric.WATCHERS] = sum(reading.watchers for reading in metrics.values())
+
+        self.values = {}
+        for metric, value in gauges.items():
             self._telemetry.gauge(metric, value)
+            self.values[metric] = value
+        for status in view.statuses:
+            if status.recent_sync_s is not None:
+                self.values[f"{MEMBER_SYNC_PREFIX}{urlsplit(status.endpoint).hostname}"] = 1000 * status.recent_sync_s
 
     def measure_memory(self, view: View, metrics: Mapping[str, MemberMetrics]) -> None:
         """Publish the highest memory usage of any member, as a percentage of its host's memory."""

@@ -3,7 +3,16 @@
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 
-from ...core.releases import MIN_PATCH, SAFE_SINCE, Release, can_corrupt_data, format_minor, next_minor, parse_release
+from ...core.releases import (
+    MIN_PATCH,
+    SAFE_SINCE,
+    Release,
+    can_corrupt_data,
+    downgrade_warning,
+    format_minor,
+    next_minor,
+    parse_release,
+)
 from ...etcd.wire import Versions
 
 
@@ -129,10 +138,7 @@ def version_problems(proposed_version: str, members: Mapping[str, Versions]) -> 
     # etcd raises the cluster's version to its oldest member's, unless a downgrade keeps it lower.
     is_downgrading = cluster_minor < oldest_member_minor
     if is_downgrading:
-        yield (
-            f"etcd's downgrade to {current} is in progress, and no new member can join until it ends. Cancel it with "
-            "`etcdctl downgrade cancel`, or complete it as in docs/versions.md#go-back-to-an-older-etcd."
-        )
+        yield downgrade_warning(current)
         return
 
     next_step = next_minor(cluster_minor)

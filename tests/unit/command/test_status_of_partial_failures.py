@@ -1,0 +1,104 @@
+"""The status of members that are slow, or that only the controller cannot read."""
+
+import re
+from dataclasses import replace
+from unittest.mock import Mock
+
+import pytest
+
+from etcd_aws_cluster.api.symptoms import Symptom
+from etcd_aws_cluster.controller.tasks.performance import Performance
+from etcd_aws_cluster.core.model import MemberStatus
+from etcd_aws_cluster.etcd.wire import parse_versions
+from etcd_aws_cluster.status.function import add_metrics
+from tests.unit.command.statuses import observed, printed, status
+from tests.world import formed
+
+
+def failing(*symptoms):
+    """Return a cluster whose members cannot be read, each with its symptom."""
+    world = formed()
+    symptom_at = dict(zip((member.endpoint for member in observed(world).statuses), symptoms, strict=True))
+    world.etcd.read = lambda endpoint: MemberStatus(endpoint=endpoint, error="failed", symptom=symptom_at[endpoint])
+    return world
+
+
+def reporting(*, metrics=None, **fields):
+    """Return a cluster whose healthy members report these fields and metrics."""
+    world = formed()
+    read = world.etcd.read
+    read_metrics = world.etcd.read_metrics
+    world.etcd.read = lambda endpoint: replace(read(endpoint), **fields)
+    world.etcd.read_metrics = lambda endpoint: replace(read_metrics(endpoint), **metrics or {})
+    return world
+
+
+@pytest.mark.parametrize(
+    ("symptom", "remedy"),
+    [
+        (Symptom.SLOW, "#a-member-is-slow"),
+        (Symptom.HANGS, "#a-client-leaks-connections"),
+        (Symptom.UNREACHABLE, "security groups"),
+        (Symptom.NO_CREDENTIALS, "cannot get its certificate"),
+        (Symptom.LOGIN_REJECTED, "#certificates-and-users"),
+    ],
+)
+def test_a_cluster_that_may_serve_its_clients_is_not_called_unavailable(capsys, symptom, remedy):
+    found = status(failing(symptom, symptom, Symptom.REFUSED))
+    output = printed(capsys, found)
+
+    assert "QuorumLost" in found["alarms"]
+    assert output.startswith("etcd is of UNKNOWN health   0 of 3 voters healthy, NO QUORUM CONFIRMED")
+    assert remedy in output
+
+
+@pytest.mark.parametrize(
+    "symptoms",
+    [(Symptom.REFUSED, Symptom.REFUSED, Symptom.SLOW), (Symptom.HANGS, Symptom.HANGS, Symptom.NO_LEADER)],
+    ids=["most are down", "the survivor knows no leader"],
+)
+def test_a_quorum_that_is_known_to_be_lost_is_called_lost(capsys, symptoms):
+    output = printed(capsys, status(failing(*symptoms)))
+    assert output.startswith("etcd is UNAVAILABLE")
+    assert "CONFIRMED" not in output
+
+
+def test_slow_logins_degrade_a_cluster_that_has_its_quorum(capsys):
+    output = printed(capsys, status(reporting(symptom=Symptom.SLOW)))
+    assert output.startswith("etcd is DEGRADED   3 of 3 voters healthy, tolerates 1 failure")
+    assert "Logins are slow on i-0001, i-0002, i-0003" in output
+
+
+def test_each_member_is_shown_with_the_sync_time_that_the_controller_measured_and_its_uptime(capsys):
+    world = reporting(metrics={"started_at": formed().clock.now() - 7300})
+    view = observed(world)
+    slow, *others = view.statuses
+    performance = Performance(Mock(), Mock())
+    performance.measure(replace(view, statuses=(replace(slow, recent_sync_s=0.8), *others)), {})
+    world.store.note_run(performance.values)
+
+    found = add_metrics(status(world), world.store.last_metrics())
+
+    assert found["metrics"] == {}
+    assert re.findall(r"(800.0 ms|\?) +2 h", printed(capsys, found)) == ["800.0 ms", "?", "?"]
+
+
+@pytest.mark.parametrize(("open_files", "is_shown"), [(799, False), (800, True)])
+def test_open_files_are_shown_near_the_limit(capsys, open_files, is_shown):
+    output = printed(capsys, status(reporting(metrics={"open_files": open_files, "max_open_files": 1000})))
+    assert ("of its limit of open files" in output) == is_shown
+
+
+@pytest.mark.parametrize(
+    ("cluster_version", "is_shown"), [("3.6.0", True), ("3.7.0", False), ("3.0.0", False), ("not_decided", False)]
+)
+def test_a_downgrade_that_was_begun_is_shown(capsys, cluster_version, is_shown):
+    versions = parse_versions({"etcdserver": "3.7.4", "etcdcluster": cluster_version})
+    output = printed(capsys, status(reporting(older_cluster_version=versions.older_cluster_version)))
+    assert ("etcdctl downgrade cancel" in output) == is_shown
+
+
+def test_an_upgrade_is_not_shown_as_a_downgrade(capsys):
+    found = status(reporting(older_cluster_version="3.6"))
+    found["members"][0]["older_cluster_version"] = None
+    assert "downgrade" not in printed(capsys, found)
