@@ -21,7 +21,9 @@ def describe_member_warnings(status: Status) -> Iterator[Text]:
 
     slow = [_name(member) for member in members if member["healthy"] and member.get("symptom") == Symptom.SLOW]
     if slow:
-        yield Text(f"Logins are slow on {', '.join(sorted(slow))}. Compare the members in the column SYNC", style="yellow")
+        yield Text(
+            f"Logins are slow on {', '.join(sorted(slow))}. Compare the members in the column SYNC", style="yellow"
+        )
         yield Text("  Then:  etcd-aws explain docs/runbook.md#a-member-is-slow")
 
     for member in members:

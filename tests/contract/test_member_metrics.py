@@ -46,6 +46,10 @@ def test_load_latency_and_memory_are_counted(member):
     assert after.reads > before.reads
     assert (after.watchers, after.quota_bytes) == (1, QUOTA)
     assert percentile(after.wal_sync_s, before.wal_sync_s) > 0
+    assert after.wal_sync_total_s > before.wal_sync_total_s
+    assert after.committed_index >= before.committed_index + 10
+    assert 0 < after.open_files < after.max_open_files
+    assert after.started_at > 10**9
     assert 10**6 < after.memory_bytes < 10**9
     assert 10**6 < after.heap_goal_bytes < 10**9
     assert not after.is_sending_snapshot, "a watch is a stream too"

@@ -3,14 +3,17 @@
 import time
 from contextlib import closing
 from datetime import timedelta
+from unittest.mock import patch
 
 import pytest
 
 from etcd_aws_cluster.certificates.ca import Subject
-from etcd_aws_cluster.core.errors import AwsError, EtcdError
+from etcd_aws_cluster.core.errors import AwsError, EtcdError, LoginUnavailableError
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberId
 from etcd_aws_cluster.etcd.client import EtcdClient
+from etcd_aws_cluster.etcd.grpc_status import read_member_list
 from etcd_aws_cluster.etcd.login import Login, User
+from etcd_aws_cluster.etcd.v3 import V3Api
 from etcd_aws_cluster.runtime.client_tls import context_of
 from etcd_aws_cluster.snapshot.checksum import SnapshotFile
 from tests.pki import Pki, credentials
@@ -31,6 +34,7 @@ class Cluster:
         self.hosts, self.pki = hosts, pki
         self.survivor = hosts.endpoint("survivor")
         self.status_with_quorum = None
+        self.status_after_slow_login = None
 
     def as_root(self):
         return context_of(credentials(self.pki.ca, now=time.time(), subject=Subject("root")))
@@ -62,6 +66,10 @@ class Cluster:
                 call("/auth/enable")
             etcd.arm_alarm(self.survivor, ALARM)
             self.status_with_quorum = eventually(lambda: _if_healthy(etcd.read(self.survivor)))
+
+        slow_login = patch.object(V3Api, "_authenticate", side_effect=LoginUnavailableError("slow", timed_out=True))
+        with slow_login, self.client(self.as_root) as etcd:
+            self.status_after_slow_login = eventually(lambda: _if_healthy(etcd.read(self.survivor)))
 
     def lose_quorum(self):
         self.hosts.kill("lost")
@@ -95,6 +103,16 @@ def cluster_without_authentication(tmp_path):
 def snapshot_of(etcd, endpoint):
     with etcd.snapshot(endpoint) as blobs:
         return SnapshotFile(blobs).read()
+
+
+def test_after_a_slow_login_the_certificate_reads_the_same_member_list(cluster):
+    assert cluster.status_after_slow_login.symptom == "slow"
+    assert cluster.status_after_slow_login.members == cluster.status_with_quorum.members
+
+
+def test_without_a_quorum_the_certificate_gets_no_member_list(cluster):
+    with pytest.raises(EtcdError):
+        read_member_list(cluster.status_with_quorum, cluster.as_root(), timeout_s=1)
 
 
 def test_without_a_quorum_the_status_is_read_with_a_certificate(cluster):
