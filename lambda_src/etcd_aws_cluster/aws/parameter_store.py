@@ -9,7 +9,6 @@ from dataclasses import asdict, fields, replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, NamedTuple
 
-from ..api.metrics import Metric
 from ..api.parameters import Parameter, description_of, overwrite, read_discard, read_pause, timed_request
 from ..api.payloads import SetupReport, Snapshot
 from ..api.restore import RestoreRequest
@@ -244,7 +243,7 @@ class SsmRecordStore:
             return datetime.fromisoformat(day).replace(tzinfo=UTC).timestamp()
         return parameter["LastModifiedDate"].timestamp()
 
-    def note_run(self, metrics: Mapping[Metric, float] | None = None) -> None:
+    def note_run(self, metrics: Mapping[str, float] | None = None) -> None:
         """Store that the controller has just run, with the latency and load that it has measured."""
         self._overwrite(Parameter.LAST_RUN, json.dumps(metrics or {}))
 
