@@ -134,7 +134,7 @@ JOINING_BUGS = (
     Bug(
         "a member list without a quorum is used",
         "bash container L85: a local, possibly stale read",
-        (Edit(ETCD + "v3.py", "        if self.versions.server < _LINEARIZABLE_LIST_SINCE:", "        if False:"),),
+        (Edit(ETCD + "v3.py", "        if self.versions.server < LINEARIZABLE_LIST_SINCE:", "        if False:"),),
         tests=(READING,),
     ),
 )
