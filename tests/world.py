@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Executor, Future
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 from unittest.mock import patch
 
 from etcd_aws_cluster.api.metrics import Metric
@@ -36,7 +36,7 @@ from etcd_aws_cluster.core.stage import has_cluster, is_forming, is_retired, sta
 from etcd_aws_cluster.core.view import View
 from etcd_aws_cluster.runtime.metrics_history import MetricsHistory
 from etcd_aws_cluster.runtime.telemetry import Telemetry
-from tests.fakes.etcd_hosts import Cluster, endpoint_of
+from tests.fakes.etcd_hosts import Cluster, Process, endpoint_of
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_group import FakeGroup
 from tests.fakes.fake_membership import FakeEtcd
@@ -166,12 +166,26 @@ class FakeBackups:
         return version
 
 
+class Flapping(NamedTuple):
+    """From ``began_at`` on, a member is down for ``down_s``, runs for ``up_s``, and crashes again."""
+
+    began_at: float
+    down_s: float
+    up_s: float
+
+    def last_start(self, now: float) -> float | None:
+        """Return when the running process started, or None while the member is down."""
+        running_s = (now - self.began_at) % (self.down_s + self.up_s) - self.down_s
+        return round(now - running_s, 2) if running_s >= 0 else None
+
+
 class World:
     """The fakes, and checks that must succeed at any time.
 
     Attributes:
         written: What clients have written, and etcd has acknowledged.
         boots: Whether a host boots and starts its agent. It does by default.
+        flapping: The members that keep crashing. Delete an entry to end that.
         background_tasks: Those of the controller.
         certificates: When the controller's certificates expire.
     """
@@ -180,12 +194,15 @@ class World:
         self.clock = FakeClock()
         self.group = FakeGroup(self.clock, desired=desired)
         self.etcd = FakeEtcd(version=version, catches_up_at_once=True)
+        self.etcd.time = self.clock.now
+        self.etcd.zone_of = self.zone
         self.store = FakeStore()
         self.telemetry = RecordingTelemetry()
         self.policy = policy or Policy()
         self.backups = FakeBackups(self.store, self.etcd)
         self.written: set[str] = set()
         self.boots: dict[InstanceId, bool] = {}
+        self.flapping: dict[InstanceId, Flapping] = {}
         self.hash_check = HashCheck(self.etcd)
         self.background_tasks: Sequence[BackgroundTask] = (
             BackgroundTask("metrics", MetricsReader([self.hash_check.compare]).run),
@@ -251,6 +268,17 @@ class World:
         self.boots[instance_id] = False
         self.etcd.stop(instance_id)
 
+    def flap(self, instance_id: InstanceId, *, down_s: float, up_s: float) -> None:
+        """Crash a member now, and again each time it has run for ``up_s``."""
+        self.flapping[instance_id] = Flapping(self.clock.now(), down_s, up_s)
+        self.let_hosts_act()
+
+    def cold_start(self) -> None:
+        """Have Lambda start a new process for the controller, which remembers nothing of earlier runs."""
+        self.metrics_history = MetricsHistory()
+        self.blindness = Blindness()
+        self.defragmented = {}
+
     def damage(self, instance_id: InstanceId, *, is_found: bool = True) -> None:
         """Change a byte in the database of a member, which etcd finds at once or later."""
         self.etcd.processes[instance_id].damage = 1 + max(p.damage for p in self.etcd.processes.values())
@@ -279,8 +307,18 @@ class World:
             if not instance.is_up:
                 if process and process.is_running:
                     self.etcd.stop(instance.instance_id)
+            elif process and instance.instance_id in self.flapping:
+                self._let_flap(process, self.flapping[instance.instance_id])
             elif self.boots.get(instance.instance_id, True) and not (process and process.is_running):
                 self.boot(instance.instance_id, record)
+
+    def _let_flap(self, process: Process, flapping: Flapping) -> None:
+        started_at = flapping.last_start(self.clock.now())
+        if process.is_running and process.started_at != started_at:
+            self.etcd.stop(process.name)
+        if started_at is not None and not process.is_running:
+            self.etcd.start(process.name)
+            process.started_at = started_at  # the clock may have jumped past the start
 
     def boot(self, instance_id: InstanceId, record: ClusterRecord | None) -> None:
         """Start etcd on a host, if the record lists it."""
@@ -316,6 +354,25 @@ class World:
     def voters(self) -> set[str]:
         """Return the names of the voters."""
         return {v.name for v in self.cluster().voters}
+
+    def leader(self) -> InstanceId:
+        """Return the leader's instance."""
+        cluster = self.etcd.clusters[-1]
+        assert cluster.leader_id is not None, "there is no leader"
+        return InstanceId(cluster.members[cluster.leader_id].name)
+
+    def followers(self) -> list[InstanceId]:
+        """Return the instances of the other voters."""
+        return sorted(InstanceId(voter.name) for voter in self.etcd.clusters[-1].voters if voter.name != self.leader())
+
+    def endpoint(self, instance_id: InstanceId) -> str:
+        """Return the client URL of an instance's member."""
+        return endpoint_of(self.etcd.processes[instance_id].peer_url)
+
+    def zone(self, name: str) -> str:
+        """Return the zone of an instance. A process outside the group has none."""
+        instance = self.group.instances.get(InstanceId(name))
+        return instance.zone if instance else ""
 
     def in_service(self) -> set[str]:
         """Return the instances in service."""

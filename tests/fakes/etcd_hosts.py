@@ -4,14 +4,26 @@ from __future__ import annotations
 
 import hashlib
 import itertools
-from collections.abc import Mapping
+import math
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from urllib.parse import urlsplit
 
 from etcd_aws_cluster.core.model import ClusterId, DataHash, Member, MemberId
 from etcd_aws_cluster.core.ports import Clock
+from tests.fakes.etcd_counters import WRITES_PER_S, Counters
 
 NO_MEMBER = MemberId(0)
+CONTROLLER = "the controller"
+"""The functions' end of a link, for ``EtcdHosts.cut``."""
+FAST_SYNC_S = 0.002
+ELECTION_TIMEOUT_S = 1.0
+"""A leader sends no heartbeats while it syncs. If a sync takes this long, a faster voter is elected."""
+REQUEST_TIMEOUT_S = 7.0
+"""etcd's own limit for a write."""
+MAX_OPEN_FILES = 65_536
+_SYNCS_PER_WRITE = 1.5
+"""A write waits for the sync that is running, and then for its own."""
 
 
 def endpoint_of(peer_url: str) -> str:
@@ -27,6 +39,7 @@ class Cluster:
     Attributes:
         data: What clients have written.
         in_sync: The members that the leader has seen catch up. A new leader clears it; a member's death does not.
+        steady_writes: How many writes of the clients that write steadily were committed. They only move counters.
     """
 
     token: str
@@ -36,7 +49,9 @@ class Cluster:
     have_run: set[MemberId] = field(default_factory=set)
     in_sync: set[MemberId] = field(default_factory=set)
     leader_id: MemberId | None = None
+    term: int = 1
     index: int = 10
+    steady_writes: int = 0
     data: frozenset[str] = frozenset()
     compact_revision: int = -1
 
@@ -59,6 +74,9 @@ class Process:
         copies: How many copies of its leader's database it has got since its start.
         compacted: The checksums of its data at each compaction since its start.
         started: The event number of its last start. Compare it with another's ``hung`` to see which came first.
+        started_at: The time of its last start.
+        sync_s: How long its disk takes for a sync. It is infinite if the disk hangs.
+        known_leader: The leader that it reports. A process whose disk hangs learns of no change.
     """
 
     name: str
@@ -80,6 +98,12 @@ class Process:
     compacted: list[DataHash] = field(default_factory=list)
     started: int = 0
     hung: int = 0
+    started_at: float | None = None
+    sync_s: float = FAST_SYNC_S
+    is_volume_full: bool = False
+    open_files: int = 50
+    known_leader: MemberId | None = None
+    counters: Counters = field(default_factory=Counters)
 
     @property
     def is_connected(self) -> bool:
@@ -95,6 +119,10 @@ class EtcdHosts:
         catches_up_at_once: A joiner needs no ``catch_up``.
         notices_hung: Members count a hung peer as disconnected. From 3.5 on they do not while the TCP connection
             stays open, because it has no read timeout.
+
+    Attributes:
+        time: Returns the time, for start times and counters. Without it, the processes report neither.
+        zone_of: Returns the zone of a process, given its name.
     """
 
     def __init__(
@@ -106,6 +134,10 @@ class EtcdHosts:
         self.catches_up_at_once = catches_up_at_once
         self.notices_hung = notices_hung
         self._event_numbers = itertools.count(1)
+        self.time: Callable[[], float] | None = None
+        self.zone_of: Callable[[str], str] = lambda _name: ""
+        self._cut_links: list[tuple[str, str]] = []
+        self._counted_until: int | None = None
 
     def form(self, peer_urls: Mapping[str, str], *, token: str = "etcd-1") -> Cluster:  # noqa: S107 - names a cluster
         """Start one new cluster, all members at once; a second call starts an unrelated cluster."""
@@ -146,7 +178,7 @@ class EtcdHosts:
             if peer_url is None:
                 raise ValueError(f"{name} is new: its first start needs a peer_url")
             process = self.processes[name] = Process(name, peer_url)
-        if process.cluster is None and not self._join(process):
+        if process.is_volume_full or (process.cluster is None and not self._join(process)):
             return False
         if process.cluster is None or process.member_id in process.cluster.removed:
             return False
@@ -166,13 +198,89 @@ class EtcdHosts:
 
     def stop(self, name: str) -> None:
         """End the process; its data stays."""
+        self.count()
         self.processes[name].is_running = self.processes[name].is_ready = False
         self._settle()
 
     def wipe(self, name: str) -> None:
         """End the process and lose its data."""
         self.stop(name)
-        self.processes[name].cluster = None
+        process = self.processes[name]
+        process.cluster = None
+        process.sync_s = FAST_SYNC_S
+        process.is_volume_full = False
+
+    def restart(self, name: str) -> None:
+        """End the process, and start it again at once with its data."""
+        self.stop(name)
+        self.start(name)
+
+    def slow_disk(self, name: str, sync_s: float) -> None:
+        """Set how long each sync of a member takes. With ``math.inf`` its disk hangs, and ``FAST_SYNC_S`` heals it."""
+        self.count()
+        self.processes[name].sync_s = sync_s
+        self._settle()
+
+    def fill_volume(self, name: str) -> None:
+        """Leave no space on a member's volume: etcd exits, and cannot start while ``is_volume_full`` is set."""
+        self.processes[name].is_volume_full = True
+        self.stop(name)
+
+    def exhaust_connections(self, name: str) -> None:
+        """Use up a member's open files. It accepts no new connection, and keeps serving its peers and clients."""
+        self.processes[name].open_files = MAX_OPEN_FILES
+
+    def cut(self, one: str, other: str) -> None:
+        """Drop all packets between two ends. Each is a process's name, a zone or ``CONTROLLER``."""
+        self.count()
+        self._cut_links += [(one, other), (other, one)]
+        self._settle()
+
+    def repair_network(self) -> None:
+        """Undo each ``cut``."""
+        self.count()
+        self._cut_links.clear()
+        self._settle()
+
+    def is_cut(self, name: str, other: str) -> bool:
+        """Whether the link between a process and another process, or ``CONTROLLER``, is cut."""
+        if not self._cut_links or name == other:
+            return False
+        ends = {name, self.zone_of(name)}
+        other_ends = {other} if other == CONTROLLER else {other, self.zone_of(other)}
+        return any(one in ends and two in other_ends for one, two in self._cut_links)
+
+    def write_s(self, name: str) -> float:
+        """Return how long a write takes for a client that is connected to this member; infinite if it fails."""
+        process = self.processes[name]
+        leader = self._leader_of(process)
+        if leader is None or not process.is_ready:
+            return math.inf
+        duration_s = _SYNCS_PER_WRITE * max(process.sync_s, self._commit_s(leader))
+        return duration_s if duration_s < REQUEST_TIMEOUT_S else math.inf
+
+    def count(self) -> None:
+        """Bring the counters up to date, as if nothing had changed since the last call."""
+        if self.time is None:
+            return
+        now = int(self.time())
+        writes = WRITES_PER_S * (now - (self._counted_until or now))
+        self._counted_until = now
+        if not writes:
+            return
+
+        for cluster in self.clusters:
+            running = [p for p in self.processes.values() if p.cluster is cluster and p.is_running]
+            leader = self._process_of(cluster, cluster.leader_id)
+            is_committing = leader is not None and math.isfinite(self._commit_s(leader))
+            if is_committing:
+                cluster.steady_writes += writes
+            for process in running:
+                if is_committing and self._leader_of(process) and math.isfinite(process.sync_s):
+                    process.counters.syncs[process.sync_s] += writes
+                    process.counters.committed_index = cluster.index + cluster.steady_writes
+                if math.isinf(self.write_s(process.name)):
+                    process.counters.failed_proposals += writes
 
     def kill(self, endpoint: str) -> None:
         """End the process at an endpoint: connections are refused."""
@@ -180,6 +288,7 @@ class EtcdHosts:
 
     def hang(self, endpoint: str) -> None:
         """Stop a process without ending it: it accepts connections and does nothing."""
+        self.count()
         process = self._at(endpoint)
         process.is_hung, process.hung = True, next(self._event_numbers)
         self._settle()
@@ -209,11 +318,13 @@ class EtcdHosts:
 
     def has_quorum(self, cluster: Cluster) -> bool:
         """Whether a majority of the voters runs, connected and caught up."""
-        return len(self._acting(cluster)) > len(cluster.voters) // 2
+        return bool(self._electable(cluster))
 
     def hears(self, process: Process, other: Process) -> bool:
         """Whether a process counts another as connected."""
         if not process.is_connected or not other.is_running or other.is_partitioned or process.deaf_to == other.name:
+            return False
+        if self.is_cut(process.name, other.name):
             return False
         return not other.is_hung or (not self.notices_hung and process.started < other.hung)
 
@@ -221,6 +332,10 @@ class EtcdHosts:
         return self._clock.now() if self._clock else 0.0
 
     def _run(self, process: Process) -> None:
+        self.count()
+        process.started_at = self.time() if self.time else None
+        process.counters = Counters()
+        process.open_files = Process.open_files
         if process.cluster is not None:
             process.cluster.have_run.add(process.member_id)
         process.is_running, process.is_hung, process.is_ready = True, False, False
@@ -256,20 +371,55 @@ class EtcdHosts:
                 # The others tell it, or it has removed itself, and it exits.
                 if process.member_id in cluster.removed and (members or not cluster.members):
                     process.is_running = process.is_ready = False
-            acting = self._acting(cluster)
-            if len(acting) <= len(cluster.voters) // 2:
-                self.lead(cluster, None)
-                continue
-            if cluster.leader_id not in acting:
-                self.lead(cluster, min(acting))
+            electable = self._electable(cluster)
+            if cluster.leader_id not in electable:
+                self.lead(cluster, min(electable, default=None))
+            self._spread_leader(cluster)
             for process in members:
-                self._replicate(process, cluster)
+                if self._leader_of(process) and math.isfinite(process.sync_s):
+                    self._replicate(process, cluster)
+
+    def _electable(self, cluster: Cluster) -> set[MemberId]:
+        """Return the voters that can become the leader or stay it: they reach a majority, and send heartbeats."""
+        acting = self._acting_processes(cluster)
+        majority = len(cluster.voters) // 2 + 1
+        connected = [p for p in acting if sum(not self.is_cut(p.name, other.name) for other in acting) >= majority]
+        can_vote = [p for p in connected if math.isfinite(p.sync_s)]
+        punctual = [p for p in can_vote if p.sync_s < ELECTION_TIMEOUT_S]
+        if len(can_vote) >= majority and punctual:
+            return {p.member_id for p in punctual}
+        # Nobody can win an election against the leader, so a leader whose disk hangs keeps its role.
+        return {p.member_id for p in connected}
+
+    def _spread_leader(self, cluster: Cluster) -> None:
+        for process in self.processes.values():
+            if process.cluster is cluster and math.isfinite(process.sync_s):
+                leader = self._leader_of(process)
+                is_heard = leader is not None and math.isfinite(self._commit_s(leader))
+                process.known_leader = cluster.leader_id if is_heard else None
+
+    def _leader_of(self, process: Process) -> Process | None:
+        """Return the leader, if the process is connected to it."""
+        if process.cluster is None or not process.is_connected:
+            return None
+        leader = self._process_of(process.cluster, process.cluster.leader_id)
+        return None if leader is None or self.is_cut(process.name, leader.name) else leader
+
+    def _commit_s(self, leader: Process) -> float:
+        """Return the sync time that limits a commit: the leader's, or the slowest one of the fastest majority."""
+        cluster = self.cluster_of(leader.name)
+        syncs_s = sorted(p.sync_s for p in self._acting_processes(cluster) if not self.is_cut(leader.name, p.name))
+        majority = len(cluster.voters) // 2 + 1
+        return max(leader.sync_s, syncs_s[majority - 1]) if len(syncs_s) >= majority else math.inf
 
     def lead(self, cluster: Cluster, leader_id: MemberId | None) -> None:
         """Change the leader. A new leader has not seen any member catch up yet."""
         if cluster.leader_id != leader_id:
+            self.count()
             cluster.leader_id = leader_id
+            cluster.term += leader_id is not None
             cluster.in_sync.clear()
+            self._spread_leader(cluster)
 
     def _replicate(self, process: Process, cluster: Cluster) -> None:
         if process.is_caught_up:
@@ -285,12 +435,15 @@ class EtcdHosts:
 
     def _acting(self, cluster: Cluster) -> set[MemberId]:
         """Return the voters that vote and store."""
+        return {process.member_id for process in self._acting_processes(cluster)}
+
+    def _acting_processes(self, cluster: Cluster) -> list[Process]:
         voters = {v.member_id for v in cluster.voters}
-        return {
-            p.member_id
+        return [
+            p
             for p in self.processes.values()
             if p.cluster is cluster and p.member_id in voters and p.is_connected and p.is_caught_up
-        }
+        ]
 
     def _process_of(self, cluster: Cluster, member_id: MemberId | None) -> Process | None:
         processes = self.processes.values()

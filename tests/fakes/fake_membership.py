@@ -11,17 +11,24 @@ A process is named after its instance; its endpoint is ``http://<host of its pee
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from dataclasses import replace
 
+from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.model import DataHash, EtcdAlarm, Member, MemberId, MemberMetrics, MemberStatus
 from etcd_aws_cluster.core.ports import Clock
+from etcd_aws_cluster.etcd.metrics import SLOW_SYNC_S
+from etcd_aws_cluster.etcd.v3 import NO_LEADER
+from etcd_aws_cluster.etcd.wire import with_error
 from tests.fakes import etcd_rules as rules_
-from tests.fakes.etcd_hosts import Cluster, EtcdHosts, Process, endpoint_of, id_of
+from tests.fakes.etcd_hosts import CONTROLLER, MAX_OPEN_FILES, Cluster, EtcdHosts, Process, endpoint_of, id_of
 from tests.fakes.etcd_rules import Rules, Voters, refuses_addition, refuses_promotion, refuses_removal
 
 HEALTH_INTERVAL_S = 5.0
+READ_TIMEOUT_S = 2.0
+"""How long the functions wait for a response."""
 _USED_BYTES = 20_000
 
 
@@ -72,24 +79,25 @@ class FakeEtcd(EtcdHosts):
         """Lose the answer of the next ``call``, a method of the port, with or without its effect."""
         self._failures.setdefault(call, []).append(after_applying)
 
-    def read(self, endpoint: str) -> MemberStatus:
-        """Answer like one member."""
+    def read(self, endpoint: str, timeout_s: float = READ_TIMEOUT_S) -> MemberStatus:
+        """Answer like one member. A quorum read waits for the writes before it, for at most ``timeout_s``."""
         try:
             process, cluster = self._reach(endpoint)
         except EtcdError as error:
-            return MemberStatus(endpoint=endpoint, error=str(error))
+            return with_error(MemberStatus(endpoint=endpoint), error)
         if self._takes_failure("read") is not None:
             return MemberStatus(endpoint=endpoint, error="the answer was lost")
         member = cluster.members.get(process.member_id)
         is_learner = member is not None and member.is_learner
-        is_led = process.is_connected and cluster.leader_id is not None
-        has_list = is_led and process.is_caught_up and member is not None and not is_learner
+        is_in_time = self.write_s(process.name) < timeout_s
+        has_list = is_in_time and process.is_caught_up and member is not None and not is_learner
         listed = tuple(cluster.members[i] for i in sorted(cluster.members))
-        return MemberStatus(
+        status = MemberStatus(
             endpoint=endpoint,
             cluster_id=cluster.cluster_id,
             member_id=process.member_id,
-            leader_id=cluster.leader_id if is_led else None,
+            leader_id=process.known_leader,
+            raft_term=0 if self._is_v2 else cluster.term,
             raft_index=process.applied_index,
             revision=1 + len(cluster.data),
             is_learner=is_learner,
@@ -101,8 +109,12 @@ class FakeEtcd(EtcdHosts):
             database_bytes=_USED_BYTES + self.free_bytes[process.name] if process.name in self.free_bytes else None,
             used_bytes=_USED_BYTES if process.name in self.free_bytes else None,
             alarms=frozenset(self.alarms) or None,
-            error="" if has_list or is_learner else "it cannot serve a linearizable read",
         )
+        if has_list or is_learner:
+            return status
+        if status.leader_id is None:
+            return replace(status, error=NO_LEADER, symptom=Symptom.NO_LEADER)
+        return with_error(status, EtcdError("it cannot serve a linearizable read", timed_out=True))
 
     def add_member(self, endpoint: str, peer_url: str, *, as_learner: bool) -> None:
         process, cluster = self._reach_voter(endpoint)
@@ -169,7 +181,9 @@ class FakeEtcd(EtcdHosts):
             raise refusal(rules_.BAD_TRANSFEREE)
 
         def apply() -> bool:
-            if target not in self._acting(cluster):
+            successor = self._process_of(cluster, target)
+            is_reached = successor is not None and math.isfinite(self.write_s(successor.name))
+            if target not in self._acting(cluster) or not is_reached:
                 raise EtcdError(f"{target:x} does not take over")
             self.lead(cluster, target)
             return True
@@ -205,7 +219,7 @@ class FakeEtcd(EtcdHosts):
     def read_metrics(self, endpoint: str) -> MemberMetrics:
         """Return what a member has counted; see the port."""
         process, cluster = self._reach(endpoint)
-        return MemberMetrics(
+        metrics = MemberMetrics(
             wal_syncs=0,
             slow_wal_syncs=0,
             lineage=f"{process.started}-{process.copies}",
@@ -213,6 +227,24 @@ class FakeEtcd(EtcdHosts):
             compact_revision=cluster.compact_revision,
             quota_bytes=self.quota_bytes,
             is_sending_snapshot=process.name in self.sends_snapshot,
+        )
+        if self.time is None or self.version.startswith("2."):
+            return metrics
+
+        self.count()
+        counters = process.counters
+        return replace(
+            metrics,
+            wal_syncs=counters.syncs.total(),
+            slow_wal_syncs=counters.syncs.total() - counters.syncs_within(SLOW_SYNC_S),
+            wal_sync_total_s=counters.sync_total_s,
+            wal_sync_s=counters.sync_histogram,
+            committed_index=counters.committed_index,
+            failed_proposals=counters.failed_proposals,
+            started_at=process.started_at,
+            open_files=process.open_files,
+            max_open_files=MAX_OPEN_FILES,
+            has_leader=process.known_leader is not None,
         )
 
     def compact(self) -> None:
@@ -226,7 +258,8 @@ class FakeEtcd(EtcdHosts):
     def write(self, text: str) -> bool:
         """Have a client write something; return whether that is acknowledged."""
         is_read_only = any(alarm.kind in {"CORRUPT", "NOSPACE"} for alarm in self.alarms)
-        led = next((c for c in self.clusters if c.leader_id is not None), None)
+        leaders = (self._process_of(cluster, cluster.leader_id) for cluster in self.clusters)
+        led = next((leader.cluster for leader in leaders if leader and math.isfinite(self.write_s(leader.name))), None)
         if is_read_only or led is None:
             return False
         led.data |= {text}
@@ -256,9 +289,11 @@ class FakeEtcd(EtcdHosts):
 
     def _reach(self, endpoint: str) -> tuple[Process, Cluster]:
         here = [p for p in self.processes.values() if endpoint_of(p.peer_url) == endpoint and p.is_running]
-        if not here or here[0].is_unreachable or here[0].cluster is None:
-            raise EtcdError(f"{endpoint}: connection refused")
-        if here[0].is_hung or not here[0].is_ready:
+        if not here or here[0].cluster is None:
+            raise EtcdError(f"{endpoint}: connection refused", symptom=Symptom.REFUSED)
+        if here[0].is_unreachable or self.is_cut(here[0].name, CONTROLLER):
+            raise EtcdError(f"{endpoint}: no connection", symptom=Symptom.UNREACHABLE)
+        if here[0].is_hung or not here[0].is_ready or here[0].open_files >= MAX_OPEN_FILES:
             raise EtcdError(f"{endpoint}: no answer", timed_out=True)
         return here[0], here[0].cluster
 
@@ -299,7 +334,7 @@ class FakeEtcd(EtcdHosts):
         cluster = process.cluster
         if after_applying is False:
             raise EtcdError(f"{call}: lost on the way", timed_out=True)
-        if cluster is None or cluster.leader_id is None or not process.is_connected:
+        if cluster is None or math.isinf(self.write_s(process.name)):
             raise EtcdError(f"{call}: no quorum answered in time", timed_out=True)
         if apply():
             self.changes.append(f"{call} {what}")

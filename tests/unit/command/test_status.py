@@ -61,9 +61,9 @@ def test_status_of_a_healthy_cluster(capsys: pytest.CaptureFixture[str]) -> None
 etcd is healthy   3 of 3 voters healthy, tolerates 1 failure   etcd 3.5.29
 
 INSTANCE  ZONE        ADDRESS   LIFECYCLE  MEMBER            ROLE    LAG  SYNC  UPTIME  DB SIZE   LIVE DATA  CERT EXPIRES
-i-0001    us-east-1a  10.0.0.4  InService  6249b862f5608bc7  voter   0    ?     ?       312.0 MB  280.0 MB   5 d
-i-0002    us-east-1b  10.0.0.5  InService  15b014379efa80fb  leader  0    ?     ?       312.0 MB  280.0 MB   5 d
-i-0003    us-east-1c  10.0.0.6  InService  399a3270387af0cb  voter   0    ?     ?       312.0 MB  280.0 MB   5 d
+i-0001    us-east-1a  10.0.0.4  InService  6249b862f5608bc7  voter   0    ?     3 min   312.0 MB  280.0 MB   5 d
+i-0002    us-east-1b  10.0.0.5  InService  15b014379efa80fb  leader  0    ?     3 min   312.0 MB  280.0 MB   5 d
+i-0003    us-east-1c  10.0.0.6  InService  399a3270387af0cb  voter   0    ?     3 min   312.0 MB  280.0 MB   5 d
 
 Quota used: 15 %
 Last backup: 2023-11-14 21:04 UTC, 312.0 MB, 1 h ago"""  # noqa: E501 - the table's real width
@@ -95,9 +95,9 @@ def test_status_after_a_host_has_died(capsys: pytest.CaptureFixture[str]) -> Non
 etcd is DEGRADED   2 of 3 voters healthy, tolerates NO failure   etcd 3.5.29
 
 INSTANCE  ZONE        ADDRESS   LIFECYCLE              MEMBER            ROLE             LAG  SYNC  UPTIME  DB SIZE   LIVE DATA  CERT EXPIRES
-i-0001    us-east-1a  10.0.0.4  InService              6249b862f5608bc7  voter            0    ?     ?       312.0 MB  280.0 MB   5 d
+i-0001    us-east-1a  10.0.0.4  InService              6249b862f5608bc7  voter            0    ?     3 min   312.0 MB  280.0 MB   5 d
 i-0002    us-east-1b  10.0.0.5  InService, terminated  15b014379efa80fb  unhealthy voter  ?    ?     ?       ?         ?          ?
-i-0003    us-east-1c  10.0.0.6  InService              399a3270387af0cb  leader           0    ?     ?       312.0 MB  280.0 MB   5 d
+i-0003    us-east-1c  10.0.0.6  InService              399a3270387af0cb  leader           0    ?     3 min   312.0 MB  280.0 MB   5 d
 
 QuorumAtRisk: Data is safe, but if one more voter fails, etcd accepts no writes.
   First: Terminate nothing, and start no instance refresh. Fix what keeps the controller from replacing the voter.

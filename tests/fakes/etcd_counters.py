@@ -1,0 +1,37 @@
+"""What a fake etcd process counts while its clients write steadily."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from dataclasses import dataclass, field
+
+from etcd_aws_cluster.core.model import Histogram
+
+WRITES_PER_S = 1
+_BUCKET_BOUNDS_S = (*(0.001 * 2**exponent for exponent in range(14)), math.inf)
+"""The bounds of etcd's histogram of WAL syncs."""
+
+
+@dataclass
+class Counters:
+    """The counters of one process, from its start.
+
+    Attributes:
+        syncs: How many WAL syncs have finished, by their duration in seconds. etcd syncs once when it starts.
+    """
+
+    syncs: Counter[float] = field(default_factory=lambda: Counter({0.001: 1}))
+    committed_index: int = 0
+    failed_proposals: int = 0
+
+    @property
+    def sync_total_s(self) -> float:
+        return sum(duration_s * count for duration_s, count in self.syncs.items())
+
+    @property
+    def sync_histogram(self) -> Histogram:
+        return tuple((bound_s, self.syncs_within(bound_s)) for bound_s in _BUCKET_BOUNDS_S)
+
+    def syncs_within(self, bound_s: float) -> int:
+        return sum(count for duration_s, count in self.syncs.items() if duration_s <= bound_s)
