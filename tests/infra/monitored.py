@@ -57,6 +57,7 @@ class Monitored(ExitStack):
     """A cluster from the beginning of its first deployment. Faults change ``world``, or the attributes below.
 
     Attributes:
+        read_member: Returns the status of the member at an endpoint.
         reported: Changes each member's status, given the time.
         counted: Changes each member's metrics, given the time.
         of_aws: The values of AWS's own metrics in each minute.
@@ -70,6 +71,7 @@ class Monitored(ExitStack):
         self.template, self._watched = template, watched
         self.world = world = World(desired=0, version=self.ETCD_VERSION)
         world.clock.advance(timedelta(seconds=began.timestamp() - world.clock.now()))
+        self.read_member = functools.partial(FakeEtcd.read, world.etcd)
         self.reported = lambda _now: {}
         self.counted = lambda _now: {}
         self.of_aws = {"Errors": 0}
@@ -195,21 +197,21 @@ class Monitored(ExitStack):
         world.certificates = CertificateEnds(cas=self.now + 3650 * DAY_S)
 
         def read(endpoint):
-            found = FakeEtcd.read(etcd, endpoint)
-            usual = {"raft_term": 2, "database_bytes": 10**6, "certificate_ends_at": self.now + 6 * DAY_S}
+            found = self.read_member(endpoint)
+            usual = {"database_bytes": 10**6, "certificate_ends_at": self.now + 6 * DAY_S}
             usual["alarms"] = frozenset(etcd.alarms)
             return replace(found, **usual | self.reported(self.now)) if found.cluster_id else found
 
         def read_metrics(endpoint):
-            return replace(FakeEtcd.read_metrics(etcd, endpoint), wal_syncs=self.now, **self.counted(self.now))
+            return replace(FakeEtcd.read_metrics(etcd, endpoint), **self.counted(self.now))
 
         etcd.read, etcd.read_metrics = read, read_metrics
         etcd.users_revision = lambda _endpoint: int(self.has_authentication)
         unused = {"clients": tuple, "password": str, "as_root": None}
         users = UserSync(etcd=etcd, clock=world.clock, telemetry=world.telemetry, auth=True, **unused)
         users._apply = lambda _api, _takes_over: True
-        performance = Performance(world.telemetry, lambda _instance_type: 4 * 1024**3)
-        readers = [performance.measure, world.hash_check.compare, performance.measure_memory]
+        self.performance = Performance(world.telemetry, lambda _instance_type: 4 * 1024**3)
+        readers = [self.performance.measure, world.hash_check.compare, self.performance.measure_memory]
         world.background_tasks = [
             BackgroundTask("metrics", MetricsReader(readers).run),
             BackgroundTask("users", users.run),
