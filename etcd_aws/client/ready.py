@@ -141,7 +141,9 @@ def require_writable(status: Status) -> None:
 
 def _is_launching(status: Status) -> bool:
     """Whether all instances are still launching, so that none is in service yet."""
-    return all((instance["lifecycle"] or "").startswith("Pending") for instance in status.instances)
+    lifecycles = (instance["lifecycle"] or "" for instance in status.instances)
+    # An instance of the previous cluster can still be shutting down.
+    return all(lifecycle.startswith(("Pending", "Terminating:Proceed")) for lifecycle in lifecycles)
 
 
 def setup_gaps(status: Status) -> list[str]:

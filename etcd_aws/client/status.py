@@ -55,6 +55,7 @@ class Status:
         response: The function's response as it came, which ``-o json`` prints.
         failure_tolerance: How many more voters can fail. It is negative without a quorum.
         has_etcd_user: Whether the functions log in to etcd.
+        can_leave_instances_behind: Whether a restore can finish before all old instances are terminated.
         recovered_at: When a lost cluster was recently restored automatically.
         resumed_at: When the cluster was recently restored or started.
         stop_obstacle: The code of ``stop_warning``.
@@ -106,6 +107,7 @@ class Status:
     backup: payloads.BackupReport | None
     continuous_backup: payloads.ContinuousBackupReport | None
     controller_can_restore: bool
+    can_leave_instances_behind: bool
     restore: payloads.RestoreReport | None
     recovered_at: str | None
     resumed_at: str | None
@@ -183,6 +185,7 @@ def parse_status(response: payloads.Status) -> Status:
         backup=_backup(response["backup"]),
         continuous_backup=response.get("changes"),
         controller_can_restore="restore" in response,
+        can_leave_instances_behind="stage" in response,  # both are missing in stacks up to 0.5.0
         restore=response.get("restore"),
         recovered_at=response.get("recovered_at"),
         resumed_at=response.get("resumed_at"),

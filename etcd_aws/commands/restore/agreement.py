@@ -63,12 +63,14 @@ class Negotiation:
         typed_point: str,
         restart_notice: str | None,
         can_recreate_users: bool,
+        split_brain_warning: str | None,
     ) -> None:
         self.typed_point = typed_point
         self.can_recreate_users = can_recreate_users
         self._target = target
         self._consent = consent
         self._restart_notice = restart_notice
+        self._split_brain_warning = split_brain_warning
         self._say = target.say
         self._backups = BackupClient(session, target.name, target.clock)
         self._transfers = Transfers(session, target.name, target.clock)
@@ -130,6 +132,8 @@ class Negotiation:
 
         for line in _describe(self._target.name, point, snapshot, inspection, self._target.clock.now()):
             self._say(line)
+        if self._split_brain_warning:
+            self._say(self._split_brain_warning)
         if self._restart_notice:
             self._say(self._restart_notice)
         self._ask(point, inspection)

@@ -31,6 +31,7 @@ from .by_controller import ControllerRestore
 from .by_resizing import ResizingRestore
 from .choice import LATEST, is_repetition, is_same_restore
 from .obstacles import check_group
+from .old_instances import describe_split_brain, describe_waits
 from .target import Target
 
 _MAX_TYPED_CHARS = 500
@@ -106,6 +107,8 @@ class RestoreCommand:
         self._accept_unreadable_snapshots(status)
         is_by_controller = isinstance(procedure, ControllerRestore)
         check_group(self._target, self._consent, status, find_point(), is_by_controller=is_by_controller)
+        for line in describe_waits(self._target.group(), status, is_by_controller=is_by_controller):
+            self._say(line)
         notice = restart_notice(status) if status else None
         negotiation = Negotiation(
             self._session,
@@ -114,6 +117,7 @@ class RestoreCommand:
             typed_point=typed_point,
             restart_notice=notice,
             can_recreate_users=is_by_controller,
+            split_brain_warning=describe_split_brain(status, is_by_controller=is_by_controller),
         )
         self._report_success(procedure.carry_out(negotiation, find_point(), record), began)
 

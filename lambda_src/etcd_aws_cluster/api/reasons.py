@@ -161,7 +161,7 @@ class Reason(StrEnum):
     GENERATION_ENDING = _Obstacle(
         "waiting for the previous cluster's instances to terminate",
         Polling.DURING_A_RESTORE,
-        remedy="If this takes more than ten minutes, force the instance's termination in the EC2 console.",
+        remedy="After ten minutes: `aws ec2 terminate-instances --force --skip-os-shutdown --instance-ids ID`.",
     )
     LEARNER_CATCHING_UP = _Obstacle("waiting for the learner to start and catch up", Polling.ALWAYS)
     MEMBER_STARTING = _Obstacle("waiting for the new member to start", Polling.ALWAYS)

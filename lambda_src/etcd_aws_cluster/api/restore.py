@@ -19,6 +19,8 @@ MAX_WAIT_TO_BEGIN = timedelta(minutes=5)
 """A request that the controller has not begun within this time is void."""
 STUCK_AFTER = timedelta(minutes=20)
 """A restore that is still running this long after its request raises the alarm RestoreStuck."""
+SHUTDOWN_WAIT = timedelta(minutes=5)
+"""How long a restore waits for unresponsive instances that are shutting down, if they could still have a quorum."""
 
 SNAPSHOT_FIELD = re.compile(r"[\x21-\x7e]{1,1024}")
 """The keys and versions of snapshots that the agents accept."""

@@ -1,13 +1,15 @@
 """The planner's rules while there is no formed cluster. ``planner.py`` has their order.
 
 They guarantee that no cluster forms while another one may exist. An unresponsive instance may still hold data, so only
-EC2 can confirm that the previous cluster is gone.
+EC2 can confirm that the previous cluster is gone. ``lingering.py`` has the exception for an operator's restore.
 """
 
 from datetime import timedelta
+from urllib.parse import urlsplit
 
 from . import actions
 from .actions import Act, Decision, Reason, Refuse, Wait
+from .lingering import is_termination_accepted, may_form_early, time_shutdowns
 from .model import (
     LAUNCHING,
     POOL,
@@ -24,7 +26,7 @@ from .policy import Policy
 from .publish import adoption_record, current_record, initial_record, requested_restore, retire, unfulfilled_request
 from .quorum import majority
 from .record import ClusterRecord
-from .stage import has_cluster, is_forming, is_retired
+from .stage import Replacing, has_cluster, is_forming, is_retired, stage_of
 from .view import Membership, View, read_membership
 
 _CAN_HAVE_DATA = frozenset(
@@ -113,7 +115,8 @@ def retire_record_of_deleted_group(view: View, _policy: Policy) -> Decision | No
 def finish_last_generation(view: View, _policy: Policy) -> Decision | None:
     """Release the instances of a cluster that was shut down from their lifecycle hooks, so that they terminate.
 
-    Then wait until they are all terminated, because no new cluster may form before that (INV-1).
+    Then wait until they are all terminated, because no new cluster may form before that (INV-1). Only an operator's
+    restore can continue sooner.
     """
     record = view.stored.record
     if not is_retired(record):
@@ -128,7 +131,16 @@ def finish_last_generation(view: View, _policy: Policy) -> Decision | None:
             return complete(instance, Transition.LAUNCHING, Result.ABANDON, Reason.GENERATION_OVER)
         if instance and view.is_waiting(instance, Transition.TERMINATING):
             return complete(instance, Transition.TERMINATING, Result.CONTINUE, Reason.GENERATION_OVER)
-    return Wait(reason=Reason.GENERATION_ENDING, detail=", ".join(survivors))
+    return _wait_for_terminations(view, record, survivors)
+
+
+def _wait_for_terminations(view: View, record: ClusterRecord, survivors: tuple[str, ...]) -> Decision | None:
+    wait = Wait(reason=Reason.GENERATION_ENDING, detail=", ".join(survivors))
+    if not isinstance(stage_of(record), Replacing):
+        return wait
+    if may_form_early(view, record):
+        return None
+    return time_shutdowns(view, record) or wait
 
 
 def adopt_running_cluster(view: View, _policy: Policy) -> Decision | None:
@@ -151,6 +163,10 @@ def adopt_running_cluster(view: View, _policy: Policy) -> Decision | None:
     was_shut_down = record is not None  # only a retired record gets here, and then no cluster should be running
     if was_shut_down or len(cluster_ids) > 1:
         return Refuse(reason=Reason.FOREIGN_CLUSTER, detail=", ".join(sightings))
+
+    if all(_is_being_terminated(view, status) for status in statuses):
+        # A restore may have replaced this cluster, and the record that said so may have been deleted.
+        return Wait(reason=Reason.GENERATION_ENDING, detail=", ".join(sightings))
 
     cluster_id = statuses[0].cluster_id
     membership = read_membership(view, cluster_id) if cluster_id is not None else None
@@ -333,6 +349,12 @@ def _survivors(view: View, record: ClusterRecord) -> tuple[str, ...]:
         elif not view.group.ec2_state(member.instance).has_ended:
             survivors.append(member.instance)
     return tuple(survivors)
+
+
+def _is_being_terminated(view: View, status: MemberStatus) -> bool:
+    host = urlsplit(status.endpoint).hostname
+    instances = (instance for instance in view.group.instances if instance.private_ip == host)
+    return any(is_termination_accepted(view, instance.instance_id) for instance in instances)
 
 
 def _member_instances(record: ClusterRecord | None) -> set[InstanceId | None]:

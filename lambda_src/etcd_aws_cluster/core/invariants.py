@@ -5,7 +5,7 @@ The check catches a planner rule that forgets a condition. It shares the planner
 
 Each action has to satisfy these invariants (docs/contributing/invariants.md has the exact wording):
 
-- INV-1: There is never a second cluster beside the first.
+- INV-1: There is never a second cluster beside the first. Only a restore may leave terminating instances behind.
 - INV-2: There is a quorum before each change, and there would still be one in the worst case after it.
 - INV-3: One member joins at a time.
 - INV-4: A voter is removed only if its instance is leaving, gone or being replaced. The last voter stays.
@@ -20,14 +20,14 @@ Each action has to satisfy these invariants (docs/contributing/invariants.md has
 from dataclasses import replace
 from typing import assert_never
 
-from ..api.restore import AcceptedLoss, Phase
+from ..api.restore import SHUTDOWN_WAIT, AcceptedLoss, Phase
 from . import actions
 from .corruption import corrupt_voter_ids, have_same_data
 from .errors import InvariantViolationError
 from .etcd_alarms import is_corruption, is_write_fence, write_fence
 from .formation import can_have_data
 from .lost_cluster import MIN_RECOVERY_INTERVAL
-from .model import POOL, Ec2State, EtcdAlarm, InstanceId, MemberId, Result, Transition
+from .model import POOL, Ec2State, EtcdAlarm, InstanceId, Lifecycle, MemberId, Result, Transition
 from .publish import discards_data
 from .quorum import allows_add, survives
 from .record import ClusterRecord, FinalSnapshot, RecordState
@@ -41,6 +41,7 @@ def check(view: View, action: actions.Action) -> None:
         case actions.FormCluster(record):
             _check_forming(view, record)
         case actions.AdoptCluster(record):
+            _check_adoption(view, record)
             _check_record(view, record)
         case actions.ConcludeFormation() | actions.PublishRecord():
             _check_overwriting(view, action)
@@ -105,17 +106,61 @@ def _check_forming(view: View, record: ClusterRecord) -> None:
     else:
         _require(previous.state is RecordState.RETIRED, 1, "the previous generation has not been shut down")
         _require(record.generation == previous.generation + 1, 1, "a generation would be skipped or repeated")
-        are_all_terminated = all(
-            member.instance is not None and view.group.ec2_state(member.instance).has_ended
-            for member in previous.members
-        )
-        _require(are_all_terminated, 1, "a member of the previous generation may still be running")
+        _check_previous_instances(view, previous, record)
+        _check_lingering(view, previous, record)
 
     _check_initial_data(view, record)
 
     waiting_ids = {instance.instance_id for instance in view.waiting(Transition.LAUNCHING)}
     are_all_waiting = all(member.instance in waiting_ids for member in record.members)
     _require(are_all_waiting, 1, "an initial member's instance is not waiting at the launch hook")
+
+
+def _check_previous_instances(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
+    """Check that the previous generation's instances are terminated, or that a restore may leave them behind."""
+    still_running = "a member of the previous generation may still be running"
+    instance_ids = [member.instance for member in previous.members if member.instance]
+    _require(len(instance_ids) == len(previous.members), 1, still_running)
+    remaining = [instance_id for instance_id in instance_ids if not view.group.ec2_state(instance_id).has_ended]
+    if not remaining:
+        return
+
+    is_restore = previous.restore_progress is not None and previous.restore_progress.phase is Phase.REPLACING
+    _require(is_restore, 1, still_running)
+    _require(record.lingering_since.keys() >= set(remaining), 1, "an old instance would not be remembered")
+
+    voter_count = sum(not member.is_learner for member in previous.members)
+    is_minority = len(remaining) < voter_count - len(remaining)
+    if is_minority and all(_is_terminating(view, instance_id) for instance_id in remaining):
+        return
+    last_shutdown_at = max(previous.lingering_since.get(instance_id, view.observed_at) for instance_id in remaining)
+    has_waited = view.observed_at - last_shutdown_at >= SHUTDOWN_WAIT.total_seconds()
+    _require(has_waited, 1, "old instances may keep running, or may still have a quorum")
+
+
+def _check_lingering(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
+    """Check that instances of earlier generations stay in the record until they are terminated, and never join."""
+    for instance_id in previous.lingering_instances:
+        is_remembered = instance_id in record.lingering_instances
+        is_terminated = view.group.ec2_state(instance_id).has_ended
+        _require(is_remembered or is_terminated, 1, "an old instance that may still run would be forgotten")
+
+    for instance_id in record.member_instances & (record.lingering_since.keys() - previous.lingering_since.keys()):
+        is_shutting_down = view.group.ec2_state(instance_id) is Ec2State.SHUTTING_DOWN
+        _require(is_shutting_down, 1, "a shutdown would be timed that EC2 has not reported")
+
+
+def _check_adoption(view: View, record: ClusterRecord) -> None:
+    """Check that the cluster is not one that AWS is already terminating. A restore may have replaced it."""
+    may_stay = any(member.instance is None or not _is_terminating(view, member.instance) for member in record.members)
+    _require(may_stay, 1, "all instances of the cluster to adopt are being terminated")
+
+
+def _is_terminating(view: View, instance_id: InstanceId) -> bool:
+    """Whether AWS has terminated the instance, or has accepted its termination."""
+    instance = view.group.find(instance_id)
+    has_passed_hooks = instance is not None and instance.lifecycle_raw == Lifecycle.TERMINATING_PROCEED
+    return has_passed_hooks or view.group.ec2_state(instance_id).is_ending
 
 
 def _check_resuming(view: View, alarm: EtcdAlarm) -> None:
@@ -182,6 +227,8 @@ def _check_overwriting(view: View, action: actions.ConcludeFormation | actions.P
         _require(forming_generation is None, 1, "the record of a cluster that is still forming would be overwritten")
 
     _check_beginning(view, record)
+    if previous:
+        _check_lingering(view, previous, record)
     if not _changes_only_restore_progress(previous, record):
         _check_record(view, record)
 

@@ -8,6 +8,7 @@ from types import MappingProxyType
 from ..api.parameters import RESTORE_VALIDITY
 from ..api.restore import Phase, RestoreProgress
 from . import actions, stage
+from .lingering import lingering_after, without_terminated
 from .model import POOL_WAIT, Instance, InstanceId, Lifecycle, Member, Transition
 from .policy import Policy
 from .record import URL, ClusterRecord, RecordedMember, Restore
@@ -70,6 +71,7 @@ def initial_record(view: View, policy: Policy, instances: Iterable[Instance]) ->
     return replace(
         blank,
         members=tuple(_initial_member(instance, policy, blank.generation, now) for instance in by_id),
+        lingering_since=lingering_after(view, previous),
         next_snapshot=snapshot,
         restored_at=restored_at,
         revision_lead=revision_lead,
@@ -168,6 +170,7 @@ def current_record(view: View, previous: ClusterRecord, membership: Membership) 
         revision_lead=_observed_lead(view, previous, membership),
         members=tuple(_entry(view, previous, membership, member) for member in membership.members),
         unresponsive_since=_timers(view, previous.unresponsive_since, _unresponsive_instances(view, membership)),
+        lingering_since=without_terminated(view, previous.lingering_since),
         leaving_since=_timers(view, previous.leaving_since, _leaving_instances(view, membership)),
         matching_lineages={member_id: lineages[member_id] for member_id in member_ids if member_id in lineages},
     ).as_stored()

@@ -298,8 +298,30 @@ def _terminate_old_instances(view: View, record: ClusterRecord) -> Decision | No
         if instance.lifecycle is Lifecycle.TERMINATING_RETAINED and instance.ec2_state.has_ended:
             continue
         action = actions.TerminateInstance(instance.instance_id)
-        return Act(action=action, reason=Reason.RESTORE_REPLACING, detail=instance.instance_id)
+        return Act(action=action, reason=Reason.RESTORE_REPLACING, detail=_describe_termination(instance))
     return None
+
+
+def _describe_termination(instance: Instance) -> str:
+    """Name the instance, with a remedy if the termination may have been denied.
+
+    The controller then marks the instance as unhealthy. But a group that launches first keeps such an instance until
+    its replacement is in service, and no replacement goes into service while the old instances run.
+    """
+    if instance.is_healthy_in_group:
+        return instance.instance_id
+    return (
+        f"{instance.instance_id}. If it stays in service, the controller may lack the permission. Then run: "
+        f"{terminate_command(instance.instance_id)}"
+    )
+
+
+def terminate_command(instance_id: str) -> str:
+    """Return the command with which an operator has the group terminate and replace an instance."""
+    return (
+        f"aws autoscaling terminate-instance-in-auto-scaling-group --instance-id {instance_id} "
+        "--no-should-decrement-desired-capacity"
+    )
 
 
 def _has_no_data_left(view: View, record: ClusterRecord) -> bool:

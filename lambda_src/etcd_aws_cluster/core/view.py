@@ -26,7 +26,7 @@ from .model import (
 from .policy import Policy
 from .quorum import allows_add, majority, survives
 from .record import ClusterRecord, Stored
-from .stage import has_cluster, is_retired
+from .stage import Stopped, has_cluster, stage_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -267,13 +267,16 @@ def _possible_etcd_hosts(view: View) -> set[str | None]:
     """
     group = view.group
     record = view.stored.record
-    members = record.members if record and not is_retired(record) else ()
+    members = record.members if record and not isinstance(stage_of(record), Stopped) else ()
+    lingering = record.lingering_instances if record else frozenset()
     member_instances = {member.instance for member in members}
     is_formed = has_cluster(record)
 
     hosts: set[str | None] = set()
     for instance in group.instances:
         if instance.ec2_state.has_ended or instance.lifecycle in POOL:  # the warm pool
+            continue
+        if instance.instance_id in lingering:  # its etcd belongs to a cluster that a restore has replaced
             continue
         # An instance that waits to be added runs no etcd yet, so querying it would only cost a timeout.
         if is_formed and instance.lifecycle in LAUNCHING and instance.instance_id not in member_instances:

@@ -235,8 +235,8 @@ class Observer:
             return self._aws_cache
 
         stored = self._store.read()
-        recorded_members = stored.record.members if stored.record else ()
-        recorded_ids = {member.instance for member in recorded_members if member.instance}
+        record = stored.record
+        recorded_ids = record.member_instances | record.lingering_instances if record else frozenset()
         group = self._group.read(recorded_ids | self._member_instances)
         self._failed_hosts = self._read_failed_hosts(group, stored)
         group = replace(group, errors=(*group.errors, *self._status_check_errors))

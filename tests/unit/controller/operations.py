@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import math
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
@@ -100,3 +101,21 @@ def report_suspended_launches(world):
         return {"AutoScalingGroups": [group | {"SuspendedProcesses": [{"ProcessName": "Launch"}]}]}
 
     world.group.api.describe_auto_scaling_groups = describe_as_suspended
+
+
+def keep_shutting_down(world, instance_ids):
+    """Have these instances stay ``shutting-down`` once they are terminated. Clear the returned set to end that."""
+    stuck = set(instance_ids)
+
+    def delay_s(instance):
+        return math.inf if instance.instance_id in stuck and instance.state.terminating else 0
+
+    world.group.pace.delay_s = delay_s
+    return stuck
+
+
+def fail_hosts(world, instance_ids):
+    """Stop etcd on these instances, whose termination will not finish. Clear the returned set to let it finish."""
+    for instance_id in instance_ids:
+        world.stop_for_good(instance_id)
+    return keep_shutting_down(world, instance_ids)
