@@ -20,11 +20,11 @@ import requests
 
 from lab.control import ControlError
 from lab.history import History, Read, Seen, Write, find_problems
-from lab.kv import FAILURES, Header, Kv
+from lab.kv import FAILURES, TIMEOUT_S, Header, Kv
 from lab.paths import LabError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from lab.client_tls import ClientTls
     from lab.kv import Stored
@@ -33,6 +33,8 @@ _RETRY_S: Final = 0.025
 _READ_EACH_S: Final = 0.05
 _STATUS_EACH_S: Final = 0.5
 _STATUS_S: Final = (0.5, 0.5)  # to connect and to be answered; a member that hangs is left out, as by gRPC's keepalive
+_PATIENT_S: Final = (20.0, 20.0)  # longer than etcd itself waits for a write
+_PATIENT_PAUSE_S: Final = 0.5
 _FIRST_S: Final = 30.0  # a certificate may have to be requested first
 
 
@@ -45,6 +47,7 @@ class Clients:
         writers: how many write side by side.
         pause_s: seconds between an acknowledgement and the writer's next write. An election takes longer than the
             default. With less, the etcds of a lab use up the processor.
+        timeout_s: how long a writer waits for a connection, and for a response.
     """
 
     def __init__(
@@ -54,10 +57,12 @@ class Clients:
         *,
         writers: int = 1,
         pause_s: float = 0.2,
+        timeout_s: tuple[float, float] = TIMEOUT_S,
     ) -> None:
         self._endpoints = endpoints
         self._tls = tls
         self._pause_s = pause_s
+        self._timeout_s = timeout_s
         self.prefix = f"written/{uuid.uuid4().hex[:8]}/"
         self._connected: tuple[str, ...] = ()
         self._turn = 0
@@ -94,13 +99,55 @@ class Clients:
         """
         return find_problems(self.history, self.kept(), clusters=clusters)
 
+    @contextlib.contextmanager
+    def patient_writers(self, urls: Sequence[str]) -> Iterator[Callable[[], bool]]:
+        """Inside the ``with`` block, add a writer for each member that keeps its connection and waits for a response.
+
+        The usual writers give up after a second, so they cannot distinguish a slow cluster from one that accepts no
+        writes. Meanwhile they write slowly, to spare the processor.
+
+        Yields:
+            A function that returns whether each of the new writers has written.
+        """
+        stop = threading.Event()
+        names = {url: f"patient-{uuid.uuid4().hex[:8]}" for url in urls}
+
+        def write_to(url: str) -> None:
+            self._write_until(stop, names[url], lambda: url, _PATIENT_S)
+
+        def all_have_written() -> bool:
+            writers = {write.key.split("/")[-2] for write in list(self.history.writes)}
+            return writers >= set(names.values())
+
+        threads = [threading.Thread(target=write_to, args=(url,), daemon=True) for url in urls]
+        usual_pause_s = self._pause_s
+        self._pause_s = _PATIENT_PAUSE_S
+        for thread in threads:
+            thread.start()
+        try:
+            yield all_have_written
+        finally:
+            self._pause_s = usual_pause_s
+            stop.set()
+            for thread in threads:
+                thread.join()
+
     def _write(self, writer: int) -> None:
+        self._write_until(self._stop, str(writer), self._next_endpoint, self._timeout_s)
+
+    def _write_until(
+        self,
+        stop: threading.Event,
+        writer: str,
+        next_endpoint: Callable[[], str | None],
+        timeout_s: tuple[float, float],
+    ) -> None:
         number, attempts = 0, 0
-        with Kv(self._tls) as kv:
-            while not self._stop.is_set():
-                url = self._next_endpoint()
+        with Kv(self._tls, timeout_s) as kv:
+            while not stop.is_set():
+                url = next_endpoint()
                 if url is None:
-                    self._stop.wait(_RETRY_S)
+                    stop.wait(_RETRY_S)
                     continue
                 # No value is part of another one or of a key, so a fault can find it in a database file.
                 key, value, began = f"{self.prefix}{writer}/{number:06d}", f"<{writer}:{number}>", time.monotonic()
@@ -113,12 +160,12 @@ class Clients:
                     if isinstance(error, requests.ConnectionError):
                         self._connected = tuple(each for each in self._connected if each != url)
                     if attempts % (len(self._connected) // 2 + 1) == 0:
-                        self._stop.wait(_RETRY_S)
+                        stop.wait(_RETRY_S)
                 else:
                     self.history.writes.append(Write(key, value, header, attempts, began, time.monotonic()))
                     self._acknowledged.set()
                     number, attempts = number + 1, 0
-                    self._stop.wait(self._pause_s)
+                    stop.wait(self._pause_s)
 
     def _read(self) -> None:
         with Kv(self._tls) as kv:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import os
 import re
+import resource
+import shutil
 import signal
 import time
 import uuid
@@ -16,10 +18,12 @@ from lab import clock, processes
 from lab.control import ControlError
 from lab.local_aws.habits.model import Habit
 from lab.observed import Observed
-from lab.paths import LabError
+from lab.paths import CUT_OFF, LabError
+from lab.slow_disks import slow_syncs
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
+    from contextlib import AbstractContextManager
 
 
 _EVENT_EACH_S: Final = 5.0
@@ -91,6 +95,27 @@ class FaultInjection(Observed):
             LabError: the lab was started without ``links=True``.
         """
         self._tell("/links", cut=sorted(pairs))
+
+    def cut_off_functions(self, instance_ids: Iterable[str]) -> None:
+        """Let the functions' new connections to exactly these instances time out. Peers and clients still connect."""
+        addresses = {host["instance_id"]: host["address"] for host in self.hosts()}
+        folder = self.directory / CUT_OFF
+        shutil.rmtree(folder, ignore_errors=True)
+        folder.mkdir()
+        for instance_id in instance_ids:
+            (folder / addresses[instance_id]).touch()
+
+    def limit_open_files(self, count: int) -> None:
+        """Limit the open files of each etcd that starts later. etcd derives its limit of connections from that."""
+        resource.prlimit(self.state.processes["hosts"].pid, resource.RLIMIT_NOFILE, (count, count))
+
+    def slow_disk(self, instance_id: str, sync_s: float) -> AbstractContextManager[None]:
+        """Delay each sync of an instance's etcd inside the ``with`` block, until that etcd restarts.
+
+        Raises:
+            LabError: no etcd runs there, or strace cannot trace it.
+        """
+        return slow_syncs(self._etcd_of(instance_id).pid, sync_s, self.folder(instance_id) / "strace.log")
 
     @property
     def can_fill_disks(self) -> bool:

@@ -227,12 +227,16 @@ class Lab(FaultInjection):
         self.client("iam").create_role(RoleName=name, AssumeRolePolicyDocument=trust)
 
     def configure_controller(self, **settings: float) -> None:
-        """Change settings of the controller's function that the app does not offer (``runtime.settings``)."""
+        """Change settings of the controller's function without a deployment (``runtime.settings``)."""
         functions = self.client("lambda")
         for function in functions.list_functions()["Functions"]:
             if function["Handler"] == "etcd_aws_cluster.handler.handle":
                 variables = function["Environment"]["Variables"]
-                variables["SETTINGS"] = json.dumps(json.loads(variables["SETTINGS"]) | settings)
+                current = json.loads(variables["SETTINGS"])
+                for name, value in settings.items():
+                    section = current["policy"] if name in current["policy"] else current
+                    section[name] = value
+                variables["SETTINGS"] = json.dumps(current)
                 functions.update_function_configuration(
                     FunctionName=function["FunctionName"], Environment={"Variables": variables}
                 )

@@ -235,13 +235,14 @@ class Observed:
         path = self.folder(instance_id) / "etc" / "sysconfig" / "etcd-peers"
         return path.read_text(encoding="utf-8") if path.exists() else ""
 
-    def function_log(self, *, since_ms: int = 0) -> list[str]:
+    def function_log(self, *, since_ms: int = 0, function: str = "") -> list[str]:
         """What the controller's runs logged, oldest first.
 
         Args:
             since_ms: nothing older than this (epoch milliseconds).
+            function: only the functions whose name contains this.
         """
-        return [line for _, line in self._logged(since_ms)]
+        return [line for _, line in self._logged(since_ms, function)]
 
     def run_since(self, since_ms: int) -> dict[str, Any]:
         """The logged end of the first run that began after a moment (epoch milliseconds); empty if there is none."""

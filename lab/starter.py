@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from lab import clock, processes
 from lab.deployment import ACCESS_KEY_ID, SECRET_ACCESS_KEY
 from lab.loopback_only import sealed
-from lab.paths import ETCDS, MINISTACK, ROOT
+from lab.paths import CUT_OFF, ETCDS, MINISTACK, ROOT
 from lab.site import METADATA_PORT, LabState, guard_address
 from tools.etcd import FOLDER
 
@@ -63,10 +63,11 @@ class Starter:
             "AWS_SECRET_ACCESS_KEY": SECRET_ACCESS_KEY,
             "AUTH": str(self._state.enforce_iam).lower(),
         }
+        for_functions = {**self._clock(), "LAB_CUT_OFF": str(self._directory / CUT_OFF)}
         command: list[str | Path] = [
             *(python, "-m", "local_aws", "--port", str(self._state.aws_port)),
             *("--control-port", str(self._state.control_port), "--metadata-port", str(METADATA_PORT)),
-            *("--hold", guard_address(self._state.cidr), "--children", self._clock()),
+            *("--hold", guard_address(self._state.cidr), "--children", json.dumps(for_functions)),
         ]
         self._start("local-aws", command, environment, ROOT / "lab", AWS_LOG)
 
@@ -83,7 +84,7 @@ class Starter:
                 "--etcd",
                 self._state.etcd,
             ),
-            *("--clock", self._clock(), "--etcds", self._directory / ETCDS),
+            *("--clock", json.dumps(self._clock()), "--etcds", self._directory / ETCDS),
             *(["--links"] if self._state.links else []),
             *(["--small-disks"] if self._state.small_disks else []),
         ]
@@ -92,8 +93,8 @@ class Starter:
         environment = {"PATH": os.environ.get("PATH", os.defpath), "HOME": str(self._directory)} | processes.passed_on()
         self._start("hosts", command, environment, ROOT, "hosts.log")
 
-    def _clock(self) -> str:
-        return json.dumps(clock.variables(self._directory) if self._state.clock_steps else {})
+    def _clock(self) -> dict[str, str]:
+        return clock.variables(self._directory) if self._state.clock_steps else {}
 
     def _start(
         self, name: str, command: Sequence[str | Path], environment: dict[str, str], folder: Path, log: str

@@ -2,8 +2,10 @@
 
 import errno
 import ipaddress
+import os
 import socket
 import sys
+import time
 
 _SENDS = frozenset({"socket.connect", "socket.sendto", "socket.sendmsg"})
 _LOOKUPS = frozenset({"socket.getaddrinfo", "socket.gethostbyname", "socket.gethostbyaddr"})
@@ -30,6 +32,18 @@ def check(event: str, arguments: tuple[object, ...]) -> None:
         raise socket.gaierror(socket.EAI_NONAME, f"the lab resolves only localhost, not {arguments[0]!r}")
 
 
+def drop_if_cut_off(event: str, arguments: tuple[object, ...]) -> None:
+    """Let a connection time out if the folder ``LAB_CUT_OFF`` has a file with the name of its address."""
+    if event != "socket.connect":
+        return
+    sender, address = arguments
+    if isinstance(address, tuple) and os.access(f"{os.environ['LAB_CUT_OFF']}/{address[0]}", os.F_OK):
+        time.sleep(getattr(sender, "timeout", None) or 0)
+        raise TimeoutError("timed out")
+
+
 # pip is the one exception: `cdk synth` runs it to install the functions' packages, by their checksums.
 if __name__ == "sitecustomize" and sys.orig_argv[1:3] != ["-m", "pip"]:
     sys.addaudithook(check)
+    if "LAB_CUT_OFF" in os.environ:
+        sys.addaudithook(drop_if_cut_off)

@@ -1,0 +1,55 @@
+"""Makes the disk of a running etcd slow, by delaying its syncs with strace."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shutil
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from lab import processes
+from lab.paths import LabError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+HANGS_S: Final = 1800.0
+"""A sync of this length outlasts every test."""
+_POLL_S: Final = 0.05
+
+
+@contextlib.contextmanager
+def slow_syncs(pid: int, sync_s: float, log: Path) -> Iterator[None]:
+    """Delay each sync of a process inside the ``with`` block. A sync that is waiting continues at the block's end.
+
+    Raises:
+        LabError: strace is missing, or may not trace the process.
+    """
+    strace = shutil.which("strace")
+    if strace is None:
+        raise LabError("a slow disk needs the program strace")
+
+    delay = f"inject=fdatasync:delay_enter={round(sync_s * 1_000_000)}"
+    command = [strace, "-qqf", "-o", os.devnull, "-e", "trace=fdatasync", "-e", delay, "-p", str(pid)]
+    _, tracer = processes.start(
+        command, log=log, environment={}, directory=log.parent, preexec=processes.dies_with_parent
+    )
+    try:
+        while not _is_traced(pid):
+            if not tracer.is_alive:
+                raise LabError(f"strace cannot trace etcd, which usually needs root: {processes.tail(log)}")
+            time.sleep(_POLL_S)
+        yield
+    finally:
+        processes.stop(tracer)
+
+
+def _is_traced(pid: int) -> bool:
+    """Whether all threads of a process are traced. Go syncs on any of them."""
+    try:
+        statuses = [(thread / "status").read_text(encoding="ascii") for thread in Path(f"/proc/{pid}/task").iterdir()]
+    except OSError:  # a thread or the process has ended
+        return False
+    return all("TracerPid:\t0\n" not in status for status in statuses)
