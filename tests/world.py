@@ -102,6 +102,7 @@ class FakeBackups:
         newest: When the last hourly snapshot was taken, and its version.
         sides: The keys of the snapshots that the controller has requested, and the members' endpoints.
         verification_failures: What the next verifications of stored snapshots raise.
+        deleted: The versions that are no longer in the bucket.
     """
 
     def __init__(self, store: FakeStore, etcd: FakeEtcd) -> None:
@@ -110,6 +111,7 @@ class FakeBackups:
         self.failures: list[Exception | None] = []
         self.stored: dict[str, frozenset[str]] = {}
         self.verification_failures: list[BaseException] = []
+        self.deleted: set[str] = set()
         self.sides: list[tuple[str, str]] = []
         self.on_stored: Callable[[Mapping[str, Any]], None] = lambda _: None
 
@@ -118,7 +120,8 @@ class FakeBackups:
         if self.failures[:1] == [None]:
             del self.failures[0]
             return
-        report_final(self._store, self._find)
+        # Lambda's repetition after a crash is not simulated, so the time does not matter.
+        report_final(self._store, self._find, lambda _, version: version not in self.deleted, now=0)
 
     def _find(self, record: ClusterRecord, on_unverified: OnUnverified) -> FinalSnapshot:
         saving = stage_of(record)

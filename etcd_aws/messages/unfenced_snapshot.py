@@ -77,8 +77,7 @@ class UnfencedSnapshot:
         try:
             final = self._backups.take_final(kind)
         except CommandError as error:
-            cause = str(error).partition(". For the remedy: ")[0]  # the operator is already ending this cluster
-            self._say(f"The final snapshot of the cluster's data failed: {cause[:_MAX_ERROR_CHARS]}")
+            self._say(f"The final snapshot of the cluster's data failed: {str(error)[:_MAX_ERROR_CHARS]}")
             members = self._members()
             # Members count too, because a new member receives the data before its instance is in service.
             instances_with_data = _in_group(group, [*_instances_that_served(group), *members])

@@ -41,6 +41,7 @@ from tests.explorer.state import (
     UNDESCRIBED,
     UNFENCED,
     UNSEEN,
+    VERIFYING,
     VOTER_UNSTARTED,
     Entry,
     Head,
@@ -239,6 +240,10 @@ def _final_snapshot(observation: Observation, names: Names) -> FinalSnapshot:
     """Return what the backup function has reported."""
     attempt, progress, saved = cast("tuple[int, int, int]", observation.last)
     restore = request_of(attempt)
+    if progress == VERIFYING:
+        return FinalSnapshot(
+            attempt=moment_of(attempt), unverified_key=REPLACED, version=str(saved), revision=1 + saved
+        )
     if progress != STORED or restore is None:
         return FinalSnapshot(attempt=moment_of(attempt), error="it failed" if progress == FAILED else "")
     if observation.last_kind != FOR_A_STOP:

@@ -19,6 +19,7 @@ from tests.explorer.state import (
     UNLISTED,
     UNREAD_MEMBERS,
     UNSAVED_DATA,
+    VERIFYING,
     VOTER,
     Head,
     Node,
@@ -119,6 +120,8 @@ def _after_replacing(before: State, head: Head, *, is_current: bool) -> str:
         return "INV-12: a restore ends a cluster although it cannot terminate a member"
     if is_current and before.last_kind == UNFENCED and before.last[1:2] == (STORED,) and _can_be_fenced(before):
         return "INV-12: a healthy cluster ends without a fence"
+    if is_current and head.restoring.replaced and before.last[:2] == (before.head.saving, VERIFYING):
+        return "INV-12: a cluster ends while its final snapshot is being verified"
     return _lost_writes(before, head, is_current=is_current)
 
 

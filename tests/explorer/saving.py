@@ -17,6 +17,7 @@ from tests.explorer.state import (
     SAVING,
     STORED,
     UNFENCED,
+    VERIFYING,
     VOTER,
     VOTER_UNSTARTED,
     WORKING,
@@ -72,6 +73,8 @@ def work(state: State) -> State:
         return _fail(state)
     if step == _STOP:
         return state._replace(function=(_TAKE, attempt), stops=tuple(sorted({*state.stops, attempt})))
+    if state.last_kind == FENCED:
+        state = state._replace(last=(attempt, VERIFYING, state.written))
     # It has disarmed the alarms of earlier attempts before.
     return state._replace(function=(_TELL, attempt, state.written), stops=(attempt,))
 
@@ -80,6 +83,8 @@ def _read_record(state: State) -> State:
     attempt = state.head.saving if state.head.state == EXISTING else 0
     if not attempt or state.last[:2] == (attempt, STORED):
         return state._replace(function=())
+    if state.last[:2] == (attempt, VERIFYING):  # the previous invocation has crashed
+        return state._replace(function=(), last=(attempt, STORED, state.last[2]), last_kind=DOUBTED)
 
     state = state._replace(nodes=tuple([n._replace(is_unread=0) for n in state.nodes]), last_kind=FOR_A_STOP)
     working = state._replace(function=(_STOP, attempt), last=(attempt, WORKING, 0))

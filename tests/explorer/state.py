@@ -49,8 +49,8 @@ NO_RECORD, NEW, EXISTING, RETIRED = range(4)
 ) = range(19)
 MEMBERSHIP_CALLS: Final = frozenset({ADD_LEARNER, ADD_VOTER, PROMOTE, REMOVE})
 RECORD_CALLS: Final = frozenset({CLAIM, INSTALL, CONCLUDE, INSTALL_OUTCOME, WRITE})
-# State.last[1]: how far the final snapshot is.
-WORKING, STORED, FAILED = range(3)
+# State.last[1]: how far the final snapshot is. VERIFYING: a restore's snapshot is stored, and reported as unverified.
+WORKING, STORED, FAILED, VERIFYING = range(4)
 # State.last_kind: what the final snapshot is for. All but the first are for a restore. DOUBTED: it failed verification.
 FOR_A_STOP, FENCED, UNFENCED, DOUBTED = range(4)
 # Request.accepts, in the order of AcceptedLoss

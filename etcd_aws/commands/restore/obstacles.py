@@ -30,13 +30,17 @@ def check_group(
         CommandError: The restore must not begin. Nothing was changed.
     """
     accepts_writes = point.live_cluster_has_quorum and (status is None or status.accepts_writes)
-    target.require_replaceable_instances(may_be_suspended=is_by_controller and not accepts_writes)
+    # One status cannot show that a quorum commits nothing, but the alarm can. The controller then has the last word.
+    may_be_stalled = is_by_controller and status is not None and "QuorumLost" in status.alarms
+    is_working = accepts_writes and not may_be_stalled
+
+    target.require_replaceable_instances(may_be_suspended=is_by_controller and not is_working)
     if suspension := suspension_blocker(target.group()):
         target.say(f"Warning: the restore cannot finish while {suspension}")
 
     if status is None or status.group is None:
         return
-    if accepts_writes and status.group["refresh"]:
+    if is_working and status.group["refresh"]:
         raise CommandError(f"nothing was changed, because {refresh_obstacle(target.name)}")
 
     launch_error = _recent_launch_error(status)

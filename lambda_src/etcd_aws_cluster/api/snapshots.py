@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
-from datetime import datetime
+from datetime import UTC, datetime
 
 from .payloads import ListedSnapshot, Selection, Snapshot
 
@@ -47,6 +47,13 @@ class NoSuchSnapshotError(LookupError):
 def name_of(snapshot: Snapshot) -> str:
     """Return the name that selects exactly this snapshot in ``etcd-aws restore``."""
     return f"{snapshot['key']}@{snapshot['time']}"
+
+
+def name_by_time_or_version(key: str, version: str, stored_at: int) -> str:
+    """Return a snapshot's name. ``stored_at`` is in epoch seconds, or 0 if the time is unknown or not unique."""
+    if not stored_at:
+        return f"{key}@{version}"
+    return f"{key}@{datetime.fromtimestamp(stored_at, UTC).isoformat(timespec='seconds')}"
 
 
 def seconds_of(snapshot: Snapshot) -> int:

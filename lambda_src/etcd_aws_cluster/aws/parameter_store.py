@@ -36,7 +36,7 @@ class RunFailure(NamedTuple):
 
 _REPORT_KEYS = {"skipped_checks": "skipped", "verification_error": "doubt"}
 """The fields of ``FinalSnapshot`` that are stored under another name."""
-_OPTIONAL_REPORT_KEYS = frozenset({"variants", "unverified_key"})
+_OPTIONAL_REPORT_KEYS = frozenset({"variants", "unverified_key", "fence_error", "is_requested_missing"})
 
 
 class SsmRecordStore:

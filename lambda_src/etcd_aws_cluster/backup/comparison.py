@@ -17,7 +17,10 @@ from ..core.releases import remembers_checksums
 from .divergence import find_divergence
 from .unfenced import best_remaining
 
-_NO_QUORUM = "There was no quorum, so the final snapshot is from the responding member with the newest data."
+_NO_QUORUM = (
+    "There was no quorum, so the final snapshot is from the responding member with the newest data. If a quorum "
+    "returns before the instances terminate, its writes are lost."
+)
 _NOT_COMPARED = "The members' data were not compared, because too few of them reported a checksum."
 _CORRECT_DATA_UNKNOWN = (
     "the members have different data, and it is unknown whose data is correct (see the alarm Corrupt)"
@@ -33,6 +36,7 @@ class Comparison:
         sources: The members with the best data. Any one of them can send the final snapshot.
         doubt: Why other members' data may be the correct data. None if nothing suggests that.
         warning: What the operator should know about the comparison.
+        fence_error: Why a cluster with a quorum has no fence. None if it has one, or needs none.
     """
 
     members: Sequence[MemberStatus]
@@ -40,6 +44,7 @@ class Comparison:
     is_fenced: bool
     doubt: str | None = None
     warning: str | None = None
+    fence_error: str | None = None
 
     @property
     def variants(self) -> list[MemberStatus]:
@@ -108,6 +113,15 @@ def compare_unfenced(etcd: EtcdApi, statuses: Sequence[MemberStatus], record: Cl
         doubt=_CORRECT_DATA_UNKNOWN if divergence else None,
         warning=None if source.is_linearizable else _NO_QUORUM,
     )
+
+
+def without_fence(statuses: Sequence[MemberStatus], fence_error: str) -> Comparison:
+    """Choose the source in a cluster that confirms reads, but did not arm the fence.
+
+    The source has the highest revision, because the controller takes that revision for the snapshot's.
+    """
+    source = max(statuses, key=lambda status: (status.revision or 0, status.is_linearizable))
+    return Comparison(members=statuses, sources=[source], is_fenced=False, fence_error=fence_error)
 
 
 def _by_checksum(members: Sequence[MemberStatus]) -> dict[DataHash, list[MemberStatus]]:

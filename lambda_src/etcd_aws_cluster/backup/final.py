@@ -6,20 +6,29 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 
+from ..api.restore import Phase
 from ..core.errors import AwsError
 from ..core.final_snapshot import with_unfinished_verification
 from ..core.ports import RecordStore
-from ..core.record import ClusterRecord, FinalSnapshot
+from ..core.record import ClusterRecord, FinalSnapshot, Stored
 from ..core.stage import current_attempt, is_saving
 from ..runtime.telemetry import logger
 
 OnUnverified = Callable[[FinalSnapshot], None]
 """Receives the report on a snapshot that is stored, just before its verification begins."""
 
+Exists = Callable[[str, str], bool]
+"""Whether the bucket has a snapshot with this key and version."""
+
 MAX_ERROR_CHARS = 500
+_RETRY_AFTER_CRASH_S = 60
+"""Lambda waits a minute before it repeats an invocation that has crashed:
+https://docs.aws.amazon.com/lambda/latest/dg/invocation-async-error-handling.html"""
 
 
-def report_final(store: RecordStore, find: Callable[[ClusterRecord, OnUnverified], FinalSnapshot]) -> None:
+def report_final(
+    store: RecordStore, find: Callable[[ClusterRecord, OnUnverified], FinalSnapshot], exists: Exists, *, now: float
+) -> None:
     """If the record's stage is Saving, get a final snapshot from ``find``, and store the result for the controller."""
     stored = store.read()
     record = stored.record
@@ -31,7 +40,10 @@ def report_final(store: RecordStore, find: Callable[[ClusterRecord, OnUnverified
     attempt = current_attempt(record)
     previous = stored.final_snapshot
     if previous and previous.attempt == attempt and (previous.key or previous.unverified_key):
-        logger.info("the final snapshot is already stored")  # another invocation may still be verifying it
+        logger.info("the final snapshot is already stored")
+        # Writes are blocked until the result is known. An earlier duplicate leaves that to the first invocation.
+        if previous.unverified_key and now - attempt >= _RETRY_AFTER_CRASH_S:
+            store.write_final_snapshot(_with_request_checked(with_unfinished_verification(previous), stored, exists))
         return
 
     progress = FinalSnapshot(attempt=attempt)
@@ -42,7 +54,7 @@ def report_final(store: RecordStore, find: Callable[[ClusterRecord, OnUnverified
         nonlocal progress
         progress = replace(snapshot, key="", unverified_key=snapshot.key)  # with a key, the attempt would be over
         with suppress(AwsError):  # this report matters only after a crash
-            store.write_final_snapshot(progress)
+            store.write_final_snapshot(_with_request_checked(progress, stored, exists))
 
     try:
         result = find(record, report_unverified)
@@ -53,4 +65,18 @@ def report_final(store: RecordStore, find: Callable[[ClusterRecord, OnUnverified
             result = with_unfinished_verification(progress, cause)
         else:
             result = FinalSnapshot(attempt=attempt, error=cause)
-    store.write_final_snapshot(result)
+    store.write_final_snapshot(_with_request_checked(result, stored, exists))
+
+
+def _with_request_checked(report: FinalSnapshot, stored: Stored, exists: Exists) -> FinalSnapshot:
+    """Add whether the snapshot that a restore requests is missing. The controller may not read the bucket."""
+    request = stored.restore_request
+    progress = stored.record.restore_progress if stored.record else None
+    if request is None or progress is None or (progress.id, progress.phase) != (request.id, Phase.SAVING):
+        return report
+
+    try:
+        return replace(report, is_requested_missing=not exists(request.key, request.version))
+    except AwsError as error:  # a check that cannot run blocks nothing
+        logger.warning("cannot check that the snapshot to restore exists", extra={"error": str(error)})
+        return report

@@ -110,7 +110,7 @@ def _carry_out(  # noqa: C901, PLR0912 - one case for each operation
 
         case operations.TakeFinalSnapshot():
             LAST_RECORD.forget()  # the cluster may be about to end
-            report_final(cluster.store, partial(_find_final, restores, cluster, settings))
+            report_final(cluster.store, partial(_find_final, restores, cluster, settings), backups.has, now=time.time())
         case operations.CustomResourceRequest(request):
             _answer_cloudformation(request, restores, changes, cluster, settings)
 

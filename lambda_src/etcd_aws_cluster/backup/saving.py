@@ -1,6 +1,7 @@
 """The routine that saves a cluster's data for a stop, a restore or a repair (docs/contributing/decisions/0036).
 
 1. Block writes with a fence, unless etcd accepts none anyway: without a quorum, or with a corruption alarm.
+   A restore continues without a fence if etcd does not arm it, as when the members' disks hang.
 2. Compare the members' data.
 3. Store and verify a snapshot of the best data, and store a snapshot of each other variant.
 4. Report the facts. The controller's rule decides whether they are good enough.
@@ -10,12 +11,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime
 from functools import partial
-from typing import Protocol
+from typing import Protocol, cast
 
-from ..api.payloads import TakenSnapshot
-from ..api.snapshots import FINAL, MANUAL, REPLACED
+from ..api.payloads import Snapshot, TakenSnapshot
+from ..api.snapshots import FINAL, MANUAL, REPLACED, name_by_time_or_version, seconds_of
 from ..api.stage import Purpose
 from ..core.errors import ClusterError, EtcdError, SnapshotError
 from ..core.etcd_alarms import is_write_fence, write_fence
@@ -26,12 +26,14 @@ from ..core.stage import Saving
 from ..etcd.client import EtcdClient
 from ..runtime.members import NoQuorumError, best_member, read_members, retry_while
 from ..runtime.telemetry import logger
-from .comparison import Comparison, compare_fenced, compare_unfenced
+from .comparison import Comparison, compare_fenced, compare_unfenced, without_fence
 from .divergence import data_differs
 from .final import MAX_ERROR_CHARS, OnUnverified
 from .inspection import Inspector, UnusableSnapshotError
 
 _Variants = Sequence[tuple[MemberStatus, TakenSnapshot]]
+_MAX_NAMED_VARIANTS = 3
+"""The record has room for 400 characters of warnings, and a variant's name and instance take 60."""
 
 
 class TakeUnverified(Protocol):
@@ -87,14 +89,14 @@ class Saver:
             ClusterError: There is no snapshot that the attempt's purpose could accept.
         """
         try:
-            return self._save()
+            return self._save(needs_fence=True)
         except EtcdError as error:
             if self.stage.purpose is not Purpose.RESTORE:  # the controller repeats all other attempts
                 raise
             logger.warning("trying the final snapshot again", extra={"error": str(error)})
-            return self._save()  # a member or the quorum may have been lost meanwhile
+            return self._save(needs_fence=False)  # a member or the quorum may have been lost meanwhile
 
-    def _save(self) -> FinalSnapshot:
+    def _save(self, *, needs_fence: bool) -> FinalSnapshot:
         statuses = read_members(self.etcd, self.voters)
         has_quorum = any(status.is_linearizable for status in statuses)
         accepts_unverified = self.stage.purpose is Purpose.RESTORE
@@ -102,13 +104,23 @@ class Saver:
             raise NoQuorumError(statuses)
 
         if has_quorum and not data_differs(statuses):
-            comparison = compare_fenced(self.etcd, self._fence(statuses), len(self.voters))
+            comparison = self._fence_and_compare(statuses, needs_fence=needs_fence)
         else:
             comparison = compare_unfenced(self.etcd, statuses, self.record)
 
         if accepts_unverified:
             return self._store_then_verify(comparison)
         return self._verify_then_store(comparison)
+
+    def _fence_and_compare(self, statuses: Sequence[MemberStatus], *, needs_fence: bool) -> Comparison:
+        try:
+            fenced = self._fence(statuses)
+        except EtcdError as error:
+            if needs_fence:
+                raise
+            logger.warning("taking the final snapshot without a fence", extra={"error": str(error)})
+            return without_fence(statuses, str(error)[:MAX_ERROR_CHARS])
+        return compare_fenced(self.etcd, fenced, len(self.voters))
 
     def _fence(self, statuses: Sequence[MemberStatus]) -> list[MemberStatus]:
         """Block writes with this attempt's fence, remove earlier fences, and return the members that have applied it.
@@ -213,14 +225,14 @@ class Saver:
         stored_members = [source, *(member for member, _ in variants)]
         unread = comparison.unsaved(list(self.voters), stored_members)
         highest_revision = max(member.revision or 0 for member in comparison.members)
-        stored_at = int(datetime.fromisoformat(snapshot["time"]).timestamp())
         return FinalSnapshot(
             attempt=self.stage.attempt,
             key=snapshot["key"],
             version=snapshot["version"],
-            stored_at=stored_at if self._has_unique_time(snapshot) else 0,  # 0 makes the controller name the version
+            stored_at=self._unique_time(snapshot),
             revision=source.revision if comparison.is_fenced else highest_revision,
             is_fenced=comparison.is_fenced,
+            fence_error=comparison.fence_error or "",
             unread=tuple(sorted(map(self._instance_at, unread))),
             variants=tuple(self._name_of(variant) for _, variant in variants),
             skipped_checks=" ".join(self._warnings(comparison, source, variants)),
@@ -235,7 +247,9 @@ class Saver:
             yield "The members had different data. The final snapshot has the data of the majority."
 
         names = [f"{self._name_of(snapshot)} ({self._instance_at(member.endpoint)})" for member, snapshot in variants]
-        if names:
+        if len(names) > _MAX_NAMED_VARIANTS:
+            yield f"The other data is in {len(names)} snapshots, from {names[0]} to {names[-1]}."
+        elif names:
             yield f"The other data is in {', '.join(names)}."
         stored_endpoints = {member.endpoint for member, _ in variants}
         for member in comparison.variants:
@@ -249,13 +263,14 @@ class Saver:
 
     def _name_of(self, snapshot: TakenSnapshot) -> str:
         """Return the name that selects exactly this snapshot in ``etcd-aws restore``."""
-        suffix = snapshot["time"] if self._has_unique_time(snapshot) else snapshot["version"]
-        return f"{snapshot['key']}@{suffix}"
+        return name_by_time_or_version(snapshot["key"], snapshot["version"], self._unique_time(snapshot))
 
-    def _has_unique_time(self, snapshot: TakenSnapshot) -> bool:
-        """Whether no other snapshot of this attempt has the same key and time. Times are whole seconds."""
+    def _unique_time(self, snapshot: TakenSnapshot) -> int:
+        """Return the snapshot's time in seconds, or 0 if another snapshot of this attempt has its key and time."""
         others = (other for other in self._stored if other is not snapshot)
-        return all((other["key"], other["time"]) != (snapshot["key"], snapshot["time"]) for other in others)
+        if any((other["key"], other["time"]) == (snapshot["key"], snapshot["time"]) for other in others):
+            return 0
+        return seconds_of(cast("Snapshot", snapshot))
 
 
 def _in_order_of_preference(sources: Sequence[MemberStatus]) -> list[MemberStatus]:

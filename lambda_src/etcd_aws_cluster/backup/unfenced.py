@@ -21,7 +21,7 @@ def best_remaining(statuses: Sequence[MemberStatus], near: Collection[str] = ())
 
     survivors = [status for status in statuses if status.raft_index]  # the index is 0 if a member did not respond
     if not survivors:
-        raise NoQuorumError(statuses)
+        raise NoQuorumError(statuses, is_ending_cluster=True)
     # The last checks of a restore compare revisions, so the revision decides here too.
     return max(survivors, key=lambda status: (status.revision or 0, status.raft_index))
 

@@ -202,6 +202,13 @@ class SnapshotBucket:
         with aws_call("HeadObject", f"{self.name}/{snapshot['key']}"):
             return self._head(snapshot["key"], VersionId=snapshot["version"])
 
+    def has(self, key: str, version: str) -> bool:
+        """Whether this version of a snapshot exists."""
+        with aws_call("HeadObject", f"{self.name}/{key}"), expect("404"):
+            self._head(key, VersionId=version)
+            return True
+        return False
+
     def _is_own(self, info: SnapshotInfo) -> bool:
         return not self.owner.origin_of(info)
 

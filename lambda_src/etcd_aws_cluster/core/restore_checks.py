@@ -9,6 +9,7 @@ from collections.abc import Callable
 from ..api.names import LAUNCH_AND_TERMINATE
 from ..api.restore import RestoreRequest
 from .etcd_alarms import is_write_fence
+from .final_snapshot import final_snapshot_result
 from .lost_cluster import known_state
 from .model import Ec2State, MemberStatus
 from .record import ClusterRecord
@@ -67,6 +68,16 @@ def _recovered_cluster(view: View, record: ClusterRecord, request: RestoreReques
     return None
 
 
+def _missing_snapshot(view: View, _record: ClusterRecord, request: RestoreRequest) -> str | None:
+    """Refuse if no new cluster could start. Only the backup function may read the bucket."""
+    if final_snapshot_result(view).is_requested_missing:
+        return (
+            f"the snapshot to restore is no longer in the bucket: {request.key}@{request.version}. "
+            "Run the restore again"
+        )
+    return None
+
+
 def _unterminable_instance(view: View, record: ClusterRecord, _request: RestoreRequest) -> str | None:
     """Refuse if an old instance cannot be terminated, because the new cluster would never form (INV-1)."""
     has_quorum = recorded_membership(view) is not None
@@ -105,14 +116,19 @@ def _suspended_processes(view: View, record: ClusterRecord, _request: RestoreReq
 
 
 def _would_accept_writes(view: View, record: ClusterRecord) -> bool:
-    """Whether the cluster has a quorum, and no alarm but the write fence for its final snapshot."""
+    """Whether the cluster has a quorum that commits, and no alarm but the write fence for its final snapshot."""
     serving = [status for status in answering_voters(view, record) if status.is_linearizable]
-    return bool(serving) and all(map(is_write_fence, alarms_of(serving)))
+    # A quorum read needs only heartbeats, so it can succeed while the members' disks hang.
+    commits_nothing = any(status.is_stalled for status in serving) or final_snapshot_result(view).fence_error
+    if not serving or commits_nothing:
+        return False
+    return all(map(is_write_fence, alarms_of(serving)))
 
 
 _CHECKS: tuple[Callable[[View, ClusterRecord, RestoreRequest], str | None], ...] = (
     _pause,
     _recovered_cluster,
+    _missing_snapshot,
     _unterminable_instance,
     _running_refresh,
     _suspended_processes,

@@ -10,10 +10,11 @@ The rules in ``formation.py`` then form the next cluster from the group's replac
 
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 
 from ..api.loss import possible_loss
 from ..api.restore import MAX_WAIT_TO_BEGIN, STUCK_AFTER, AcceptedLoss, Phase, RestoreProgress, RestoreRequest
+from ..api.snapshots import name_by_time_or_version
 from ..api.stage import Purpose
 from . import actions
 from .actions import Act, Decision, Reason, Wait
@@ -196,12 +197,12 @@ def _is_up_to_date(snapshot: FinalSnapshot, voters: Sequence[MemberStatus]) -> b
     """Whether no later attempt could save more data than this snapshot has.
 
     With a write fence, that holds if the fence is still armed and the revision is unchanged. Without a fence, it holds
-    only while etcd accepts no writes anyway: with a corruption alarm, or without a quorum.
+    only while etcd accepts no writes anyway: with a corruption alarm, without a quorum, or if it commits nothing.
     """
     # One linearizable read proves that there is a quorum, even if the controller cannot reach a majority.
     serving = [status for status in voters if status.is_linearizable]
+    fence = write_fence(snapshot.attempt)
     if snapshot.is_fenced:
-        fence = write_fence(snapshot.attempt)
         is_fenced = all(fence in (status.alarms or ()) for status in serving)
         return is_fenced and {status.revision for status in serving} == {snapshot.revision}
     if _is_corrupt(voters):
@@ -209,6 +210,8 @@ def _is_up_to_date(snapshot: FinalSnapshot, voters: Sequence[MemberStatus]) -> b
 
     # Even if there is no quorum now, the cluster may have had one for a while since the snapshot.
     has_later_writes = any((status.revision or 0) > (snapshot.revision or 0) for status in voters)
+    if snapshot.fence_error:  # a fence that arrives late shows that the cluster commits again
+        return not has_later_writes and fence not in alarms_of(voters)
     return not serving and not has_later_writes
 
 
@@ -239,6 +242,11 @@ def _possible_loss(view: View, record: ClusterRecord, snapshot: FinalSnapshot) -
         return (
             AcceptedLoss.UNSAVED_DATA,
             f"Some instances run another cluster, whose data is not in the final snapshot: {foreign.detail}",
+        )
+    if snapshot.fence_error:
+        return AcceptedLoss.UNSAVED_DATA, (
+            "etcd did not block writes, so the final snapshot is unverified, and any write that etcd acknowledges "
+            f"after it is lost ({snapshot.fence_error})."
         )
     if snapshot.verification_error:
         return AcceptedLoss.UNSAVED_DATA, f"The final snapshot failed verification: {snapshot.verification_error}"
@@ -359,6 +367,4 @@ def _name_of_next_snapshot(view: View, snapshot: Restore) -> str:
 
 def _name_of(snapshot: FinalSnapshot) -> str:
     """Return the snapshot's name as ``etcd-aws restore`` accepts it."""
-    if not snapshot.stored_at:  # backup functions up to release 0.4.0 do not report this time
-        return f"{snapshot.key}@{snapshot.version}"
-    return f"{snapshot.key}@{datetime.fromtimestamp(snapshot.stored_at, UTC).isoformat(timespec='seconds')}"
+    return name_by_time_or_version(snapshot.key, snapshot.version, snapshot.stored_at)

@@ -61,7 +61,8 @@ def retry_while(should_retry: Callable[[_T], bool], read: Callable[[], _T], cloc
 class NoQuorumError(EtcdError):
     """No member can confirm that its data is current. ``statuses`` holds each member's response."""
 
-    def __init__(self, statuses: Sequence[MemberStatus]) -> None:
+    def __init__(self, statuses: Sequence[MemberStatus], *, is_ending_cluster: bool = False) -> None:
+        """An operator who ``is_ending_cluster`` gets no advice on recovering its quorum."""
         # Only the last part of each error, without duplicates. `etcd-aws status` shows the errors in full.
         causes = dict.fromkeys(status.error.rpartition(": ")[2] for status in statuses if status.error)
         detail = "; ".join(causes) or "no member is healthy"
@@ -71,7 +72,9 @@ class NoQuorumError(EtcdError):
         elif sum(status.symptom is Symptom.SLOW for status in statuses) >= majority(len(statuses)):
             message = f"no quorum was confirmed in time ({detail}). Check the cluster with: etcd-aws status"
         elif any(status.raft_index or status.reports_no_leader for status in statuses):
-            message = f"the cluster has no quorum ({detail}). For the remedy: etcd-aws explain QuorumLost"
+            message = f"the cluster has no quorum ({detail})"
+            if not is_ending_cluster:
+                message += ". For the remedy: etcd-aws explain QuorumLost"
         else:  # the cluster may be healthy, if this function has got no certificate or password
             message = f"no member could be read ({detail}). Check the cluster with: etcd-aws status"
         super().__init__(message)

@@ -12,6 +12,7 @@ import pytest
 from aws_lambda_powertools.utilities.metadata import LambdaMetadata
 
 from etcd_aws_cluster.api.backup_operations import UnknownOperationError
+from etcd_aws_cluster.api.restore import Phase, RestoreProgress, RestoreRequest
 from etcd_aws_cluster.api.snapshots import NoSuchSnapshotError
 from etcd_aws_cluster.api.stage import Purpose
 from etcd_aws_cluster.aws.autoscaling import AutoScalingInstanceGroup
@@ -22,6 +23,7 @@ from etcd_aws_cluster.buckets.chain import Segment
 from etcd_aws_cluster.buckets.changes import ChangeBucket
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.errors import AwsError, EtcdError, RecordError, SnapshotError
+from etcd_aws_cluster.core.model import MemberStatus
 from etcd_aws_cluster.core.record import RecordState, Restore
 from tests.deployed import MIB, Deployed, put_events, snapshot_file, with_damaged_page
 from tests.fakes.fake_auth import FakeAuth
@@ -95,6 +97,12 @@ class BackupFunction(Deployed):
         self.change_record(snapshot_attempt=ATTEMPT)
         self.invoke({"last": True})
         return self.store.read().final_snapshot
+
+    def request_restore(self, version):
+        """Begin the restore of this version of ``hourly.db``."""
+        request = RestoreRequest(id="1", key="hourly.db", version=version, group_arn="", replaces_generation=1)
+        self.store.parameters["restore-request"] = request.to_json()
+        self.change_record(restore_progress=RestoreProgress(id="1", phase=Phase.SAVING, requested_at=ATTEMPT))
 
     def save_for_restore(self):
         """Do what the controller does before a restore, and return the function's report."""
@@ -698,11 +706,55 @@ def test_a_repeated_request_keeps_the_report_on_a_snapshot_that_is_not_verified_
     monkeypatch.setattr(Inspector, "_inspect", Mock(side_effect=SystemExit))
     with pytest.raises(SystemExit):
         backup.save_for_restore()
+    monkeypatch.setattr(function.time, "time", lambda: ATTEMPT + 59)
     backup.invoke({"last": True})
 
     (stored,) = backup.snapshots
     final = backup.store.read().final_snapshot
     assert (final.key, final.unverified_key, final.version) == ("", "replaced.db", stored.version)
+
+
+def test_the_repetition_of_a_killed_verification_ends_the_attempt(backup, monkeypatch):
+    monkeypatch.setattr(Inspector, "_inspect", Mock(side_effect=SystemExit))
+    with pytest.raises(SystemExit):
+        backup.save_for_restore()
+    monkeypatch.setattr(function.time, "time", lambda: ATTEMPT + 60)
+    backup.invoke({"last": True})
+
+    (stored,) = backup.snapshots
+    final = backup.store.read().final_snapshot
+    assert (final.key, final.version) == ("replaced.db", stored.version)
+    assert "did not finish" in final.verification_error
+
+
+@pytest.mark.parametrize("is_missing", [False, True])
+def test_a_restore_reports_whether_its_requested_snapshot_is_missing(backup, is_missing):
+    version = backup.add_snapshot("hourly.db")["version"]
+    backup.request_restore("deleted" if is_missing else version)
+    assert backup.save_for_restore().is_requested_missing is is_missing
+
+
+def test_a_missing_snapshot_is_reported_also_if_the_verification_is_killed(backup, monkeypatch):
+    monkeypatch.setattr(Inspector, "_inspect", Mock(side_effect=SystemExit))
+    backup.request_restore("deleted")
+    with pytest.raises(SystemExit):
+        backup.save_for_restore()
+    assert backup.store.read().final_snapshot.is_requested_missing
+
+
+def test_a_requested_snapshot_that_cannot_be_checked_is_not_missing(backup, monkeypatch):
+    monkeypatch.setattr(SnapshotBucket, "has", Mock(side_effect=AwsError("S3 is slow")))
+    backup.request_restore("unknown")
+    final = backup.save_for_restore()
+    assert (final.key, final.is_requested_missing) == ("replaced.db", False)
+
+
+def test_the_failed_snapshot_of_a_cluster_that_is_being_ended_has_no_advice_on_its_quorum(backup, monkeypatch):
+    monkeypatch.setattr(backup.etcd, "read", lambda endpoint: MemberStatus(endpoint=endpoint, reports_no_leader=True))
+    with pytest.raises(EtcdError, match=r"has no quorum \([^)]*\)$"):
+        backup.invoke({"take": "replaced", "without_quorum": True})
+    with pytest.raises(EtcdError, match="explain QuorumLost"):
+        backup.invoke({"take": "manual"})
 
 
 def test_a_verification_that_cannot_read_the_snapshot_is_skipped(backup, monkeypatch):

@@ -1,7 +1,7 @@
 """Of which member the snapshot is taken that has to replace a cluster's data."""
 
 from dataclasses import replace
-from unittest.mock import Mock
+from unittest.mock import DEFAULT, Mock
 
 import pytest
 
@@ -39,7 +39,7 @@ class Etcd:
         self.statuses[self.endpoints[index]] = replace(self.statuses[self.endpoints[index]], **fields)
 
     def arm_alarm(self, _endpoint, alarm):
-        for index in {0, 1, 2} - self.behind:
+        for index in set(range(len(self.endpoints))) - self.behind:
             self.change(index, alarms=frozenset({alarm}))
 
     def hash_data(self, endpoint):
@@ -99,6 +99,39 @@ def test_an_unreadable_minority_does_not_cost_the_final_snapshot(purpose):
     final = etcd.final(purpose)
     assert final.key
     assert "The data of i-2 could not be stored" in final.skipped_checks
+
+
+def test_only_a_restore_continues_if_etcd_does_not_arm_the_fence():
+    etcd = Etcd(*"aaa")
+    etcd.change(1, revision=99)
+    etcd.arm_alarm = Mock(side_effect=EtcdError("timed out"))
+    with pytest.raises(EtcdError, match="timed out"):
+        etcd.final(Purpose.STOP)
+
+    final = etcd.final(Purpose.RESTORE)
+    assert (final.is_fenced, final.fence_error) == (False, "timed out")
+    assert (final.version, final.revision) == (1, 99)
+
+
+def test_one_failed_request_does_not_cost_a_restore_its_fence():
+    etcd = Etcd(*"aaa")
+    etcd.arm_alarm = Mock(wraps=etcd.arm_alarm, side_effect=[EtcdError("timed out"), DEFAULT])
+    assert etcd.final(Purpose.RESTORE).is_fenced
+
+
+def test_the_warning_on_many_variants_fits_into_the_record():
+    etcd = Etcd(*"abc")
+    endpoints = [f"http://10.0.0.{index}:2379" for index in range(9)]
+    status = etcd.statuses[etcd.endpoints[0]]
+    etcd.endpoints = endpoints
+    etcd.statuses = {endpoint: replace(status, endpoint=endpoint) for endpoint in endpoints}
+    etcd.checksums = dict(zip(endpoints, "abcdefghi", strict=True))
+    etcd.revisions = dict.fromkeys(endpoints, 5)
+
+    final = etcd.final(Purpose.RESTORE)
+
+    assert len(final.variants) == 8
+    assert final.skipped_checks.endswith("is in 8 snapshots, from replaced.db@1 (i-1) to replaced.db@8 (i-8).")
 
 
 def test_without_a_majority_a_restore_stores_each_variant_under_a_name_of_its_own():

@@ -6,6 +6,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.restore import RestoreRequest
+from etcd_aws_cluster.core.errors import AwsError
 from tests.unit.command.operated import Operated
 from tests.unit.controller.operations import has_all_data, prepare
 
@@ -98,3 +99,17 @@ def test_the_question_follows_a_warning_that_an_attached_group_may_lack_etcdutl(
         cluster.group_tags = []
     monkeypatch.setattr("builtins.input", lambda _question: "no")
     assert ("need etcdutl" in cluster.run("restore etcd")[1]) == is_attached
+
+
+@pytest.mark.parametrize("failures", [[], [AwsError("S3 is slow")]], ids=["final snapshot", "no final snapshot"])
+def test_a_snapshot_that_is_deleted_after_the_question_fails_even_a_forced_restore(cluster, failures):
+    backups = cluster.world.backups
+    backups.failures = list(failures)
+    cluster.at_step(0, lambda: backups.deleted.update(backups.stored))
+    exit_code, output = cluster.run("restore etcd --yes --force")
+
+    assert exit_code == 2
+    assert "nothing was changed, because the snapshot to restore is no longer in the bucket" in output
+    cluster.world.live(minutes=2)
+    assert has_all_data(cluster.world)
+    assert cluster.world.write()

@@ -70,3 +70,16 @@ def test_a_cluster_without_a_quorum_is_restored_with_warnings(cluster):
     before_question, _, _ = output.partition("Verifying")
     assert "--scaling-processes Launch" in before_question
     assert "AWS could not launch an instance: No capacity." in before_question
+
+
+def test_the_controller_judges_the_obstacles_if_the_quorum_may_commit_nothing(cluster):
+    report_group(cluster, refresh=REFRESH)
+    report_suspended_launches(cluster.world)
+    status = cluster.status
+    cluster.status = lambda: status() | {"alarms": ["QuorumLost"]}
+
+    exit_code, output = cluster.run("restore etcd --yes --force")
+
+    assert cluster.world.store.read().restore_request is not None
+    assert exit_code == 2  # this cluster does accept writes
+    assert "nothing was changed, because processes of the group are suspended" in output
