@@ -211,6 +211,9 @@ def _describe(simulator: Simulator, scope: Callable[[], Any], instance_id: str) 
         record = ec2._instances.get(instance_id)
         if record is None:
             return {"instance_id": instance_id, "state": "terminated", "address": "", "group": "", "role": ""}
+
+        # The lab lists all instances several times a second, and user data is most of that listing.
+        is_terminated = record["State"]["Name"] == "terminated"
         return {
             "instance_id": instance_id,
             "state": record["State"]["Name"],
@@ -224,7 +227,7 @@ def _describe(simulator: Simulator, scope: Callable[[], Any], instance_id: str) 
             "github": new_account.LIMITS.github,
             "instance_type": record["InstanceType"],
             "group": record.get("_group", ""),
-            "user_data": record["UserData"],
+            "user_data": "" if is_terminated else record["UserData"],
             "tags": {tag["Key"]: tag["Value"] for tag in ec2._tags.get(instance_id, ())},
             "role": _role(record),
             "lifecycle": _target(simulator, instance_id),

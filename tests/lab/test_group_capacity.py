@@ -19,6 +19,22 @@ def test_instances_are_spread_over_the_zones(simulated: SimulatedGroup) -> None:
     assert zones(simulated) == ["us-east-1a", "us-east-1a", "us-east-1b", "us-east-1b", "us-east-1c"]
 
 
+def test_the_activities_show_a_refused_launch_until_one_succeeds(simulated, monkeypatch):
+    def refuse(*_):
+        raise ApiError("InsufficientInstanceCapacity", "There is no capacity")
+
+    def last_launch():
+        simulated.scaling.tick()
+        (activity,) = simulated.call("DescribeScalingActivities")["Activities"]
+        return activity["StatusCode"], activity["StatusMessage"]
+
+    with monkeypatch.context() as patch:
+        patch.setattr(simulated.fleet, "launch", refuse)
+        simulated.create()
+        assert last_launch() == ("Failed", "There is no capacity")
+    assert last_launch() == ("Successful", None)
+
+
 def test_uneven_zones_are_evened_out_and_the_replacement_serves_first(simulated: SimulatedGroup) -> None:
     """https://docs.aws.amazon.com/autoscaling/ec2/userguide/auto-scaling-benefits.html ."""
     simulated.settled(size=3, hooks=HOOKS, VPCZoneIdentifier="subnet-a", MaxSize=3)

@@ -158,6 +158,28 @@ def describe_groups(scaling: AutoScaling, request: dict[str, Any]) -> dict[str, 
     return {"AutoScalingGroups": [show(group) for group in found]}
 
 
+def describe_activities(scaling: AutoScaling, request: dict[str, Any]) -> dict[str, Any]:
+    """DescribeScalingActivities: only the group's last launch.
+
+    https://docs.aws.amazon.com/autoscaling/ec2/APIReference/API_DescribeScalingActivities.html
+    """
+    group = scaling.group(request["AutoScalingGroupName"])
+    launch = group.last_launch
+    if launch is None:
+        return {"Activities": []}
+
+    activity = {
+        "ActivityId": scaling.new_id(),
+        "AutoScalingGroupName": group.name,
+        "Description": "Launching a new EC2 instance",
+        "Cause": "increasing the capacity to the desired capacity",
+        "StartTime": launch.at,
+        "StatusCode": "Failed" if launch.error else "Successful",
+        "StatusMessage": launch.error,
+    }
+    return {"Activities": [activity]}
+
+
 def describe_tags(scaling: AutoScaling, request: dict[str, Any]) -> dict[str, Any]:
     """DescribeTags: filters by group, key, value and propagate-at-launch; all of them have to hold."""
     member = {"auto-scaling-group": "ResourceId", "key": "Key", "value": "Value"}

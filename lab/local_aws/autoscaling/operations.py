@@ -16,6 +16,7 @@ OPERATIONS: Final[dict[str, Callable[[AutoScaling, dict[str, Any]], dict[str, An
     "UpdateAutoScalingGroup": groups_api.update_group,
     "DeleteAutoScalingGroup": groups_api.delete_group,
     "DescribeAutoScalingGroups": groups_api.describe_groups,
+    "DescribeScalingActivities": groups_api.describe_activities,
     "SetDesiredCapacity": groups_api.set_desired_capacity,
     "SuspendProcesses": groups_api.suspend_processes,
     "ResumeProcesses": groups_api.resume_processes,
