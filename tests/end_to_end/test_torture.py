@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 import pytest
 
 from lab.torture.commands.ground import CommandGround
+from lab.torture.commands.plan import QUESTION, Action, Incident, IncidentKind, Plan, Round, Step
 from lab.torture.faults import Fault, Kind, Variant
 from lab.torture.ground import Ground
 from lab.torture.schedule import Schedule
@@ -31,8 +33,10 @@ SCHEDULES = {
 
 
 def test_operator_torture_finds_no_false_claim_and_no_lost_write(tmp_path):
+    restore = Step(Action.RESTORE_NEWEST, is_interactive=True)
+    repair = Round((restore,), incident=Incident(IncidentKind.QUORUM_REPAIR, QUESTION))
     with CommandGround(tmp_path / "lab") as commands:
-        result = commands.run_seed(4)
+        result = commands.run(replace(Plan.of(4), rounds=(repair,)))
 
     assert result.problems == []
     assert result.writes > 0

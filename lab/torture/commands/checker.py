@@ -4,6 +4,9 @@ A command that exits with 0 claims that its result held at some moment while it 
 always, because neither a snapshot nor the data that a cluster began with changes later. Claims about the present, such
 as "accepts writes", are checked only if no other command could have changed that before the check.
 
+After each exit code 0, every acknowledged write must be in the cluster, or in a snapshot that a restore has named as
+holding the replaced data. A backup that happens to have the write does not count.
+
 A command that fails makes claims too: that its operation has failed, or that somebody has interfered. It may always
 say that it does not know the outcome.
 """
@@ -19,7 +22,7 @@ from lab.local_aws.habits.model import MAX_READ_LAG_S
 from lab.torture import claims
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator
 
     from lab.history import Write
     from lab.torture.commands.evidence import Announcement, Cluster, Evidence, Run, SnapshotContent
@@ -28,6 +31,7 @@ _ENDS_A_CLUSTER: Final = frozenset({"restore", "stop"})
 _BEGINS_A_CLUSTER: Final = frozenset({"restore", "start"})
 _CHANGES_INSTANCES: Final = frozenset({"restore", "stop", "start", "refresh"})
 _CLAIMS_WRITES: Final = frozenset({"restore", "start", "refresh", "status"})
+_USABLE_STACK: Final = frozenset({"UPDATE_COMPLETE", "UPDATE_ROLLBACK_COMPLETE"})
 _CONTINUED: Final = re.compile(r"Continuing the restore, with the data of ([\d:T-]+)")
 _ELECTION_TIMEOUT_S: Final = 1.0
 _TIME_PRECISION_S: Final = 1.0
@@ -44,19 +48,51 @@ def judge(evidence: Evidence) -> list[str]:
             problems.append(f"{run} failed, but {truth}: {claims.error_message(run.output) or run.output}")
 
     problems += _unexplained_clusters(evidence)
+    problems += _broken_stacks(evidence)
     problems += some(f"lost: {write.key} is in no cluster and no named snapshot" for write in lost_writes(evidence))
     return problems
 
 
 def lost_writes(evidence: Evidence) -> list[Write]:
-    """Return the writes that are neither in the running cluster nor in a named snapshot, nor died with their hosts."""
-    accounted_for = set(evidence.final_keys)
-    for snapshot in itertools.chain.from_iterable(evidence.snapshots.values()):
-        accounted_for |= snapshot.keys
+    """Return the writes that are not accounted for at the end of the seed."""
+    return _unaccounted_writes(evidence, evidence.final_keys, evidence.runs)
+
+
+def _writes_missing_after(evidence: Evidence, run: Run) -> list[Write]:
+    """Return the writes that were acknowledged before a command ended, and were not accounted for right after it."""
+    if run.keys is not None:
+        keys = run.keys
+    elif run.command == "stop":  # the data of a stopped cluster is the snapshot that it will start from
+        keys = _keys_in(evidence, run.snapshots())
+    else:
+        return []  # nothing serves. The next command that finds a cluster is checked for these writes too
+
+    runs_so_far = [other for other in evidence.runs if other.began < run.probed_at]
+    return [write for write in _unaccounted_writes(evidence, keys, runs_so_far) if write.ended < run.ended]
+
+
+def _unaccounted_writes(evidence: Evidence, keys: frozenset[str], runs: list[Run]) -> list[Write]:
+    """Return the writes that are not in ``keys``, were not replaced by these runs, and did not die with their hosts."""
+    accounted_for = set(keys)
+    for run in runs:
+        if run.command == "restore":
+            accounted_for |= _keys_in(evidence, [*run.newer_data(), *run.looked_up])
     for cluster in evidence.clusters:
         if cluster.has_lost_majority:
             accounted_for |= _last_keys(evidence, cluster)
     return [write for write in evidence.writes if write.key not in accounted_for]
+
+
+def _keys_in(evidence: Evidence, names: Iterable[str]) -> frozenset[str]:
+    snapshots = [snapshot for name in names for snapshot in evidence.snapshots.get(name, ())]
+    return frozenset().union(*(snapshot.keys for snapshot in snapshots))
+
+
+def _broken_stacks(evidence: Evidence) -> Iterator[str]:
+    """The guard may refuse a deployment, but no command may leave the stack in a state that needs a repair."""
+    for deployment in evidence.deployments:
+        if deployment.stack_status not in _USABLE_STACK:
+            yield f"a deployment has left the stack in {deployment.stack_status}: {deployment.error}"
 
 
 def _has_crashed(run: Run) -> bool:
@@ -68,7 +104,11 @@ def _false_claims(evidence: Evidence, run: Run) -> Iterator[str]:
     if run.command in _CLAIMS_WRITES and run.writable is None and not _overlaps(evidence, run, _ENDS_A_CLUSTER):
         yield "etcd accepts no writes"
 
+    if missing := _writes_missing_after(evidence, run):
+        yield f"{len(missing)} acknowledged writes, such as {missing[0].key}, are in no cluster and no named snapshot"
+
     if run.command == "restore" and "Nothing was changed" not in run.output:
+        yield from _ended_recovered_cluster(evidence, run)
         yield from _false_restore(evidence, run)
     elif run.command == "stop":
         yield from _false_stop(evidence, run)
@@ -82,21 +122,28 @@ def _refute_error(evidence: Evidence, run: Run) -> str | None:
     earlier_rivals = [rival for rival in rivals if rival.began < run.ended]
 
     # Only a running process resizes the group, whereas the controller continues the restore of a killed one.
-    if claims.blames_a_resize(run.output) and all(rival.ended + MAX_READ_LAG_S < run.began for rival in earlier_rivals):
+    # The rollback of a deployment resizes the group too.
+    is_deploying = _during(run, [(deployment.began, deployment.ended) for deployment in evidence.deployments])
+    may_be_resized = is_deploying or any(rival.ended + MAX_READ_LAG_S >= run.began for rival in earlier_rivals)
+    if claims.blames_a_resize(run.output) and not may_be_resized:
         return "nobody has resized the group"
     if claims.blames_a_restore(run.output) and not any(rival.command in _ENDS_A_CLUSTER for rival in earlier_rivals):
         return "no other restore has interfered"
 
-    if any(began < run.acts_until and run.began < ended for began, ended in evidence.host_losses):
+    if _during(run, evidence.outages):
         return None
-    return _refute_failure(evidence, run, rivals)
+    return _refute_failure(evidence, run, rivals, is_deploying=is_deploying)
 
 
-def _refute_failure(evidence: Evidence, run: Run, rivals: list[Run]) -> str | None:
-    """Return the fact that contradicts a command's failure. No host has died meanwhile."""
+def _during(run: Run, periods: list[tuple[float, float]]) -> bool:
+    return any(began < run.acts_until and run.began < ended for began, ended in periods)
+
+
+def _refute_failure(evidence: Evidence, run: Run, rivals: list[Run], *, is_deploying: bool) -> str | None:
+    """Return the fact that contradicts a command's failure. There was no outage meanwhile."""
     if claims.denies_quorum(run.output) and not rivals and _was_served_throughout(evidence, run):
         return "the cluster has accepted writes all the time"
-    if run.command in _CHANGES_INSTANCES and run.has_taken_effect and not rivals:
+    if run.command in _CHANGES_INSTANCES and run.has_taken_effect and not rivals and not is_deploying:
         return None if claims.admits_doubt(run.output) else "its operation was carried out"
 
     # Another restore may bring back the same data, and a stop may end the restored cluster while this command waits.
@@ -131,13 +178,21 @@ def _has_restored(evidence: Evidence, run: Run) -> bool:
 
 
 def _overlaps(evidence: Evidence, run: Run, commands: frozenset[str]) -> bool:
-    """Whether one of these commands, or a loss of hosts, was at work between a command's start and its check."""
+    """Whether one of these commands, or an outage, was at work between a command's start and its check."""
     periods = [(other.began, other.acts_until) for other in _others(evidence, run) if other.command in commands]
-    return any(began < run.probed_at and run.began < ended for began, ended in periods + evidence.host_losses)
+    return any(began < run.probed_at and run.began < ended for began, ended in periods + evidence.outages)
 
 
 def _others(evidence: Evidence, run: Run) -> list[Run]:
     return [other for other in evidence.runs if other is not run]
+
+
+def _ended_recovered_cluster(evidence: Evidence, run: Run) -> Iterator[str]:
+    """An operator who saw no quorum has not agreed to lose the writes of a cluster that was repaired since."""
+    for snapshot in evidence.snapshots.get(run.saved_without_quorum() or "", ()):
+        if any(write.began > run.began for write in _writes_to(evidence, snapshot.cluster_id)):
+            yield "it has ended a cluster that had recovered"
+            return
 
 
 def _false_restore(evidence: Evidence, run: Run) -> Iterator[str]:

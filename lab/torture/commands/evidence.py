@@ -18,6 +18,8 @@ _ANNOUNCED: Final = re.compile(
     r"will have the data of (\S+) (\S+) UTC.*\n  Snapshot: ([^\s,]+)(?:, with the changes up to revision (\d+))?"
 )
 _REPLACED: Final = re.compile(r"The replaced data is in (\S+)")
+_NEWER_DATA: Final = re.compile(r"(?:The replaced data is in|Took a final snapshot|from before this restore).*")
+_SAVED_WITHOUT_QUORUM: Final = re.compile(r"Took a final snapshot of the cluster's data: (\S+)")
 
 
 class Announcement(NamedTuple):
@@ -38,8 +40,10 @@ class Run:
         acts_until: Until when it may change the cluster. The controller continues what a killed command has requested.
         asked_until: The time that a restore was asked to go back to.
         writable: The ID of the cluster that accepted a write right after the command; None if none did.
-        probed_at: When that attempt was over.
+        keys: The clients' keys in that cluster. None if they could not be read.
+        probed_at: When the write and the read were over.
         has_taken_effect: Whether it has failed, but other instances or none were running after its round.
+        looked_up: If it did not finish, the snapshots of replaced data that the operator has looked up afterwards.
     """
 
     arguments: tuple[str, ...]
@@ -50,8 +54,10 @@ class Run:
     acts_until: float = math.inf
     asked_until: float | None = None
     writable: int | None = None
+    keys: frozenset[str] | None = None
     probed_at: float = math.inf
     has_taken_effect: bool = False
+    looked_up: tuple[str, ...] = ()
 
     @property
     def command(self) -> str:
@@ -79,8 +85,19 @@ class Run:
         names += [f"{key}@{version}" for key, version in _STOPPED_WITH.findall(self.output)]
         rows = [f"{key}@{time}" for time, key in _TABLE_ROW.findall(self.output)]
         if "--list" in self.arguments:  # the other kinds would hide a final snapshot that lacks writes
-            rows = [name for name in rows if name.startswith("replaced.db@")]
+            rows = [name for name in rows if name.startswith(("replaced.db@", "last.db@"))]
         return names + rows
+
+    def newer_data(self) -> list[str]:
+        """Return the snapshots of which the output says that they hold the data that a restore has replaced."""
+        if "--list" in self.arguments:
+            return self.snapshots()
+        return _NAME.findall("\n".join(_NEWER_DATA.findall(self.output)))
+
+    def saved_without_quorum(self) -> str | None:
+        """Return the snapshot that a restore has taken before its question, because it saw no quorum."""
+        match = _SAVED_WITHOUT_QUORUM.search(self.output)
+        return match[1] if match else None
 
     def announcement(self) -> Announcement | None:
         """Return the data that this restore has announced, if it came that far."""
@@ -120,6 +137,16 @@ class Cluster:
     has_lost_majority: bool = False
 
 
+@dataclass
+class Deployment:
+    """An update of the stack. ``error`` has CloudFormation's reasons if the update has failed."""
+
+    began: float
+    ended: float = math.inf
+    stack_status: str = "UPDATE_IN_PROGRESS"
+    error: str | None = None
+
+
 @dataclass(kw_only=True)
 class Evidence:
     """All that the checker needs. The clients write each key once, and delete none.
@@ -127,7 +154,7 @@ class Evidence:
     Attributes:
         clusters: The oldest is the first.
         snapshots: Those that a command has named and that exist. Snapshots of the same second share a name.
-        host_losses: From each loss of hosts until the cluster was healthy again.
+        outages: From each loss of hosts or of the quorum until the cluster was healthy again.
         final_keys: The clients' keys in the cluster that runs at the end.
     """
 
@@ -135,5 +162,19 @@ class Evidence:
     writes: list[Write] = field(default_factory=list)
     clusters: list[Cluster] = field(default_factory=list)
     snapshots: dict[str, list[SnapshotContent]] = field(default_factory=dict)
-    host_losses: list[tuple[float, float]] = field(default_factory=list)
+    outages: list[tuple[float, float]] = field(default_factory=list)
+    deployments: list[Deployment] = field(default_factory=list)
     final_keys: frozenset[str] = frozenset()
+
+    @property
+    def outage_began(self) -> float | None:
+        """When the outage began that is not over yet. None if there is none."""
+        return next((began for began, ended in self.outages if ended == math.inf), None)
+
+    def begin_outage(self, now: float) -> None:
+        """Note that hosts or the quorum are about to be lost."""
+        self.outages.append((now, math.inf))
+
+    def end_outage(self, now: float) -> None:
+        """Note that no outage lasts any longer."""
+        self.outages = [(began, min(ended, now)) for began, ended in self.outages]

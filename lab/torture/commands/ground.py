@@ -7,6 +7,7 @@ import shutil
 from typing import TYPE_CHECKING, Final, Self
 
 from lab import Lab
+from lab.torture.commands.incidents import Stack
 from lab.torture.commands.plan import SIZE, Plan
 from lab.torture.commands.trial import CommandTrial
 from lab.torture.ground import SETTINGS, keep_logs
@@ -17,8 +18,13 @@ if TYPE_CHECKING:
     from lab.torture.trial import Result
 
 _FORMATION_TIMEOUT_S: Final = 240.0
-_SETTINGS: Final = {**SETTINGS, "etcd:function_timeout_s": "30"}
-"""No run of the controller is killed here, and a shorter one would have no time to repeat a failed call."""
+_SETTINGS: Final = {
+    **SETTINGS,
+    # No run of the controller is killed here, and a shorter one would have no time to repeat a failed call.
+    "etcd:function_timeout_s": "30",
+    # Every host boots here, but slowly on a busy machine.
+    "etcd:join_timeout_s": "90",
+}
 _CHEAP_ETCD: Final = {"ETCD_UNSAFE_NO_FSYNC": "true", "ETCD_BCRYPT_COST": "4", "GOMAXPROCS": "1"}
 """As in the tests. A seed starts a dozen etcds, and none of them ever restarts on its own disk."""
 
@@ -36,7 +42,7 @@ class CommandGround:
         self._bad_habits = bad_habits
         self._folder = folder
         self._keep_all = keep_all
-        self._lab: Lab | None = None
+        self._stack: Stack | None = None
 
     def __enter__(self) -> Self:
         return self
@@ -45,17 +51,22 @@ class CommandGround:
         self._down()
 
     def run_seed(self, seed: int) -> Result:
-        """Run one seed.
+        """Run a seed's plan."""
+        return self.run(Plan.of(seed))
+
+    def run(self, plan: Plan) -> Result:
+        """Run one plan.
 
         Raises:
             LabError: no lab could be started.
         """
-        self._lab = self._lab or self._up()
-        trial = CommandTrial(self._lab, Plan.of(seed), bad_habits=self._bad_habits)
+        self._stack = self._stack or Stack(self._up(), _SETTINGS)
+        trial = CommandTrial(self._stack, plan, bad_habits=self._bad_habits)
         result = trial.run()
 
         if not result.passed or self._keep_all:
-            keep_logs(self._folder, f"commands-{seed}", trial.evidence(), trial.instances(), has_passed=result.passed)
+            name = f"commands-{plan.seed}"
+            keep_logs(self._folder, name, trial.evidence(), trial.instances(), has_passed=result.passed)
         if not result.passed:
             self._down()
         return result
@@ -63,7 +74,7 @@ class CommandGround:
     def _up(self) -> Lab:
         shutil.rmtree(self._folder, ignore_errors=True)
         os.environ.update(_CHEAP_ETCD)
-        lab = Lab(self._folder)
+        lab = Lab(self._folder, links=True)
         lab.start()
         try:
             lab.deploy(_SETTINGS)
@@ -74,6 +85,6 @@ class CommandGround:
         return lab
 
     def _down(self) -> None:
-        if self._lab is not None:
-            self._lab.down()
-        self._lab = None
+        if self._stack is not None:
+            self._stack.lab.down()
+        self._stack = None

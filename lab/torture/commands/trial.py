@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
 import math
 import os
@@ -18,13 +19,13 @@ from etcd_aws.client.health import health
 from etcd_aws.client.status import DecisionKind, parse_status
 from etcd_aws_cluster.api.names import status_name
 from lab.clients import Clients
-from lab.control import ControlError
 from lab.local_aws.habits.model import MAX_READ_LAG_S
 from lab.paths import LabError, etcd_version
 from lab.torture.backups import Backups
 from lab.torture.checker import unexpected_errors
 from lab.torture.commands import checker, terminal
 from lab.torture.commands.evidence import Evidence, Run
+from lab.torture.commands.incidents import Scene, script_for
 from lab.torture.commands.plan import SETTINGS_NAME, SIZE, Action
 from lab.torture.commands.witness import Witness
 from lab.torture.habits import SeedHabits
@@ -32,16 +33,17 @@ from lab.torture.trial import Result, in_background
 
 if TYPE_CHECKING:
     import threading
+    from collections.abc import Iterator
 
     from etcd_aws.client.status import Status
-    from lab import Lab
-    from lab.torture.commands.plan import HostLoss, Kill, Plan, Round, Step
+    from lab.torture.commands.incidents import Stack
+    from lab.torture.commands.plan import Incident, Kill, Plan, Round, Step
 
 _TIMEOUT_S: Final = 300.0
 _PATIENCE_AFTER_HOST_LOSS_S: Final = 25.0
 """A command may then wait for one of the product's long timeouts. The operator kills it instead."""
 _PAUSE_S: Final = 3.0
-_POLL_S: Final = 0.7
+_STATUS_PAUSE_S: Final = 1.5
 _EVENT_EACH_S: Final = 5.0
 _ATTEMPTS: Final = 4
 """How often the operator runs a command that has to succeed. AWS's bad habits may let it fail."""
@@ -51,20 +53,29 @@ class CommandTrial:
     """One seed.
 
     Args:
-        lab: a lab with a healthy cluster.
+        stack: has a healthy cluster.
         bad_habits: whether AWS is late, slow and sometimes fails.
     """
 
-    def __init__(self, lab: Lab, plan: Plan, *, bad_habits: bool) -> None:
+    def __init__(self, stack: Stack, plan: Plan, *, bad_habits: bool) -> None:
+        lab = stack.lab
         self._habits = SeedHabits(lab, plan.seed, is_wanted=bad_habits)
         self._lab = lab
         self._plan = plan
         self._dice = random.Random(plan.seed)  # noqa: S311 - no secret
-        self._clients = Clients(lab.client_urls, lab.tls, writers=2, pause_s=0.15)
+        self._clients = Clients(lab.client_urls, lab.tls, writers=2, pause_s=0.3)
         self._witness = Witness(lab, self._clients)
         self._evidence = Evidence(writes=self._clients.history.writes)
         self._first_backup_at = 0
-        self._hosts_lost_at: float | None = None
+        self._scene = Scene(
+            stack=stack,
+            habits=self._habits,
+            witness=self._witness,
+            evidence=self._evidence,
+            wait_for_clients=self._wait_for_clients,
+        )
+        self._is_impatient = False
+        self._settled_status: Status | None = None
         self._log: list[str] = []
         self._earlier_hosts = {host["instance_id"] for host in lab.hosts() if not host["powered"]}
         self.result = Result(plan.seed, SIZE, SETTINGS_NAME, etcd_version(Path(lab.state.etcd)))
@@ -117,8 +128,10 @@ class CommandTrial:
         with self._clients, self._witness, self._habits.enabled(), in_background(self._send_events_until):
             self._kill_a_restore(self._plan.killed_restore)
             for round_ in self._plan.rounds:
-                status = self._play(round_)
-            self._recover(status)
+                with self._aftermath():
+                    self._play(round_)
+                if round_.incident or round_ is self._plan.rounds[-1]:
+                    self._recover()
 
     def _send_events_until(self, ended: threading.Event) -> None:
         """Play the controller's schedule, but without the wait of a minute after a run that has failed."""
@@ -141,13 +154,9 @@ class CommandTrial:
         for _ in range(_ATTEMPTS):
             self._require_success("backup")
             self._first_backup_at = math.ceil(time.time())
-            instances = set(self._lab.instances())
-            run = self._perform(step)
-
-            self._settle()
-            self._note_effect([run], instances)
+            with self._aftermath():
+                run = self._perform(step)
             self._wait_for_clients()
-            self._run("status")
             if run.was_killed:
                 return
             if run.exit_code and not self._habits.is_wanted:
@@ -155,58 +164,76 @@ class CommandTrial:
             step = replace(step, kill=replace(step.kill, after_s=0.0) if step.kill else None)
         raise LabError(f"the restore ended {_ATTEMPTS} times before it could be killed")
 
-    def _play(self, round_: Round) -> Status:
-        """Run the commands of a round, and return the status after the cluster has settled."""
-        instances = set(self._lab.instances())
+    def _play(self, round_: Round) -> None:
+        if round_.incident:
+            self._perform_beside(round_.incident, *round_.steps)
+            return
+
         with ThreadPoolExecutor(len(round_.steps)) as operators:
             performances = [operators.submit(self._perform, step) for step in round_.steps]
             if round_.host_loss:
-                self._kill_hosts(round_.host_loss)
-        runs = [performance.result() for performance in performances]
-        status = self._settle()
-        self._note_effect(runs, instances)
+                time.sleep(round_.host_loss.at_s)
+                self._is_impatient = True
+                self._scene.kill_hosts(["terminated"] * round_.host_loss.count)
+        for performance in performances:
+            performance.result()
 
-        # An operator whose command has not finished looks what has become of it. The status has only the last restore.
-        unfinished = [run for run in runs if run.exit_code and run.command in {"restore", "stop"}]
-        if unfinished:
-            self._run("status")
-        if unfinished and sum(run.command == "restore" for run in runs) > 1:
-            self._run("backup", "--list")
-        return status
+    def _perform_beside(self, incident: Incident, restore: Step, *others: Step) -> None:
+        script = script_for(self._scene, incident)
+        cue = terminal.Cue(incident.phase, script.at_phase) if incident.phase else None
+        script.before_restore()
 
-    def _note_effect(self, runs: list[Run], earlier_instances: set[str]) -> None:
-        """Note for the commands that have failed whether the instances have changed nevertheless."""
-        has_changed = set(self._lab.instances()) != earlier_instances
-        for run in runs:
-            run.has_taken_effect = run.has_failed and has_changed
+        with ThreadPoolExecutor() as operators:
+            performances = [operators.submit(self._perform, step) for step in others]
+            try:
+                self._restore(restore, cue)
+            finally:
+                script.after_restore()
+        for performance in performances:
+            performance.result()
 
-    def _recover(self, status: Status) -> None:
+    def _recover(self) -> None:
         """Do what the status advises, until the cluster serves."""
-        if health(status) == "stopped":
-            self._require_success("start")
-        elif status.has_lost_quorum:
-            self._end_host_loss()
-            self._require_success("restore", "--yes", "--force")
-        self._settle()
+        status = self._settled_status
+        if status and health(status) == "stopped":
+            with self._aftermath():
+                self._require_success("start")
+        elif status and status.has_lost_quorum:
+            self._end_outage()
+            with self._aftermath():
+                self._require_success("restore", "--yes", "--force")
         self._wait_for_clients()
 
-    def _kill_hosts(self, loss: HostLoss) -> None:
-        time.sleep(loss.at_s)
-        self._hosts_lost_at = time.monotonic()
-        self._evidence.host_losses.append((self._hosts_lost_at, math.inf))
+    @contextlib.contextmanager
+    def _aftermath(self) -> Iterator[None]:
+        """After the commands in the ``with`` block, let the cluster settle, and find out what they have done."""
+        began = time.monotonic()
+        instances = set(self._lab.instances())
+        yield
 
-        hosts = [host for host in self._lab.hosts() if host["powered"]][: loss.count]
-        for host in hosts:
-            with contextlib.suppress(ControlError):  # it was terminated a moment ago
-                self._lab.kill(host["instance_id"])
-        if len(hosts) > SIZE // 2:
-            newest = list(self._witness.clusters.values())[-1]
-            newest.has_lost_majority = True
+        self._settled_status = self._settle()
+        if set(self._lab.instances()) == instances:
+            return
+        for run in self._evidence.runs:
+            if run.began > began:
+                run.has_taken_effect = run.has_failed
+        self._look_up([run for run in self._evidence.runs if run.command == "restore" and run.acts_until > began])
 
-    def _end_host_loss(self) -> None:
-        if self._hosts_lost_at is not None:
-            self._evidence.host_losses[-1] = (self._hosts_lost_at, time.monotonic())
-        self._hosts_lost_at = None
+    def _look_up(self, restores: list[Run]) -> None:
+        """Look where the data is that restores have replaced after their commands had ended."""
+        unfinished = [restore for restore in restores if restore.exit_code]
+        if not unfinished:
+            return
+
+        names = self._run("status").newer_data()
+        if len(restores) > 1:  # the status has only the last restore
+            names += self._run("backup", "--list").newer_data()
+        for restore in unfinished:
+            restore.looked_up += tuple(names)
+
+    def _end_outage(self) -> None:
+        self._evidence.end_outage(time.monotonic())
+        self._is_impatient = False
 
     # -- commands -----------------------------------------------------------------------------------------------------
 
@@ -223,19 +250,25 @@ class CommandTrial:
         options = ["--yes"] if step.action in {Action.STOP, Action.REFRESH} else []
         return self._run(step.action.command, *options, kill=step.kill)
 
-    def _restore(self, step: Step) -> Run:
-        options = ["--yes", "--force"] if step.is_forced else ["--yes"]
+    def _restore(self, step: Step, cue: terminal.Cue | None = None) -> Run:
+        options = [] if step.is_interactive else ["--yes"]
+        if step.is_forced:
+            options.append("--force")
+        if step.may_repeat:
+            options.append("--again")
+        restore = functools.partial(self._run, "restore", kill=step.kill, cue=cue)
+
         if step.action in {Action.RESTORE_SNAPSHOT, Action.UNDO}:
-            return self._run("restore", self._choose_snapshot(step.action), *options, kill=step.kill)
+            return restore(self._choose_snapshot(step.action), *options)
 
         with contextlib.suppress(LabError):  # continuous backup runs only once a minute, which most seeds would miss
             Backups(self._lab).store_changes()
         if step.action is Action.RESTORE_NEWEST:
-            return self._run("restore", *options, kill=step.kill)
+            return restore(*options)
 
         moment = self._dice.randint(self._first_backup_at, math.ceil(time.time()))
         time.sleep(max(0.0, moment - time.time()))
-        run = self._run("restore", datetime.fromtimestamp(moment, UTC).isoformat(), *options, kill=step.kill)
+        run = restore(datetime.fromtimestamp(moment, UTC).isoformat(), *options)
         run.asked_until = moment + time.monotonic() - time.time()
         return run
 
@@ -254,23 +287,23 @@ class CommandTrial:
                 return
         raise LabError(f"{run} ended with {run.exit_code}: {run.output}")
 
-    def _run(self, *arguments: str, kill: Kill | None = None) -> Run:
+    def _run(self, *arguments: str, kill: Kill | None = None, cue: terminal.Cue | None = None) -> Run:
         run = Run(arguments=arguments, began=time.monotonic())
         self._evidence.runs.append(run)
 
         def gives_up() -> bool:
-            lost_at = self._hosts_lost_at
-            if lost_at is None:
+            lost_at = self._evidence.outage_began
+            if lost_at is None or not self._is_impatient:
                 return time.monotonic() > run.began + _TIMEOUT_S
             return time.monotonic() > max(run.began, lost_at) + _PATIENCE_AFTER_HOST_LOSS_S
 
-        terminal.execute(self._lab, run, kill, gives_up)
+        terminal.execute(self._lab, run, gives_up, kill=kill, cue=cue)
         if run.ended > run.began + _TIMEOUT_S:
             self.result.problems.append(f"{run} did not end within {_TIMEOUT_S:g} s")
 
         if run.exit_code == 0:
             run.acts_until = run.ended
-            run.writable = self._witness.writable_cluster()
+            run.writable, run.keys = self._witness.probe()
             run.probed_at = time.monotonic()
             if run.command == "restore":
                 self._let_witness_read(run.writable)
@@ -286,19 +319,24 @@ class CommandTrial:
 
     def _settle(self) -> Status:
         """Wait until the controller has done all that it can do without an operator, and return the status then."""
-        if self._habits.is_wanted:  # the status function's reads may not show yet what the last command has written
-            time.sleep(MAX_READ_LAG_S)
+        # The status function's reads may not show yet what a command has written without waiting for the effect.
+        written_at = [run.ended for run in self._evidence.runs if run.exit_code or run.command == "resume"]
+        if written_at and self._habits.is_wanted:
+            time.sleep(max(0.0, max(written_at) + MAX_READ_LAG_S - time.monotonic()))
+
+        has_outage = self._evidence.outage_began is not None
 
         def settled_status() -> Status | None:
-            time.sleep(_POLL_S)
-
             # A status costs much more processor time than this look at the group.
-            if self._hosts_lost_at is None and set(self._lab.instances().values()) - {"InService"}:
+            if not has_outage and set(self._lab.instances().values()) - {"InService"}:
                 return None
 
             status = self._status()
-            is_lost = self._hosts_lost_at is not None and status.has_lost_quorum and not status.is_restoring
-            return status if is_lost or health(status) == "stopped" or _is_ready(status) else None
+            is_lost = has_outage and status.has_lost_quorum and not status.is_restoring
+            if is_lost or health(status) == "stopped" or _is_ready(status):
+                return status
+            time.sleep(_STATUS_PAUSE_S)
+            return None
 
         status = self._lab.wait_for(settled_status, _TIMEOUT_S, "the cluster to serve, or to be stopped or lost")
         assert status is not None  # noqa: S101 - for the type checker
@@ -312,7 +350,7 @@ class CommandTrial:
         for run in self._evidence.runs:
             run.acts_until = min(run.acts_until, time.monotonic())
         if not status.has_lost_quorum:
-            self._end_host_loss()
+            self._end_outage()
         return status
 
     def _wait_for_clients(self) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import tempfile
 import threading
+import time
 from typing import TYPE_CHECKING, Final, Self
 
 from etcd_aws_cluster.api.snapshots import name_of
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from lab.clients import Clients
 
 _POLL_S: Final = 0.1
+_RECENT_S: Final = 1.0
 _PROBE_TIMEOUT_S: Final = (5.0, 15.0)  # long enough for an election on a busy machine
 
 
@@ -52,13 +54,27 @@ class Witness:
         """Whether the keys of a cluster are known."""
         return cluster_id in self.clusters and self.clusters[cluster_id].keys is not None
 
+    def sees_leader(self) -> bool:
+        """Whether a member has reported a leader to the clients within the last second."""
+        since = time.monotonic() - _RECENT_S
+        return any(status.leader for status in self._clients.history.seen if status.at > since)
+
     def writable_cluster(self) -> int | None:
         """Write a key now. Return the ID of the cluster that has accepted it; None if no member has."""
         with Kv(self._lab.tls, _PROBE_TIMEOUT_S) as kv:
-            for url in self._lab.client_urls():
-                with contextlib.suppress(*FAILURES):
-                    return kv.put(url, "probe", "").cluster_id
-        return None
+            return self._write(kv)[0]
+
+    def probe(self) -> tuple[int | None, frozenset[str] | None]:
+        """Return :meth:`writable_cluster`, and the clients' keys in that cluster if they can be read."""
+        with Kv(self._lab.tls, _PROBE_TIMEOUT_S) as kv:
+            cluster_id, url = self._write(kv)
+            return cluster_id, self._read_keys(kv, url) if url else None
+
+    def _write(self, kv: Kv) -> tuple[int, str] | tuple[None, None]:
+        for url in self._lab.client_urls():
+            with contextlib.suppress(*FAILURES):
+                return kv.put(url, "probe", "").cluster_id, url
+        return None, None
 
     def read_snapshots(self, names: Collection[str]) -> dict[str, list[SnapshotContent]]:
         """Return the content of the snapshots with these names. A name that no snapshot has is left out."""
@@ -88,9 +104,10 @@ class Witness:
                 if status.leader:
                     cluster = self.clusters.setdefault(status.cluster_id, Cluster(status.cluster_id, status.at))
                     if cluster.keys is None:
-                        cluster.keys = self._read_keys(status.url)
+                        with Kv(self._lab.tls) as kv:
+                            cluster.keys = self._read_keys(kv, status.url)
 
-    def _read_keys(self, url: str) -> frozenset[str] | None:
-        with Kv(self._lab.tls) as kv, contextlib.suppress(RuntimeError):
+    def _read_keys(self, kv: Kv, url: str) -> frozenset[str] | None:
+        with contextlib.suppress(RuntimeError):
             return frozenset(kv.get_prefix([url], self._clients.prefix))
         return None

@@ -1,5 +1,6 @@
 """The checker and the plans of operator torture."""
 
+from collections import Counter
 from dataclasses import replace
 
 import pytest
@@ -7,8 +8,8 @@ import pytest
 from lab.history import Write
 from lab.kv import Header
 from lab.torture.commands import checker
-from lab.torture.commands.evidence import Cluster, Evidence, Run, SnapshotContent
-from lab.torture.commands.plan import RESTORE_PHASES, Action, Plan
+from lab.torture.commands.evidence import Cluster, Deployment, Evidence, Run, SnapshotContent
+from lab.torture.commands.plan import INCIDENTS, RESTORE_PHASES, Action, IncidentKind, Plan
 
 OLD, RESTORED, STARTED = 0xA, 0xB, 0xC
 MANUAL = "manual.db@2026-12-26T10:00:00+00:00"
@@ -75,13 +76,79 @@ def test_true_claims_pass(evidence):
 
 def test_a_write_that_no_named_snapshot_has_is_lost_unless_its_hosts_were_killed(evidence):
     del evidence.snapshots[REPLACED]
-    assert checker.judge(evidence) == ["lost: b is in no cluster and no named snapshot"]
+    assert has_problem(evidence, "lost: b is in no cluster and no named snapshot")
 
     evidence.clusters[1].has_lost_majority = True
     assert has_problem(evidence, "lost: b")
 
     evidence.clusters[0].has_lost_majority = True
     assert checker.judge(evidence) == []
+
+
+def rename_replaced(evidence, line):
+    evidence.runs[1].output = RESTORE_OUTPUT.replace(f"The replaced data is in {REPLACED}", line)
+
+
+def test_a_restore_must_itself_name_the_snapshot_with_the_newer_writes(evidence):
+    evidence.runs[1].keys = frozenset("a")
+    assert checker.judge(evidence) == []
+
+    rename_replaced(evidence, f"Verifying {REPLACED}.")
+    evidence.runs.append(success("status", 21, f"The replaced data is in {REPLACED}", RESTORED))
+    assert has_problem(evidence, "at 20.0 exited with 0, but 1 acknowledged writes, such as b, are in no cluster")
+
+
+def test_a_later_restore_does_not_account_for_the_writes_that_an_earlier_one_has_dropped(evidence):
+    evidence.runs[1].keys = frozenset("a")
+    rename_replaced(evidence, "")
+    evidence.runs.append(killed("restore --yes", 60, f"The replaced data is in {REPLACED}"))
+
+    assert checker.lost_writes(evidence) == []
+    assert has_problem(evidence, "at 20.0 exited with 0, but 1 acknowledged writes")
+
+
+def test_the_operator_may_look_up_where_a_killed_restore_has_saved_the_data(evidence):
+    evidence.runs[3].keys = frozenset("ac")
+    rename_replaced(evidence, "")
+    evidence.runs[1].exit_code = -9
+    assert has_problem(evidence, "`start` at 40.0 exited with 0, but 1 acknowledged writes")
+
+    evidence.runs[1].looked_up = (REPLACED,)
+    assert checker.judge(evidence) == []
+
+
+@pytest.mark.parametrize("line", ["start", "status", "backup --list", "resume"])
+def test_each_command_is_followed_by_a_check_of_the_writes_before_its_end(evidence, line):
+    evidence.runs[3] = replace(success(line, 40, writable=STARTED), keys=frozenset("ac"))
+    assert checker.judge(evidence) == []
+
+    evidence.runs[3].keys = frozenset("a")
+    assert has_problem(evidence, "1 acknowledged writes, such as c")
+
+
+def test_a_final_snapshot_must_have_the_writes_that_its_cluster_has_inherited(evidence):
+    evidence.snapshots[FINAL] = [SnapshotContent(RESTORED, frozenset("c"))]
+    evidence.snapshots[REPLACED] = [SnapshotContent(OLD, frozenset("b"))]
+    assert has_problem(evidence, "`stop --yes` at 30.0 exited with 0, but 1 acknowledged writes, such as a")
+
+
+def test_a_restore_that_saw_no_quorum_must_not_end_a_repaired_cluster(evidence):
+    evidence.runs[1].output += f"Took a final snapshot of the cluster's data: {MANUAL}\n"
+    assert checker.judge(evidence) == []
+
+    evidence.writes.append(write("b", OLD, 22))
+    assert checker.judge(evidence) == [
+        f"{evidence.runs[1]} exited with 0, but it has ended a cluster that had recovered"
+    ]
+
+
+@pytest.mark.parametrize(
+    ("stack_status", "is_broken"),
+    [("UPDATE_COMPLETE", False), ("UPDATE_ROLLBACK_COMPLETE", False), ("UPDATE_ROLLBACK_FAILED", True)],
+)
+def test_a_deployment_may_be_refused_but_must_not_break_the_stack(evidence, stack_status, is_broken):
+    evidence.deployments.append(Deployment(19, 26, stack_status))
+    assert has_problem(evidence, "a deployment has left the stack in") == is_broken
 
 
 def test_a_restore_that_leaves_the_old_cluster_running_is_noticed(evidence):
@@ -176,8 +243,20 @@ def test_an_error_of_a_restore_that_was_carried_out_is_noticed(evidence, error):
     fail(evidence.runs[1], error)
     assert has_problem(evidence, "failed, but its operation was carried out")
 
-    evidence.host_losses.append((21, 23))
+    evidence.outages.append((21, 23))
     assert checker.judge(evidence) == []
+
+
+def test_a_deployment_explains_new_instances_but_not_the_restored_data(evidence):
+    evidence.runs.append(replace(killed("restore --yes", 60), acts_until=70))
+    fail(evidence.runs[4], "nothing was changed, because an instance refresh is in progress")
+    assert has_problem(evidence, "failed, but its operation was carried out")
+
+    evidence.deployments.append(Deployment(19, 69, "UPDATE_COMPLETE"))
+    assert checker.judge(evidence) == []
+
+    fail(evidence.runs[1], "nothing was changed, because an instance refresh is in progress")
+    assert has_problem(evidence, "failed, but a new cluster has the announced data")
 
 
 def test_a_command_may_say_that_it_does_not_know(evidence):
@@ -244,3 +323,23 @@ def test_thirty_seeds_kill_a_restore_in_each_phase_with_each_signal_and_use_each
     assert {step.action for round_ in rounds for step in round_.steps} == set(Action)
     assert {round_.host_loss.count for round_ in rounds if round_.host_loss} == {1, 2, 3}
     assert plans[0] == Plan.of(1)
+
+
+def test_thirty_seeds_have_each_incident_several_times_beside_a_restore():
+    rounds = [round_ for seed in range(1, 31) for round_ in Plan.of(seed).rounds if round_.incident]
+    incidents = Counter(round_.incident for round_ in rounds)
+    kinds = Counter(round_.incident.kind for round_ in rounds)
+    repairs_at_question = [
+        round_
+        for round_ in rounds
+        if round_.incident.kind is IncidentKind.QUORUM_REPAIR and round_.incident.is_at_question
+    ]
+
+    assert all(incidents[incident] >= 2 for incident in INCIDENTS)
+    assert all(kinds[kind] >= 5 for kind in IncidentKind)
+    assert len(repairs_at_question) >= 5
+    assert {len(round_.steps) for round_ in rounds} == {1, 2}
+    for round_ in rounds:
+        restore = round_.steps[0]
+        assert restore.action.command == "restore"
+        assert restore.is_interactive or not round_.incident.is_at_question
