@@ -110,6 +110,8 @@ class Status:
     can_leave_instances_behind: bool
     restore: payloads.RestoreReport | None
     recovered_at: str | None
+    restarting: Sequence[payloads.RestartingRow]
+    restart_replacement: payloads.ReplacementReport | None
     resumed_at: str | None
 
     stop_obstacle: StopObstacle | None
@@ -188,6 +190,8 @@ def parse_status(response: payloads.Status) -> Status:
         can_leave_instances_behind="stage" in response,  # both are missing in stacks up to 0.5.0
         restore=response.get("restore"),
         recovered_at=response.get("recovered_at"),
+        restarting=response.get("restarting", ()),
+        restart_replacement=response.get("restart_replacement"),
         resumed_at=response.get("resumed_at"),
         stop_obstacle=_stop_obstacle(response),
         stop_warning=response.get("size_zero") or None,

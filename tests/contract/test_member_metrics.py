@@ -1,6 +1,7 @@
 """What the functions read from /metrics, with real etcd of each version."""
 
 import math
+import time
 from contextlib import closing
 from datetime import timedelta
 from unittest.mock import Mock
@@ -53,6 +54,26 @@ def test_load_latency_and_memory_are_counted(member):
     assert 10**6 < after.memory_bytes < 10**9
     assert 10**6 < after.heap_goal_bytes < 10**9
     assert not after.is_sending_snapshot, "a watch is a stream too"
+
+
+@pytest.mark.parametrize("version", V3)
+def test_the_leader_counts_messages_only_from_followers_that_work(version, tmp_path):
+    with closing(RealEtcd(find_binary(version), tmp_path)) as hosts, EtcdClient(read_timeout=PATIENT) as etcd:
+        hosts.form("abc")
+        eventually(lambda: all(etcd.read(hosts.endpoint(name)).is_linearizable for name in "abc"))
+        statuses = {name: etcd.read(hosts.endpoint(name)) for name in "abc"}
+        leader = next(status for status in statuses.values() if status.member_id == status.leader_id)
+        frozen, working = (name for name, status in statuses.items() if status is not leader)
+
+        def senders():
+            before = etcd.read_metrics(leader.endpoint).received_bytes
+            time.sleep(0.5)
+            after = etcd.read_metrics(leader.endpoint).received_bytes
+            return {name for name, s in statuses.items() if after.get(s.member_id) != before.get(s.member_id)}
+
+        eventually(lambda: senders() == {frozen, working})
+        hosts.hang(frozen)
+        eventually(lambda: senders() == {working})
 
 
 def test_failed_proposals_and_defragmentations_have_their_metrics(member):

@@ -6,7 +6,7 @@ import math
 from collections import Counter
 from dataclasses import dataclass, field
 
-from etcd_aws_cluster.core.model import Histogram
+from etcd_aws_cluster.core.model import Histogram, MemberId
 
 WRITES_PER_S = 1
 _BUCKET_BOUNDS_S = (*(0.001 * 2**exponent for exponent in range(14)), math.inf)
@@ -19,11 +19,13 @@ class Counters:
 
     Attributes:
         syncs: How many WAL syncs have finished, by their duration in seconds. etcd syncs once when it starts.
+        received_bytes: What the process has received from each follower while it was the leader.
     """
 
     syncs: Counter[float] = field(default_factory=lambda: Counter({0.001: 1}))
     committed_index: int = 0
     failed_proposals: int = 0
+    received_bytes: Counter[MemberId] = field(default_factory=Counter)
 
     @property
     def sync_total_s(self) -> float:

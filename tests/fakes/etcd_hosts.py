@@ -279,6 +279,8 @@ class EtcdHosts:
                 if is_committing and self._leader_of(process) and math.isfinite(process.sync_s):
                     process.counters.syncs[process.sync_s] += writes
                     process.counters.committed_index = cluster.index + cluster.steady_writes
+                    if leader and process is not leader and process.is_connected:
+                        leader.counters.received_bytes[process.member_id] += writes
                 if math.isinf(self.write_s(process.name)):
                     process.counters.failed_proposals += writes
 

@@ -241,6 +241,7 @@ class FakeEtcd(EtcdHosts):
             wal_sync_s=counters.sync_histogram,
             committed_index=counters.committed_index,
             failed_proposals=counters.failed_proposals,
+            received_bytes=dict(counters.received_bytes),
             started_at=process.started_at,
             open_files=process.open_files,
             max_open_files=MAX_OPEN_FILES,

@@ -129,19 +129,19 @@ def failing_task(it):
 FAULTS = {
     "QuorumLost": Fault(lost_quorum, 2, 2),
     "QuorumAtRisk": Fault(lambda it: paused(it, down(it, 1)), 15, 7),
-    "NoLeader": Fault(lost_quorum, 3, 2),
+    "NoLeader": Fault(lost_quorum, 3, 4),
     "LeaderChanges": Fault(having(reported=lambda now: {"raft_term": 2 + int(now // 60 % 1440)}), 5, 16),
     "QuorumInOneZone": Fault(one_zone, 30, 2),
     "MemberCountMismatch": Fault(no_launches, 30, 3),
     "JoinTimeout": Fault(host_that_never_joins, 17, 22),
-    "ChangesRefused": Fault(invalid_record, 15, 2),
+    "ChangesRefused": Fault(invalid_record, 15, 7),
     "NoSpace": Fault(lambda it: paused(it, full_database(it)), 1, 1),
     "Corrupt": Fault(lambda it: paused(it, corrupt_member(it)), 1, 10),
     "DataNotSaved": Fault(no_final_snapshot, 4, 7),
     "RestoreStuck": Fault(restore_without_launches, 24, 7),
     "DatabaseAlmostFull": Fault(having(reported=lambda _: {"database_bytes": 1700 * 1024**2}), 3, 1),
     "MemoryHigh": Fault(having(counted=lambda _: {"memory_bytes": 3 * 1024**3}), 3, 3),
-    "SlowDisk": Fault(having(counted=lambda now: {"slow_wal_syncs": now / 10}), 11, 2),
+    "SlowDisk": Fault(having(counted=lambda now: {"slow_wal_syncs": now / 10}), 11, 7),
     "CertificateExpiring": Fault(having(reported=lambda now: {"certificate_ends_at": now + DAY_S}), 2, 1),
     "CaExpiring": Fault(lambda it: patch.object(it.world, "certificates", CertificateEnds(cas=it.now + DAY_S)), 2, 1),
     "AuthenticationDisabled": Fault(having(has_authentication=False), 2, 1),
@@ -243,6 +243,32 @@ def test_a_member_that_is_down_for_most_of_the_time_pages(cluster):
         with down(cluster, 1):
             cluster.live(4)
         cluster.live(1)
+
+    assert pages(cluster) == {"QuorumAtRisk"}
+
+
+@pytest.mark.parametrize("name", ["NoLeader", "ChangesRefused"])
+def test_one_good_minute_does_not_restart_an_alarms_count(cluster, name):
+    bad_min = 2 if name == "NoLeader" else 4
+    for _ in range(4):
+        with FAULTS[name].during(cluster):
+            cluster.live(bad_min)
+        cluster.live(1)
+
+    assert name in cluster.fired
+
+
+def test_a_disk_that_is_slow_in_most_minutes_opens_a_ticket(cluster):
+    cluster.counted = lambda now: {"slow_wal_syncs": now // 300 * 24 + min(now % 300, 240) / 10}
+    cluster.live(20)
+    assert "SlowDisk" in cluster.fired
+
+
+def test_a_member_that_responds_between_its_crashes_pages_if_it_cannot_be_replaced(cluster):
+    cluster.run_s = 60
+    cluster.world.pause(minutes=60)
+    cluster.world.flap(cluster.world.followers()[0], down_s=100, up_s=10)
+    cluster.live(20)
 
     assert pages(cluster) == {"QuorumAtRisk"}
 

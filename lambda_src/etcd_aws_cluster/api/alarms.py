@@ -157,7 +157,7 @@ ALARMS: Mapping[str, Alarm] = {
     ),
     "NoLeader": Alarm(
         # The maximum, because an election takes a second or two. QuorumLost sends the page.
-        Condition(Metric.HAS_LEADER, below=True, periods=3),
+        Condition(Metric.HAS_LEADER, below=True, periods=5, needed=3),
         "the controller finds no leader. QuorumLost pages for this.",
         "Undo the last change to security groups, network ACLs or instance types.",
         "one member has the role `leader`",
@@ -179,9 +179,9 @@ ALARMS: Mapping[str, Alarm] = {
     "MemberCountMismatch": Alarm(
         # The minimum, because each step of an instance refresh ends with the desired members.
         Condition(Metric.MEMBER_COUNT_MISMATCH, "Minimum", period_min=5, for_min=30),
-        "for half an hour the cluster has had too few or too many members.",
+        "for half an hour the cluster has had too few or too many reliable members.",
         "Check what the controller is waiting for.",
-        "each instance is `InService` and has a member",
+        "each instance is `InService` and has a member that runs steadily",
     ),
     "JoinTimeout": Alarm(
         Condition(Metric.JOIN_DURATION, needed=1),
@@ -190,10 +190,10 @@ ALARMS: Mapping[str, Alarm] = {
         "a new instance is `InService`. The alarm stays on for a few more minutes",
     ),
     "ChangesRefused": Alarm(
-        Condition(Metric.CHANGES_REFUSED, "Minimum", period_min=5, for_min=15, unless=Metric.QUORUM_LOST),
+        Condition(Metric.CHANGES_REFUSED, "Minimum", for_min=20, needed_min=15, unless=Metric.QUORUM_LOST),
         "for 15 minutes the controller has refused an unsafe change to the members.",
         "Terminate nothing. Find out why the controller refuses.",
-        "the status no longer says `Refusing changes`",
+        "the status no longer says `Refusing changes`. The alarm stays on for a few more minutes",
         in_status=6,
         is_urgent=True,
         is_data_at_risk=True,
@@ -258,10 +258,10 @@ ALARMS: Mapping[str, Alarm] = {
         is_urgent=True,
     ),
     "SlowDisk": Alarm(
-        Condition(Metric.SLOW_WAL_SYNCS, "Minimum", period_min=5, for_min=10),
+        Condition(Metric.SLOW_WAL_SYNCS, "Minimum", for_min=15, needed_min=10),
         "a disk is too slow for etcd. Writes are slow, and the leader may change.",
         "Compare the members in the column SYNC of the status. If only the leader is slow, move the leadership.",
-        "disk syncs have been fast for ten minutes",
+        "disk syncs are fast again. The alarm stays on for a few more minutes",
     ),
     "CertificateExpiring": Alarm(
         Condition(Metric.CERTIFICATE_TIME_TO_EXPIRY, "Minimum", below=True, periods=2),

@@ -210,6 +210,20 @@ class MemberRow(TypedDict):
     older_cluster_version: NotRequired[str | None]
 
 
+class RestartingRow(TypedDict):
+    """A member that keeps restarting. ``obstacle`` is why the controller does not start to replace it."""
+
+    instance: str
+    obstacle: str | None
+
+
+class ReplacementReport(TypedDict):
+    """An instance that the controller has replaced."""
+
+    instance: str
+    at: str
+
+
 class EtcdAlarmRow(TypedDict):
     """An alarm that etcd has raised."""
 
@@ -362,6 +376,8 @@ class Status(TypedDict):
     plan: Plan
     paused: PauseReport | None
     recovered_at: NotRequired[str | None]
+    restarting: NotRequired[Sequence[RestartingRow]]
+    restart_replacement: NotRequired[ReplacementReport | None]
     users: bool
     authentication: NotRequired[Authentication]
     password_clients: NotRequired[Sequence[str] | None]

@@ -77,6 +77,7 @@ class Reason(StrEnum):
     INSTANCE_LAUNCHED = "an instance is waiting to join"
     UNRESPONSIVE = "the instance's voter has been unresponsive for the whole grace period"
     HOST_FAILED = "the instance has no healthy voter and fails EC2's system status check"
+    KEEPS_RESTARTING = "the member keeps restarting, while all other voters are steady"
     NO_MEMBER = "the instance has been in service without an etcd member for the whole grace period"
     FORMER_MEMBERS_ALARM = "the alarm does not belong to any current member"
     DATA_SAME = "all members have the same data"
@@ -169,6 +170,12 @@ class Reason(StrEnum):
     REPLACEMENT_EXPECTED = _Obstacle("waiting for the replacement of a leaving voter", Polling.NEVER)
     LISTS_DIFFER = _Obstacle("waiting for the members to report the same member list", Polling.ALWAYS)
     GRACE_PERIOD = _Obstacle("an instance in service has no healthy voter", Polling.NEVER)
+    CONTROLLER_CUT_OFF = _Obstacle(
+        "the controller cannot reach a member that still takes part in the cluster",
+        Polling.NEVER,
+        remedy="Terminate nothing. Undo the last change to security groups, routes or network ACLs: the functions "
+        "must reach the instance's client port.",
+    )
     ONE_AT_A_TIME = _Obstacle("another instance is being replaced", Polling.NEVER)
     VOTERS_MISSING = _Obstacle("waiting for a missing voter, or for an instance to join or leave", Polling.FOR_A_LAUNCH)
     MEMBER_OCCUPIED = _Obstacle(

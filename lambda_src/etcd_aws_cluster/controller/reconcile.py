@@ -9,7 +9,7 @@ from datetime import timedelta
 from typing import NamedTuple
 
 from ..api.metrics import Metric
-from ..core.actions import Act, Decision, Reason
+from ..core.actions import Act, Decision, MarkUnhealthy, Reason
 from ..core.errors import AwsError, GroupGoneError, RecordError
 from ..core.health import DEFAULT_QUOTA_BYTES, CertificateEnds, measure
 from ..core.invariants import check
@@ -24,6 +24,7 @@ from ..runtime.observe import Observer
 from ..runtime.telemetry import Telemetry
 from .blindness import Blindness
 from .execute import MAX_ATTEMPTS, ActionExecutor
+from .worst_health import WorstHealth
 
 _MAX_PARALLEL_READS = 32
 _HEARTBEAT_INTERVAL_S = 60
@@ -129,13 +130,14 @@ class Reconciler:
             )
 
             log = _DecisionLog(self.telemetry)
+            worst = WorstHealth()
             try:
-                return self._loop(observer, executor, log, time_left)
+                return self._loop(observer, executor, log, worst, time_left)
             except GroupGoneError:
                 raise
             except Exception as error:
                 if log.last_plan:
-                    self._measure_failed_run(*log.last_plan, error, observer.memory.longest_wait_s)
+                    self._measure_failed_run(*log.last_plan, error, observer.memory.longest_wait_s, worst)
                 elif isinstance(error, AwsError):
                     self._measure_blind_run(time_left)
                 raise
@@ -144,7 +146,12 @@ class Reconciler:
                     self._send_heartbeats(time_left)  # even after an error, so that no hook times out
 
     def _loop(
-        self, observer: Observer, executor: ActionExecutor, log: _DecisionLog, time_left: Callable[[], float]
+        self,
+        observer: Observer,
+        executor: ActionExecutor,
+        log: _DecisionLog,
+        worst: WorstHealth,
+        time_left: Callable[[], float],
     ) -> RunReport:
         """Observe, plan and act repeatedly, until nothing is left to do or there is no time for another step.
 
@@ -165,6 +172,7 @@ class Reconciler:
                 if observer.is_fresh:
                     self._run_background_tasks(view)
                 planned = plan(view, self.policy)
+                worst.note(view, planned)
                 if planned.reason is not reason:
                     reason = planned.reason
                     reason_since = self.clock.monotonic()
@@ -189,7 +197,7 @@ class Reconciler:
             # With slow members, the next step takes as long as this one, which can exceed the shutdown margin.
             spare_s = time_left() - (self.clock.monotonic() - step_began_at)
             if pause is None or spare_s <= (self.poll_intervals.shutdown_margin + pause).total_seconds():
-                self._measure(view, decision, observer.memory.longest_wait_s)
+                self._measure(view, decision, observer.memory.longest_wait_s, worst)
                 self._run_background_tasks_if_time_allows(view, time_left)
                 failed_call = _failed_call(decision, executor)
                 return RunReport(type(decision).__name__, decision.reason.name, decision.detail, steps, failed_call)
@@ -248,9 +256,11 @@ class Reconciler:
                 if time_left() <= self.clock.monotonic() - call_began_at:
                     return  # another call as slow as this one would outlast the function
 
-    def _measure_failed_run(self, view: View, decision: Decision, error: Exception, waited_s: float) -> None:
-        """Record the metrics of the run's last observation. The alarms need them most while a repair keeps failing."""
-        self._measure(view, decision, waited_s)
+    def _measure_failed_run(
+        self, view: View, decision: Decision, error: Exception, waited_s: float, worst: WorstHealth
+    ) -> None:
+        """Record the metrics of the run's observations. The alarms need them most while a repair keeps failing."""
+        self._measure(view, decision, waited_s, worst)
         if isinstance(error, AwsError | RecordError):  # any other error fails the function
             # The alarm to fire is ReconcileErrors, not ControllerNotRunning.
             self.telemetry.count(Metric.RUNS_COMPLETED)
@@ -261,8 +271,8 @@ class Reconciler:
         if self.blindness.is_tolerated(self.clock.now(), may_call_aws=has_time):
             self.telemetry.gauge(Metric.TOLERATED_BLIND_RUNS, 1)
 
-    def _measure(self, view: View, decision: Decision, waited_s: float) -> None:
-        """Record the cluster's health metrics at the end of a run, and log any outage.
+    def _measure(self, view: View, decision: Decision, waited_s: float, worst: WorstHealth) -> None:
+        """Record the cluster's health metrics at the end of a run, and log any outage that still lasts.
 
         Args:
             waited_s: The longest time that a launching instance or a learner had been waiting during this run.
@@ -276,7 +286,7 @@ class Reconciler:
         values = measure(
             view, decision, quota_bytes=self.quota_bytes, certificates=self.certificates(), waited_s=waited_s
         )
-        for metric, value in values.items():
+        for metric, value in worst.combined_with(values).items():
             self.telemetry.gauge(metric, value)
 
         for metric, problem in _OUTAGES.items():
@@ -297,6 +307,8 @@ def _carry_out(view: View, decision: Decision, executor: ActionExecutor, log: _D
     check(view, decision.action)
     outcome = executor.execute(view, decision.action) or decision  # execute returns None on success
     log.add(view, outcome)
+    if decision.reason is Reason.KEEPS_RESTARTING and isinstance(decision.action, MarkUnhealthy):
+        executor.telemetry.replacement(decision.detail)
     return outcome
 
 

@@ -8,9 +8,10 @@ from dataclasses import dataclass
 from ..api.metrics import Metric
 from .actions import Decision, Refuse
 from .etcd_alarms import is_corruption
-from .model import LAUNCHING, Lifecycle, MemberStatus
+from .model import LAUNCHING, Instance, Lifecycle, MemberStatus
 from .quorum import majority, survives
 from .record import ClusterRecord
+from .restarts import has_restarted_often
 from .restoring import is_stuck
 from .stage import has_cluster, is_recovering
 from .view import Membership, View, alarms_of, recorded_membership
@@ -110,6 +111,7 @@ def _mismatch_metric(view: View, membership: Membership | None) -> dict[Metric, 
     The mismatch is the sum of:
     - the difference between the desired capacity and the number of voters in service;
     - the voters that are not in service;
+    - the voters in service that keep restarting, or that only the controller cannot reach;
     - the other instances that AWS has retained because their members were not removed in time.
 
     Without a confirmed member list, the mismatch is known only if there is no cluster.
@@ -133,8 +135,17 @@ def _mismatch_metric(view: View, membership: Membership | None) -> dict[Metric, 
         if instance.lifecycle is Lifecycle.TERMINATING_RETAINED and not instance.ec2_state.has_ended
     ]
     retained_without_voter = sum(instance not in voter_instances for instance in retained)
-    mismatch = abs(group.desired - in_service) + not_in_service + retained_without_voter
+    unreliable = sum(_is_unreliable(view, instance) for instance in voter_instances if instance)
+    mismatch = abs(group.desired - in_service) + not_in_service + unreliable + retained_without_voter
     return {Metric.MEMBER_COUNT_MISMATCH: mismatch}
+
+
+def _is_unreliable(view: View, instance: Instance) -> bool:
+    """Whether an instance in service has a fault that no grace period ends."""
+    record = view.stored.record
+    if record is None or instance.lifecycle is not Lifecycle.IN_SERVICE:
+        return False
+    return instance.instance_id in view.out_of_reach or has_restarted_often(view, record, instance.instance_id)
 
 
 def _zone_metric(view: View, membership: Membership | None) -> dict[Metric, float]:

@@ -17,6 +17,7 @@ from .actions import Act, Decision, Reason, Refuse, Wait
 from .formation import can_host, complete
 from .grace import is_grace_over
 from .model import Instance, Lifecycle, Member, MemberId, MemberStatus, Result, Transition
+from .restarts import has_restarted_often
 from .view import FormedCluster
 
 _MAX_LAG = 1000
@@ -107,6 +108,8 @@ def promote_or_remove_learner(cluster: FormedCluster) -> Decision | None:
     """Promote the member that is joining, wait for it, or remove it. Only one can join at a time (INV-3)."""
     joining = [member for member in cluster.membership.members if member.is_learner or not member.is_started]
     for member in joining:
+        if _waits_for_network(cluster, member):
+            continue
         decision = _promote_or_remove(cluster, member)
         if decision:
             return decision
@@ -134,7 +137,7 @@ def refuse_promotion(cluster: FormedCluster) -> Decision | None:
     ``promote_or_remove_learner`` runs first and handles every other case, so no check is needed here. Later rules
     replace the unresponsive voter that causes the risk.
     """
-    if not cluster.membership.learners:
+    if all(_waits_for_network(cluster, learner) for learner in cluster.membership.learners):
         return None
     detail = f"promoting {cluster.membership.learners[0]}"
     return Refuse(reason=Reason.QUORUM_AT_RISK, detail=detail)
@@ -218,6 +221,9 @@ def publish_remaining_changes(cluster: FormedCluster) -> Decision | None:
 
 def wait_for_missing_voters(cluster: FormedCluster) -> Decision | None:
     """Wait while a voter is leaving, unresponsive or missing, or while an instance waits at a lifecycle hook."""
+    if cluster.view.out_of_reach and not cluster.record.unresponsive_since:
+        return Wait(reason=Reason.CONTROLLER_CUT_OFF, detail=", ".join(sorted(cluster.view.out_of_reach)))
+
     leaving = [str(voter) for voter in cluster.membership.voters if cluster.is_leaving(voter)]
     if leaving:
         return Wait(reason=Reason.REPLACEMENT_EXPECTED, detail=", ".join(leaving))
@@ -282,8 +288,15 @@ def _remove_voter_to_replace(cluster: FormedCluster) -> Decision | None:
         instance = cluster.view.group.find(cluster.owner(voter))
         if instance is None or instance.is_healthy_in_group:
             continue
-        if _has_exceeded_grace(cluster, instance) and cluster.can_remove(voter):
+        if not cluster.can_remove(voter):
+            continue
+        if _has_exceeded_grace(cluster, instance):
             return _remove(cluster, voter, _reason_to_replace(cluster, instance))
+
+        # A voter that keeps restarting never exceeds its grace period.
+        is_down = voter.member_id not in cluster.membership.healthy
+        if is_down and has_restarted_often(cluster.view, cluster.current, instance.instance_id):
+            return _remove(cluster, voter, Reason.KEEPS_RESTARTING)
     return None
 
 
@@ -309,6 +322,20 @@ def _add(cluster: FormedCluster, instance: Instance) -> Decision:
         reason=Reason.INSTANCE_LAUNCHED,
         detail=instance.instance_id,
     )
+
+
+def _waits_for_network(cluster: FormedCluster, member: Member) -> bool:
+    """Whether a learner that only the controller cannot reach is kept, because the next one would fare no better.
+
+    It times out as usual during an instance refresh, whose launch template may be the cause. It also times out if it
+    holds up an instance in another zone.
+    """
+    view = cluster.view
+    instance = view.group.find(cluster.owner(member))
+    if not member.is_learner or instance is None or instance.instance_id not in view.out_of_reach:
+        return False
+    holds_up_other_zone = any(other.zone != instance.zone for other in view.waiting(Transition.LAUNCHING))
+    return not view.is_refreshing and not holds_up_other_zone
 
 
 def _promote_or_remove(cluster: FormedCluster, member: Member) -> Decision | None:

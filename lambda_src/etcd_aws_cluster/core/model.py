@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import NewType
 from urllib.parse import urlsplit
@@ -269,6 +269,7 @@ class MemberMetrics:
         is_sending_snapshot: Whether a snapshot is streaming to any client. It stops when the client disconnects.
         is_defragmenting: etcd 3.4 does not report this, but it responds to no status request while it defragments.
         has_leader: None if the member does not report it.
+        received_bytes: The size of the raft messages that the member has received, by their sender.
     """
 
     wal_syncs: float
@@ -296,6 +297,7 @@ class MemberMetrics:
     is_sending_snapshot: bool = False
     is_defragmenting: bool = False
     has_leader: bool | None = None
+    received_bytes: Mapping[MemberId, float] = field(default_factory=dict, hash=False)
 
     def continues(self, earlier: MemberMetrics) -> bool:
         """Whether the counters of an earlier reading can be subtracted from these. A restart resets them."""

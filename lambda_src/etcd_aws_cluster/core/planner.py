@@ -17,6 +17,7 @@ from .etcd_alarms import is_corruption
 from .policy import Policy
 from .publish import current_record
 from .record import ClusterRecord
+from .restarting_members import replace_restarting_instance
 from .stage import begin_saving, current_attempt
 from .view import FormedCluster, View, read_membership, read_unstarted_voter
 
@@ -54,6 +55,7 @@ _IN_CLUSTER = (
     _Rule(membership.remove_leaving_voters, is_blocking=False),
     _Rule(membership.replace_unresponsive_instances, is_blocking=False),
     _Rule(membership.publish_remaining_changes),
+    _Rule(replace_restarting_instance, is_blocking=False),
     _Rule(membership.add_next_member),  # late, because etcd may reject a new member while a voter is unresponsive
     _Rule(membership.wait_for_missing_voters),
 )

@@ -9,11 +9,13 @@ from .formation import can_host
 from .grace import is_grace_over
 from .model import Transition
 from .policy import Policy
+from .restarts import restarting_instances
 from .restoring import running_restore
 from .view import View
 
 _MIN_DELAY = timedelta(milliseconds=20)
 _DELAY_AS_SHARE_OF_WAIT = 1 / 16
+_RESTART_WATCH_DELAY = timedelta(seconds=2)
 _MAX_REFUSAL_S = 10
 """A run stops after refusing for this long. An election is faster, and etcd rejects changes for only 5 to 7 s
 after a member has connected."""
@@ -43,6 +45,8 @@ class PollIntervals(NamedTuple):
 
         is_stuck = isinstance(decision, Refuse) and lasted_s >= _MAX_REFUSAL_S
         if is_stuck or not _may_end_soon(view, policy, decision):
+            if not is_stuck and _is_any_member_restarting(view):
+                return _RESTART_WATCH_DELAY
             # The run ends, unless it has to retry a failed call to complete a lifecycle action.
             return self.aws_cache_time if view.has_hooks_to_retry else None
 
@@ -77,6 +81,12 @@ def _has_unready_launch(view: View) -> bool:
     """Whether a launching instance cannot run a member yet, usually because EC2 does not show it or its address."""
     unready = (instance for instance in view.waiting(Transition.LAUNCHING) if not can_host(instance))
     return any(not view.group.ec2_state(instance.instance_id).is_ending for instance in unready)
+
+
+def _is_any_member_restarting(view: View) -> bool:
+    """Whether a member keeps restarting. With one observation a minute, the metrics could miss all of its crashes."""
+    record = view.stored.record
+    return record is not None and bool(restarting_instances(view, record))
 
 
 def _is_any_instance_in_grace_period(view: View, policy: Policy) -> bool:

@@ -13,6 +13,7 @@ from .model import POOL_WAIT, Instance, InstanceId, Lifecycle, Member, Transitio
 from .policy import Policy
 from .record import URL, ClusterRecord, RecordedMember, Restore
 from .releases import minor_of
+from .restarts import count_starts
 from .revisions import lead_of, observed_lead, restored_lead
 from .view import Membership, View
 
@@ -173,6 +174,7 @@ def current_record(view: View, previous: ClusterRecord, membership: Membership) 
         lingering_since=without_terminated(view, previous.lingering_since),
         leaving_since=_timers(view, previous.leaving_since, _leaving_instances(view, membership)),
         matching_lineages={member_id: lineages[member_id] for member_id in member_ids if member_id in lineages},
+        starts=count_starts(view, previous, membership),
     ).as_stored()
 
 
@@ -270,10 +272,11 @@ def _unresponsive_instances(view: View, membership: Membership) -> Iterable[Inst
     """Yield the instances that should have a healthy voter but do not.
 
     These are instances in service whose voter is unhealthy or that have no member, and launching instances whose voter
-    has started and is now unhealthy.
+    has started and is now unhealthy. A member that only the controller cannot reach has not failed, and its replacement
+    would launch in the same zone.
     """
     for instance in view.group.instances:
-        if view.is_leaving(instance):
+        if view.is_leaving(instance) or instance.instance_id in view.out_of_reach:
             continue
         member = membership.of(instance.instance_id)
         has_unhealthy_voter = member and not member.is_learner and member.member_id not in membership.healthy

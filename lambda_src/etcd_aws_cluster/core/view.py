@@ -42,11 +42,13 @@ class View:
         transfer_failed: Whether a transfer of leadership has failed in this run.
         hosts_up: Instances that pass EC2's status checks. Only read if etcd has no learners.
         failed_hosts: Instances that fail EC2's system status check. Only read if they have no healthy voter.
+        out_of_reach: Instances that the controller cannot reach, but whose members take part in the cluster.
         defragmented: The members that the controller remembers defragmenting, and how many compactions each had run
             by then.
         requested_attempt: The attempt for which this run has requested a final snapshot; 0 if there is none.
         matching_lineages: The new value for the record's ``matching_lineages``; empty if nothing new is known.
-        is_refreshing: Whether an instance refresh is known to run. Only read before a restore ends the cluster.
+        is_refreshing: Whether an instance refresh is known to run. Only read before a restore ends the cluster, and
+            while an instance is launching and one is out of reach.
         dns_name: The cluster's DNS name; empty if it has none.
     """
 
@@ -61,6 +63,7 @@ class View:
     transfer_failed: bool = False
     hosts_up: frozenset[InstanceId] = frozenset()
     failed_hosts: frozenset[InstanceId] = frozenset()
+    out_of_reach: frozenset[InstanceId] = frozenset()
     defragmented: Mapping[MemberId, float] = field(default_factory=dict)
     requested_attempt: int = 0
     matching_lineages: Mapping[MemberId, str] = field(default_factory=dict)

@@ -3,10 +3,11 @@
 import re
 from collections import defaultdict
 
-from ..core.model import Histogram, MemberMetrics
+from ..core.model import Histogram, MemberId, MemberMetrics
 
 _SAMPLE = re.compile(r"^([a-z_]+)(?:{(.*)})? (-?\d\S*)$", re.MULTILINE)
 _UPPER_BOUND = re.compile(r'(?:^|,)le="([^"]+)"')
+_RECEIVED_BYTES = re.compile(r'^etcd_network_peer_received_bytes_total{From="([0-9a-f]+)"} (\d\S*)$', re.MULTILINE)
 _WAL_SYNCS = "etcd_disk_wal_fsync_duration_seconds"
 SLOW_SYNC_S = 0.064
 """A bound of etcd's histogram. gp3 is designed for less than 10 ms, and a write waits for up to two syncs."""
@@ -63,4 +64,5 @@ def parse_metrics(text: str) -> MemberMetrics:
         is_sending_snapshot=totals["grpc_server_started_total"] > totals["grpc_server_handled_total"],
         is_defragmenting=totals["etcd_disk_defrag_inflight"] > 0,
         has_leader=has_leader,
+        received_bytes={MemberId(int(sender, 16)): float(total) for sender, total in _RECEIVED_BYTES.findall(text)},
     )

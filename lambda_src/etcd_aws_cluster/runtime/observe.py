@@ -32,6 +32,7 @@ from ..core.restoring import may_end_cluster
 from ..core.view import View, add_recorded_addresses, alarms_of, endpoints_to_query, owner_of
 from .defragmentation import host_memory, needs_recount, with_metrics, with_recounted_size
 from .metrics_history import MIN_INTERVAL_S, MetricsHistory
+from .peer_traffic import PeerTraffic
 
 
 @dataclass(slots=True)
@@ -125,6 +126,7 @@ class Observer:
         self._metrics_history = metrics_history or MetricsHistory()
         self._metrics: dict[str, MemberMetrics | None] = {}  # by endpoint; None if they could not be read
         self._metrics_read_at = self._began
+        self._peer_traffic = PeerTraffic(members, clock)
         self._aws_cache: tuple[Group, Stored] | None = None
         self._aws_read_at = 0.0
         self._launching_hosts_up: frozenset[InstanceId] = frozenset()  # these pass both of EC2's status checks
@@ -148,6 +150,7 @@ class Observer:
         view = self._read_members(group, stored)
         self._remember(view)
         view = self._with_member_metrics(view)
+        view = replace(view, out_of_reach=self._peer_traffic.working_out_of_reach(view))
 
         # The following details are expensive to read, so they are added only when a decision may depend on them.
         if any(may_need_defragmentation(status) for status in view.statuses):
@@ -157,7 +160,7 @@ class Observer:
         # Without learners, a new member votes at once, so its host may have to pass EC2's status checks first.
         if not all(status.supports_learners for status in view.statuses):
             view = self._with_hosts_up(view)
-        if may_end_cluster(view):
+        if may_end_cluster(view) or (view.out_of_reach and view.waiting(Transition.LAUNCHING)):
             view = self._with_refresh(view)
         return view
 

@@ -48,6 +48,10 @@ class Telemetry:
         """Log that the cluster is unavailable or its data is at risk. Other metrics already report the problem."""
         logger.warning("outage", extra={"error": problem})
 
+    def replacement(self, cause: str) -> None:
+        """Log the replacement of a member whose fault may return, so that ``etcd-aws logs`` shows it."""
+        logger.warning("replacing a member that keeps restarting", extra={"error": cause})
+
     def gauge(self, name: Metric, value: float) -> None:
         """Set a metric. The last value in a run counts."""
         self._values[name] = value

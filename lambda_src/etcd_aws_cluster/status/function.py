@@ -70,6 +70,7 @@ from .lifecycle import (
     report_stage,
     report_stop_error,
 )
+from .restarts import report_restart_replacement, report_restarting
 from .window import report_window
 
 if TYPE_CHECKING:
@@ -338,10 +339,11 @@ def describe(view: View, settings: FunctionSettings) -> Status:
     are_all_voters_healthy = voters is not None and healthy_voters == voters
     is_slow = any(status.symptom is Symptom.SLOW for status in view.statuses)
     is_healthy = are_all_voters_healthy and not is_slow and not alarms and not running_restore(view)
+    restarting = report_restarting(view, settings.policy)
     return {
         "cluster": settings.cluster_name,
         "observed_at": as_time(view.observed_at),
-        "well": is_healthy,
+        "well": is_healthy and not restarting,
         "stage": report_stage(view),
         "saving_for": report_purpose(view),
         "stop_error": report_stop_error(decision),
@@ -352,6 +354,8 @@ def describe(view: View, settings: FunctionSettings) -> Status:
         "etcd_alarms": _etcd_alarms(view),
         "instances": _instances(view),
         "members": _members(view),
+        "restarting": restarting,
+        "restart_replacement": report_restart_replacement(view),
         "plan": _describe_plan(decision),
         "paused": _report_pause(view),
         "recovered_at": _time(_recent_recovery(view)),
@@ -372,11 +376,12 @@ def _predict_decision(view: View, policy: Policy) -> tuple[View, Decision]:
     view = replace(view, run_age_s=math.inf)
     decision = plan(view, policy)
 
-    match decision:
-        case Act(action=PublishRecord(record), reason=Reason.TIMERS | Reason.INSTANCE_TERMINATED):
-            # Noting timers or terminations in the record is only bookkeeping, so show the decision that follows it.
-            view = replace(view, stored=replace(view.stored, record=record))
-            decision = plan(view, policy)
+    # These notes in the record are only bookkeeping, so show the decision that follows them.
+    for note in (Reason.INSTANCE_TERMINATED, Reason.TIMERS, Reason.KEEPS_RESTARTING):
+        match decision:
+            case Act(action=PublishRecord(record)) if decision.reason is note:
+                view = replace(view, stored=replace(view.stored, record=record))
+                decision = plan(view, policy)
     return view, decision
 
 

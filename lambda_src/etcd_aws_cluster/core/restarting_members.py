@@ -1,0 +1,93 @@
+"""The rule for a member that keeps restarting (docs/contributing/decisions/0039)."""
+
+from dataclasses import replace
+from datetime import UTC, datetime
+
+from . import actions
+from .actions import Act, Decision, Reason
+from .membership import is_being_replaced
+from .model import InstanceId, Lifecycle, Member, Transition
+from .quorum import survives
+from .record import Replacement
+from .restarts import TOO_MANY_STARTS, restarting_instances
+from .view import FormedCluster
+
+REPLACEMENT_INTERVAL_S = 6 * 3600
+"""The cause may be the load or the machine image. Then each replacement would copy all data, and crash too."""
+_NOTE_VALIDITY_S = 300
+"""How long after its note in the record a replacement may begin. A later attempt writes a new note."""
+
+
+def replace_restarting_instance(cluster: FormedCluster) -> Decision | None:
+    """Make the group replace an instance whose etcd keeps restarting.
+
+    The replacement is noted in the record first, so that the limit holds even if the run ends right after the call.
+    """
+    for instance_id in restarting_instances(cluster.view, cluster.current):
+        if obstacle_to_replacing(cluster, instance_id):
+            continue
+
+        detail = f"{instance_id} {TOO_MANY_STARTS}"
+        now = int(cluster.view.observed_at)
+        note = cluster.record.restart_replacement
+        if note and note.instance == instance_id and now - note.at < _NOTE_VALIDITY_S:
+            return Act(action=actions.MarkUnhealthy(instance_id), reason=Reason.KEEPS_RESTARTING, detail=detail)
+
+        noted = replace(cluster.current, restart_replacement=Replacement(instance_id, now)).as_stored()
+        return Act(action=actions.PublishRecord(noted), reason=Reason.KEEPS_RESTARTING, detail=detail)
+    return None
+
+
+def obstacle_to_replacing(cluster: FormedCluster, instance_id: InstanceId) -> str | None:
+    """Return why the controller does not start to replace a restarting instance now; None if it does."""
+    instance = cluster.view.group.find(instance_id)
+    if instance is None or instance.lifecycle is not Lifecycle.IN_SERVICE:
+        return "its instance is still launching, or is already leaving"
+    if not instance.is_healthy_in_group:
+        return "its instance is marked unhealthy, and waits for Auto Scaling to replace it"
+    return _obstacle_in_cluster(cluster, instance_id) or _obstacle_in_record(cluster, instance_id)
+
+
+def _obstacle_in_cluster(cluster: FormedCluster, instance_id: InstanceId) -> str | None:
+    voters = cluster.membership.voters
+    if not survives(voters=len(voters), unresponsive=1):
+        return "the cluster has fewer than three voters"
+    if _is_changing(cluster):
+        return "another instance is joining or leaving"
+
+    since = cluster.current.starts[instance_id][0]
+    for voter in voters:
+        if cluster.owner(voter) != instance_id and not _is_steady(cluster, voter, since):
+            return f"{cluster.owner(voter) or voter.name} is unhealthy or has restarted too"
+    return None
+
+
+def _obstacle_in_record(cluster: FormedCluster, instance_id: InstanceId) -> str | None:
+    note = cluster.record.restart_replacement
+    if note and note.instance != instance_id:
+        allowed_at = note.at + _NOTE_VALIDITY_S + REPLACEMENT_INTERVAL_S
+        if cluster.view.observed_at < allowed_at:
+            until = datetime.fromtimestamp(allowed_at, UTC)
+            return f"{note.instance} was replaced for the same reason. The next one must wait until {until:%H:%M} UTC"
+
+    if not cluster.current.has_room():
+        return Reason.RECORD_FULL.value
+    return None
+
+
+def _is_changing(cluster: FormedCluster) -> bool:
+    """Whether a member is joining, or an instance is launching, leaving or about to be replaced."""
+    view = cluster.view
+    is_joining = bool(cluster.membership.learners or view.waiting(Transition.LAUNCHING))
+    lacks_voters = len(cluster.membership.voters) < view.group.desired
+    is_leaving = any(map(cluster.is_leaving, cluster.membership.voters))
+    is_replacing = any(is_being_replaced(cluster, instance) for instance in view.group.instances)
+    return is_joining or lacks_voters or is_leaving or is_replacing
+
+
+def _is_steady(cluster: FormedCluster, voter: Member, since: int) -> bool:
+    """Whether a voter is healthy, and is known to have run without a restart since that time."""
+    if voter.member_id not in cluster.membership.healthy:
+        return False
+    started_at = cluster.membership.answering[voter.member_id].started_at
+    return started_at is not None and started_at < since

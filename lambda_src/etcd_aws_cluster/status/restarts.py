@@ -1,0 +1,43 @@
+"""The part of the status about members that keep restarting."""
+
+from collections.abc import Sequence
+
+from ..api.payloads import ReplacementReport, RestartingRow
+from ..buckets.snapshots import as_time
+from ..core.policy import Policy
+from ..core.publish import current_record
+from ..core.restarting_members import REPLACEMENT_INTERVAL_S, obstacle_to_replacing
+from ..core.restarts import restarting_instances
+from ..core.view import FormedCluster, View, recorded_membership
+
+
+def report_restarting(view: View, policy: Policy) -> Sequence[RestartingRow]:
+    """Report each member that keeps restarting, and why the controller does not start to replace it."""
+    record = view.stored.record
+    if record is None:
+        return []
+
+    membership = recorded_membership(view)
+    if membership is None:
+        return [
+            RestartingRow(instance=instance_id, obstacle="no quorum is confirmed")
+            for instance_id in restarting_instances(view, record)
+        ]
+
+    current = current_record(view, record, membership)
+    cluster = FormedCluster(view=view, policy=policy, record=record, current=current, membership=membership)
+    return [
+        RestartingRow(instance=instance_id, obstacle=obstacle_to_replacing(cluster, instance_id))
+        for instance_id in restarting_instances(view, current)
+    ]
+
+
+def report_restart_replacement(view: View) -> ReplacementReport | None:
+    """Report the last member that was removed because it kept restarting, while that prevents another replacement."""
+    record = view.stored.record
+    note = record.restart_replacement if record else None
+    if record is None or note is None or note.instance in record.member_instances:
+        return None
+    if view.observed_at - note.at >= REPLACEMENT_INTERVAL_S:
+        return None
+    return ReplacementReport(instance=note.instance, at=as_time(note.at))
