@@ -76,21 +76,22 @@ class Aws:
     def download(self, bucket: str, key: str, version: str, path: Path) -> None:
         """Download one version of an S3 object to a file, in parallel parts because one connection is too slow."""
 
-        def download_part(start: int) -> int:
-            """Download the part at this offset, and return the size of the whole object."""
+        def request_part(start: int) -> dict[str, Any]:
             byte_range = f"bytes={start}-{start + _PART_BYTES - 1}"
-            part = s3.get_object(Bucket=bucket, Key=key, VersionId=version, Range=byte_range)
+            return dict(s3.get_object(Bucket=bucket, Key=key, VersionId=version, Range=byte_range))
+
+        def write_part(start: int) -> None:
+            part = first_part if start == 0 else request_part(start)
             with path.open("r+b") as file:
                 file.seek(start)
                 shutil.copyfileobj(part["Body"], file, _COPY_BUFFER_BYTES)
-            return int(part["ContentRange"].rpartition("/")[2])  # "bytes FIRST-LAST/SIZE"
 
         with self.calling(f"s3:GetObjectVersion {bucket}/{key}"), ThreadPoolExecutor(_CONNECTIONS) as pool:
             s3 = self.client("s3")
             path.write_bytes(b"")
-            object_size = download_part(0)
-            remaining_offsets = range(_PART_BYTES, object_size, _PART_BYTES)
-            list(pool.map(download_part, remaining_offsets))  # reading the results raises the first error
+            first_part = request_part(0)  # its headers have the size, so the other parts need not wait for its body
+            object_size = int(first_part["ContentRange"].rpartition("/")[2])  # "bytes FIRST-LAST/SIZE"
+            list(pool.map(write_part, range(0, object_size, _PART_BYTES)))  # reading the results raises the first error
 
     def group_named(self, tag_value: str) -> str:
         """Return the name of the only Auto Scaling group with this `Name` tag."""

@@ -15,7 +15,7 @@ from etcd_aws_cluster.api.restore import AcceptedLoss
 from ..client.backups import BackupClient, ReplacedData
 from ..client.group import is_launched_and_staying
 from ..client.health import SAVE_BY_HAND
-from ..client.status import status_reader
+from ..client.status import Status, status_reader
 from ..clock import Clock
 from ..console import Consent
 from ..errors import CommandError
@@ -52,15 +52,14 @@ class UnfencedSnapshot:
         # Every restore loses the writes after its restore point. A larger loss needs the operator's separate consent.
         self.accepted_loss = AcceptedLoss.LATER_WRITES
 
-    def has_no_data_left(self, group: Mapping[str, Any]) -> bool:
-        """Whether the status shows that every instance that could hold the cluster's data is terminated."""
-        members = self._members()
-        if not members or any(member["running"] for member in members.values()):
-            return False
+    def has_no_data_left(self, group: Mapping[str, Any], earlier_status: Status | None) -> bool:
+        """Whether every instance that could hold the cluster's data is terminated.
 
-        staying = [instance["InstanceId"] for instance in group["Instances"] if is_launched_and_staying(instance)]
-        states = _states([*members, *staying], members)
-        return possible_loss(states, has_snapshot=False).needs is AcceptedLoss.LATER_WRITES
+        A termination is final, so the status is read again only if ``earlier_status`` does not show that.
+        """
+        if earlier_status and _are_all_terminated(group, _members_in(earlier_status)):
+            return True
+        return _are_all_terminated(group, self._members())
 
     def take(self, group: Mapping[str, Any], kind: Literal["manual", "replaced"] = "replaced") -> ReplacedData | None:
         """Take a final snapshot. If that fails and the operator agrees to continue without it, return None.
@@ -130,10 +129,22 @@ class UnfencedSnapshot:
         The documented IAM policy for ``destroy`` does not allow reading the status.
         """
         try:
-            members = self._read_status().members or ()
+            return _members_in(self._read_status())
         except (CommandError, BotoCoreError):
             return {}
-        return {member["instance"]: member for member in members if member["instance"]}
+
+
+def _members_in(status: Status) -> dict[str, MemberRow]:
+    return {member["instance"]: member for member in status.members or () if member["instance"]}
+
+
+def _are_all_terminated(group: Mapping[str, Any], members: Mapping[str, MemberRow]) -> bool:
+    if not members or any(member["running"] for member in members.values()):
+        return False
+
+    staying = [instance["InstanceId"] for instance in group["Instances"] if is_launched_and_staying(instance)]
+    states = _states([*members, *staying], members)
+    return possible_loss(states, has_snapshot=False).needs is AcceptedLoss.LATER_WRITES
 
 
 def _classify(instances: list[str], members: Mapping[str, MemberRow]) -> Unsaved:

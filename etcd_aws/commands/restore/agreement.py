@@ -15,6 +15,7 @@ from etcd_aws_cluster.core.record import ClusterRecord
 from etcd_aws_cluster.core.stage import has_cluster, is_forming
 
 from ...client.backups import BackupClient, ReplacedData, RestorePoint, Snapshot
+from ...client.status import Status
 from ...client.transfer import Transfers
 from ...console import Consent
 from ...errors import CommandError
@@ -60,6 +61,7 @@ class Negotiation:
         target: Target,
         consent: Consent,
         *,
+        status: Status | None,
         typed_point: str,
         restart_notice: str | None,
         can_recreate_users: bool,
@@ -69,6 +71,7 @@ class Negotiation:
         self.can_recreate_users = can_recreate_users
         self._target = target
         self._consent = consent
+        self._first_status = status
         self._restart_notice = restart_notice
         self._split_brain_warning = split_brain_warning
         self._say = target.say
@@ -175,7 +178,7 @@ class Negotiation:
         record, unrecorded = self._target.record_and_unrecorded_instances()
         if has_cluster(record):
             group = self._target.group()
-            if self._final_snapshot.has_no_data_left(group):
+            if self._final_snapshot.has_no_data_left(group, self._first_status):
                 self._say("All members' instances are terminated, so there is no final snapshot to take.")
                 return None
             return self._final_snapshot.take(group)

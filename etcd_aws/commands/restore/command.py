@@ -114,6 +114,7 @@ class RestoreCommand:
             self._session,
             self._target,
             self._consent,
+            status=status,
             typed_point=typed_point,
             restart_notice=notice,
             can_recreate_users=is_by_controller,

@@ -11,6 +11,7 @@ import shutil
 import tempfile
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from functools import partial
@@ -27,6 +28,7 @@ from ..core.revisions import SHORT_BELOW
 from ..etcd.client import EtcdClient
 from ..etcd.login import Login, User, read_users
 from ..runtime.telemetry import logger
+from ..snapshot.bolt import require_checksum
 from ..snapshot.checksum import DIGEST_BYTES
 from ..snapshot.mvcc import Database, Size, StoredUser
 from .snapshot_users import foreign_users
@@ -232,6 +234,25 @@ class Inspector:
         return None
 
     def _inspect(self, file: IO[bytes], *, is_from_running_member: bool = False) -> Findings:
+        """Verify a snapshot file's checksum and its content. The checksum takes seconds, so both run in parallel."""
+        file.flush()
+        with Path(file.name).open("rb") as same_file, ThreadPoolExecutor(1) as pool:
+            checksum = pool.submit(require_checksum, same_file)
+            try:
+                findings = self._inspect_content(file, is_from_running_member=is_from_running_member)
+            except Exception:
+                if checksum.exception() is None:
+                    raise
+
+            try:
+                checksum.result()
+            except SnapshotError as error:  # whatever else was found in such a file means nothing
+                findings = Findings(problem=str(error))
+
+        logger.info("inspection", extra=vars(findings))
+        return findings
+
+    def _inspect_content(self, file: IO[bytes], *, is_from_running_member: bool) -> Findings:
         """Read every page of a snapshot file, check its users, and start etcd on it.
 
         Args:
@@ -246,7 +267,7 @@ class Inspector:
 
         users: list[User] = []
         try:
-            database = Database(file)
+            database = Database(file, verify_checksum=False)
             counts = database.read_all()
             findings.keys = counts.keys
             findings.revision = database.revision
@@ -272,8 +293,6 @@ class Inspector:
             findings.skipped.append(f"{skipped_check}, because {error}.")
             if not isinstance(error, _TooLargeError):  # the restore test fails on any other reason for the skip
                 findings.trial_error = error
-
-        logger.info("inspection", extra=vars(findings))
         return findings
 
     def _restoring_version(self) -> str:

@@ -76,8 +76,8 @@ class Reader:
         """Verify the SHA-256 at the end of the file and the first meta page, and read the list of buckets."""
         self._file = file
         self._size = file.seek(0, os.SEEK_END) - DIGEST_BYTES
-        if self._size < META_BYTES or (verify_checksum and _sha256(file, self._size) != file.read()):
-            raise SnapshotError("its checksum is wrong: it is damaged, or not a snapshot")
+        if verify_checksum or self._size < META_BYTES:
+            require_checksum(file)
 
         # In a snapshot, both meta pages point to the same root.
         meta = read_meta(self._read(0, META_BYTES))
@@ -341,6 +341,13 @@ class _PageWriter:
 
     def _pages_for(self, content_bytes: int) -> int:
         return (PAGE_HEADER.size + content_bytes + self._page_bytes - 1) // self._page_bytes  # rounded up
+
+
+def require_checksum(file: IO[bytes]) -> None:
+    """Raise a SnapshotError unless the file can hold a database, and ends with the SHA-256 of its content."""
+    size = file.seek(0, os.SEEK_END) - DIGEST_BYTES
+    if size < META_BYTES or _sha256(file, size) != file.read():
+        raise SnapshotError("its checksum is wrong: it is damaged, or not a snapshot")
 
 
 def _sha256(file: IO[bytes], size: int) -> bytes:

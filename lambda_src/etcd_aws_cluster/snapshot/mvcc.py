@@ -63,8 +63,8 @@ class Database:
         compacted: The oldest revision that can still be read.
     """
 
-    def __init__(self, file: IO[bytes]) -> None:
-        self._reader = bolt.Reader(file)
+    def __init__(self, file: IO[bytes], *, verify_checksum: bool = True) -> None:
+        self._reader = bolt.Reader(file, verify_checksum=verify_checksum)
         if not {_KEYS, _META} & set(self._reader.buckets):
             raise SnapshotError("it seems to be the bbolt database of another program, not an etcd snapshot")
 

@@ -757,6 +757,20 @@ def test_the_failed_snapshot_of_a_cluster_that_is_being_ended_has_no_advice_on_i
         backup.invoke({"take": "manual"})
 
 
+@pytest.mark.parametrize("crashes_reader", [False, True])
+def test_a_wrong_checksum_fails_the_inspection_whatever_the_content(backup, monkeypatch, crashes_reader):
+    if crashes_reader:
+        monkeypatch.setattr(Inspector, "_inspect_content", Mock(side_effect=IndexError))
+    snapshot = backup.add_snapshot("manual.db", snapshot_file(["a"])[:-32] + bytes(32))
+    assert "its checksum is wrong" in backup.invoke({"check": snapshot})["problem"]
+
+
+def test_a_crash_on_an_intact_snapshot_is_no_verdict(backup, monkeypatch):
+    monkeypatch.setattr(Inspector, "_inspect_content", Mock(side_effect=IndexError))
+    with pytest.raises(IndexError):
+        backup.invoke({"check": backup.add_snapshot("manual.db")})
+
+
 def test_a_verification_that_cannot_read_the_snapshot_is_skipped(backup, monkeypatch):
     monkeypatch.setattr(SnapshotBucket, "download", Mock(side_effect=AwsError("S3 is slow")))
     final = backup.save_for_restore()
