@@ -58,7 +58,8 @@ def test_load_latency_and_memory_are_counted(member):
 
 @pytest.mark.parametrize("version", V3)
 def test_the_leader_counts_messages_only_from_followers_that_work(version, tmp_path):
-    with closing(RealEtcd(find_binary(version), tmp_path)) as hosts, EtcdClient(read_timeout=PATIENT) as etcd:
+    hosts = RealEtcd(find_binary(version), tmp_path)
+    with closing(hosts), EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as etcd:
         hosts.form("abc")
         eventually(lambda: all(etcd.read(hosts.endpoint(name)).is_linearizable for name in "abc"))
         statuses = {name: etcd.read(hosts.endpoint(name)) for name in "abc"}
