@@ -26,6 +26,7 @@ from tests.explorer.state import (
     NEW,
     NO_ENTRY,
     NO_MEMBER,
+    PROCEEDING,
     READY,
     REPLACING,
     RETAINED,
@@ -59,6 +60,7 @@ LIFECYCLES = {
     LEAVING: Lifecycle.TERMINATING_WAIT,
     STANDBY: Lifecycle.STANDBY,
     RETAINED: Lifecycle.TERMINATING_RETAINED,
+    PROCEEDING: Lifecycle.TERMINATING_PROCEED,
 }
 EC2 = {
     RUNNING: Ec2State.RUNNING,
@@ -148,6 +150,7 @@ def record_of(head: Head, nodes: Sequence[Node], names: Names) -> ClusterRecord:
         unresponsive_since={names.instance(i): _time(e.silent == 2) for i, e, _ in entries if e.silent},
         leaving_since={names.instance(i): _time(e.leaving == 2) for i, e, _ in entries if e.leaving},
         terminated_since={names.instance(i): NOW for i, e, _ in entries if e.has_ended},
+        lingering_since={names.instance(i): _time(e.lingers == 2) for i, e, _ in entries if e.lingers},
     )
 
 
@@ -249,6 +252,9 @@ def entries_of(record: ClusterRecord, count: int, names: Names) -> tuple[Entry, 
     for instance_id in record.terminated_since:
         index = names.node_of_instance(instance_id)
         entries[index] = entries[index]._replace(has_ended=1)
+    for instance_id, since in record.lingering_since.items():
+        index = names.node_of_instance(instance_id)
+        entries[index] = entries[index]._replace(lingers=_clock(since) if entries[index].kind else 1)
     for stray in record.restore_progress.strays if record.restore_progress else ():
         index = names.node_of_instance(stray)
         entries[index] = entries[index]._replace(is_stray=1)
@@ -317,7 +323,8 @@ def group_of(
         for i, s in enumerate(seen)
         if s.lifecycle != UNLISTED
     ]
-    asked = [i for i, n in enumerate(nodes) if is_known and n.entry.kind != NO_MEMBER and n.entry.is_owner_known]
+    named = [i for i, n in enumerate(nodes) if n.entry.kind != NO_MEMBER or n.entry.lingers]
+    asked = [i for i in named if is_known and nodes[i].entry.is_owner_known]
     return Group(
         arn=ARN,
         desired=desired,

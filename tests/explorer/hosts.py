@@ -114,6 +114,9 @@ def _is_listed_as_live(state: State, node: Node, entries: tuple[Entry, ...]) -> 
 def _start_new(state: State, i: int) -> Step:
     """Start etcd with state ``new``. All initial members have the same list, so the first one creates the cluster."""
     node = state.nodes[i]
+    if node.entry.lingers and not node.entry.kind:
+        return Step("etcd on {0} finds none of its peers", i, with_node(state, i, has_file=0))
+
     generation = state.head.generation
     nodes = list(state.nodes)
     if not members_of(nodes, generation):

@@ -8,6 +8,7 @@ from tests.explorer.convert import answers
 from tests.explorer.state import (
     ASKED,
     CUT,
+    DONE,
     ENDED,
     ENDING,
     EXISTING,
@@ -35,6 +36,7 @@ from tests.explorer.state import (
     Node,
     State,
     has_quorum,
+    is_left_behind,
     with_node,
 )
 from tests.explorer.symmetry import settle
@@ -150,6 +152,8 @@ def _heal(state: State) -> State | None:
     for i, node in enumerate(state.nodes):
         # The zone of a member can stay disrupted. An instance that joins needs EC2 to tell its address, and one that is
         # not in the group to tell its end.
+        if _never_ends(state, node) and not node.is_undescribed:
+            continue
         if node.is_undescribed and (node.lifecycle not in (IN_SERVICE, LEAVING) or state.head.state != EXISTING):
             return with_node(state, i, is_undescribed=0)
         # A hang lasts: the controller has to replace it. But it may not replace an instance that is set aside.
@@ -183,13 +187,22 @@ def _instance(state: State, i: int) -> State | None:
     node = state.nodes[i]
     if state.is_deleting and node.lifecycle != UNLISTED:
         return world.release(state, i)
-    if node.ec2 == ENDING:
+    if node.ec2 == ENDING and not _never_ends(state, node):
         return world.end(state, i)
     if world.is_replaced(state, i):
         return with_node(state, i, lifecycle=LEAVING)
     if node.lifecycle == STANDBY and node.ec2 == ENDED:
         return with_node(state, i, lifecycle=UNLISTED)
     return None
+
+
+def _never_ends(state: State, node: Node) -> bool:
+    """Whether the instance stays ``shutting-down``, because a restore has to finish without its end."""
+    if not state.ends_slowly or node.ec2 != ENDING:
+        return False
+    if is_left_behind(state, node):
+        return state.head.restoring.phase in (REPLACING, DONE)
+    return state.head.state == RETIRED and state.head.restoring.phase == REPLACING and not answers(node)
 
 
 def is_aside(node: Node) -> bool:
@@ -199,6 +212,9 @@ def is_aside(node: Node) -> bool:
 
 def is_goal(state: State) -> bool:
     """Whether the cluster has its desired voters, all in service, and the record is up to date."""
+    replaced = {n.cluster for n in state.nodes if is_left_behind(state, n)}
+    if replaced:
+        state = state._replace(nodes=tuple([n for n in state.nodes if n.cluster not in replaced]))
     voters = {i for i, n in enumerate(state.nodes) if n.member}
     in_service = {i for i, n in enumerate(state.nodes) if n.lifecycle == IN_SERVICE}
     if state.is_deleting:

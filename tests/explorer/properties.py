@@ -17,6 +17,7 @@ from tests.explorer.state import (
     EARLY,
     EMPTY,
     ENDED,
+    ENDING,
     EXISTING,
     HIDDEN,
     HUNG,
@@ -46,18 +47,28 @@ from tests.explorer.state import (
     count_voters,
     has_quorum,
     is_active,
+    is_left_behind,
 )
 from tests.fakes.etcd_rules import Rules
 
 
 def always(state: State) -> str:
     """Return what is broken in a state, however it came about."""
-    alive = {n.cluster for n in state.nodes if n.process in CONNECTED and n.member >= VOTER_UNSTARTED}
+    nodes = state.nodes
+    if state.truth.begun:
+        left_behind = [n for n in nodes if is_left_behind(state, n)]
+        if any(n.entry.kind for n in left_behind):
+            return "INV-1: a member of a replaced cluster is in the record again"
+        if not all(n.entry.lingers for n in left_behind):
+            return "INV-1: the record forgets an old instance that may still run etcd"
+        nodes = tuple([n for n in nodes if n not in left_behind])
+
+    alive = {n.cluster for n in nodes if n.process in CONNECTED and n.member >= VOTER_UNSTARTED}
     if len(alive) > 1:
         return f"INV-1: clusters of the generations {sorted(alive)} run at once"
-    if sum(n.member in (LEARNER, LEARNER_UNSTARTED) for n in state.nodes) > 1:
+    if sum(n.member in (LEARNER, LEARNER_UNSTARTED) for n in nodes) > 1:
         return "INV-3: two learners at once"
-    if len({n.origin for n in state.nodes if n.process in CONNECTED and n.member >= VOTER_UNSTARTED}) > 1:
+    if len({n.origin for n in nodes if n.process in CONNECTED and n.member >= VOTER_UNSTARTED}) > 1:
         return "INV-1: members of one cluster have begun with different data"
     return ""
 
@@ -132,10 +143,8 @@ def after_claim(before: State, head: Head, entries: tuple[Entry | tuple[()], ...
     if head.generation != max(before.claim.generation, before.head.generation) + 1:
         return f"INV-1: generation {head.generation} follows {before.head.generation}"
     if head.state == NEW:
-        for node in before.nodes:
-            of_the_last = _has_run(node) or (node.entry.kind and before.head.state != NO_RECORD)
-            if node.ec2 != ENDED and (of_the_last or node.data == OWN):
-                return "INV-1: a generation begins while a member of the last one is alive"
+        if problem := _beside_old_instances(before, is_current=is_current):
+            return problem
         if not any(entries):
             return "INV-1: a generation without initial members"
         if head.restores and head.restores <= before.restored:
@@ -144,6 +153,26 @@ def after_claim(before: State, head: Head, entries: tuple[Entry | tuple[()], ...
         if is_current and is_new and head.restores != before.requested:
             return "INV-1: a cluster begins empty that was to restore a snapshot"
     return _after_start(before, head) if head.state == NEW else ""
+
+
+def _beside_old_instances(before: State, *, is_current: bool) -> str:
+    """Judge the instances that are alive when a generation begins. Only a restore may leave any behind."""
+    has_record = before.head.state != NO_RECORD
+    old = [n for n in before.nodes if _has_run(n) or (n.entry.kind and has_record) or n.data == OWN]
+    alive = [n for n in old if n.ec2 != ENDED and not is_left_behind(before, n)]
+    if not alive:
+        return ""
+    if before.head.restoring.phase != REPLACING or any(n.ec2 != ENDING for n in alive):
+        return "INV-1: a generation begins while a member of the last one is alive"
+    if is_current and any(map(answers, alive)):
+        return "INV-1: a generation begins while a member of the last one responds"
+
+    voters, _ = count_voters(before.nodes, before.head.generation)
+    may_have_quorum = sum(n.member >= VOTER_UNSTARTED for n in alive) > voters // 2
+    has_waited = all(n.entry.lingers == 2 for n in alive)
+    if may_have_quorum and not has_waited and is_current:
+        return "INV-1: a generation begins at once, although the last one may have a quorum"
+    return ""
 
 
 def _after_start(before: State, head: Head) -> str:

@@ -6,16 +6,21 @@ from tests.explorer.restore_properties import QUORUM_RETURNS_LATE
 from tests.explorer.search import Scope
 from tests.explorer.state import (
     CUT,
+    ENDED,
+    ENDING,
     EXISTING,
     FENCED,
+    HIDDEN,
     HUNG,
     IN_SERVICE,
     LATER_WRITES,
     OWN,
+    PROCEEDING,
     READY,
     REPLACING,
     RETIRED,
     STORED,
+    UNLISTED,
     UNREAD_MEMBERS,
     UNSAVED_DATA,
     VOTER,
@@ -92,6 +97,13 @@ def _replacing(state: State) -> State:
         clock=4,
         truth=Truth(formed=1, begun=1, ended_with=FENCED, ended_by=1),
     )
+
+
+def _lingering(state: State, count: int) -> State:
+    """Return a restore into one instance. Some old instances run on, hidden, while they shut down. The rest is gone."""
+    hidden = [node._replace(lifecycle=PROCEEDING, ec2=ENDING, process=HIDDEN) for node in state.nodes[:count]]
+    ended = [node._replace(lifecycle=UNLISTED, ec2=ENDED) for node in state.nodes[count:]]
+    return _replacing(state)._replace(nodes=(*hidden, *ended), desired=1, ends_slowly=1)
 
 
 def _with_stray(state: State) -> State:
@@ -245,6 +257,9 @@ SCOPES = {
         Scope("replacing-lost", _replacing(_with_data(1, launch=3, lose=2)._replace(recovers=1))),
         Scope("replacing-second", _replacing(_with_data(1, controllers=2, launch=2, request=1, expire=1))),
         Scope("replacing-late", _replacing(_with_data(1, launch=2, request=1, late_write=1))),
+        Scope("lingering-minority", _lingering(_with_data(3, launch=2, lose=1, disrupt=1, crash=1), 1)),
+        Scope("lingering-majority", _lingering(_with_data(3, launch=2, hide=1, crash=1), 2)),
+        Scope("lingering-two", _lingering(_with_data(1, controllers=2, launch=1, late_write=1, pause=1), 1)),
         Scope("earlier-stop", _with_data(1, restore=1, linger=1, scale=2), desires=(0, 1)),
         Scope("backwards", _running(3, launch=2, lose=1, crash=1, lag=1)._replace(reads_go_back=1)),
     )

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-# Node.lifecycle; UNLISTED once the group has forgotten the instance.
-UNLISTED, WAITING, IN_SERVICE, LEAVING, STANDBY, RETAINED = range(6)
+# Node.lifecycle; UNLISTED once the group has forgotten the instance. PROCEEDING: it has passed its terminate hook.
+UNLISTED, WAITING, IN_SERVICE, LEAVING, STANDBY, RETAINED, PROCEEDING = range(7)
 # Node.ec2; the last two are only ever observed. UNSEEN: EC2 does not know the instance (yet). UNDESCRIBED: its zone is
 # disrupted.
 RUNNING, ENDING, ENDED, UNSEEN, UNDESCRIBED = range(5)
@@ -69,6 +69,7 @@ class Entry(NamedTuple):
     Attributes:
         has_ended: It notes that EC2 has called the instance terminated.
         is_stray: A restore terminates the instance although it has no member.
+        lingers: With a member, the timer of its shutdown. Without, 1 if it is remembered from an earlier generation.
     """
 
     kind: int = NO_MEMBER
@@ -79,6 +80,7 @@ class Entry(NamedTuple):
     leaving: int = 0
     has_ended: int = 0
     is_stray: int = 0
+    lingers: int = 0
 
 
 class Note(NamedTuple):
@@ -338,6 +340,7 @@ class State(NamedTuple):
         reads_go_back: Whether AWS may give an older answer than it gave before.
         retains: Whether the group's policy keeps an instance whose termination is abandoned.
         launches_first: Whether its policy terminates an unhealthy instance only when a replacement is in service.
+        ends_slowly: Whether the group lists an instance until it has ended, and a failed host may never end.
         requested: The number of the last request of an earlier command to restore a snapshot.
         restored: The last request whose cluster has formed, and has been written to since.
         is_paused: Whether an operator has paused the controller.
@@ -372,6 +375,7 @@ class State(NamedTuple):
     reads_go_back: int = 0
     retains: int = 1
     launches_first: int = 0
+    ends_slowly: int = 0
     requested: int = 0
     restored: int = 0
     is_paused: int = 0
@@ -420,6 +424,11 @@ def members_of(nodes: Sequence[Node], cluster: int) -> list[int]:
 def is_active(node: Node) -> bool:
     """Whether the node is a voter that counts towards the quorum: it runs, is connected and has caught up."""
     return node.member >= VOTER_UNSTARTED and node.process in CONNECTED and node.data == OWN and node.is_caught_up == 1
+
+
+def is_left_behind(state: State, node: Node) -> bool:
+    """Whether the node is shutting down with a member of an earlier generation, after a restore has begun."""
+    return bool(state.truth.begun and node.member) and node.ec2 == ENDING and node.cluster < state.head.generation
 
 
 def count_voters(nodes: Sequence[Node], cluster: int) -> tuple[int, int]:

@@ -14,6 +14,7 @@ from tests.explorer.state import (
     LEARNER_UNSTARTED,
     LEAVING,
     NEW,
+    PROCEEDING,
     RETAINED,
     RUNNING,
     SAVING,
@@ -158,7 +159,8 @@ def _maintenance_steps(state: State, i: int) -> Iterator[Step]:
 
 def end(state: State, i: int) -> State:
     """Let EC2 finish the termination of an instance."""
-    return outdate(with_node(state, i, ec2=ENDED))
+    lifecycle = state.nodes[i].lifecycle
+    return outdate(with_node(state, i, ec2=ENDED, lifecycle=UNLISTED if lifecycle == PROCEEDING else lifecycle))
 
 
 def abandon(state: State, i: int) -> State:
@@ -172,9 +174,10 @@ def abandon(state: State, i: int) -> State:
 
 
 def release(state: State, i: int) -> State:
-    """Let the group terminate an instance and forget it."""
+    """Let the group terminate an instance. It forgets the instance at once, unless instances end slowly."""
     ec2 = max(state.nodes[i].ec2, ENDING)
-    return with_node(state, i, lifecycle=UNLISTED, ec2=ec2)
+    lifecycle = PROCEEDING if state.ends_slowly and ec2 == ENDING else UNLISTED
+    return with_node(state, i, lifecycle=lifecycle, ec2=ec2)
 
 
 def time_steps(state: State) -> Iterator[Step]:
@@ -201,13 +204,16 @@ def time_steps(state: State) -> Iterator[Step]:
     if any(e.leaving == 1 for e in entries):
         late = [e._replace(leaving=2) if e.leaving else e for e in entries]
         yield Step("the wait for a replacement passes", -1, _with_entries(state, late))
+    if any(e.kind and e.lingers == 1 for e in entries):
+        late = [e._replace(lingers=2) if e.kind and e.lingers else e for e in entries]
+        yield Step("the wait for a shutdown passes", -1, _with_entries(state, late))
 
 
 def resume(state: State) -> State:
     """End a pause. All waiting times begin again."""
     entries = [
-        n.entry._replace(is_overdue=0, silent=min(n.entry.silent, 1), leaving=min(n.entry.leaving, 1))
-        for n in state.nodes
+        e._replace(is_overdue=0, silent=min(e.silent, 1), leaving=min(e.leaving, 1), lingers=min(e.lingers, 1))
+        for e in (n.entry for n in state.nodes)
     ]
     head, claim = state.head._replace(is_overdue=0), state.claim._replace(is_overdue=0)
     return outdate(_with_entries(state._replace(is_paused=0, is_window_over=0, head=head, claim=claim), entries))

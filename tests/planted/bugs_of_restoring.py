@@ -191,4 +191,29 @@ RESTORING_BUGS = (
         core("invariants.py", "_require(is_old, 12,", "_require(True, 12,"),
         tests=_SECOND_CHECK,
     ),
+    # Old instances that stay shutting-down
+    _explored(
+        "a restore does not wait for an old majority",
+        _DELETED_CHECK,
+        core("lingering.py", "are_all_accepted and _are_minority(record, members)", "are_all_accepted"),
+        "lingering-majority",
+    ),
+    _explored(
+        "an old majority that returns is taken for the cluster",
+        _DELETED_CHECK,
+        core("view.py", "if instance.instance_id in lingering:", "if False:"),
+        "lingering-majority",
+    ),
+    _explored(
+        "an old instance is forgotten once the new cluster has formed",
+        _DELETED_CHECK,
+        core("publish.py", "without_terminated(view, previous.lingering_since)", "{}"),
+        "lingering-minority",
+    ),
+    _explored(
+        "a restore waits for a failed host to terminate",
+        "EC2 can keep an instance on a failed host in shutting-down for hours",
+        core("formation.py", "if may_form_early(view, record):", "if False:"),
+        "lingering-minority",
+    ),
 )
