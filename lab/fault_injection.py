@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 _EVENT_EACH_S: Final = 5.0
 USUAL_HABITS: Final = frozenset(Habit) - {Habit.STUCK_TERMINATIONS}
-"""No cluster forms while an instance of the one before it is ``shutting-down``, so that habit would block a restore."""
+"""A start waits for every instance that stays ``shutting-down``, so whoever enables that habit has to end it too."""
 
 
 class FaultInjection(Observed):

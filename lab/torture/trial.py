@@ -19,7 +19,7 @@ from lab.history import History, Read, Restore, Seen, Write, foreign_clusters, l
 from lab.paths import LabError, etcd_version
 from lab.torture import checker
 from lab.torture.backups import Backups
-from lab.torture.faults import NEW_CLUSTER, RESTORES, Applied, Kind
+from lab.torture.faults import RESTORES, Applied, Kind
 from lab.torture.habits import SeedHabits
 from lab.torture.inject import Injector
 from lab.torture.operator import Operator
@@ -147,7 +147,7 @@ class Trial:
         self._commands = operator.transcript
         injector = Injector(lab, roster, operator)
         try:
-            self._habits.enable(stuck_terminations=not _needs_new_cluster(schedule))
+            self._habits.enable(stuck_terminations=True)
             began = time.monotonic()
             at_once = [each for each in schedule.faults if schedule.from_formation and each.at_s == 0]
             for fault in at_once:
@@ -438,11 +438,6 @@ class Trial:
             "journal.jsonl": "\n".join(map(json.dumps, journal)),
             "history.jsonl": "\n".join(json.dumps({type(each).__name__: asdict(each)}) for each in history),
         }
-
-
-def _needs_new_cluster(schedule: Schedule) -> bool:
-    """Whether a cluster has to form during the faults. An instance that stays ``shutting-down`` would block that."""
-    return schedule.from_formation or schedule.loses_majority or schedule.has(*NEW_CLUSTER)
 
 
 @contextlib.contextmanager
