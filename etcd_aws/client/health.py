@@ -27,17 +27,20 @@ SAVE_BY_HAND = "To save a member's data by hand: etcd-aws explain docs/restore.m
 
 def health(status: Status) -> str:
     """Return ``healthy``, ``degraded``, ``unavailable``, ``stopped`` or ``unknown``."""
-    tolerance = status.failure_tolerance
     if status.stage is StageName.STOPPED and status.plan.decision is DecisionKind.SETTLED:
         return "stopped"
     if status.is_healthy:
         return "healthy"
-    if tolerance is None:  # the voters could not be counted
-        members = status.members
-        all_unhealthy = members is not None and not any(member["healthy"] for member in members)
-        return "unavailable" if all_unhealthy else "unknown"
-    has_lost_quorum = tolerance < 0
-    return "unavailable" if has_lost_quorum else "degraded"
+    if lacks_healthy_majority(status):
+        return "unknown" if obstacle_to_confirming_quorum(status) else "unavailable"
+    return "unknown" if status.failure_tolerance is None else "degraded"
+
+
+def lacks_healthy_majority(status: Status) -> bool:
+    """Whether too few voters are healthy for a quorum. Clients may still be served by those that cannot be read."""
+    if status.failure_tolerance is None:  # the voters could not be counted
+        return status.members is not None and not any(member["healthy"] for member in status.members)
+    return status.failure_tolerance < 0
 
 
 def obstacle_to_confirming_quorum(status: Status) -> Symptom | None:
@@ -45,7 +48,7 @@ def obstacle_to_confirming_quorum(status: Status) -> Symptom | None:
 
     Return None if a quorum was confirmed, or if a majority is known to be down or to have no leader.
     """
-    if health(status) != "unavailable":
+    if not lacks_healthy_majority(status):
         return None
     voters = [member for member in status.members or () if member["role"] != "learner"]
     # A member that knows no leader is evidence from inside the cluster, which outweighs what the controller cannot see.

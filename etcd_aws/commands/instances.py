@@ -149,7 +149,9 @@ def start(session: Session, options: Namespace) -> None:
             f"{cluster.name} is already running with {size} members. To resize it, change etcd:size and deploy"
         )
     if not was_stopped and cluster.status.has_lost_quorum:
-        raise CommandError(f"{cluster.name} is already started, but has no quorum. {status_hint(cluster.name)}")
+        raise CommandError(
+            f"{cluster.name} is already started, but no quorum is confirmed. {status_hint(cluster.name)}"
+        )
 
     if was_stopped:
         cluster.require_no_pause()

@@ -33,6 +33,7 @@ from ..client.health import (
     SAVE_BY_HAND,
     health,
     is_unreadable,
+    lacks_healthy_majority,
     obstacle_to_confirming_quorum,
     unhealthy_members,
     versions,
@@ -43,7 +44,7 @@ from ..clock import Clock
 from ..console import say
 from ..errors import CommandError, NotFoundError
 from ..messages.backup_limits import describe_backup_limits
-from ..messages.member_warnings import describe_member_warnings
+from ..messages.member_warnings import describe_member_warnings, describe_remedies
 from ..messages.patching import describe_patching
 from ..messages.restart_notice import restart_notice
 from ..subcommand import CLUSTER, OUTPUT, command, switch
@@ -164,8 +165,6 @@ def _headline(status: Status) -> Text:
     if state == "stopped":
         return Text(f"{status.cluster} is stopped   {status.plan.detail}".rstrip(), style="bold yellow")
 
-    if obstacle_to_confirming_quorum(status):
-        state = "unknown"
     verdict = {"healthy": "is healthy", "unknown": "is of UNKNOWN health"}.get(state, f"is {state.upper()}")
     parts = [f"{status.cluster} {verdict}", quorum]
     if etcd_versions := versions(status):
@@ -411,16 +410,17 @@ def _continuous_backup(status: Status) -> Iterator[Text]:
 
 def _alarms(status: Status) -> Iterator[Text]:
     """Yield each alarm with its remedy."""
-    is_unavailable = health(status) == "unavailable"
+    may_be_unavailable = lacks_healthy_majority(status) and health(status) != "stopped"
     known_alarms = [ALARMS[name] for name in status.alarms if name in ALARMS]
-    is_data_at_risk = is_unavailable or any(alarm.is_data_at_risk for alarm in known_alarms)
+    is_data_at_risk = may_be_unavailable or any(alarm.is_data_at_risk for alarm in known_alarms)
 
     for name in sorted(status.alarms, key=_alarm_rank):
         if name == "ChangesRefused" and status.plan.decision is DecisionKind.REFUSE:
             continue  # the line "Refusing changes" further down is more specific
-        if name == "QuorumAtRisk" and is_unavailable:
+        if name == "QuorumAtRisk" and may_be_unavailable:
             continue  # the quorum is already lost
 
+        command = f"etcd-aws explain {name}"
         if advice := ALARMS.get(name):
             # Some notices begin with "Data is safe", which an outage or another alarm can make untrue.
             notice = advice.notice_without_reassurance if is_data_at_risk else advice.notice
@@ -428,11 +428,11 @@ def _alarms(status: Status) -> Iterator[Text]:
             yield Text(f"{name}: {notice}", style=style)
             first_step = advice.first.format(cluster=status.cluster)
             if name == "QuorumLost":
-                first_step = lost_quorum.first_step(status)
+                first_step, command = lost_quorum.remedy(status)
             yield Text(f"  First: {first_step}", style="bold")
         else:  # an alarm of a stack that is newer than this command
             yield Text(name, style="red")
-        yield Text(f"  Then:  etcd-aws explain {name}")
+        yield Text(f"  Then:  {command}")
 
 
 def _alarm_rank(name: str) -> int:
@@ -452,9 +452,10 @@ def _outage(status: Status) -> Iterator[Text]:
 
     for names, cause in unhealthy_members(status):
         yield Text(f"{names} unhealthy: {cause}", style="red")
+    yield from describe_remedies(status)
     members = status.members or ()
     # On an unreadable member, etcd responds but does not report its status.
-    if health(status) == "unavailable" and any(map(is_unreadable, members)):
+    if lacks_healthy_majority(status) and any(map(is_unreadable, members)):
         yield Text(
             "Do not terminate a member that is still running: it may hold writes that no backup has.", style="bold"
         )

@@ -1,8 +1,8 @@
-"""The status's lines on members that respond, but need attention."""
+"""The status's lines on members that need attention, each with the command to run."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 
 from rich.text import Text
 
@@ -10,30 +10,51 @@ from etcd_aws_cluster.api.payloads import MemberRow
 from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.core.releases import downgrade_warning
 from etcd_aws_cluster.core.restarts import TOO_MANY_STARTS
+from etcd_aws_cluster.etcd.metrics import SLOW_SYNC_S
 
+from ..client.health import lacks_healthy_majority
 from ..client.status import Status
 from ..times import to_minute
 
 _OPEN_FILES_WARNING_PERCENT = 80
+_RUNBOOK_SECTIONS: Mapping[str | None, str] = {
+    Symptom.SLOW: "a-member-is-slow",
+    Symptom.HANGS: "a-client-leaks-connections",
+    Symptom.REFUSED: "a-member-keeps-restarting",
+    Symptom.NO_LEADER: "a-member-knows-no-leader",
+}
+
+
+def describe_remedies(status: Status) -> Iterator[Text]:
+    """Yield the runbook's section for each symptom of the unhealthy voters, unless QuorumLost has the remedy."""
+    if lacks_healthy_majority(status):
+        return
+    # A member that is joining or leaving is expected not to respond.
+    in_service = {instance["id"] for instance in status.instances if instance["lifecycle"] == "InService"}
+    symptoms = [
+        member.get("symptom")
+        for member in status.members or ()
+        if not member["healthy"] and member["instance"] in in_service and member["instance_state"] == "running"
+    ]
+    for symptom in dict.fromkeys(symptoms):
+        if section := _RUNBOOK_SECTIONS.get(symptom):
+            yield _explain(section)
 
 
 def describe_member_warnings(status: Status) -> Iterator[Text]:
-    """Yield restarts, slow logins, open files near their limit, and a downgrade that was begun."""
+    """Yield restarts, slow members, members outside the group, open files near their limit, and a begun downgrade."""
     members = status.members or ()
     yield from _restarts(status)
-
-    slow = [_name(member) for member in members if member["healthy"] and member.get("symptom") == Symptom.SLOW]
-    if slow:
-        yield Text(
-            f"Logins are slow on {', '.join(sorted(slow))}. Compare the members in the column SYNC", style="yellow"
-        )
-        yield Text("  Then:  etcd-aws explain docs/runbook.md#a-member-is-slow")
+    yield from _slow_members(members)
+    # Without a quorum, the member list may be out of date, and no member can be removed.
+    if not lacks_healthy_majority(status):
+        yield from _members_without_instance(members)
 
     for member in members:
         percent = member.get("open_files_percent") or 0
         if percent >= _OPEN_FILES_WARNING_PERCENT:
             yield Text(f"{_name(member)} uses {percent:.0f} % of its limit of open files", style="yellow")
-            yield Text("  Then:  etcd-aws explain docs/runbook.md#a-client-leaks-connections")
+            yield _explain("a-client-leaks-connections")
 
     # etcd raises the cluster's version to its oldest member's, unless a downgrade keeps it lower. A member that does
     # not respond may still run the older version, so that would prove nothing.
@@ -48,11 +69,42 @@ def _restarts(status: Status) -> Iterator[Text]:
         if member["obstacle"]:
             yield Text(f"  No new replacement begins, because {member['obstacle']}")
     if status.restarting:
-        yield Text("  Then:  etcd-aws explain docs/runbook.md#a-member-keeps-restarting")
+        yield _explain("a-member-keeps-restarting")
 
     if replaced := status.restart_replacement:
         when = to_minute(replaced["at"])
         yield Text(f"At {when}, {replaced['instance']} was replaced because it kept restarting", style="yellow")
+
+
+def _slow_members(members: Sequence[MemberRow]) -> Iterator[Text]:
+    """Name the slow disks, or else the slow logins. One slow disk can slow down the logins on all members."""
+    slow_disks = sorted(_name(member) for member in members if (member.get("sync_ms") or 0) > 1000 * SLOW_SYNC_S)
+    slow_logins = sorted(
+        _name(member) for member in members if member["healthy"] and member.get("symptom") == Symptom.SLOW
+    )
+    if slow_disks:
+        yield Text(f"The disk is slow on {', '.join(slow_disks)}", style="yellow")
+    elif slow_logins:
+        yield Text(f"Logins are slow on {', '.join(slow_logins)}", style="yellow")
+    else:
+        return
+    yield _explain("a-member-is-slow")
+
+
+def _members_without_instance(members: Sequence[MemberRow]) -> Iterator[Text]:
+    for member in members:
+        if member["instance"] is not None:
+            continue
+        name = f"Member {member['id']} at {_name(member)}"
+        yield Text(f"{name} has no instance in the group. It was probably added by hand", style="yellow")
+        if member["healthy"]:
+            yield _explain("a-member-was-added-by-hand")
+        else:
+            yield Text(f"  Then:  etcdctl member remove {member['id']}")
+
+
+def _explain(section: str) -> Text:
+    return Text(f"  Then:  etcd-aws explain docs/runbook.md#{section}")
 
 
 def _name(member: MemberRow) -> str:

@@ -96,7 +96,7 @@ class Reason(StrEnum):
     RESTORE_FAILED = "the restore cannot shut down the old cluster safely"
 
     # Refuse
-    QUORUM_LOST = _Obstacle("the cluster has no quorum", Polling.ALWAYS, remedy="QuorumLost", metric=Metric.QUORUM_LOST)
+    QUORUM_LOST = _Obstacle("no quorum is confirmed", Polling.ALWAYS, remedy="QuorumLost", metric=Metric.QUORUM_LOST)
     QUORUM_AT_RISK = _Obstacle(
         "the change could cost the quorum",
         Polling.ALWAYS,

@@ -30,7 +30,7 @@ _MAX_PARALLEL_READS = 32
 _HEARTBEAT_INTERVAL_S = 60
 _SETUP_PAUSE = timedelta(milliseconds=500)
 _OUTAGES = {
-    Metric.QUORUM_LOST: "the cluster has no quorum (QuorumLost)",
+    Metric.QUORUM_LOST: "no quorum is confirmed (QuorumLost)",
     Metric.NO_SPACE: "the database is full (NoSpace)",
     Metric.CORRUPT: "the members have different data (Corrupt)",
     Metric.DATA_NOT_SAVED: "the cluster is stopping, but its final snapshot failed (DataNotSaved)",

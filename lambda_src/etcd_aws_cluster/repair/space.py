@@ -46,7 +46,7 @@ def _problems(statuses: Sequence[MemberStatus]) -> Iterator[str]:
     members = next((status.members for status in statuses if status.members), None)
     if members is None:
         errors = "; ".join(status.error for status in statuses if status.error)
-        yield f"the cluster has no quorum ({errors}). For the remedy: etcd-aws explain QuorumLost"
+        yield f"no quorum is confirmed ({errors}). For the remedy: etcd-aws explain QuorumLost"
         return
 
     healthy = {status.member_id for status in statuses if status.is_linearizable}

@@ -45,7 +45,7 @@ def run(monkeypatch, capsys):
         ("start etcd", {}, {"DesiredCapacity": 0}, "Add --size"),
         ("start etcd --size 3", PAUSED, {"DesiredCapacity": 0}, "is paused"),
         ("start etcd --size 5", {}, {}, "already running"),
-        ("start etcd", {"plan": oldest_status()["plan"] | {"reason": "QUORUM_LOST"}}, {}, "has no quorum"),
+        ("start etcd", {"plan": oldest_status()["plan"] | {"reason": "QUORUM_LOST"}}, {}, "no quorum is confirmed"),
         ("start etcd", {"etcd_alarms": [{"kind": "NOSPACE"}]}, {}, "accepts no writes"),
         ("start etcd", {"etcd_alarms": [{"kind": "CORRUPT"}]}, {}, "accepts no writes"),
         ("refresh etcd -y", {"healthy_voters": 2, "well": False}, {}, "is degraded"),

@@ -127,7 +127,7 @@ def test_with_most_voters_terminated_the_first_step_is_a_restore(count, step_wit
     text = printed(capsys, status(world))
 
     assert f"First: The quorum cannot return, with {count} of 3 voters terminated." in text
-    assert "`etcd-aws restore etcd`" in text
+    assert "\n  Then:  etcd-aws restore etcd\n" in text
     assert "start them" not in text
 
     text = printed(capsys, status(world) | {"size_zero_code": "no-backups"})

@@ -6,6 +6,8 @@ from unittest.mock import Mock
 
 import pytest
 
+from etcd_aws.client.health import health
+from etcd_aws.client.status import parse_status
 from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.controller.tasks.performance import Performance
 from etcd_aws_cluster.core.model import MemberStatus
@@ -50,6 +52,8 @@ def test_a_cluster_that_may_serve_its_clients_is_not_called_unavailable(capsys, 
     assert "QuorumLost" in found["alarms"]
     assert output.startswith("etcd is of UNKNOWN health   0 of 3 voters healthy, NO QUORUM CONFIRMED")
     assert remedy in output
+    assert health(parse_status(found)) == "unknown", "`list` and `logs` say the same"
+    assert "QuorumAtRisk" not in output
 
 
 @pytest.mark.parametrize(
@@ -102,3 +106,48 @@ def test_an_upgrade_is_not_shown_as_a_downgrade(capsys):
     found = status(reporting(older_cluster_version="3.6"))
     found["members"][0]["older_cluster_version"] = None
     assert "downgrade" not in printed(capsys, found)
+
+
+def test_a_slow_disk_is_named_in_place_of_the_logins_that_it_delays(capsys):
+    found = status(reporting(symptom=Symptom.SLOW))
+    found["members"][0]["sync_ms"] = 800
+
+    output = printed(capsys, found)
+
+    assert f"The disk is slow on {found['members'][0]['instance']}\n  Then:  etcd-aws explain" in output
+    assert "Logins" not in output
+
+
+def test_an_unhealthy_voter_gets_a_command_also_if_no_alarm_fires(capsys):
+    world = formed(5)
+    follower = world.followers()[0]
+    world.etcd.cut(follower, world.leader())
+
+    output = printed(capsys, status(world))
+
+    assert f"{follower} is unhealthy: it knows no leader\n  Then:  etcd-aws explain" in output
+    assert "#a-member-knows-no-leader" in output
+
+
+@pytest.mark.parametrize("as_learner", [True, False])
+def test_a_member_that_was_added_by_hand_is_named_with_the_command_that_removes_it(capsys, as_learner):
+    world = formed()
+    world.etcd.add_member(world.endpoint(world.leader()), "http://10.9.9.9:2380", as_learner=as_learner)
+    (added,) = (member for member in world.cluster().members.values() if not member.is_started)
+
+    output = printed(capsys, status(world))
+
+    assert f"Member {added.member_id:x} at 10.9.9.9 has no instance in the group" in output
+    assert f"Then:  etcdctl member remove {added.member_id:x}" in output
+
+
+def test_a_member_that_the_controller_has_added_is_not_called_added_by_hand(capsys):
+    world = formed()
+    world.boots["i-0004"] = False
+    world.group.desired = 4
+    world.live(minutes=2)
+
+    output = printed(capsys, status(world))
+
+    assert "unhealthy learner" in output
+    assert "by hand" not in output
