@@ -30,7 +30,7 @@ def test_a_stopped_cluster_of_an_earlier_release_has_its_stage_and_its_final_sna
 
     assert status.stage is StageName.STOPPED
     assert status.has_final_snapshot
-    assert replace(status, response=response) == parse_status(response)
+    assert replace(status, response=response, can_leave_instances_behind=True) == parse_status(response)
 
 
 def test_a_failed_final_snapshot_of_an_earlier_release_is_recognized(cluster):
