@@ -42,9 +42,10 @@ def node_of(record: ClusterRecord | None) -> str:
 
 def check_against_diagram(view: View, action: Action) -> None:
     """Fail if the action changes the stage in a way that the diagram does not show."""
-    if not hasattr(action, "record"):
+    record = getattr(action, "record", None)
+    if record is None:
         return
     source = node_of(view.stored.record)
-    target = node_of(action.record)
+    target = node_of(record)
     is_drawn = any((arrow.source, arrow.target) == (source, target) for arrow in arrows())
     assert source == target or is_drawn, f"{_PAGE.name} has no arrow from {source} to {target}"

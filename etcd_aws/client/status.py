@@ -112,6 +112,7 @@ class Status:
     recovered_at: str | None
     restarting: Sequence[payloads.RestartingRow]
     restart_replacement: payloads.ReplacementReport | None
+    leader_moves: Sequence[payloads.LeaderMoveReport]
     resumed_at: str | None
 
     stop_obstacle: StopObstacle | None
@@ -192,6 +193,7 @@ def parse_status(response: payloads.Status) -> Status:
         recovered_at=response.get("recovered_at"),
         restarting=response.get("restarting", ()),
         restart_replacement=response.get("restart_replacement"),
+        leader_moves=response.get("leader_moves", ()),
         resumed_at=response.get("resumed_at"),
         stop_obstacle=_stop_obstacle(response),
         stop_warning=response.get("size_zero") or None,

@@ -15,6 +15,7 @@ from etcd_aws_cluster.etcd.metrics import SLOW_SYNC_S
 from ..client.health import lacks_healthy_majority
 from ..client.status import Status
 from ..times import to_minute
+from .leader_moves import describe_leader_moves
 
 _OPEN_FILES_WARNING_PERCENT = 80
 _RUNBOOK_SECTIONS: Mapping[str | None, str] = {
@@ -42,10 +43,11 @@ def describe_remedies(status: Status) -> Iterator[Text]:
 
 
 def describe_member_warnings(status: Status) -> Iterator[Text]:
-    """Yield restarts, slow members, members outside the group, open files near their limit, and a begun downgrade."""
+    """Yield restarts, slow members, leadership moves, members outside the group, open files, and a begun downgrade."""
     members = status.members or ()
     yield from _restarts(status)
     yield from _slow_members(members)
+    yield from describe_leader_moves(status)
     # Without a quorum, the member list may be out of date, and no member can be removed.
     if not lacks_healthy_majority(status):
         yield from _members_without_instance(members)

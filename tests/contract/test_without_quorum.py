@@ -35,6 +35,7 @@ class Cluster:
         self.survivor = hosts.endpoint("survivor")
         self.status_with_quorum = None
         self.status_after_slow_login = None
+        self.leaders_around_transfer = None
 
     def as_root(self):
         return context_of(credentials(self.pki.ca, now=time.time(), subject=Subject("root")))
@@ -70,6 +71,14 @@ class Cluster:
         slow_login = patch.object(V3Api, "_authenticate", side_effect=LoginUnavailableError("slow", timed_out=True))
         with slow_login, self.client(self.as_root) as etcd:
             self.status_after_slow_login = eventually(lambda: _if_healthy(etcd.read(self.survivor)))
+            self.leaders_around_transfer = self._transfer_leadership(etcd)
+
+    def _transfer_leadership(self, etcd):
+        """Return the IDs of the leader before and after a transfer."""
+        statuses = [etcd.read(self.hosts.endpoint(name)) for name in ("survivor", "lost")]
+        follower, leader = sorted(statuses, key=lambda status: status.member_id == status.leader_id)
+        etcd.move_leadership(leader.endpoint, follower.member_id)
+        return leader.member_id, etcd.read(leader.endpoint).leader_id
 
     def lose_quorum(self):
         self.hosts.kill("lost")
@@ -108,6 +117,11 @@ def snapshot_of(etcd, endpoint):
 def test_after_a_slow_login_the_certificate_reads_the_same_member_list(cluster):
     assert cluster.status_after_slow_login.symptom == "slow"
     assert cluster.status_after_slow_login.members == cluster.status_with_quorum.members
+
+
+def test_after_a_slow_login_the_certificate_moves_the_leadership(cluster):
+    before, after = cluster.leaders_around_transfer
+    assert after not in {before, None}
 
 
 def test_without_a_quorum_the_certificate_gets_no_member_list(cluster):

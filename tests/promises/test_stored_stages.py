@@ -3,13 +3,15 @@
 import itertools
 import json
 import shutil
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
-from etcd_aws_cluster.core.record import ClusterRecord
+from etcd_aws_cluster.core.record import ClusterRecord, LeaderMove
 from etcd_aws_cluster.core.stage import Saving, stage_of
+from tests.builders import a_member, a_record, iid
 from tests.promises import lifecycles
 from tests.promises.releases import check_out, run_with
 
@@ -22,6 +24,8 @@ STAGES = {
     "repair": ["forming", "running", "saving for repair", "running"],
     "total_loss": ["forming", "running", "lost", "saving for lost-cluster", "stopped", "forming", "running"],
 }
+PLAIN = a_record([a_member(1)])
+WITH_LEADER_MOVE = replace(PLAIN, leader_moves=(LeaderMove(at=1, reason="LEADER_SLOW", instance=iid(1)),))
 
 
 @pytest.fixture(scope="module")
@@ -35,6 +39,7 @@ def release(today, tmp_path_factory):
     sources = tmp_path_factory.mktemp("release") / "sources"
     check_out("0.5.0", sources)
     parameters = [(name, text) for history in today.values() for name in history for text in history[name]]
+    parameters.append(("record", WITH_LEADER_MOVE.to_json()))
     printed = run_with(sources, Path(lifecycles.__file__), json.dumps(parameters))
     shutil.rmtree(sources)
 
@@ -91,3 +96,7 @@ def test_the_release_reads_all_but_the_new_keys(today, release, lifecycle, name)
 def test_a_record_that_the_release_has_rewritten_keeps_its_stage(today, release, lifecycle):
     rewritten = [release.rewritten[text] for text in today[lifecycle]["record"]]
     assert stages(rewritten) == STAGES[lifecycle]
+
+
+def test_the_release_reads_a_record_with_leader_moves(release):
+    assert release.rewritten[WITH_LEADER_MOVE.to_json()] == PLAIN.to_json()

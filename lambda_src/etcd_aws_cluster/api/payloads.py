@@ -360,6 +360,19 @@ class SetupReport(TypedDict):
     problems: Sequence[str]
 
 
+class LeaderMoveReport(TypedDict):
+    """An attempt of the controller to cure a failure by moving the leadership.
+
+    Attributes:
+        reason: ``LEADER_SLOW`` or ``MEMBER_CUT_OFF``.
+        instance: The instance of the slow leader, or of the member that knew no leader.
+    """
+
+    at: str
+    reason: str
+    instance: str | None
+
+
 class Status(TypedDict):
     """One observation of a cluster. Only a stack whose controller carries out restores reports ``restore``."""
 
@@ -378,6 +391,7 @@ class Status(TypedDict):
     recovered_at: NotRequired[str | None]
     restarting: NotRequired[Sequence[RestartingRow]]
     restart_replacement: NotRequired[ReplacementReport | None]
+    leader_moves: NotRequired[Sequence[LeaderMoveReport]]
     users: bool
     authentication: NotRequired[Authentication]
     password_clients: NotRequired[Sequence[str] | None]

@@ -72,6 +72,8 @@ class Reason(StrEnum):
     INSTANCE_TERMINATED = "the instance is terminated"
     INSTANCE_LEAVING = "the member's instance is leaving"
     LEADER_LEAVING = "the leader's instance is leaving"
+    LEADER_SLOW = "the leader's disk has been slow for minutes, and another voter's disk is much faster"
+    MEMBER_CUT_OFF = "a member runs but knows no leader, and may be able to reach another leader"
     LEARNER_READY = "the learner has started and is responding"
     LEARNER_OVERDUE = "the member did not join in time"
     INSTANCE_LAUNCHED = "an instance is waiting to join"
@@ -176,6 +178,7 @@ class Reason(StrEnum):
         remedy="Terminate nothing. Undo the last change to security groups, routes or network ACLs: the functions "
         "must reach the instance's client port.",
     )
+    LEADERSHIP_MOVING = _Obstacle("waiting for the effect of a leadership transfer", Polling.ALWAYS)
     ONE_AT_A_TIME = _Obstacle("another instance is being replaced", Polling.NEVER)
     VOTERS_MISSING = _Obstacle("waiting for a missing voter, or for an instance to join or leave", Polling.FOR_A_LAUNCH)
     MEMBER_OCCUPIED = _Obstacle(

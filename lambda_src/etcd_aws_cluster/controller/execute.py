@@ -1,4 +1,4 @@
-"""Carries out one action with one call to AWS or etcd."""
+"""Carries out one action, usually with one call to AWS or etcd."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -66,9 +66,20 @@ class ActionExecutor:
                 self.observer.memory.abandoned.add(instance_id)  # as after an abandoned launch, it is terminating now
             case actions.RequestLastSnapshot(attempt):
                 self._request_final_snapshot(attempt)
+            case actions.MoveLeadership(record=ClusterRecord() as record):
+                self._note_move(record)
+                return self._change_etcd(view, action)
             case _:
                 return self._change_etcd(view, action)
         return None
+
+    def _note_move(self, record: ClusterRecord) -> None:
+        """Store a move of the leadership before it is attempted, so that it counts even if this run then crashes."""
+        try:
+            self._remember(self.store.write(record))
+        except AwsError:
+            self.observer.memory.transfer_failed = True
+            raise
 
     def _request_final_snapshot(self, attempt: int) -> None:
         """Request the final snapshot from the backup function. If that fails, store the error as the result."""
@@ -128,6 +139,8 @@ class ActionExecutor:
             memory.refusals[endpoint] += 1
             if isinstance(action, actions.MoveLeadership):
                 memory.transfer_failed = True
+                if error.timed_out:  # a leader with a slow disk hands over, but responds late
+                    return Wait(reason=Reason.LEADERSHIP_MOVING, detail=str(error))
             detail = f"{type(action).__name__}: {error}"
             return Refuse(reason=Reason.CHANGE_FAILED, detail=detail)
 

@@ -67,10 +67,15 @@ class RemoveMember:
 
 @dataclass(frozen=True, slots=True)
 class MoveLeadership:
-    """Transfer leadership to another member."""
+    """Transfer leadership to another member.
+
+    Attributes:
+        record: The record to write first, if this move counts against the limit in ``leadership.py``.
+    """
 
     leader: MemberId
     target: MemberId
+    record: ClusterRecord | None = field(default=None, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

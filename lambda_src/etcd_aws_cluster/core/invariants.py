@@ -15,6 +15,7 @@ Each action has to satisfy these invariants (docs/contributing/invariants.md has
 - INV-10: While the members' data differs, no member joins, and no member that may have the correct data is removed.
 - INV-11: A snapshot replaces a lost cluster only if EC2 has reported all its instances as terminated.
 - INV-12: A restore replaces only the cluster that the operator named, and loses no more than the operator accepted.
+- INV-13: A move of the leadership that is to cure a failure is rare, and disturbs no other procedure.
 """
 
 from dataclasses import replace
@@ -26,7 +27,9 @@ from .corruption import corrupt_voter_ids, have_same_data
 from .errors import InvariantViolationError
 from .etcd_alarms import is_corruption, is_write_fence, write_fence
 from .formation import can_have_data
+from .leadership import LIMIT_PERIOD, MAX_MOVES
 from .lost_cluster import MIN_RECOVERY_INTERVAL
+from .membership import caught_up
 from .model import POOL, Ec2State, EtcdAlarm, InstanceId, Lifecycle, MemberId, Result, Transition
 from .publish import discards_data
 from .quorum import allows_add, survives
@@ -45,8 +48,8 @@ def check(view: View, action: actions.Action) -> None:
             _check_record(view, record)
         case actions.ConcludeFormation() | actions.PublishRecord():
             _check_overwriting(view, action)
-        case actions.MoveLeadership(_, target):
-            _require(target in _require_quorum(view).healthy, 2, "the next leader is not healthy")
+        case actions.MoveLeadership():
+            _check_transfer(view, action)
         case actions.CompleteLifecycleAction(_, Transition.LAUNCHING, Result.CONTINUE):
             _check_launch(view, action)
         case actions.CompleteLifecycleAction(_, Transition.TERMINATING, Result.CONTINUE):
@@ -417,6 +420,33 @@ def _check_final_snapshot(view: View, previous: ClusterRecord, record: ClusterRe
     if snapshot is None or not attempt or (snapshot.attempt, snapshot.key, snapshot.version) != expected:
         raise InvariantViolationError("INV-9: the record would not name the cluster's final snapshot")
     _require(_is_unchanged_since(membership, snapshot), 9, "etcd may have accepted writes after its final snapshot")
+
+
+def _check_transfer(view: View, action: actions.MoveLeadership) -> None:
+    """Check the next leader. A move that is to cure a failure comes with a record, and has more conditions."""
+    membership = _require_quorum(view)
+    _require(action.target in membership.healthy, 2, "the next leader is not healthy")
+    previous = view.stored.record
+    if action.record is None or previous is None:
+        return
+    _check_overwriting(view, actions.PublishRecord(action.record))
+
+    target = membership.answering[action.target]
+    _require(target in caught_up(membership.healthy_statuses()), 13, "the next leader has not caught up")
+    _require(not target.slow_for_s, 13, "the next leader's disk is slow")
+    _require(not view.is_paused, 13, "the controller is paused")
+    is_saving = previous.snapshot_attempt or any(is_write_fence(alarm) for alarm in membership.alarms())
+    _require(not is_saving, 13, "a final snapshot is being taken")
+    _require(not _has_corruption_alarm(membership), 13, "the members' data differs")
+    is_joining = any(member.is_learner or not member.is_started for member in membership.members)
+    _require(not is_joining, 13, "a member is joining")
+
+    period_s = LIMIT_PERIOD.total_seconds()
+    recent = [move for move in previous.leader_moves if abs(view.observed_at - move.at) < period_s]
+    _require(len(recent) < MAX_MOVES, 13, "the leadership has been moved too often")
+    noted_times = [move.at for move in action.record.leader_moves]
+    is_noted = noted_times == [*(move.at for move in recent), int(view.observed_at)]
+    _require(is_noted, 13, "the record would not count the move")
 
 
 def _check_change(

@@ -325,10 +325,11 @@ class MemberStatus:
         storage_version: The etcd version that the member's data requires. It can be lower than ``version``.
         error: What went wrong; empty if nothing did.
         symptom: The kind of ``error``; None if there is no error, or it is of another kind.
-        metrics: The latest reading of a running member's metrics. The three attributes after it come from there.
+        metrics: The latest reading of a running member's metrics. The four attributes after it come from there.
         started_at: When the process started, in epoch seconds of the host's clock; None if unknown.
         recent_sync_s: The mean duration of the WAL syncs in about the last minute. None if there was no sync, or if
             there is no earlier reading to compare with.
+        slow_for_s: For how long the WAL syncs have been slow on average. Times without a sync do not count.
         is_stalled: Whether writes to this member failed in about the last minute, and nothing was committed.
         database_bytes: Size of the database file, which counts against the quota; None if unknown.
         used_bytes: The file's size after a defragmentation; None if unknown. etcd reports it since 3.4.
@@ -362,6 +363,7 @@ class MemberStatus:
     metrics: MemberMetrics | None = None
     started_at: float | None = None
     recent_sync_s: float | None = None
+    slow_for_s: float = 0
     is_stalled: bool = False
     database_bytes: int | None = None
     used_bytes: int | None = None

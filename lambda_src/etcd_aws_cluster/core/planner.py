@@ -10,7 +10,17 @@ from datetime import UTC, datetime
 from typing import NamedTuple
 
 from ..api.stage import Purpose
-from . import actions, corruption, final_snapshot, formation, lost_cluster, membership, restoring, scale_to_zero
+from . import (
+    actions,
+    corruption,
+    final_snapshot,
+    formation,
+    leadership,
+    lost_cluster,
+    membership,
+    restoring,
+    scale_to_zero,
+)
 from .actions import Act, Decision, Reason, Refuse, Settled, Wait
 from .defragmentation import defragment, disarm_no_space
 from .etcd_alarms import is_corruption
@@ -53,7 +63,8 @@ _IN_CLUSTER = (
     # These rules may be waiting for a later rule to act, for example to replace an unresponsive voter.
     _Rule(membership.refuse_promotion, is_blocking=False),
     _Rule(membership.remove_leaving_voters, is_blocking=False),
-    _Rule(membership.replace_unresponsive_instances, is_blocking=False),
+    _Rule(leadership.relieve_slow_leader),
+    _Rule(leadership.move_or_replace, is_blocking=False),
     _Rule(membership.publish_remaining_changes),
     _Rule(replace_restarting_instance, is_blocking=False),
     _Rule(membership.add_next_member),  # late, because etcd may reject a new member while a voter is unresponsive

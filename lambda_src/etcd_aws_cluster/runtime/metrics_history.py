@@ -5,16 +5,20 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from ..core.model import MemberMetrics, MemberStatus
+from ..etcd.metrics import SLOW_SYNC_S
 
 MIN_INTERVAL_S = 30
 """Runs can follow each other closely, and a shorter interval would have too few samples."""
 _MAX_INTERVAL_S = 300
 """A longer interval does not describe the present."""
+_MAX_SLOW_S_PER_READING = 60
+"""One long stall can raise the mean of a whole interval, so a long interval counts no more than the usual one."""
 
 
 class _Reading(NamedTuple):
     at: float
     metrics: MemberMetrics
+    slow_for_s: float = 0
 
 
 class MetricsHistory:
@@ -30,8 +34,11 @@ class MetricsHistory:
             for reading in self._readings.get(endpoint, ())
             if metrics.continues(reading.metrics) and now - reading.at <= _MAX_INTERVAL_S
         ]
-        if not usable or now - usable[-1].at >= MIN_INTERVAL_S:
-            usable = [*usable[-1:], _Reading(now, metrics)]
+        if not usable:
+            usable = [_Reading(now, metrics)]
+        elif now - usable[-1].at >= MIN_INTERVAL_S:
+            previous = usable[-1]
+            usable = [previous, _Reading(now, metrics, _slow_for_s(metrics, previous, now))]
         self._readings[endpoint] = usable
 
     def keep_only(self, endpoints: Collection[str]) -> None:
@@ -45,6 +52,7 @@ class MetricsHistory:
         if len(readings) == 1:
             return status
 
+        status = replace(status, slow_for_s=readings[-1].slow_for_s)
         earlier = readings[0].metrics
         has_failed_writes = metrics.failed_proposals > earlier.failed_proposals
         # The status can be newer than the metrics.
@@ -52,6 +60,15 @@ class MetricsHistory:
         return replace(
             status, recent_sync_s=_mean_sync_s(metrics, earlier), is_stalled=has_failed_writes and not has_committed
         )
+
+
+def _slow_for_s(metrics: MemberMetrics, previous: _Reading, now: float) -> float:
+    sync_s = _mean_sync_s(metrics, previous.metrics)
+    if sync_s is None:
+        return previous.slow_for_s  # an idle disk has proved nothing
+    if sync_s <= SLOW_SYNC_S:
+        return 0
+    return previous.slow_for_s + min(now - previous.at, _MAX_SLOW_S_PER_READING)
 
 
 def _mean_sync_s(metrics: MemberMetrics, earlier: MemberMetrics) -> float | None:

@@ -23,6 +23,7 @@ from ..api.payloads import (
     BackupReport,
     EtcdAlarmRow,
     InstanceRow,
+    LeaderMoveReport,
     MemberRow,
     PauseReport,
     Plan,
@@ -90,6 +91,7 @@ _FAIL_FAST = Config(connect_timeout=1, read_timeout=3, retries={"total_max_attem
 """For optional calls. The status must be quick even if the VPC has no route to a service such as CloudWatch."""
 _RESTORE_OR_START_SHOWN_FOR = timedelta(days=1)
 """How long the status mentions a restore or a start."""
+_LEADER_MOVE_SHOWN_FOR = timedelta(days=1)
 _T = TypeVar("_T")
 _UNRESPONSIVE = MemberStatus(endpoint="")
 
@@ -359,6 +361,7 @@ def describe(view: View, settings: FunctionSettings) -> Status:
         "plan": _describe_plan(decision),
         "paused": _report_pause(view),
         "recovered_at": _time(_recent_recovery(view)),
+        "leader_moves": _report_leader_moves(view),
         "resumed_at": _time(_recent_restore_or_start(view)),
         "accepts_writes": accepts_writes(view),
         "restore": report_restore(view),
@@ -399,6 +402,17 @@ def _report_pause(view: View) -> PauseReport | None:
         return None
     pause = view.stored.pause
     return {"until": as_time(pause.until), "reason": pause.reason}
+
+
+def _report_leader_moves(view: View) -> Sequence[LeaderMoveReport]:
+    record = view.stored.record
+    if not has_cluster(record):
+        return []
+    return [
+        {"at": as_time(move.at), "reason": move.reason, "instance": move.instance}
+        for move in record.leader_moves
+        if view.observed_at - move.at < _LEADER_MOVE_SHOWN_FOR.total_seconds()
+    ]
 
 
 def _recent_recovery(view: View) -> float | None:

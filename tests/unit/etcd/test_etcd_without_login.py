@@ -181,3 +181,41 @@ def test_a_snapshot_uses_the_certificate_only_in_place_of_a_login(grpc_call, log
 
     options = grpc_call.call_args.kwargs
     assert (options["tls"], options["token"]) == credentials
+
+
+TRANSFER = "/v3/maintenance/transfer-leadership"
+
+
+def leader(*logins):
+    """Return a leader that refuses a transfer once for each login, and then accepts it."""
+    return serving_paths(
+        {
+            "/version": ok('{"etcdserver":"3.5.1","etcdcluster":"3.5.0"}'),
+            TRANSFER: [*[NO_NAME] * len(logins), ok("{}")],
+            LOGIN: list(logins),
+        }
+    )
+
+
+def test_a_transfer_needs_no_certificate_if_the_login_works(grpc_call):
+    root_tls = Mock()
+    with leader(TOKEN) as server, client_with(root_tls) as etcd:
+        etcd.move_leadership(server.endpoint, MEMBER_ID)
+
+    root_tls.assert_not_called()
+    grpc_call.assert_not_called()
+
+
+def test_after_a_slow_login_a_transfer_uses_the_certificate(grpc_call):
+    with leader(TIMED_OUT) as server, client_with(lambda: ROOT_TLS) as etcd:
+        etcd.move_leadership(server.endpoint, MEMBER_ID)
+
+    assert grpc_call.call_args.args[1:] == ("Maintenance/MoveLeader", encode(MEMBER_ID))
+    assert grpc_call.call_args.kwargs["tls"] is ROOT_TLS
+
+
+def test_if_the_signer_fails_a_transfer_repeats_the_login():
+    with leader(TIMED_OUT, TOKEN) as server, client_with(Mock(side_effect=AwsError("throttled"))) as etcd:
+        etcd.move_leadership(server.endpoint, MEMBER_ID)
+
+    assert server.asked(TRANSFER) == [{"targetID": str(MEMBER_ID)}] * 3

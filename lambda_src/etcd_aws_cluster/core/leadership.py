@@ -1,0 +1,176 @@
+"""The planner's rules that move the leadership to cure a partial failure (docs/contributing/decisions/0038).
+
+A move costs the clients a moment, and destroys nothing. Each move is noted in the record before etcd is called, so the
+limit holds even if the call fails or Lambda starts a new process.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import timedelta
+
+from ..api.symptoms import Symptom
+from . import actions
+from .actions import Act, Decision, Reason, Wait
+from .membership import next_leader, replace_unresponsive_instances
+from .model import LAUNCHING, InstanceId, Member, MemberStatus
+from .record import LeaderMove
+from .releases import minor_of
+from .stage import Running, stage_of
+from .view import FormedCluster
+
+MAX_MOVES = 3
+"""In ``LIMIT_PERIOD``. That is too few to raise the alarm LeaderChanges."""
+LIMIT_PERIOD = timedelta(minutes=30)
+
+_MIN_SLOW_S = 60
+"""The most that one reading of the metrics can count, so that one reading is never enough."""
+_MAX_SLOW_S = 120
+"""With a run each minute, the third slow reading exceeds this. It comes at most four minutes after the disk slowed."""
+_CLEARLY_FASTER = 4
+_TRANSFER_SINCE = (3, 3)
+"""The version of etcd that added the call MoveLeader."""
+_SETTLING_S = 30
+"""The time for a transfer, and for a member to hear from the new leader. etcd needs a few seconds."""
+
+
+def relieve_slow_leader(cluster: FormedCluster) -> Decision | None:
+    """Move the leadership if the leader's disk has been slow for minutes, and another voter's is clearly faster."""
+    leader = _leader_if_move_is_allowed(cluster)
+    if leader is None or cluster.view.transfer_failed or _is_settling(cluster, cluster.record.leader_moves):
+        return None
+
+    statuses = cluster.membership.answering
+    status = statuses[leader.member_id]
+    required_s = min(max(_grace_s(cluster), _MIN_SLOW_S), _MAX_SLOW_S)
+    if status.slow_for_s <= required_s:
+        return None
+
+    not_faster = [member_id for member_id, other in statuses.items() if not _is_clearly_faster(other, status)]
+    target = next_leader(cluster, besides=not_faster)
+    if target is None:
+        return None
+    return _move(cluster, leader, target, Reason.LEADER_SLOW, cluster.owner(leader))
+
+
+def move_or_replace(cluster: FormedCluster) -> Decision | None:
+    """Replace unresponsive instances. If a member runs but knows no leader, move the leadership once before that.
+
+    Only its link to the leader may be broken. Its replacement would launch in the same zone, and could not join.
+    """
+    decision = replace_unresponsive_instances(cluster)
+    match decision:
+        case Act(action=actions.MarkUnhealthy(instance_id), reason=Reason.UNRESPONSIVE):
+            return _postpone_replacement(cluster, instance_id) or decision
+        case _:
+            return decision
+
+
+def _postpone_replacement(cluster: FormedCluster, instance_id: InstanceId) -> Decision | None:
+    """Return the move, or the wait for its effect. Return None if the instance has to be replaced now."""
+    since = cluster.current.unresponsive_since[instance_id]
+    attempts = [
+        move for move in cluster.record.leader_moves if move.reason == Reason.MEMBER_CUT_OFF.name and move.at >= since
+    ]
+    if _is_settling(cluster, attempts[:1]):
+        return Wait(reason=Reason.LEADERSHIP_MOVING, detail=f"before {instance_id} is replaced")
+    if attempts:
+        return None
+
+    # If Parameter Store rejects writes, no attempt can be noted. That must not delay the replacement for ever.
+    is_overdue = cluster.view.seconds_since(since) >= 2 * _grace_s(cluster)
+    if cluster.view.transfer_failed and is_overdue:
+        return None
+
+    leader = _leader_if_move_is_allowed(cluster)
+    if leader is None or not _knows_no_leader(cluster, instance_id):
+        return None
+    target = _target_for_cut_off_member(cluster, leader)
+    if target is None:
+        return None
+    return _move(cluster, leader, target, Reason.MEMBER_CUT_OFF, instance_id)
+
+
+def _knows_no_leader(cluster: FormedCluster, instance_id: InstanceId) -> bool:
+    # If its login fails, a member does not report its ID. So its status is found by its address.
+    instance = cluster.view.group.find(instance_id)
+    if instance is None or instance.private_ip is None:
+        return False
+    endpoint = cluster.policy.client_url(instance.private_ip)
+    return any(status.endpoint == endpoint and status.symptom is Symptom.NO_LEADER for status in cluster.view.statuses)
+
+
+def _target_for_cut_off_member(cluster: FormedCluster, leader: Member) -> Member | None:
+    """Choose a voter whose disk is not slow. Prefer another zone than the leader's, because zones lose their links."""
+    slow = [member_id for member_id, status in cluster.membership.answering.items() if status.slow_for_s]
+    leader_zone = _zone(cluster, leader)
+    in_leader_zone = [voter.member_id for voter in cluster.membership.voters if _zone(cluster, voter) == leader_zone]
+    return next_leader(cluster, besides=[*slow, *in_leader_zone]) or next_leader(cluster, besides=slow)
+
+
+def _zone(cluster: FormedCluster, member: Member) -> str | None:
+    instance = cluster.view.group.find(cluster.owner(member))
+    return instance.zone if instance else None
+
+
+def _is_clearly_faster(status: MemberStatus, leader: MemberStatus) -> bool:
+    if status.slow_for_s or status.recent_sync_s is None or leader.recent_sync_s is None:
+        return False
+    return _CLEARLY_FASTER * status.recent_sync_s <= leader.recent_sync_s
+
+
+def _leader_if_move_is_allowed(cluster: FormedCluster) -> Member | None:
+    """Return the leader; None if it cannot hand over, or must not now. The planner holds back moves during a pause."""
+    membership = cluster.membership
+    is_saving = not isinstance(stage_of(cluster.record), Running)
+    has_fence_or_corruption = any(alarm.kind != "NOSPACE" for alarm in membership.alarms())
+    if is_saving or has_fence_or_corruption or _is_joining(cluster) or len(_recent_moves(cluster)) >= MAX_MOVES:
+        return None
+
+    for voter in membership.voters:
+        status = membership.answering.get(voter.member_id)
+        if voter.member_id == membership.leader and status and _can_hand_over(status.version):
+            return voter
+    return None
+
+
+def _can_hand_over(version: str) -> bool:
+    minor = minor_of(version)
+    return minor is not None and minor >= _TRANSFER_SINCE
+
+
+def _is_joining(cluster: FormedCluster) -> bool:
+    """Whether a member has been added, and is not in service as a voter yet."""
+    for member in cluster.membership.members:
+        instance = cluster.view.group.find(cluster.owner(member))
+        if member.is_learner or not member.is_started or (instance and instance.lifecycle in LAUNCHING):
+            return True
+    return False
+
+
+def _recent_moves(cluster: FormedCluster) -> list[LeaderMove]:
+    return [move for move in cluster.record.leader_moves if _age_s(cluster, move) < LIMIT_PERIOD.total_seconds()]
+
+
+def _is_settling(cluster: FormedCluster, moves: Sequence[LeaderMove]) -> bool:
+    """Whether one of these moves is too recent to have shown its effect."""
+    return any(_age_s(cluster, move) < min(_SETTLING_S, _grace_s(cluster)) for move in moves)
+
+
+def _age_s(cluster: FormedCluster, move: LeaderMove) -> float:
+    return abs(cluster.view.observed_at - move.at)  # a time far in the future must not block anything
+
+
+def _grace_s(cluster: FormedCluster) -> float:
+    return cluster.policy.unresponsive_grace.total_seconds()
+
+
+def _move(
+    cluster: FormedCluster, leader: Member, target: Member, reason: Reason, instance_id: InstanceId | None
+) -> Act | None:
+    """Return the move, with the record that notes it. Return None if the record has no room for the note."""
+    move = LeaderMove(at=int(cluster.view.observed_at), reason=reason.name, instance=instance_id)
+    record = replace(cluster.current, leader_moves=(*_recent_moves(cluster), move))
+    if not record.can_store_leader_moves():
+        return None
+    action = actions.MoveLeadership(leader.member_id, target.member_id, record)
+    return Act(action=action, reason=reason, detail=f"{leader} to {target}, because of {instance_id or 'the leader'}")
