@@ -354,7 +354,7 @@ def test_a_record_that_has_no_room_for_the_comparison_is_not_written_in_each_run
     world = formed(7)
     record = world.store.record
     assert record
-    record = replace(record, matching_lineages={})
+    record = replace(record, matching_lineages={}, starts={})
     fill = "x" * ((MAX_BYTES - len(record.to_json()) - 20) // (2 * len(record.members)))  # written twice for each
     members = tuple(replace(m, incarnation=m.incarnation + fill) for m in record.members)
     world.store.write(replace(record, members=members))

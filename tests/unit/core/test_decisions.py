@@ -559,7 +559,7 @@ JOINING: list[Row] = [
             silent=[3],
             record=a_record([*VOTERS, LEARNER], unresponsive={3: 1000}),
         ),
-        "MarkUnhealthy(i-03): UNRESPONSIVE i-03 since 999000",
+        "MarkUnhealthy(i-03): UNRESPONSIVE i-03 since 13:30:00 UTC",
     ),
     (
         "an unresponsive voter that is leaving is removed before a learner is promoted",
@@ -908,7 +908,7 @@ LEAVING: list[Row] = [
             silent=[2],
             record=a_record(VOTERS, leaving={3: 10_000}, unresponsive={2: GRACE}),
         ),
-        "MarkUnhealthy(i-02): UNRESPONSIVE i-02 since 999880",
+        "MarkUnhealthy(i-02): UNRESPONSIVE i-02 since 13:44:40 UTC",
     ),
     (
         "an instance without a member can terminate",
@@ -1030,7 +1030,7 @@ UNRESPONSIVE: list[Row] = [
     (
         "the instance of an unresponsive voter is replaced after the grace period",
         a_view(silent=[3], record=a_record(VOTERS, unresponsive={3: GRACE})),
-        "MarkUnhealthy(i-03): UNRESPONSIVE i-03 since 999880",
+        "MarkUnhealthy(i-03): UNRESPONSIVE i-03 since 13:44:40 UTC",
     ),
     (
         "an unresponsive voter is not replaced if the run has just begun",
@@ -1040,7 +1040,7 @@ UNRESPONSIVE: list[Row] = [
     (
         "an unresponsive voter is replaced when the run has lasted five seconds",
         a_view(silent=[3], record=a_record(VOTERS, unresponsive={3: GRACE}), run_age_s=5),
-        "MarkUnhealthy(i-03): UNRESPONSIVE i-03 since 999880",
+        "MarkUnhealthy(i-03): UNRESPONSIVE i-03 since 13:44:40 UTC",
     ),
     (
         "a busy database has a longer grace period",
@@ -1055,17 +1055,17 @@ UNRESPONSIVE: list[Row] = [
     (
         "a member that is cut off from the others has the normal grace period",
         a_view(statuses=[*statuses_of(VOTERS)[:2], CUT_OFF], record=a_record(VOTERS, unresponsive={3: GRACE})),
-        "MarkUnhealthy(i-03): UNRESPONSIVE i-03 since 999880",
+        "MarkUnhealthy(i-03): UNRESPONSIVE i-03 since 13:44:40 UTC",
     ),
     (
         "a busy database is replaced after five grace periods",
         a_view(statuses=[*statuses_of(VOTERS)[:2], BUSY], record=a_record(VOTERS, unresponsive={3: 5 * GRACE})),
-        "MarkUnhealthy(i-03): UNRESPONSIVE i-03 since 999400",
+        "MarkUnhealthy(i-03): UNRESPONSIVE i-03 since 13:36:40 UTC",
     ),
     (
         "an unresponsive voter is replaced while a new instance has to wait for that",
         a_view([*up(1, 2, 3), *launching(4)], silent=[3], record=a_record(VOTERS, unresponsive={3: 1000})),
-        "MarkUnhealthy(i-03): UNRESPONSIVE i-03 since 999000",
+        "MarkUnhealthy(i-03): UNRESPONSIVE i-03 since 13:30:00 UTC",
     ),
     (
         "the timer of an unresponsive voter starts before a new instance joins",
@@ -1081,7 +1081,7 @@ UNRESPONSIVE: list[Row] = [
             desired=5,
             record=a_record(ALL_FIVE, unresponsive={5: 1000}),
         ),
-        "MarkUnhealthy(i-05): UNRESPONSIVE i-05 since 999000",
+        "MarkUnhealthy(i-05): UNRESPONSIVE i-05 since 13:30:00 UTC",
     ),
     (
         "one instance is replaced at a time",
@@ -1114,7 +1114,7 @@ UNRESPONSIVE: list[Row] = [
             desired=5,
             record=a_record([*VOTERS, FIVE], unresponsive={4: 1000, 5: 1000}),
         ),
-        "MarkUnhealthy(i-05): UNRESPONSIVE i-05 since 999000",
+        "MarkUnhealthy(i-05): UNRESPONSIVE i-05 since 13:30:00 UTC",
     ),
     (
         "an unhealthy instance that is leaving blocks no other replacement",
@@ -1123,12 +1123,12 @@ UNRESPONSIVE: list[Row] = [
             silent=[3],
             record=a_record(VOTERS, unresponsive={3: 1000}, leaving={2: 9000}),
         ),
-        "MarkUnhealthy(i-03): UNRESPONSIVE i-03 since 999000",
+        "MarkUnhealthy(i-03): UNRESPONSIVE i-03 since 13:30:00 UTC",
     ),
     (
         "an instance in service without a member is replaced",
         a_view(members=VOTERS[:2], record=a_record(VOTERS[:2], unresponsive={3: 1000})),
-        "MarkUnhealthy(i-03): NO_MEMBER i-03 since 999000",
+        "MarkUnhealthy(i-03): NO_MEMBER i-03 since 13:30:00 UTC",
     ),
     (
         "a timer starts when a new voter becomes unresponsive",
@@ -1160,7 +1160,7 @@ UNRESPONSIVE: list[Row] = [
             record=a_record(ALL_FIVE, unresponsive={4: 1000, 5: 1000}),
             completed=[(4, Transition.LAUNCHING)],
         ),
-        "MarkUnhealthy(i-05): UNRESPONSIVE i-05 since 999000",
+        "MarkUnhealthy(i-05): UNRESPONSIVE i-05 since 13:30:00 UTC",
     ),
 ]
 
