@@ -260,7 +260,7 @@ ALARMS: Mapping[str, Alarm] = {
     "SlowDisk": Alarm(
         Condition(Metric.SLOW_WAL_SYNCS, "Minimum", for_min=15, needed_min=10),
         "a disk is too slow for etcd. Writes are slow, and the leader may change.",
-        "Compare the members in the column SYNC of the status. If only the leader is slow, move the leadership.",
+        "Compare the members in the column SYNC of the status.",
         "disk syncs are fast again. The alarm stays on for a few more minutes",
     ),
     "CertificateExpiring": Alarm(
