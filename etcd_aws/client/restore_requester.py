@@ -17,11 +17,11 @@ def find_requester(session: Session, cluster: str, request_id: str) -> str | Non
     try:
         pages = ssm.get_paginator("get_parameter_history").paginate(Name=Parameter.RESTORE_REQUEST.of(cluster))
         versions = [version for page in pages for version in page["Parameters"]]
-    except (ssm.exceptions.ParameterNotFound, BotoCoreError, ClientError):
+    except (BotoCoreError, ClientError):
         return None
 
     for version in versions:  # the oldest first
-        request = RestoreRequest.from_json(version["Value"], requested_at=0)
+        request = RestoreRequest.from_json(version["Value"], written_at=0)
         if request and request.id == request_id:
             return version.get("LastModifiedUser")
     return None

@@ -28,13 +28,13 @@ class Parameters(UserDict[str, str]):
         self.now = 0.0
         self.changes = 0
         self.versions: dict[str, list[str]] = {}
-        self._written_at: dict[str, float] = {}
+        self._written_at: dict[tuple[str, int], float] = {}
         super().__init__()
 
     def __setitem__(self, name: str, text: str) -> None:
         self.changes += 1
         self.versions.setdefault(name, []).append(text)
-        self._written_at[name] = self.now
+        self._written_at[name, len(self.versions[name])] = self.now
         super().__setitem__(name, text)
 
     def __delitem__(self, name: str) -> None:
@@ -52,7 +52,7 @@ class Parameters(UserDict[str, str]):
                     "Name": f"/{name}",
                     "Value": self.versions[name][number - 1],
                     "Version": number,
-                    "LastModifiedDate": datetime.fromtimestamp(self._written_at[name], UTC),
+                    "LastModifiedDate": datetime.fromtimestamp(self._written_at[name, number], UTC),
                 }
                 found.append(parameter | ({"Selector": f":{version}"} if version else {}))
         return {"Parameters": found}

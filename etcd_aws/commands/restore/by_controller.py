@@ -171,7 +171,7 @@ class ControllerRestore:
         version = parameter.version if parameter else 0
         # The read may be late, boto3 may write twice, or another command may write first. Then try the next version.
         for _ in range(_MAX_WRITES):
-            request = replace(request, previous_version=version)
+            request = replace(request, previous_version=version, sent_at=int(self._target.clock.now()))
             version = overwrite(self._target.ssm, name, request.to_json())
             request = replace(request, stored_version=version)
             if not request.is_copy:

@@ -21,6 +21,9 @@ STUCK_AFTER = timedelta(minutes=20)
 """A restore that is still running this long after its request raises the alarm RestoreStuck."""
 SHUTDOWN_WAIT = timedelta(minutes=5)
 """How long a restore waits for unresponsive instances that are shutting down, if they could still have a quorum."""
+_MAX_CLOCK_ERROR = timedelta(minutes=15)
+"""AWS denies most calls from a clock that is five minutes behind, and S3 allows fifteen.
+https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_sigv.html#why-requests-are-signed"""
 
 SNAPSHOT_FIELD = re.compile(r"[\x21-\x7e]{1,1024}")
 """The keys and versions of snapshots that the agents accept."""
@@ -62,7 +65,8 @@ class RestoreRequest:
         data_time: The time of the restored data, in ISO 8601. Only the command reads it.
         previous_version: The version of the parameter that this request is to follow, or 0 if it does not exist yet.
             None in a request of a command up to 0.5.0.
-        requested_at: When Parameter Store received the request, in epoch seconds. The operator's clock may be wrong.
+        sent_at: When the command wrote the request, in epoch seconds by its own clock. None up to 0.5.0.
+        requested_at: When Parameter Store first received the request, in epoch seconds.
         stored_version: The version of the parameter that holds this request; None if it is unknown.
     """
 
@@ -80,6 +84,7 @@ class RestoreRequest:
     source: tuple[str, int] = ("", 0)
     data_time: str = ""
     previous_version: int | None = None
+    sent_at: int | None = None
     requested_at: int = 0
     stored_version: int | None = None
 
@@ -105,11 +110,12 @@ class RestoreRequest:
                 "source": self.source,
                 "data_time": self.data_time,
                 "previous_version": self.previous_version,
+                "sent_at": self.sent_at,
             }
         )
 
     @classmethod
-    def from_json(cls, text: str, requested_at: float, stored_version: int | None = None) -> Self | None:
+    def from_json(cls, text: str, written_at: float, stored_version: int | None = None) -> Self | None:
         """Parse the parameter's value. Return None if it is invalid, because an invalid request is ignored."""
         try:
             document = json.loads(text)
@@ -121,6 +127,7 @@ class RestoreRequest:
             source_version, source_revision = document["source"]  # the restore point's snapshot, and its last change
             saw = document.get("saw", {"quorum": True, "revision": 0})  # commands up to 0.5.0 do not report it
             previous_version = document.get("previous_version")
+            sent_at = document.get("sent_at")
             return cls(
                 id=_matching(document["id"], _REQUEST_ID),
                 key=_matching(snapshot["key"], SNAPSHOT_FIELD),
@@ -136,11 +143,28 @@ class RestoreRequest:
                 source=(str(source_version), int(source_revision)),
                 data_time=str(document["data_time"]),
                 previous_version=None if previous_version is None else int(previous_version),
-                requested_at=int(requested_at),
+                sent_at=sent_at,
+                requested_at=request_time(written_at, sent_at),
                 stored_version=stored_version,
             )
         except (ValueError, TypeError, KeyError, OverflowError, RecursionError):
             return None
+
+
+def request_time(written_at: float, sent_at: int | None) -> int:
+    """Return the time from which a request's age counts. Writing an old request again does not renew it.
+
+    Args:
+        written_at: When Parameter Store received this version of the parameter.
+        sent_at: The time in the request. The operator's clock may be wrong, so it only serves to recognize a copy.
+
+    Raises:
+        TypeError: ``sent_at`` is not a number.
+    """
+    max_error_s = _MAX_CLOCK_ERROR.total_seconds()
+    if sent_at is not None and written_at - sent_at > max_error_s:
+        return int(sent_at - max_error_s)  # the original was not written before this time
+    return int(written_at)
 
 
 class Phase(StrEnum):
@@ -181,6 +205,10 @@ class RestoreProgress:
     def is_running(self) -> bool:
         """Whether the controller is still working on the request."""
         return self.phase in {Phase.SAVING, Phase.REPLACING}
+
+    def is_overdue(self, now: float) -> bool:
+        """Whether the restore is still running although it should have finished."""
+        return self.is_running and now - self.requested_at >= STUCK_AFTER.total_seconds()
 
     def to_document(self) -> dict[str, object]:
         """Return the progress as the record stores it, without empty values."""

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ..api.parameters import Parameter, description_of, overwrite, read_discard, read_pause, timed_request
 from ..api.payloads import SetupReport, Snapshot
-from ..api.restore import RestoreRequest
+from ..api.restore import RestoreRequest, request_time
 from ..core.errors import AwsError, RecordError
 from ..core.record import ClusterRecord, FinalSnapshot, Pause, Restore, Stored, skip_stale_writes, snapshot_to_restore
 from ..core.stage import as_successor_of, has_cluster, is_forming
@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
 _BATCH = 10
 """Generations per batch. In every release, ``repair-record`` reads outcomes ten at a time until a batch is empty."""
+_KEPT_VERSIONS = 100
+"""Parameter Store keeps this many versions of a parameter."""
 _MAX_ERROR_CHARS = 1000
 """A parameter holds 4 KB, and a character takes up to four bytes."""
 
@@ -53,6 +55,7 @@ class SsmRecordStore:
         self._prefix = prefix
         self._record_name = self._name(Parameter.RECORD)
         self._deleted_batch = 0  # the last batch of old generations that ``delete_old_generations`` has handled
+        self._first_written_at: dict[RestoreRequest, int] = {}  # a cache
 
     def read(self) -> Stored:
         """Return the newest valid record, the plain member list, the final snapshot, and the operators' requests.
@@ -91,7 +94,13 @@ class SsmRecordStore:
 
         if record.created_at > discard_requested_at:
             discard_until = 0  # the discard was meant for an earlier cluster's data
-        return replace(stored, record=record, has_stale_write=has_stale_write, discard_until=discard_until)
+        return replace(
+            stored,
+            record=record,
+            has_stale_write=has_stale_write,
+            discard_until=discard_until,
+            restore_request=self._with_original_time(stored.restore_request, record),
+        )
 
     def claim(self, record: ClusterRecord) -> ClusterRecord:
         """Begin a generation with this record, unless another run has begun it first (INV-1).
@@ -298,6 +307,32 @@ class SsmRecordStore:
         """Until the given time, let the group become empty without a final snapshot. The next cluster starts empty."""
         self._overwrite(Parameter.DISCARD, timed_request(until, reason))
 
+    def _with_original_time(self, request: RestoreRequest | None, record: ClusterRecord) -> RestoreRequest | None:
+        """Return the request with the time of its first write, so that writing it again does not renew it.
+
+        A request of release 0.5.0 names neither a time nor a version. Only the parameter's history shows its age.
+        """
+        if request is None or request.previous_version is not None:
+            return request
+        has_begun = record.restore_progress is not None and record.restore_progress.id == request.id
+        if has_begun or request.replaces_generation != record.formed_generation:
+            return request  # it cannot begin, whatever its age
+
+        if request not in self._first_written_at:
+            self._first_written_at[request] = self._first_version_of(request).requested_at
+        return replace(request, requested_at=self._first_written_at[request])
+
+    def _first_version_of(self, request: RestoreRequest) -> RestoreRequest:
+        """Return the oldest request with the same ID in the parameter's history."""
+        newest_version = request.stored_version or 1
+        oldest_version = max(1, newest_version - _KEPT_VERSIONS + 1)
+        for version in range(oldest_version, newest_version):
+            for parameter in self._get(f"{self._name(Parameter.RESTORE_REQUEST)}:{version}").values():
+                earlier = _restore_request(parameter)
+                if earlier and earlier.id == request.id:
+                    return earlier
+        return request
+
     def _create_once(self, name: str, record: ClusterRecord) -> ClusterRecord:
         """Create a parameter with this record, unless the parameter exists. Return the record that it now holds."""
         if self._create(name, record):
@@ -385,16 +420,26 @@ def _resize_request(parameter: ParameterTypeDef | None) -> Restore | None:
     if parameter is None:
         return None
 
-    requested_at = int(parameter["LastModifiedDate"].timestamp())
+    written_at = int(parameter["LastModifiedDate"].timestamp())
     try:
         document = json.loads(parameter["Value"])
-        restore = snapshot_to_restore(document, requested_at)
+        restore = snapshot_to_restore(document, written_at)
+        requested_at = request_time(written_at, document.get("sent_at"))
         revision = document.get("revision")
         if type(revision) is not int:  # isinstance would accept a boolean
             revision = None
-        return replace(restore, revision=revision)
-    except (ValueError, TypeError, KeyError, RecursionError):
-        return Restore(key="", version="", requested_at=requested_at)
+        replaced_at = None if "sent_at" in document else _time_in_name(str(document.get("replaced")))
+        return replace(restore, requested_at=requested_at, revision=revision, replaced_at=replaced_at)
+    except (ValueError, TypeError, KeyError, OverflowError, RecursionError):
+        return Restore(key="", version="", requested_at=written_at)
+
+
+def _time_in_name(snapshot_name: str) -> int | None:
+    """Return the time of a snapshot that is named as ``KIND@TIME``, in epoch seconds. None for any other string."""
+    try:
+        return int(datetime.fromisoformat(snapshot_name.partition("@")[2]).timestamp())
+    except ValueError:
+        return None
 
 
 def _restore_request(parameter: ParameterTypeDef | None) -> RestoreRequest | None:

@@ -30,9 +30,13 @@ def unfulfilled_request(view: View) -> Restore | None:
     Up to release 0.4.0, that command writes its request, and then scales the group to zero and back.
     """
     request = view.stored.resize_request
-    if request and request.requested_at > _request_cutoff(view):
-        return request
-    return None
+    cutoff = _request_cutoff(view)
+    if request is None or request.requested_at <= cutoff:
+        return None
+
+    # The command takes a new final snapshot for each request. So an obsolete snapshot shows that the request is a copy.
+    is_copy = request.replaced_at is not None and request.replaced_at < cutoff
+    return None if is_copy else request
 
 
 def requested_restore(view: View) -> Restore | None:

@@ -13,7 +13,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from ..api.loss import possible_loss
-from ..api.restore import MAX_WAIT_TO_BEGIN, STUCK_AFTER, AcceptedLoss, Phase, RestoreProgress, RestoreRequest
+from ..api.restore import MAX_WAIT_TO_BEGIN, AcceptedLoss, Phase, RestoreProgress, RestoreRequest
 from ..api.snapshots import name_by_time_or_version
 from ..api.stage import Purpose
 from . import actions
@@ -92,9 +92,7 @@ def may_end_cluster(view: View) -> bool:
 def is_stuck(view: View) -> bool:
     """Whether a restore has been running for too long. In a group of size 0 it only waits for the next start."""
     progress = running_restore(view)
-    if progress is None or view.group.desired == 0:
-        return False
-    return view.observed_at - progress.requested_at >= STUCK_AFTER.total_seconds()
+    return progress is not None and view.group.desired > 0 and progress.is_overdue(view.observed_at)
 
 
 def old_instances(record: ClusterRecord) -> frozenset[str]:

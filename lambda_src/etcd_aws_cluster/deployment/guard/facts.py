@@ -9,7 +9,7 @@ from contextlib import suppress
 import boto3.session
 from botocore.exceptions import BotoCoreError, ClientError
 
-from ...api.restore import STUCK_AFTER, Phase
+from ...api.restore import Phase
 from ...aws.parameter_store import SsmRecordStore
 from ...core.errors import ClusterError, EtcdError
 from ...core.etcd_alarms import is_corruption
@@ -52,9 +52,7 @@ def read_voters(etcd: EtcdApi, stored: Stored, settings: FunctionSettings) -> Se
 def has_stuck_restore(stored: Stored) -> bool:
     """Whether a restore has ended the old cluster, and has taken too long to form the new one."""
     progress = stored.record.restore_progress if stored.record else None
-    if progress is None or progress.phase is not Phase.REPLACING:
-        return False
-    return time.time() - progress.requested_at >= STUCK_AFTER.total_seconds()
+    return progress is not None and progress.phase is Phase.REPLACING and progress.is_overdue(time.time())
 
 
 def saved_snapshot_bytes(store: SsmRecordStore, stored: Stored) -> int:
