@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 from boto3.session import Session
 
+from etcd_aws_cluster.api.group_remedies import suspension_obstacle
 from etcd_aws_cluster.api.names import LAUNCH_AND_TERMINATE
 
 from ..clock import Clock
@@ -148,10 +149,5 @@ def termination_blockers(group: Mapping[str, Any], processes: Collection[str] = 
 def suspension_blocker(group: Mapping[str, Any], processes: Collection[str] = LAUNCH_AND_TERMINATE) -> str | None:
     """Return which of these scaling processes are suspended, with the command that resumes them; None if none is."""
     suspended = {process["ProcessName"] for process in group.get("SuspendedProcesses", ())}
-    blocking = sorted(suspended & set(processes))
-    if not blocking:
-        return None
-    return (
-        "processes of the group are suspended: aws autoscaling resume-processes --auto-scaling-group-name "
-        f"{group['AutoScalingGroupName']} --scaling-processes {' '.join(blocking)}"
-    )
+    blocking = suspended.intersection(processes)
+    return suspension_obstacle(group["AutoScalingGroupName"], blocking) if blocking else None

@@ -12,6 +12,9 @@ from typing import TypeVar
 
 from botocore.exceptions import BotoCoreError, ClientError
 
+from etcd_aws_cluster.api.group_remedies import cancel_refresh_command
+from etcd_aws_cluster.api.stage import StageName
+
 from ..clock import Clock
 from ..console import say
 from ..errors import CommandError, InconclusiveError, TentativeError
@@ -129,6 +132,20 @@ def continues(operation: str, cluster: str) -> AbstractContextManager[None]:
     return unfinished(f"The {operation} continues without this command. To watch it: etcd-aws status {cluster}")
 
 
+def waiting_refresh_hint(status: Status) -> str | None:
+    """Return what to do about an instance refresh that waits for a cluster to form; None if there is no such refresh.
+
+    The controller does not cancel it, because it cannot tell whether the launch template is at fault (decision 0016).
+    """
+    is_refreshing = status.group is not None and status.group["refresh"] is not None
+    if not is_refreshing or status.stage is not StageName.FORMING:
+        return None
+    return (
+        "The instance refresh waits for the cluster to form. If the console output of the new instances shows that "
+        f"the deployment is at fault, roll it back: {cancel_refresh_command(status.cluster)}"
+    )
+
+
 def _poll_interval_s(elapsed_s: float) -> float:
     """Poll often at first, and less often as the wait gets longer."""
     return min(max(elapsed_s / 16, _MIN_POLL_INTERVAL_S), _MAX_POLL_INTERVAL_S)
@@ -152,5 +169,7 @@ def _reasons(status: Status) -> Iterator[str]:
     group = status.group
     if group and group["launch_error"]:
         yield f"AWS could not launch an instance: {group['launch_error']}"
+    if hint := waiting_refresh_hint(status):
+        yield hint
     for members_are, cause in unhealthy_members(status):
         yield f"{members_are} not ready: {cause}"

@@ -38,6 +38,7 @@ from ..client.health import (
     unhealthy_members,
     versions,
 )
+from ..client.progress import waiting_refresh_hint
 from ..client.restore_requester import find_requester
 from ..client.status import DecisionKind, Plan, Status, parse_status, status_reader
 from ..clock import Clock
@@ -496,6 +497,8 @@ def _interventions(status: Status) -> Iterator[Text]:
         since = f" since {to_minute(refresh['since'])}" if refresh["since"] else ""
         reason = f". {refresh['reason']}" if refresh["reason"] else ""
         yield Text(f"Instance refresh: {refresh['status']}{since}, {refresh['percent']} %{reason}")
+    if hint := waiting_refresh_hint(status):
+        yield Text(f"  {hint}")
     if group["is_deleting"]:
         yield Text(
             f"The group is being deleted. If that takes more than half an hour: etcd-aws destroy {status.cluster}"

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from etcd_aws_cluster.api.clients import clients_path
-from etcd_aws_cluster.core.releases import Minor, format_minor, minor_of, next_minor
+from etcd_aws_cluster.core.releases import Minor, minor_change_obstacle, minor_of
 
 from .content import GROUP, GUARD, LAUNCH_TEMPLATE, Template, of_type, own_metadata
 
@@ -88,16 +88,10 @@ def _version_refusal(old: Template, new: Template) -> str | None:
     if deployed is None or proposed is None:
         return None
 
-    refused = "CAREFUL: the stack will refuse this update while the cluster runs."
-    if proposed < deployed:
-        return (
-            f"{refused} A member of etcd {format_minor(proposed)} cannot join a cluster of {format_minor(deployed)}. "
-            "To downgrade, follow docs/versions.md#go-back-to-an-older-etcd."
-        )
-    next_step = next_minor(deployed)
-    if proposed > next_step:
-        return f"{refused} etcd is upgraded one minor version at a time: deploy {format_minor(next_step)} first."
-    return None
+    obstacle = minor_change_obstacle(deployed, proposed)
+    if obstacle is None:
+        return None
+    return f"CAREFUL: the stack will refuse this update while the cluster runs. {obstacle}"
 
 
 def _etcd_minor(template: Template) -> Minor | None:

@@ -95,6 +95,19 @@ def next_minor(version: Minor) -> Minor:
     return (major, minor + 1)
 
 
+def minor_change_obstacle(current: Minor, proposed: Minor) -> str | None:
+    """Return why a running cluster cannot change to this minor version, and what to do; None if it can."""
+    if proposed < current:
+        return (
+            "A member of an older minor version cannot join. To downgrade, see "
+            "docs/versions.md#go-back-to-an-older-etcd."
+        )
+    next_step = next_minor(current)
+    if proposed > next_step:
+        return f"etcd is upgraded one minor version at a time: deploy {format_minor(next_step)} first."
+    return None
+
+
 def format_minor(version: Minor) -> str:
     """Return a minor version as a string, such as "3.7"."""
     major, minor = version

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.unit.command.operated import Operated, lose
-from tests.unit.controller.operations import report_suspended_launches
+from tests.unit.controller.operations import keep_new_hosts_from_booting, report_suspended_launches
 
 REFRESH = {"status": "InProgress", "percent": 0, "since": None, "reason": ""}
 
@@ -83,3 +83,18 @@ def test_the_controller_judges_the_obstacles_if_the_quorum_may_commit_nothing(cl
     assert cluster.world.store.read().restore_request is not None
     assert exit_code == 2  # this cluster does accept writes
     assert "nothing was changed, because processes of the group are suspended" in output
+
+
+def test_a_refresh_that_waits_for_a_cluster_is_reported_with_the_command_that_cancels_it(cluster):
+    advice = "roll it back: aws autoscaling cancel-instance-refresh"
+    cluster.at_step(0, lambda: report_group(cluster, refresh=REFRESH))
+    keep_new_hosts_from_booting(cluster.world)
+
+    assert cluster.run("restore etcd --yes")[1].count(advice) == 1
+    cluster.world.live(minutes=2)
+    assert advice in " ".join(cluster.run("status etcd")[1].split())
+
+
+def test_nobody_is_advised_to_cancel_the_refresh_of_a_running_cluster(cluster):
+    report_group(cluster, refresh=REFRESH)
+    assert "cancel-instance-refresh" not in cluster.run("status etcd")[1]

@@ -180,7 +180,7 @@ def test_the_preview_shows_whether_members_are_replaced_and_warns_of_losses() ->
 @pytest.mark.parametrize(
     ("deployed", "proposed", "expected"),
     [
-        ("3.7.3", "3.6.17", "will refuse this update while the cluster runs. A member of etcd 3.6 cannot join"),
+        ("3.7.3", "3.6.17", "will refuse this update while the cluster runs. A member of an older minor version"),
         ("3.5.30", "3.7.3", "deploy 3.6 first"),
         ("3.6.17", "3.7.3", "All members are replaced"),
         ("3.7.3", "3.7.2", "All members are replaced"),

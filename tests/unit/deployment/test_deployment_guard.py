@@ -294,7 +294,7 @@ def test_an_older_etcd_is_refused_while_only_a_snapshot_has_the_data(is_lost: bo
     world.write()
 
     def refusal(asked: str, deployed: str = "3.7.3") -> str:
-        deployments = with_etcd(asked), with_etcd(deployed)
+        deployments = replace(with_etcd(asked), launch_template="lt-newest:1"), with_etcd(deployed)
         return next(problems(*deployments, world.group, world.store, lambda _: runs("3.7.3")), "")
 
     if is_lost:

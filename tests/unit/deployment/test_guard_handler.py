@@ -330,6 +330,24 @@ def test_another_image_may_repair_a_stuck_restore(deployed):
     assert refusal(deployed, *update) == ACCEPTED
 
 
+@pytest.mark.parametrize("is_stopped", [False, True])
+def test_an_upgrade_on_which_a_restored_cluster_has_formed_is_not_rolled_back_but_finished(deployed, is_stopped):
+    before_upgrade = properties("lt-0:1", etcd_version="3.4.40")
+    if is_stopped:
+        stop(deployed)
+
+    problem = refusal(deployed, before_upgrade, current())
+
+    assert "cannot roll back to etcd 3.4.40" in problem
+    assert "Then deploy etcd:etcd_version=3.5 again" in problem
+    assert refusal(deployed, new(), before_upgrade) == ACCEPTED
+
+
+def test_an_upgrade_is_rolled_back_while_the_data_has_the_old_format(deployed):
+    end_cluster_for_restore(deployed, seconds_ago=0)
+    assert refusal(deployed, current(), new(etcd_version="3.6.17")) == ACCEPTED
+
+
 # The quota
 
 

@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import UTC, datetime
 
+from ...api.group_remedies import cancel_refresh_command
 from ...aws.autoscaling import AutoScalingInstanceGroup
 from ...core.errors import AwsError, EtcdError, GroupGoneError
 from ...core.model import Group, Instance, InstanceId, Lifecycle
@@ -75,10 +76,10 @@ def problems(
             )
         return  # without a group, there are no members to check
 
+    yield from _data_version_problems(group, stored, proposed, deployed, autoscaling)
     members = _members(group, stored)
     if not members:  # no instance is in service or on standby, for example in a stopped cluster
         yield from _problems_for_leaving_members(group, stored, proposed, deployed)
-        yield from _data_version_problems(group, stored, proposed.settings.etcd_version, deployed.settings.etcd_version)
         return
     if any(_has_proposed_template(member, proposed, deployed) for member in members.values()):
         return  # a rollback, or an update that keeps the launch template, such as a change of the size
@@ -88,9 +89,11 @@ def problems(
     if autoscaling.is_refreshing():
         yield (
             "An instance refresh is in progress, and a group can have only one. Wait for it to finish, or cancel it "
-            f"with `aws autoscaling cancel-instance-refresh --auto-scaling-group-name {group.name}`."
+            f"with `{cancel_refresh_command(group.name)}`."
         )
-    yield from _outdated_instance_problems(members, deployed)
+    # After a forced rollback of an upgrade, no instance of the deployed template can join. Only a deployment helps.
+    if not _newer_data_version(group, stored, deployed.settings.etcd_version):
+        yield from _outdated_instance_problems(members, deployed)
     yield from connection_problems(proposed.settings, deployed.settings)
     yield from volume_problems(proposed.settings, deployed.settings)
 
@@ -218,32 +221,56 @@ def _problems_for_leaving_members(
         yield from volume_problems(proposed.settings, deployed.settings)
 
 
-def _data_version_problems(group: Group, stored: Stored, proposed_version: str, deployed_version: str) -> Iterator[str]:
-    """Yield a problem if the next cluster starts with the previous one's data, and its etcd is too old to read it.
+def _data_version_problems(
+    group: Group, stored: Stored, proposed: Deployment, deployed: Deployment, autoscaling: AutoScalingInstanceGroup
+) -> Iterator[str]:
+    """Yield a problem if the deployment goes back to an etcd that is too old to read the cluster's data.
 
-    Args:
-        group: The group, in which no member is in service.
+    The rollback of an upgrade normally passes, because the data's version rises only after all members are upgraded.
     """
-    record = stored.record
-    if record is None or record.group_arn != group.arn:
-        return  # there is no record, or it was left by an earlier group of this name
-    if time.time() < stored.discard_until:
-        return  # the next cluster starts empty
-
-    # Either the record names the snapshot for the next cluster, or the current cluster has yet to be saved.
-    is_data_needed = record.next_snapshot or has_cluster(record)
-    if not is_data_needed:
+    proposed_version = proposed.settings.etcd_version
+    data_version = _newer_data_version(group, stored, proposed_version)
+    if data_version is None or not is_older_minor(proposed_version, deployed.settings.etcd_version):
         return
-    is_downgrade = is_older_minor(proposed_version, deployed_version)
 
-    # The rollback of an upgrade is a downgrade too. It normally passes, because the data's version rises only after
-    # all members have been upgraded.
-    data_version = record.storage_version
-    if is_downgrade and is_older_minor(proposed_version, data_version):
+    # Another version of etcd gets a new launch template, so only a rollback proposes an older template.
+    if autoscaling.is_older_template(proposed.launch_template, deployed.launch_template):
+        yield _rollback_refusal(proposed_version, data_version)
+    elif not _members(group, stored):  # running members are asked for their versions instead
         yield (
             f"The cluster's data is in the format of etcd {data_version}, and {proposed_version} cannot read it. Start "
             f"the cluster with {data_version}, and then downgrade as in docs/versions.md#go-back-to-an-older-etcd."
         )
+
+
+def _newer_data_version(group: Group, stored: Stored, etcd_version: str) -> str | None:
+    """Return the minor version of the cluster's data if this release of etcd is too old to read it; otherwise None."""
+    record = stored.record
+    if record is None or record.group_arn != group.arn:
+        return None  # there is no record, or it was left by an earlier group of this name
+    if time.time() < stored.discard_until:
+        return None  # the next cluster starts empty
+
+    # Either the record names the snapshot for the next cluster, or the current cluster has yet to be saved.
+    is_data_needed = record.next_snapshot or has_cluster(record)
+    if is_data_needed and is_older_minor(etcd_version, record.storage_version):
+        return record.storage_version
+    return None
+
+
+def _rollback_refusal(old_version: str, data_version: str) -> str:
+    """Return why an upgrade cannot be rolled back any more, and what to do.
+
+    Accepting the rollback would not help. Its instance refresh would fail too, and until an operator noticed, the
+    group would launch only instances that cannot join.
+    """
+    return (
+        f"The stack cannot roll back to etcd {old_version}: the cluster's data is already in the format of "
+        f"{data_version}, so no instance with the older etcd could join. The group keeps the new launch template. To "
+        "finish the upgrade, run `aws cloudformation continue-update-rollback` with `--resources-to-skip` for this "
+        "resource, and again for the group when its instance refresh has failed. Then deploy "
+        f"etcd:etcd_version={data_version} again at once, because the group cannot replace a member until then."
+    )
 
 
 def _size_problems(group: Group, deployed: Deployment) -> Iterator[str]:

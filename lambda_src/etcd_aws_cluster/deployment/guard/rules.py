@@ -10,6 +10,7 @@ from ...core.releases import (
     can_corrupt_data,
     downgrade_warning,
     format_minor,
+    minor_change_obstacle,
     next_minor,
     parse_release,
 )
@@ -141,17 +142,11 @@ def version_problems(proposed_version: str, members: Mapping[str, Versions]) -> 
         yield downgrade_warning(current)
         return
 
-    next_step = next_minor(cluster_minor)
     proposed_minor = parse_release(proposed_version).minor
     situation = f"The cluster runs etcd {current}, and this deployment sets etcd:etcd_version={proposed_version}."
-    if proposed_minor < cluster_minor:
-        yield (
-            f"{situation} A member of an older minor version cannot join. To downgrade, see "
-            "docs/versions.md#go-back-to-an-older-etcd."
-        )
-    elif proposed_minor > next_step:
-        yield f"{situation} etcd is upgraded one minor version at a time: deploy {format_minor(next_step)} first."
-    elif proposed_minor == next_step:
+    if obstacle := minor_change_obstacle(cluster_minor, proposed_minor):
+        yield f"{situation} {obstacle}"
+    elif proposed_minor == next_minor(cluster_minor):
         min_patch, docs_url = MIN_PATCH.get(cluster_minor, (0, ""))  # by default, any patch release may upgrade
         min_release = Release(cluster_minor, min_patch)
         too_old = [
