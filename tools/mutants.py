@@ -89,6 +89,28 @@ AREAS: Final = {
         ["command/test_transfer_choice.py", "command/test_transfer_requests.py", "command/test_import_files.py"],
         test_filter="not (bomb or damaged_archive or any_other_file or in_the_manual)",  # these test unpack.py
     ),
+    "restore": Area(
+        [
+            "etcd_aws/commands/destroy/final_data.py",
+            "etcd_aws/commands/restore/*.py",
+            "etcd_aws_cluster/api/loss.py",
+            "etcd_aws_cluster/api/restore.py",
+            "etcd_aws_cluster/core/restore_checks.py",
+            "etcd_aws_cluster/core/restoring.py",
+        ],
+        [
+            "command/test_ending_a_cluster.py",
+            "command/test_restore_by_controller.py",
+            "command/test_restore_by_either_procedure.py",
+            "command/test_restore_command.py",
+            "command/test_restore_last_checks.py",
+            "command/test_restore_obstacles.py",
+            "command/test_restore_request_copies.py",
+            "command/test_restore_without_status.py",
+            "controller/test_requested_restore.py",
+            "controller/test_restore_and_refresh.py",
+        ],
+    ),
     "restore-keys": Area(["etcd_aws/commands/restore_keys.py"], ["command/test_restore_keys_command.py"]),
 }
 

@@ -110,8 +110,8 @@ class Negotiation:
 
         replaced = self._take_unfenced_snapshot()
         newest = self._choose_point(agreement.point, replaced)
-        if newest is not agreement.point:  # the quorum was lost while the operator was confirming
-            agreement = self._agree_on(newest)
+        if replaced and newest is not agreement.point:  # the quorum was lost while the operator was confirming
+            agreement = self._agree_on(newest)._replace(survivor_revision=replaced.revision)
         return agreement._replace(replaced=_name_of(replaced))
 
     def _accepted_loss(self) -> AcceptedLoss:

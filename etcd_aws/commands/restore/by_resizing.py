@@ -8,20 +8,23 @@ until it is run again.
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 from typing import NamedTuple
 
 from etcd_aws_cluster.api.parameters import RESTORE_VALIDITY, Parameter
+from etcd_aws_cluster.api.restore import request_time
 from etcd_aws_cluster.core.record import ClusterRecord
+from etcd_aws_cluster.core.restore_checks import recovery_obstacle
 from etcd_aws_cluster.core.stage import has_cluster, is_forming, is_retired
 
-from ...client.backups import RestorePoint
+from ...client.backups import BackupClient, RestorePoint
 from ...client.group import Size
 from ...client.health import status_hint
 from ...client.progress import continues, unfinished
 from ...client.record import read_parameter
-from ...client.retries import write_parameter
+from ...client.retries import FAILED_CALL, write_parameter
 from ...client.status import Status
-from ...errors import OperationFailedError, TentativeError
+from ...errors import CommandError, OperationFailedError, TentativeError
 from .agreement import Agreement, Negotiation
 from .choice import PreviousRestore
 from .target import FormationWatch, Target
@@ -58,8 +61,9 @@ class ResizingRestore:
         status: The cluster's status when the command began; None if it cannot be read.
     """
 
-    def __init__(self, target: Target, status: Status | None) -> None:
+    def __init__(self, target: Target, backups: BackupClient, status: Status | None) -> None:
         self._target = target
+        self._backups = backups
         self._status = status
 
     def previous_restore(self) -> PreviousRestore | None:
@@ -102,6 +106,8 @@ class ResizingRestore:
         """
         size = self._size_after_restore()
         agreement = negotiation.take_final_snapshot(negotiation.agree(point))
+        if not agreement.point.live_cluster_has_quorum:
+            self._require_no_recovery(agreement.survivor_revision)
 
         # The verification, the prompts and the snapshot may have taken a long time.
         self._target.require_not_paused()
@@ -115,6 +121,27 @@ class ResizingRestore:
             request = self._target.progress.observe(lambda: self._require_request(version))
             self._target.resize(Size(0, 0))
         return self._finish(request, record_before_stop, old_cluster_has_ended=False)
+
+    def _require_no_recovery(self, saw_revision: int) -> None:
+        """Raise an error if the cluster has recovered since the operator saw it without a quorum.
+
+        Old stacks report a survivor's revision only with its snapshot. If no function responds, the restore continues.
+        """
+        if not has_cluster(self._target.record()):
+            return
+
+        has_quorum = False
+        revision = 0
+        try:
+            survivor = self._backups.take_final()
+            has_quorum = survivor.has_quorum
+            revision = survivor.revision
+        except (CommandError, *FAILED_CALL):
+            with suppress(CommandError, *FAILED_CALL):  # the snapshot of a healthy cluster can fail too
+                has_quorum = self._backups.find({}).live_cluster_has_quorum
+
+        if obstacle := recovery_obstacle(has_quorum=has_quorum, revision=revision, saw_revision=saw_revision):
+            raise CommandError(f"nothing was changed, because {obstacle}")
 
     def _write_request(self, agreement: Agreement, size: Size, typed: str, group_arn: str) -> int:
         """Store the request that makes the next cluster start from the agreed snapshot. Return its version."""
@@ -130,6 +157,7 @@ class ResizingRestore:
             "time": point.time,
             "replaced": agreement.replaced,  # the name of the old cluster's final snapshot
             "complete_until": point.complete_until or point.time,
+            "sent_at": int(self._target.clock.now()),  # lets the controller recognize a later copy
         }
         target = self._target
         return write_parameter(target.ssm, target.name, Parameter.RESTORE, json.dumps(document), target.clock)
@@ -263,7 +291,7 @@ class ResizingRestore:
                 size=Size(*document["size"]),
                 typed=document.get("when", ""),
                 group_arn=document.get("group", ""),
-                written_at=stored.written_at,
+                written_at=request_time(stored.written_at, document.get("sent_at")),
                 replaced=document.get("replaced", ""),
                 version=stored.version,
             )

@@ -167,7 +167,8 @@ class RestoreCommand:
                 "restore by resizing the group, which loses any writes that follow the final snapshot",
                 "To restore by resizing the group, and lose writes after the final snapshot, add --force",
             )
-        return ResizingRestore(self._target, status), record
+        backups = BackupClient(self._session, self._target.name, self._clock)
+        return ResizingRestore(self._target, backups, status), record
 
     def _controller_can_restore(self, status: Status | None) -> bool:
         """Whether the stack's release has a controller that carries out restores."""

@@ -6,10 +6,11 @@ so the same facts are only warnings. The controller repeats the checks that it c
 
 from datetime import datetime, timedelta
 
+from etcd_aws_cluster.api.names import LAUNCH_AND_TERMINATE
 from etcd_aws_cluster.core.restore_checks import refresh_obstacle
 
 from ...client.backups import RestorePoint
-from ...client.group import suspension_blocker
+from ...client.group import suspension_blocker, termination_blockers
 from ...client.status import Status
 from ...console import Consent
 from ...errors import CommandError
@@ -34,9 +35,7 @@ def check_group(
     may_be_stalled = is_by_controller and status is not None and "QuorumLost" in status.alarms
     is_working = accepts_writes and not may_be_stalled
 
-    target.require_replaceable_instances(may_be_suspended=is_by_controller and not is_working)
-    if suspension := suspension_blocker(target.group()):
-        target.say(f"Warning: the restore cannot finish while {suspension}")
+    _check_replacement(target, may_be_suspended=is_by_controller and not is_working)
 
     if status is None or status.group is None:
         return
@@ -52,6 +51,20 @@ def check_group(
             "end the running cluster anyway",
             "Fix the launches first. To end the running cluster although no new instance may start, add --force",
         )
+
+
+def _check_replacement(target: Target, *, may_be_suspended: bool) -> None:
+    """Raise an error if Auto Scaling would be unable to replace all instances. An allowed suspension is a warning."""
+    group = target.group()
+    processes = () if may_be_suspended else LAUNCH_AND_TERMINATE
+    obstacles = "\n".join(termination_blockers(group, processes))
+    if obstacles:
+        raise CommandError(
+            f"nothing was changed, because Auto Scaling cannot replace these instances:\n{obstacles}\n"
+            "An instance may have newer data than the snapshots, so read docs/restore.md before you terminate it"
+        )
+    if suspension := suspension_blocker(group):
+        target.say(f"Warning: the restore cannot finish while {suspension}")
 
 
 def _recent_launch_error(status: Status) -> str | None:

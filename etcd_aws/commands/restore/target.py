@@ -9,14 +9,13 @@ from typing import Any
 from boto3.session import Session
 from botocore.exceptions import BotoCoreError
 
-from etcd_aws_cluster.api.names import LAUNCH_AND_TERMINATE
 from etcd_aws_cluster.api.parameters import Parameter
 from etcd_aws_cluster.api.payloads import SetupReport
 from etcd_aws_cluster.api.restore import Phase
 from etcd_aws_cluster.core.record import ClusterRecord
 from etcd_aws_cluster.core.stage import has_cluster, is_forming, is_retired
 
-from ...client.group import Group, Size, termination_blockers
+from ...client.group import Group, Size
 from ...client.health import status_hint
 from ...client.pause import current_pause
 from ...client.progress import Progress
@@ -109,16 +108,6 @@ class Target:
         """Raise an error if the controller is paused."""
         if pause := current_pause(self.ssm, self.name, self.clock):
             raise CommandError(f"{self.name} is {pause}. To restore, first end the pause: etcd-aws resume {self.name}")
-
-    def require_replaceable_instances(self, *, may_be_suspended: bool) -> None:
-        """Raise an error if Auto Scaling would be unable to replace all instances."""
-        processes = () if may_be_suspended else LAUNCH_AND_TERMINATE
-        obstacles = "\n".join(termination_blockers(self.group(), processes))
-        if obstacles:
-            raise CommandError(
-                f"nothing was changed, because Auto Scaling cannot replace these instances:\n{obstacles}\n"
-                "An instance may have newer data than the snapshots, so read docs/restore.md before you terminate it"
-            )
 
     def require_same_cluster(self, earlier_record: ClusterRecord | None) -> None:
         """Raise an error if another cluster has formed since ``earlier_record`` was read."""

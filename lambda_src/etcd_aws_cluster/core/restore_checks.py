@@ -6,6 +6,7 @@ observation until it retires the record. A failed check fails the restore, and t
 
 from collections.abc import Callable
 
+from ..api.group_remedies import cancel_refresh_command, suspension_obstacle
 from ..api.names import LAUNCH_AND_TERMINATE
 from ..api.restore import RestoreRequest
 from .etcd_alarms import is_write_fence
@@ -37,10 +38,29 @@ def answering_voters(view: View, record: ClusterRecord) -> list[MemberStatus]:
 def refresh_obstacle(group_name: str) -> str:
     """Return why a cluster that accepts writes is not restored during an instance refresh, and what to do."""
     return (
-        "an instance refresh is in progress. Restore when it has finished, or cancel it first: aws autoscaling "
-        f"cancel-instance-refresh --auto-scaling-group-name {group_name}\n"
+        "an instance refresh is in progress. Restore when it has finished, or cancel it first: "
+        f"{cancel_refresh_command(group_name)}\n"
         "Cancelling rolls a deployment back with another refresh. Let that one finish"
     )
+
+
+def recovery_obstacle(*, has_quorum: bool, revision: int, saw_revision: int) -> str | None:
+    """Return how a cluster has recovered that the operator saw without a quorum; None if it has not.
+
+    Args:
+        revision: The newest revision of a member now; 0 if it is unknown.
+        saw_revision: That revision when the operator was asked; 0 if it is unknown.
+    """
+    if has_quorum:
+        return f"the cluster has recovered, and has a quorum again. {_RESTORE_AGAIN}"
+
+    # A quorum may have come and gone, or a member with newer data may have returned.
+    if saw_revision and revision > saw_revision:
+        return (
+            f"the cluster has newer data than the command saw: revision {revision} instead of {saw_revision}. "
+            "Run the restore again"
+        )
+    return None
 
 
 def _pause(view: View, _record: ClusterRecord, _request: RestoreRequest) -> str | None:
@@ -55,17 +75,11 @@ def _recovered_cluster(view: View, record: ClusterRecord, request: RestoreReques
         return None
 
     voters = answering_voters(view, record)
-    if any(status.is_linearizable for status in voters):
-        return f"the cluster has recovered, and has a quorum again. {_RESTORE_AGAIN}"
-
-    # A quorum may have come and gone, or a member with newer data may have returned.
-    revision = max((status.revision or 0 for status in voters), default=0)
-    if request.saw_revision and revision > request.saw_revision:
-        return (
-            f"the cluster has newer data than the command saw: revision {revision} instead of {request.saw_revision}. "
-            "Run the restore again"
-        )
-    return None
+    return recovery_obstacle(
+        has_quorum=any(status.is_linearizable for status in voters),
+        revision=max((status.revision or 0 for status in voters), default=0),
+        saw_revision=request.saw_revision,
+    )
 
 
 def _missing_snapshot(view: View, _record: ClusterRecord, request: RestoreRequest) -> str | None:
@@ -106,12 +120,9 @@ def _running_refresh(view: View, record: ClusterRecord, _request: RestoreRequest
 
 def _suspended_processes(view: View, record: ClusterRecord, _request: RestoreRequest) -> str | None:
     """Refuse to end a working cluster if the group would not replace its instances."""
-    suspended = " ".join(sorted(view.group.suspended.intersection(LAUNCH_AND_TERMINATE)))
+    suspended = view.group.suspended.intersection(LAUNCH_AND_TERMINATE)
     if suspended and _would_accept_writes(view, record):
-        return (
-            "processes of the group are suspended: aws autoscaling resume-processes --auto-scaling-group-name "
-            f"{view.group.name} --scaling-processes {suspended}"
-        )
+        return suspension_obstacle(view.group.name, suspended)
     return None
 
 

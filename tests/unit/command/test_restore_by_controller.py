@@ -6,7 +6,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.restore import RestoreRequest
-from tests.unit.command.operated import Operated, lose
+from tests.unit.command.operated import Operated
 from tests.unit.controller.operations import discard, has_all_data, keep_new_hosts_from_booting, request_restore, scale
 
 USERS = {"taken_over": ["shop"], "unmanaged": ["bob"], "root_has_password": True, "root_lacks_role": True}
@@ -67,118 +67,12 @@ def test_an_interrupted_command_changes_nothing_about_the_restore_and_attaches_a
 
 
 @pytest.mark.usefixtures("backup")
-def test_a_restore_that_loses_a_race_during_the_prompt_changes_nothing(cluster, monkeypatch):
-    def restore_meanwhile(_question):
-        request_restore(cluster.world, "other")
-        cluster.world.live(minutes=3)
-        return "etcd"
-
-    monkeypatch.setattr("builtins.input", restore_meanwhile)
-    exit_code, output = cluster.run("restore etcd")
-
-    assert (exit_code, "nothing was changed" in output) == (2, True)
-    cluster.world.live(minutes=3)
-    assert generation(cluster) == 2
-
-
-@pytest.mark.usefixtures("backup")
 @pytest.mark.parametrize("step", range(3))
 def test_restore_fails_if_another_request_replaces_it(cluster, step):
     cluster.world.backups.failures = [None]
     cluster.at_step(step, lambda: request_restore(cluster.world, "other"))
     exit_code, output = cluster.run("restore etcd --yes")
     assert (exit_code, "is back" in output) == (2, False)
-
-
-@pytest.mark.usefixtures("backup")
-def test_a_completed_restore_is_not_repeated_although_there_are_new_automatic_snapshots(cluster):
-    cluster.run("restore etcd --yes")
-    cluster.back_up()
-    exit_code, output = cluster.run("restore etcd --yes")
-    assert (exit_code, "done already" in output, generation(cluster)) == (0, True, 2)
-    assert not re.search("replaced data|Restore: ", output)
-
-    exit_code, output = cluster.run("restore etcd --yes --again")
-    assert (exit_code, generation(cluster)) == (0, 3)
-    assert "restores it again" in output
-    assert "done already" not in output
-
-
-@pytest.mark.usefixtures("backup")
-def test_a_restore_after_a_new_manual_snapshot_is_not_a_repetition(cluster):
-    cluster.run("restore etcd --yes")
-    cluster.back_up("manual.db")
-    assert cluster.run("restore etcd --yes")[0] == 0
-    assert generation(cluster) == 3
-
-
-@pytest.mark.usefixtures("backup")
-def test_a_completed_restore_is_repeated_if_its_cluster_is_lost(cluster):
-    cluster.run("restore etcd --yes")
-    lose(cluster, 3)
-    exit_code, output = cluster.run("restore etcd --yes --force")
-    assert (exit_code, generation(cluster)) == (0, 3), output
-    assert cluster.world.write()
-
-
-@pytest.mark.usefixtures("backup")
-def test_after_a_lost_quorum_the_surviving_member_has_the_newest_data(cluster):
-    lose(cluster, 2)
-    exit_code, output = cluster.run("restore etcd --yes")
-    assert exit_code == 0, output
-    assert has_all_data(cluster.world)
-
-
-@pytest.mark.parametrize("lost", [2, 3])
-@pytest.mark.parametrize("is_forgotten", [False, True], ids=["at once", "the next morning"])
-def test_terminated_instances_need_no_force(cluster, backup, lost, is_forgotten):
-    instances = set(sorted(cluster.world.in_service())[:lost])
-    lose(cluster, lost)
-    if is_forgotten:
-        cluster.world.live(minutes=2)
-        cluster.world.group.instances.forgotten |= instances
-
-    status = cluster.status()
-    assert {member["instance"] for member in status["members"] if member["instance_state"] == "terminated"} == instances
-    assert status["plan"]["reason"] == "QUORUM_LOST"
-
-    exit_code, output = cluster.run("restore etcd --yes")
-    assert (exit_code, "failed" in output) == (0, False), output
-    assert cluster.world.data() >= backup[1]
-
-
-@pytest.mark.usefixtures("backup")
-def test_an_instance_that_only_does_not_respond_needs_force_which_is_explained(cluster):
-    cluster.world.stop_for_good(max(cluster.world.in_service()))
-    lose(cluster, 2)
-    exit_code, output = cluster.run("restore etcd --yes")
-    assert exit_code == 2
-    assert re.search(r"add --force\n--force accepts all .*\n.*even if the final snapshot fails", output)
-
-
-def test_a_survivor_is_restored_although_there_is_no_backup(cluster):
-    lose(cluster, 2)
-    exit_code, output = cluster.run("restore etcd --yes")
-    assert exit_code == 0, output
-    assert has_all_data(cluster.world)
-
-
-def test_without_a_backup_a_running_cluster_is_not_restored(cluster):
-    exit_code, output = cluster.run("restore etcd --yes --force")
-    assert (exit_code, "there is no snapshot" in output) == (2, True)
-    assert not cluster.snapshots
-
-
-@pytest.mark.usefixtures("backup")
-def test_a_group_whose_new_instances_cannot_read_snapshots_is_restored_only_with_force(cluster):
-    read_status = cluster.status
-    cluster.status = lambda: read_status() | {"size_zero": "any wording", "size_zero_code": "hosts-cannot-restore"}
-
-    exit_code, output = cluster.run("restore etcd --yes")
-    assert (exit_code, "docs/attach.md" in output) == (2, True)
-    assert "restore-request" not in cluster.world.store.parameters
-
-    assert cluster.run("restore etcd --yes --force")[0] == 0
 
 
 @pytest.mark.usefixtures("backup")
@@ -238,14 +132,6 @@ def test_a_request_that_no_controller_begins_is_void_when_the_command_gives_up(c
 
 
 @pytest.mark.usefixtures("backup")
-def test_a_cluster_that_does_not_form_is_an_error_that_names_the_replaced_data(cluster):
-    keep_new_hosts_from_booting(cluster.world)
-    exit_code, output = cluster.run("restore etcd --yes")
-    assert exit_code == 2
-    assert re.search(r"(?s)did not form.*etcd-aws restore etcd replaced.db@", output)
-
-
-@pytest.mark.usefixtures("backup")
 def test_status_names_the_final_snapshot_of_a_restore_that_failed_after_ending_the_old_cluster(cluster):
     keep_new_hosts_from_booting(cluster.world)
     cluster.run("restore etcd --yes")
@@ -277,14 +163,6 @@ def test_restore_fails_if_somebody_stops_the_cluster(cluster):
     cluster.at_step(1, lambda: setattr(cluster.world.group, "desired", 0))
     exit_code, output = cluster.run("restore etcd --yes")
     assert (exit_code, "etcd-aws start etcd" in output) == (2, True)
-
-
-@pytest.mark.usefixtures("backup")
-@pytest.mark.parametrize("kind", ["pending", "problems"])
-def test_a_restore_names_the_users_and_dns_records_that_are_missing(cluster, kind):
-    cluster.setup[kind] = ["the DNS name is taken"]
-    exit_code, output = cluster.run("restore etcd --yes")
-    assert (exit_code, "the DNS name is taken" in output, "is back" in output) == (2, True, False)
 
 
 @pytest.mark.usefixtures("backup")
@@ -321,13 +199,6 @@ def test_a_restore_that_resizes_the_group_promises_no_takeover(cluster, monkeypa
 
 
 @pytest.mark.usefixtures("backup")
-def test_the_request_has_the_revision_of_the_verified_snapshot(cluster):
-    cluster.inspection = {"revision": 10**17}
-    assert cluster.run("restore etcd --yes")[0] == 0
-    assert RestoreRequest.from_json(cluster.world.store.parameters["restore-request"], 0).max_revision == 10**17
-
-
-@pytest.mark.usefixtures("backup")
 def test_restore_fails_if_another_restore_replaces_its_data_before_the_cluster_is_ready(cluster):
     read_status = cluster.status
 
@@ -340,22 +211,6 @@ def test_restore_fails_if_another_restore_replaces_its_data_before_the_cluster_i
     cluster.status = restore_other_data_first
     exit_code, output = cluster.run("restore etcd --yes")
     assert (exit_code, "another restore has started" in output) == (2, True)
-
-
-@pytest.mark.usefixtures("backup")
-def test_an_old_request_that_is_written_again_starts_no_restore(cluster):
-    world = cluster.world
-    cluster.has_controller = False
-    assert cluster.run("restore etcd --yes")[0] == 2
-    cluster.has_controller = True
-
-    world.store.parameters.now = world.clock.now()
-    world.store.parameters["restore-request"] = world.store.parameters["restore-request"]
-    world.live(minutes=2)
-    assert has_all_data(world)
-
-    exit_code, output = cluster.run("restore etcd --yes")
-    assert (exit_code, "Continuing" in output) == (0, False)
 
 
 @pytest.mark.usefixtures("backup")

@@ -1,6 +1,6 @@
 """What ``etcd-aws restore`` checks, asks and says, with a stack of 0.4.0, which it restores by resizing the group.
 
-test_restore_by_controller.py has the current stack, and tests/end_to_end/test_backups.py a real cluster.
+test_restore_by_either_procedure.py has the shipped controller, and tests/end_to_end/test_backups.py a real cluster.
 """
 
 import pytest
@@ -178,7 +178,8 @@ def test_a_completed_restore_is_repeated_only_if_its_cluster_has_no_quorum(stack
     stack.restore()
     stack.calls.clear()
     stack.new_cluster = iter([{"state": "existing", "generation": 3}])
-    stack.point["has_quorum"] = has_quorum
+    if not has_quorum:
+        stack.lose_quorum(revision=1)
     stack.restore(force=True)
     assert bool(stack.calls) != has_quorum
 
@@ -187,6 +188,17 @@ def test_without_the_status_a_restore_by_resizing_needs_force(stack):
     stack.status_error = CommandError("the function has timed out")
     assert stack.refuses("add --force")
     assert stack.restore(force=True) == "backup"
+
+
+def test_the_writes_of_a_quorum_that_returns_during_the_second_prompt_are_not_rolled_back(stack, monkeypatch):
+    states = iter([SURVIVOR, SURVIVOR | {"revision": 10}])
+
+    def change_cluster(_question):
+        stack.final = next(states)
+        return "orders"
+
+    monkeypatch.setattr("builtins.input", change_cluster)
+    assert stack.refuses("revision 10 instead of 9", ask=True)
 
 
 # Waiting

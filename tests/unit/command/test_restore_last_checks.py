@@ -54,24 +54,6 @@ def test_a_cluster_that_recovers_is_not_restored_even_with_force(cluster, step):
     assert cluster.run("restore etcd --yes")[0] == 0
 
 
-def test_the_writes_of_a_quorum_that_came_and_went_are_not_rolled_back(cluster):
-    world = cluster.world
-    cut_off_majority(world)
-
-    def write_once():
-        repair(world)
-        assert world.write()
-        cut_off_majority(world)
-
-    cluster.at_step(0, write_once)
-    exit_code, output = cluster.run("restore etcd --yes --force")
-    assert exit_code == 2
-    assert "nothing was changed, because the cluster has newer data" in output
-
-    assert cluster.run("restore etcd --yes --force")[0] == 0
-    assert has_all_data(world)
-
-
 def test_a_request_of_an_earlier_command_does_not_claim_a_lost_quorum(cluster):
     document = json.loads(prepare(cluster.world).to_json())
     del document["saw"]

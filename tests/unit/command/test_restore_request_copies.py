@@ -1,0 +1,125 @@
+"""Tools that copy or restore parameters write old requests again. That starts no restore."""
+
+import json
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from etcd_aws_cluster.api.restore import Phase
+from tests.unit.command.operated import Operated, lose
+from tests.unit.controller.operations import ask, has_all_data, request_restore, scale, stored_record
+
+
+@pytest.fixture
+def cluster(monkeypatch, capsys):
+    cluster = Operated(monkeypatch, capsys, size=1)
+    cluster.back_up()
+    cluster.step()
+    return cluster
+
+
+def write_again(world, name, *, version=-1, is_recreated=False):
+    parameters = world.store.parameters
+    text = parameters.versions[name][version]
+    if is_recreated:
+        del parameters[name]
+    parameters.now = world.clock.now()
+    parameters[name] = text
+
+
+def let_request_expire(cluster):
+    cluster.has_controller = False
+    assert "did not begin" in cluster.run("restore etcd --yes")[1]
+    cluster.has_controller = True
+
+
+def assert_nothing_is_restored(world):
+    world.live(minutes=2)
+    assert len(world.etcd.clusters) == 1
+    assert has_all_data(world)
+
+
+@pytest.mark.parametrize(("minutes", "is_recreated"), [(0, False), (15, True)], ids=["overwritten", "recreated"])
+def test_a_copy_of_an_expired_request_is_void(cluster, minutes, is_recreated):
+    let_request_expire(cluster)
+    cluster.world.clock.advance(timedelta(minutes=minutes))
+
+    write_again(cluster.world, "restore-request", is_recreated=is_recreated)
+
+    assert_nothing_is_restored(cluster.world)
+    exit_code, output = cluster.run("restore etcd --yes")
+    assert (exit_code, "Continuing" in output) == (0, False)
+
+
+@pytest.mark.parametrize("error_s", [-840, 840])
+def test_a_request_counts_although_the_operators_clock_is_wrong(cluster, error_s):
+    cluster.clock.now = lambda: cluster.world.clock.now() + error_s
+    exit_code, output = cluster.run("restore etcd --yes")
+    assert exit_code == 0, output
+
+
+# Requests of release 0.5.0, which name neither a version nor a time
+
+
+def test_a_copy_of_an_expired_request_without_a_time_is_void(cluster):
+    world = cluster.world
+    request_restore(world, cluster.snapshots[0]["version"])
+    world.clock.advance(timedelta(minutes=6))
+
+    write_again(world, "restore-request")
+
+    assert_nothing_is_restored(world)
+
+
+def test_going_back_one_version_after_two_failed_restores_starts_no_restore(cluster):
+    world = cluster.world
+    for _ in range(2):
+        world.backups.failures = [RuntimeError("S3 refuses")] * 2
+        request_restore(world, cluster.snapshots[0]["version"])
+        world.live(minutes=3)
+        assert stored_record(world).restore_progress.phase is Phase.FAILED
+    world.backups.failures = []
+
+    write_again(world, "restore-request", version=0)
+
+    assert_nothing_is_restored(world)
+
+
+# Requests to restore by resizing
+
+
+def request_of_release_0_4_0(cluster):
+    """Return the request of a command that has just taken the final snapshot."""
+    now = datetime.fromtimestamp(cluster.world.clock.now(), UTC).isoformat(timespec="seconds")
+    return json.dumps(
+        {"key": "hourly.db", "version": cluster.snapshots[0]["version"], "replaced": f"replaced.db@{now}"}
+    )
+
+
+def assert_a_copy_does_not_change_the_next_start(world):
+    data = set(world.data())
+    scale(world, 0, minutes=2)
+    write_again(world, "restore", is_recreated=True)
+    scale(world, 1, minutes=2)
+    assert world.data() >= data
+    assert world.store.claims[3].next_snapshot.key == "last.db"
+
+
+def test_a_copy_of_a_request_that_names_a_final_snapshot_is_void(cluster):
+    world = cluster.world
+    ask(world, request_of_release_0_4_0(cluster))
+    scale(world, 0, minutes=2)
+    scale(world, 1, minutes=2)
+    assert world.store.claims[2].next_snapshot.key == "hourly.db"
+
+    assert_a_copy_does_not_change_the_next_start(world)
+
+
+def test_a_copy_of_a_request_for_a_lost_cluster_is_void(cluster):
+    cluster.is_old_stack = True
+    lose(cluster, 1)
+    exit_code, output = cluster.run("restore etcd --yes")
+    assert exit_code == 0, output
+    cluster.world.clock.advance(timedelta(minutes=15))
+
+    assert_a_copy_does_not_change_the_next_start(cluster.world)
