@@ -137,6 +137,15 @@ class Status:
         return self.plan.reason is Reason.QUORUM_LOST
 
     @property
+    def next_start(self) -> str:
+        """With which data a stopped cluster will start. Empty if it will start without data."""
+        # The plan's detail has the S3 version instead of the name, because the command of 0.5.0 parses it.
+        final_snapshot = self.response.get("final_snapshot")
+        if final_snapshot and "name" in final_snapshot:
+            return f"it will start from the snapshot {final_snapshot['name']}"
+        return self.plan.detail
+
+    @property
     def is_restoring(self) -> bool:
         """Whether a restore is requested or running."""
         return self.restore is not None and self.restore["phase"] not in {Phase.DONE, Phase.FAILED}

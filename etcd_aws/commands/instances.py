@@ -67,7 +67,7 @@ def stop(session: Session, options: Namespace) -> None:
 
 
 def _describe_stop(status: Status) -> str:
-    detail = status.plan.detail
+    detail = status.next_start
     return f"{status.cluster} is stopped: {detail}" if detail else f"{status.cluster} is stopped"
 
 

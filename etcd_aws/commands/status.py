@@ -164,7 +164,7 @@ def _headline(status: Status) -> Text:
     quorum = _describe_quorum(status)
     state = health(status)
     if state == "stopped":
-        return Text(f"{status.cluster} is stopped   {status.plan.detail}".rstrip(), style="bold yellow")
+        return Text(f"{status.cluster} is stopped   {status.next_start}".rstrip(), style="bold yellow")
 
     verdict = {"healthy": "is healthy", "unknown": "is of UNKNOWN health"}.get(state, f"is {state.upper()}")
     parts = [f"{status.cluster} {verdict}", quorum]

@@ -346,6 +346,7 @@ class FinalSnapshotReport(TypedDict):
     key: str
     version: str
     skipped: str
+    name: NotRequired[str]
 
 
 class SetupReport(TypedDict):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ..api.payloads import FinalSnapshotReport, RestoreReport
-from ..api.snapshots import FINAL
+from ..api.snapshots import FINAL, name_by_time_or_version
 from ..api.stage import Purpose, StageName, StopObstacle
 from ..buckets.snapshots import as_time
 from ..core.actions import Act, Decision, Reason
@@ -99,7 +99,8 @@ def report_final_snapshot(view: View) -> FinalSnapshotReport | None:
     # A final snapshot's ``requested_at`` is the attempt that stored it.
     if (snapshot.attempt, snapshot.version) != (record.next_snapshot.requested_at, record.next_snapshot.version):
         return None
-    return FinalSnapshotReport(key=snapshot.key, version=snapshot.version, skipped=snapshot.skipped_checks)
+    name = name_by_time_or_version(snapshot.key, snapshot.version, snapshot.stored_at)
+    return FinalSnapshotReport(key=snapshot.key, version=snapshot.version, skipped=snapshot.skipped_checks, name=name)
 
 
 def obstacle_to_final_snapshot(view: View) -> StopObstacle | None:

@@ -33,6 +33,10 @@ def test_a_stopped_cluster_of_an_earlier_release_has_its_stage_and_its_final_sna
     assert replace(status, response=response, can_leave_instances_behind=True) == parse_status(response)
 
 
+def test_stop_names_the_final_snapshot_as_restore_accepts_it(cluster):
+    assert "it will start from the snapshot last.db@2001-" in cluster.run("stop etcd --yes")[1]
+
+
 def test_a_failed_final_snapshot_of_an_earlier_release_is_recognized(cluster):
     cluster.world.backups.failures = [RuntimeError("S3 refuses")] * 99
     scale(cluster.world, 0, minutes=2)

@@ -195,7 +195,7 @@ def test_status_of_a_stopped_cluster_names_the_data_that_it_will_start_with(caps
     found = status(world)
     assert not found["well"]
     assert printed(capsys, found).startswith(
-        "etcd is stopped   it will start from the snapshot last.db (S3 version v1)\n"
+        "etcd is stopped   it will start from the snapshot last.db@2001-09-09T01:46:41+00:00\n"
     )
 
 
