@@ -8,6 +8,8 @@ import json
 from datetime import timedelta
 from types import SimpleNamespace
 
+from botocore.exceptions import ClientError
+
 from etcd_aws.__main__ import GROUPS, main
 from etcd_aws.client.deployment import STACK_TAG
 from etcd_aws.client.functions import FunctionFailedError
@@ -31,6 +33,10 @@ from tests.unit.controller.operations import running, with_data
 _STEP = timedelta(seconds=10)
 _PARSER = Parser(GROUPS)
 """Building it takes as long as a step."""
+
+
+class ParameterNotFoundError(ClientError, LookupError):
+    """Like each of boto3's modelled exceptions, this one is a ClientError too."""
 
 
 class Operated:
@@ -221,7 +227,7 @@ class Operated:
         name = Name.removeprefix(parameter_prefix("etcd"))
         (parameter,) = self.world.store.parameters.get_parameters(Names=[name])["Parameters"] or [None]
         if parameter is None:
-            raise LookupError(Name)
+            raise ParameterNotFoundError({"Error": {"Code": "ParameterNotFound", "Message": Name}}, "GetParameter")
         return {"Parameter": parameter}
 
     def get_parameter_history(self, **request):
