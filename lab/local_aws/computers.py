@@ -77,9 +77,9 @@ class Computers:
         self._powered_off.add(instance_id)
         self.changed(instance_id)
 
-    def is_powered_off(self, instance_id: str) -> bool:
-        """Whether :meth:`power_off` has cut the host's power."""
-        return instance_id in self._powered_off
+    def is_on_failed_host(self, instance_id: str) -> bool:
+        """Whether :meth:`power_off` has cut the host's power, and EC2 has yet to terminate the instance."""
+        return instance_id in self._powered_off and self._describe(instance_id)["state"] != "terminated"
 
     def listing(self, after: int, wait_s: float) -> dict[str, Any]:
         """All instances, once something changed after that version; waits for it, ``wait_s`` at most."""

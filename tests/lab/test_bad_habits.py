@@ -184,14 +184,15 @@ def test_ec2_can_deny_a_new_instance_and_show_a_terminated_one_as_running(lab):
 
 @pytest.mark.usefixtures("group")
 def test_an_instance_on_a_failed_host_stays_shutting_down_until_the_habit_ends(lab):
-    resize(lab, 2)
-    failed, _healthy = lab.instances()
+    resize(lab, 3)
+    failed, terminated, _healthy = lab.instances()
     lab.enable_bad_habits(1, [Habit.STUCK_TERMINATIONS])
     lab.kill(failed, ec2="impaired")
+    lab.kill(terminated, ec2="terminated")
     lab.autoscaling.set_desired_capacity(**GROUP, DesiredCapacity=0)
 
-    lab.wait_for(lambda: list(lab.instances()) == [failed], SETTLE_S, "the healthy instance to terminate")
-    lab.wait_for(lambda: lab.control.strikes()[-1]["victim"] == failed, SETTLE_S, "the other one to be stuck")
+    lab.wait_for(lambda: list(lab.instances()) == [failed], SETTLE_S, "the other instances to terminate")
+    lab.wait_for(lambda: lab.control.strikes()[-1]["victim"] == failed, SETTLE_S, "the failed one to be stuck")
     assert [host["state"] for host in lab.hosts() if host["instance_id"] == failed] == ["shutting-down"]
 
     lab.disable_bad_habits()

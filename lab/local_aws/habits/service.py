@@ -56,7 +56,7 @@ class BadHabits:
         self._inactive_functions = InactiveFunctions(self._habits)
         self._late_permissions = LatePermissions(self._habits)
         self._late_reads = LateReads(self._habits, simulator)
-        self._slow_instances = SlowInstances(self._habits, computers.is_powered_off)
+        self._slow_instances = SlowInstances(self._habits, computers.is_on_failed_host)
 
     @property
     def strikes(self) -> list[Strike]:

@@ -26,7 +26,7 @@ class SlowInstances:
     """Decides how much longer than usual each launch and termination takes.
 
     Args:
-        has_failed: whether an instance's host has lost its power.
+        has_failed: whether an instance's host has lost its power before the instance was terminated.
     """
 
     def __init__(self, habits: Habits, has_failed: Callable[[str], bool]) -> None:
