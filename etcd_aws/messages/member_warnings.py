@@ -6,11 +6,10 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from rich.text import Text
 
+from etcd_aws_cluster.api.metrics import SLOW_SYNC_S
 from etcd_aws_cluster.api.payloads import MemberRow
-from etcd_aws_cluster.api.symptoms import Symptom
+from etcd_aws_cluster.api.symptoms import TOO_MANY_STARTS, Symptom
 from etcd_aws_cluster.core.releases import downgrade_warning
-from etcd_aws_cluster.core.restarts import TOO_MANY_STARTS
-from etcd_aws_cluster.etcd.metrics import SLOW_SYNC_S
 
 from ..client.health import lacks_healthy_majority
 from ..client.status import Status

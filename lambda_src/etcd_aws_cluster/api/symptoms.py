@@ -1,10 +1,19 @@
-"""How a member failed to respond. The status reports these codes, so they must not change."""
+"""How a member fails: it does not respond, or it keeps restarting."""
 
 from enum import StrEnum
 
+FAILING_STARTS = 5
+"""A member counts as failed after this many starts. Its first start, a reboot and a restart by hand are fewer."""
+STARTS_WINDOW_MIN = 30
+"""For how long a start counts."""
+TOO_MANY_STARTS = f"started etcd {FAILING_STARTS} times within {STARTS_WINDOW_MIN} minutes"
+
 
 class Symptom(StrEnum):
-    """What a function saw when it tried to read a member's status. Each symptom has a different remedy."""
+    """What a function saw when it tried to read a member's status. Each symptom has a different remedy.
+
+    The status reports these codes, so they must not change.
+    """
 
     SLOW = "slow"
     """etcd runs, but a login or a quorum read timed out. The member is healthy if another quorum read succeeded."""

@@ -250,7 +250,7 @@ class MemberMetrics:
 
     Attributes:
         wal_syncs: How often the member has synced its write-ahead log to disk.
-        slow_wal_syncs: The syncs that took longer than ``etcd.metrics.SLOW_SYNC_S``.
+        slow_wal_syncs: The syncs that took longer than ``api.metrics.SLOW_SYNC_S``.
         wal_sync_total_s: The time that all syncs took together.
         started_at: When the process started, in epoch seconds of the host's clock.
         committed_index: The last log entry that the member knows to be committed.

@@ -3,13 +3,14 @@
 from dataclasses import replace
 from datetime import UTC, datetime
 
+from ..api.symptoms import TOO_MANY_STARTS
 from . import actions
 from .actions import Act, Decision, Reason
 from .membership import is_being_replaced
 from .model import InstanceId, Lifecycle, Member, Transition
 from .quorum import survives
 from .record import Replacement
-from .restarts import TOO_MANY_STARTS, restarting_instances
+from .restarts import restarting_instances
 from .view import FormedCluster
 
 REPLACEMENT_INTERVAL_S = 6 * 3600

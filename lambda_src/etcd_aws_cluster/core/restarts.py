@@ -7,15 +7,11 @@ from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from statistics import median
 
+from ..api.symptoms import FAILING_STARTS, STARTS_WINDOW_MIN
 from .model import InstanceId, Lifecycle
 from .record import ClusterRecord
 from .view import Membership, View
 
-FAILING_STARTS = 5
-"""A member counts as failed after this many starts. Its first start, a reboot and a restart by hand are fewer."""
-WINDOW_MIN = 30
-"""For how long a start counts."""
-TOO_MANY_STARTS = f"started etcd {FAILING_STARTS} times within {WINDOW_MIN} minutes"
 _MIN_UPTIME_S = 5
 """etcd derives its start time from the host's boot time, which moves when the clock is adjusted. A smaller change is no
 restart, because systemd waits this long before it starts etcd again."""
@@ -78,5 +74,5 @@ def _start_times(view: View, membership: Membership) -> Mapping[InstanceId, int]
 
 def _counts(view: View, started_at: int) -> bool:
     """Whether a start is recent, and came after the last pause. The host's clock can be ahead of the controller's."""
-    is_recent = abs(view.observed_at - started_at) <= WINDOW_MIN * 60
+    is_recent = abs(view.observed_at - started_at) <= STARTS_WINDOW_MIN * 60
     return is_recent and started_at > view.stored.pause.until

@@ -3,14 +3,13 @@
 import re
 from collections import defaultdict
 
+from ..api.metrics import SLOW_SYNC_S
 from ..core.model import Histogram, MemberId, MemberMetrics
 
 _SAMPLE = re.compile(r"^([a-z_]+)(?:{(.*)})? (-?\d\S*)$", re.MULTILINE)
 _UPPER_BOUND = re.compile(r'(?:^|,)le="([^"]+)"')
 _RECEIVED_BYTES = re.compile(r'^etcd_network_peer_received_bytes_total{From="([0-9a-f]+)"} (\d\S*)$', re.MULTILINE)
 _WAL_SYNCS = "etcd_disk_wal_fsync_duration_seconds"
-SLOW_SYNC_S = 0.064
-"""A bound of etcd's histogram. gp3 is designed for less than 10 ms, and a write waits for up to two syncs."""
 
 
 def parse_metrics(text: str) -> MemberMetrics:

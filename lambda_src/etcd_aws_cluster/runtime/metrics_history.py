@@ -4,8 +4,8 @@ from collections.abc import Collection
 from dataclasses import replace
 from typing import NamedTuple
 
+from ..api.metrics import SLOW_SYNC_S
 from ..core.model import MemberMetrics, MemberStatus
-from ..etcd.metrics import SLOW_SYNC_S
 
 MIN_INTERVAL_S = 30
 """Runs can follow each other closely, and a shorter interval would have too few samples."""

@@ -119,3 +119,12 @@ def fail_hosts(world, instance_ids):
     for instance_id in instance_ids:
         world.stop_for_good(instance_id)
     return keep_shutting_down(world, instance_ids)
+
+
+def deploy(world):
+    """Start the refresh that CloudFormation starts for a new launch template."""
+    world.group.instances.latest = 2
+    template = {"LaunchTemplateId": "lt-1", "Version": "2"}
+    preferences = {"MinHealthyPercentage": 100, "MaxHealthyPercentage": 100, "SkipMatching": True}
+    world.group.api.update_auto_scaling_group(AutoScalingGroupName="etcd", LaunchTemplate=template)
+    world.group.api.start_instance_refresh(AutoScalingGroupName="etcd", Preferences=preferences)

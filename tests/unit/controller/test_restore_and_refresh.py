@@ -10,6 +10,7 @@ from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberId, Result, Transition
 from etcd_aws_cluster.core.stage import is_forming, is_saving
 from tests.unit.controller.operations import (
+    deploy,
     has_all_data,
     report_suspended_launches,
     request_restore,
@@ -26,15 +27,6 @@ def world(monkeypatch):
     world = with_data()
     world.backups.stored["backup"] = BACKUP
     return world
-
-
-def deploy(world):
-    """Start the refresh that CloudFormation starts for a new launch template."""
-    world.group.instances.latest = 2
-    template = {"LaunchTemplateId": "lt-1", "Version": "2"}
-    preferences = {"MinHealthyPercentage": 100, "MaxHealthyPercentage": 100, "SkipMatching": True}
-    world.group.api.update_auto_scaling_group(AutoScalingGroupName="etcd", LaunchTemplate=template)
-    world.group.api.start_instance_refresh(AutoScalingGroupName="etcd", Preferences=preferences)
 
 
 def deploy_until_a_learner_waits(world):

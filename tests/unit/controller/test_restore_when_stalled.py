@@ -11,13 +11,13 @@ from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.etcd_alarms import write_fence
 from tests.fakes.etcd_hosts import FAST_SYNC_S
 from tests.unit.controller.operations import (
+    deploy,
     has_all_data,
     report_suspended_launches,
     request_restore,
     stored_record,
     with_data,
 )
-from tests.unit.controller.test_restore_and_refresh import deploy
 
 
 def set_sync_time(world, sync_s):
