@@ -127,7 +127,7 @@ def failing_task(it):
 
 
 FAULTS = {
-    "QuorumLost": Fault(lost_quorum, 2, 2),
+    "QuorumLost": Fault(lost_quorum, 2, 3),
     "QuorumAtRisk": Fault(lambda it: paused(it, down(it, 1)), 15, 7),
     "NoLeader": Fault(lost_quorum, 3, 4),
     "LeaderChanges": Fault(having(reported=lambda now: {"raft_term": 2 + int(now // 60 % 1440)}), 5, 16),
