@@ -23,7 +23,7 @@ def test_a_year_needs_a_person_only_to_deploy_a_newer_etcd():
     assert {intervention.alarm for intervention in year.interventions} == {"EtcdOutdated"}
     assert all(firing.ended_day for firing in year.firings), "each ticket clears"
     assert year.longest_gap_s < 90, "docs/backups.md promises an RPO of about one minute"
-    assert 256 < year.slowest_sync_ms < 512, "the controller has seen the slow disk"
+    assert 512 < year.slowest_sync_ms < 1024, "the controller has seen the slow disk"
 
     first, last = year.inventories[0], year.inventories[-1]
     # S3 counts the days from the next snapshot of the same kind. Deployments take one at least every five weeks.

@@ -66,13 +66,11 @@ class LongRunningCluster(Monitored):
         self.can_reach_aws = True
         self._began = self.now
         self._random = random
-        self._raft_term = 2
         self._ca = CaGeneration.new(settings.cluster_name, 1, now=self.now)
         self._member_key = new_key().public_key()
         self._renew_certificates()
         self.world.certificates = CertificateEnds(cas=self._ca.certificate.not_valid_after_utc.timestamp())
         self.reported = self._member_status
-        self._count_elections()
 
         self.deploy()
         assert self.world.is_as_desired(), "the cluster has not formed"
@@ -201,16 +199,6 @@ class LongRunningCluster(Monitored):
 
         world.boot = boot
 
-    def _count_elections(self) -> None:
-        lead = self.world.etcd.lead
-
-        def lead_in_new_term(cluster, leader_id):
-            if leader_id not in {None, cluster.leader_id}:
-                self._raft_term += 1
-            lead(cluster, leader_id)
-
-        self.world.etcd.lead = lead_in_new_term
-
     def _renew_certificates(self) -> None:
         lifetime = timedelta(hours=self.settings.certificate_hours)
         certificate = self._ca.issue(Subject("member"), self._member_key, valid_for=lifetime, now=self.now)
@@ -219,7 +207,6 @@ class LongRunningCluster(Monitored):
 
     def _member_status(self, _now):
         return {
-            "raft_term": self._raft_term,
             "database_bytes": int(_FIRST_DATABASE_BYTES + self.day * _GROWTH_BYTES_PER_DAY),
             "certificate_ends_at": self._certificate_ends_at,
         }

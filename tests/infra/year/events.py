@@ -2,12 +2,12 @@
 
 import math
 from contextlib import contextmanager, nullcontext
-from dataclasses import replace
 from unittest.mock import Mock, patch
 
 from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.deployment.guard.window import window_problems
+from tests.fakes.etcd_hosts import FAST_SYNC_S
 from tests.infra.monitored import DAY_S
 
 from .cluster import REBALANCE_S
@@ -72,31 +72,16 @@ def lose_zone(cluster):
 
 
 def slow_down_disk(cluster):
-    """The leader's WAL syncs take 0.3 s for half an hour.
-
-    Real etcd then keeps its leader and responds to the controller in time, and writes take half a second.
-    """
+    """The leader's WAL syncs take 0.8 s for half an hour, which is just too fast for an election."""
     cluster.cause = "a slow disk"
     etcd = cluster.world.etcd
-    read_fast_metrics = etcd.read_metrics
-    began = cluster.now
+    victim = cluster.world.leader()
 
-    def read_metrics(endpoint):
-        metrics = read_fast_metrics(endpoint)
-        status = etcd.read(endpoint)
-        slow_syncs = cluster.now - began if status.member_id == status.leader_id else 0
-        fast_syncs = metrics.wal_syncs - slow_syncs
-        histogram = (
-            (0.002, fast_syncs),
-            (0.256, fast_syncs),
-            (0.512, metrics.wal_syncs),
-            (math.inf, metrics.wal_syncs),
-        )
-        return replace(metrics, wal_sync_s=histogram)
+    etcd.slow_disk(victim, 0.8)
+    cluster.live(30)
 
-    with patch.object(etcd, "read_metrics", read_metrics):
-        cluster.live(30)
-    cluster.settle(then_min=5)
+    etcd.slow_disk(victim, FAST_SYNC_S)
+    cluster.settle(then_min=10)
 
 
 # Maintenance

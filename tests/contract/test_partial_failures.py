@@ -1,0 +1,172 @@
+"""The fake etcd and real etcd react in the same way to slow disks, hanging disks and exhausted connections.
+
+Cut links and full volumes need a lab. The torture runs compare those with the same rules as the fakes.
+"""
+
+from __future__ import annotations
+
+import itertools
+import math
+import resource
+from contextlib import ExitStack, closing, contextmanager
+from datetime import timedelta
+
+import pytest
+
+from etcd_aws_cluster.api.symptoms import Symptom
+from etcd_aws_cluster.core.errors import EtcdError
+from etcd_aws_cluster.etcd.client import EtcdClient
+from lab.slow_disks import HANGS_S, slow_syncs
+from tests.contract.worlds import FakeHosts, World
+from tests.fakes.etcd_hosts import FAST_SYNC_S
+from tests.fakes.fake_membership import READ_TIMEOUT_S, FakeEtcd
+from tests.real_etcd import V3, RealEtcd, eventually, find_binary
+
+TIMEOUT = timedelta(seconds=READ_TIMEOUT_S)
+
+
+class Fake:
+    """A fake cluster, in which each look at the clock takes a second."""
+
+    def __init__(self):
+        self.etcd = FakeEtcd(version="3.7.4")
+        self.etcd.time = itertools.count(1).__next__
+        self.cluster = World(self.etcd, FakeHosts(self.etcd)).a_cluster(3)
+
+    def write(self, name):
+        return math.isfinite(self.etcd.write_s(name))
+
+    def read(self, name):
+        return self.cluster.read(name)
+
+    def metrics(self, name):
+        return self.etcd.read_metrics(self.cluster.world.hosts.endpoint(name))
+
+    @contextmanager
+    def slow_disk(self, name, sync_s):
+        self.etcd.slow_disk(name, sync_s)
+        yield
+        self.etcd.slow_disk(name, FAST_SYNC_S)
+
+    def exhaust_connections(self, name):
+        self.etcd.exhaust_connections(name)
+
+    def restart(self, name):
+        self.etcd.restart(name)
+
+
+class Real:
+    """A real cluster. ``write`` keeps its connections, and ``read`` opens a new one, as each run does."""
+
+    def __init__(self, hosts, client):
+        self._hosts = hosts
+        self._client = client
+        self.cluster = World(client, hosts).a_cluster(3)
+
+    def write(self, name):
+        try:
+            self._client.call(self._hosts.endpoint(name), "/kv/put", {"key": "a2V5"}, TIMEOUT)
+        except EtcdError:
+            return False
+        return True
+
+    def read(self, name):
+        with new_client() as client:
+            return client.read(self._hosts.endpoint(name))
+
+    def metrics(self, name):
+        with new_client(timedelta(seconds=30)) as client:
+            return client.read_metrics(self._hosts.endpoint(name))
+
+    def slow_disk(self, name, sync_s):
+        return slow_syncs(self._hosts.pid(name), min(sync_s, HANGS_S), self._hosts.directory / f"{name}.strace")
+
+    def exhaust_connections(self, name):
+        resource.prlimit(self._hosts.pid(name), resource.RLIMIT_NOFILE, (3, 3))
+
+    def restart(self, name):
+        self._hosts.kill(name)
+        self._hosts.restart(name)
+
+
+def new_client(timeout=TIMEOUT):
+    return EtcdClient(connect_timeout=timeout, read_timeout=timeout)
+
+
+@pytest.fixture(scope="module", params=["fake", pytest.param("real", marks=pytest.mark.real_etcd)])
+def shared(request, tmp_path_factory):
+    if request.param == "fake":
+        yield Fake()
+        return
+    hosts = RealEtcd(find_binary(V3[-1]), tmp_path_factory.mktemp("etcd"))
+    with closing(hosts), new_client() as client, pytest.MonkeyPatch.context() as patch:
+        patch.delenv("ETCD_UNSAFE_NO_FSYNC")  # otherwise there is no sync to delay
+        yield Real(hosts, client)
+
+
+@pytest.fixture
+def etcd(shared):
+    """The cluster, once it has recovered from the previous test."""
+    eventually(lambda: all(shared.write(name) and shared.read(name).is_linearizable for name in shared.cluster.names))
+    return shared
+
+
+def test_a_member_with_a_slow_disk_serves_clients_and_counts_its_slow_syncs(etcd):
+    leader = etcd.cluster.leader()
+    before = etcd.metrics(leader)
+
+    with etcd.slow_disk(leader, 0.2):
+        eventually(lambda: etcd.write(leader) and etcd.metrics(leader).slow_wal_syncs > before.slow_wal_syncs)
+        eventually(lambda: etcd.read(leader).is_linearizable)
+        after = etcd.metrics(leader)
+
+    assert after.continues(before)
+    assert after.wal_sync_total_s - before.wal_sync_total_s >= 0.2
+    assert after.committed_index > before.committed_index
+
+
+def test_a_leader_whose_disk_hangs_is_deposed_and_does_not_notice(etcd):
+    leader = etcd.cluster.leader()
+    follower = next(name for name in etcd.cluster.names if name != leader)
+    leader_id = etcd.cluster.member(leader).member_id
+
+    with etcd.slow_disk(leader, math.inf):
+        eventually(lambda: etcd.write(follower) and etcd.read(follower).leader_id not in {leader_id, None})
+        status = eventually(lambda: _if_readable(etcd.read(leader)))
+
+    assert (status.is_linearizable, status.symptom, status.leader_id) == (False, Symptom.SLOW, leader_id)
+
+
+def test_if_all_disks_hang_nothing_is_written_and_no_quorum_is_confirmed_but_a_leader_is_named(etcd):
+    leader = etcd.cluster.leader()
+
+    with ExitStack() as stack:
+        for name in etcd.cluster.names:
+            stack.enter_context(etcd.slow_disk(name, math.inf))
+        is_written = etcd.write(leader)
+        status = eventually(lambda: _if_readable(etcd.read(leader)))
+
+    assert not is_written
+    assert (status.is_linearizable, status.symptom) == (False, Symptom.SLOW)
+    assert status.leader_id is not None
+
+
+def test_a_member_without_open_files_serves_only_connected_clients_until_it_restarts(etcd):
+    name = etcd.cluster.followers()[0]
+    before = etcd.metrics(name)
+
+    etcd.exhaust_connections(name)
+
+    assert etcd.read(name).symptom is Symptom.HANGS
+    eventually(lambda: etcd.write(name))
+
+    etcd.restart(name)
+
+    eventually(lambda: etcd.read(name).is_linearizable)
+    after = etcd.metrics(name)
+    assert after.started_at > before.started_at
+    assert not after.continues(before)
+
+
+def _if_readable(status):
+    return status if status.member_id else None
