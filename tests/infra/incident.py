@@ -60,6 +60,7 @@ class Incident(Monitored):
         self.read_member = self.gateway.read
         self.run_s = _RUN_S
         self._patch("core.polling._MIN_DELAY", _POLL_DELAY)
+        self._patch("runtime.members._ELECTION_S", 0)  # the backup function would wait in real time
         self.enter_context(patch("tests.world.POLL_INTERVALS", POLL_INTERVALS._replace(max_delay=_POLL_DELAY)))
         self._settings = settings_of(template)
         self._attempts: list[bool] = []
