@@ -72,7 +72,7 @@ class Deployed:
 
     def replace(self, *, leader: bool, cold: bool = False) -> float:
         """Kill a host and report it to the group. Return the seconds until its replacement is in service."""
-        victim = self._member(leader=leader)
+        victim = self.member(leader=leader)
         began = self._begin(cold=cold)
         self._kill_and_report(victim)
         took_s = self._wait(began, "InService")
@@ -87,7 +87,7 @@ class Deployed:
             ec2: what EC2 says about the instance: ``terminated`` or ``impaired``.
             patience_s: how long to wait for the launch. After that, both times are infinite.
         """
-        victim = self._member(leader=False)
+        victim = self.member(leader=False)
         began = self._begin()
         self._lab.kill(victim, ec2=ec2)
         try:
@@ -111,7 +111,7 @@ class Deployed:
 
     def restart_agent(self) -> float:
         """Kill an etcd, so that its unit runs the agent again. Return the seconds that the agent took."""
-        victim = self._member(leader=False)
+        victim = self.member(leader=False)
         began = self._begin()
         self._lab.signal_etcd(victim, signal.SIGKILL)
         self._wait(began, "etcd-started")
@@ -139,16 +139,17 @@ class Deployed:
         self._wait_until_healed()
         return took_s
 
+    def member(self, *, leader: bool) -> str:
+        """Return the instance of the leader, or of a follower."""
+        etcdctl = self._lab.etcdctl
+        leading = etcdctl.leader()
+        return next(str(each["name"]) for each in etcdctl.members() if (each["ID"] == leading) is leader)
+
     def _command(self, name: str, *options: str) -> None:
         state = self._lab.state
         command = [sys.executable, "-m", "etcd_aws", name, state.cluster, *options]
         environment = {**self._lab.operator_environment(), "PYTHONPATH": python_path(self._sources)}
         subprocess.run(command, cwd=self._sources, env=environment, stdout=subprocess.DEVNULL, check=True)
-
-    def _member(self, *, leader: bool) -> str:
-        etcdctl = self._lab.etcdctl
-        leading = etcdctl.leader()
-        return next(str(each["name"]) for each in etcdctl.members() if (each["ID"] == leading) is leader)
 
     def _kill_and_report(self, instance_id: str) -> None:
         self._lab.kill(instance_id)

@@ -16,11 +16,12 @@ from lab.paths import LabError
 
 if TYPE_CHECKING:
     import threading
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
     from lab import Lab
 
 _CHANGES_EACH_S: Final = 2.0
+_SELDOM_S: Final = 20.0
 _RUNS_FOR_A_VERIFICATION: Final = 3
 
 
@@ -50,6 +51,7 @@ class Backups:
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
         self._stored: list[Backup] = []
+        self._interval_s = _CHANGES_EACH_S
         self.verified = 0
 
     def delete_all(self) -> None:
@@ -84,11 +86,22 @@ class Backups:
         """Store the changes every few seconds. Less often, verify the new snapshots and take another one."""
         steps: tuple[Callable[[], object], ...] = (self.store_changes, self._verify, self.take_snapshot)
         for number in itertools.count(1):
-            if ended.wait(_CHANGES_EACH_S):
-                return
+            began = time.monotonic()
+            while time.monotonic() - began < self._interval_s:
+                if ended.wait(_CHANGES_EACH_S):
+                    return
             for step in steps[:1] if number % _RUNS_FOR_A_VERIFICATION else steps:
                 with contextlib.suppress(LabError, ClientError, BotoCoreError):  # a fault; the next run comes soon
                     step()
+
+    @contextlib.contextmanager
+    def seldom(self) -> Iterator[None]:
+        """Let :meth:`run_until` spare the processor inside the ``with`` block."""
+        self._interval_s = _SELDOM_S
+        try:
+            yield
+        finally:
+            self._interval_s = _CHANGES_EACH_S
 
     def verify_new_snapshot(self, write: Callable[[], object], *, had_corruption: bool) -> None:
         """Show that verification works on the healed cluster: without this, it could pass by comparing nothing.

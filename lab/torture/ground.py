@@ -13,6 +13,7 @@ from lab import Lab
 from lab.paths import CACHE
 from lab.settings import PRODUCTION
 from lab.torture.backups import disable_continuous_schedules
+from lab.torture.partial.inject import OPEN_FILES
 from lab.torture.schedule import GRACE_S, Schedule
 from lab.torture.trial import WRITE_PAUSE_S, Result, Trial
 
@@ -123,6 +124,7 @@ class Ground:
         lab = Lab(self._folder, links=True, small_disks=True, clock_steps=True)
         lab.start()
         try:
+            lab.limit_open_files(OPEN_FILES)
             lab.deploy(self._settings)
             lab.autoscaling.update_auto_scaling_group(
                 AutoScalingGroupName=lab.state.cluster, MinSize=0, MaxSize=_MOST_INSTANCES, HealthCheckGracePeriod=0

@@ -92,10 +92,22 @@ class Operator:
             compare: also wait until the controller has noted that all members have the same data. Only then does it
                 replace a corrupt member automatically.
         """
-        self._first_snapshot = self._repeat("the first snapshot", self._backups.take_snapshot)
+        self._first_snapshot = self.take_snapshot("the first snapshot")
         self._first_snapshot_at = time.time()
         if compare:
             self._repeat("the comparison of the members", self._compare)
+
+    def take_snapshot(self, description: str) -> dict[str, Any]:
+        """Take a snapshot, and return the backup function's response."""
+        return self._repeat(description, self._backups.take_snapshot)
+
+    def pause(self) -> None:
+        """Pause the controller."""
+        self._repeat("the pause", lambda: self._command("pause", "--for", "1h", "--reason", "torture run"))
+
+    def resume(self) -> None:
+        """End the controller's pause."""
+        self._repeat("the end of the pause", lambda: self._command("resume"))
 
     def start(self, applied: Applied) -> None:
         """Begin an event. If its first step is impossible, ``applied`` gets the reason."""
@@ -220,9 +232,9 @@ class Operator:
             self._repeat_on(applied.targets[0], "the end of the protection", lambda: protect(on=False))
 
     def _pause(self, applied: Applied) -> None:
-        self._repeat("the pause", lambda: self._command("pause", "--for", "1h", "--reason", "torture run"))
+        self.pause()
         self._sleep(applied.fault.lasts_s)
-        self._repeat("the end of the pause", lambda: self._command("resume"))
+        self.resume()
 
     # -- corruption ---------------------------------------------------------------------------------------------------
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     MakeGround = Callable[[Path], Ground | CommandGround]
 
-_LONGEST_S: Final = 1200.0  # a worker that needs longer for one seed is stuck, and is replaced
+_LONGEST_S: Final = 1800.0  # a worker that needs longer for one seed is stuck, and is replaced
 _POLL_S: Final = 1.0
 _END_S: Final = 30.0
 

@@ -14,6 +14,8 @@ if TYPE_CHECKING:
 def line(result: Result) -> str:
     """One seed."""
     faults = ", ".join(f"{each['kind']}{' (not applied)' * bool(each['problem'])}" for each in result.applied)
+    if result.incident:
+        faults = f"{result.incident}, {result.incident_s:.0f} s; {faults}"
     verdict = "passed" if result.passed else f"FAILED: {result.problems[0][:300]}"
     return (
         f"seed {result.seed:4}  size {result.size}  {result.seconds:5.1f} s  {result.writes:5} writes  "

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from lab.torture.faults import NEW_CLUSTER, RESTORES, ZONES, Fault, Kind, Variant
+from lab.torture.incidents import Incident, incident_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -139,6 +140,7 @@ class Schedule:
         faults: sorted by time.
         retains: whether the group keeps an instance whose termination is abandoned.
         continuous_backup: whether changes are stored and verified every few seconds.
+        incident: a partial failure. It comes before the faults, or after them if they begin with the formation.
     """
 
     seed: int
@@ -147,6 +149,7 @@ class Schedule:
     faults: tuple[Fault, ...]
     retains: bool = True
     continuous_backup: bool = True
+    incident: Incident | None = None
 
     @classmethod
     def of(cls, seed: int) -> Schedule:
@@ -155,7 +158,8 @@ class Schedule:
         size = 5 if draw.random() < _SIZE_5_PART else 3
         if draw.random() < _MAJORITY_LOST_PART:
             size = draw.choice([3, 5])
-            return cls(seed=seed, size=size, from_formation=False, faults=_majority_lost(draw, size))
+            faults = _majority_lost(draw, size)
+            return cls(seed=seed, size=size, from_formation=False, faults=faults, incident=incident_of(seed))
         chosen = _event_in_turn(draw, seed, size)
         needs_data = any(fault.kind in _NEED_DATA for fault in chosen)
         from_formation = draw.random() < _FROM_FORMATION_PART and not needs_data
@@ -174,6 +178,7 @@ class Schedule:
             faults=faults,
             retains=retains,
             continuous_backup=_stores_changes(draw, faults),
+            incident=incident_of(seed),
         )
 
     def has(self, *kinds: Kind) -> bool:
@@ -212,7 +217,12 @@ class Schedule:
     def __str__(self) -> str:
         start = ", from its formation" if self.from_formation else ""
         policy = "" if self.retains else ", without retention"
-        faults = "".join(f"  {fault}\n" for fault in self.faults)
+        steps = [str(fault) for fault in self.faults]
+        if self.incident and self.from_formation:
+            steps.append(f"afterwards, {self.incident}")
+        elif self.incident:
+            steps.insert(0, f"first, {self.incident}")
+        faults = "".join(f"  {step}\n" for step in steps)
         return f"seed {self.seed}: size {self.size}{start}{policy}, {self.settings}\n{faults}"
 
 

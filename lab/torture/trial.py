@@ -6,7 +6,6 @@ import contextlib
 import itertools
 import json
 import os
-import threading
 import time
 from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime, timedelta
@@ -17,17 +16,19 @@ from etcd_aws_cluster.api.parameters import Parameter
 from lab.clients import Clients
 from lab.history import History, Read, Restore, Seen, Write, foreign_clusters, lost_writes, some
 from lab.paths import LabError, etcd_version
+from lab.threads import in_background
 from lab.torture import checker
 from lab.torture.backups import Backups
 from lab.torture.faults import RESTORES, Applied, Kind
 from lab.torture.habits import SeedHabits
 from lab.torture.inject import Injector
 from lab.torture.operator import Operator
+from lab.torture.partial.trial import IncidentTrial
 from lab.torture.roster import Roster
 from lab.torture.schedule import PHASE_S, Schedule
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    import threading
 
     from lab import Lab
 
@@ -53,6 +54,8 @@ class Result:
     Attributes:
         settings: the cluster's settings (:attr:`Schedule.settings`).
         etcd: its version.
+        incident: the partial failure.
+        incident_s: how long it took, including the recovery.
         applied: each fault with its targets, and why it could not be done if so.
         problems: what is wrong; nothing if it passed.
         replaced: instances that were launched after the first ones.
@@ -68,6 +71,8 @@ class Result:
     size: int
     settings: str
     etcd: str = ""
+    incident: str = ""
+    incident_s: float = 0.0
     applied: list[dict[str, Any]] = field(default_factory=list)
     seconds: float = 0.0
     settled_s: float = 0.0
@@ -111,6 +116,7 @@ class Trial:
         self.roster: Roster | None = None
         self.log: list[str] = []
         self._commands: list[str] = []
+        self._incident: IncidentTrial | None = None
 
     def run(self) -> Result:
         """Run the seed. Errors are reported in the result, not raised."""
@@ -157,24 +163,20 @@ class Trial:
                 lab.wait_for(lambda: self._is_healthy(schedule.size), _FORM_S, "the cluster to form")
             with in_background(lambda ended: self._serve_until(ended, clients)), in_background(self._back_up_until):
                 if not schedule.from_formation:
+                    self._run_incident(roster, clients, operator, schedule.size)
                     self._prepare(operator)
                     began = time.monotonic()
                 rest = [each for each in schedule.faults if each not in at_once]
                 injector.run(rest, began=began, lasts_s=PHASE_S)
-                lost_at = next((each.at for each in injector.done if each.fault.ranks and schedule.loses_majority), 0.0)
                 injector.undo_all(keep_lost_links=True)
                 self._habits.end_stuck_terminations()
                 undone = time.monotonic()
-                if schedule.loses_majority:
-                    self._watch_the_refusal(injector, lost_at, epoch_ms)
-                else:
-                    operator.finish()
-                    self._settle(schedule.desired)
-                    injector.undo_all()
-                    self._settle(schedule.desired)
+                self._await_outcome(injector, operator, epoch_ms)
                 recovered = time.monotonic()
                 self.result.settled_s = round(recovered - undone, 1)
                 self.result.problems += checker.too_few_requests(self.history, since=began, until=recovered)
+                if schedule.from_formation:
+                    self._run_incident(roster, clients, operator, schedule.desired)
                 if not schedule.loses_majority:
                     self._wait_for_clients()
             self._habits.disable()
@@ -187,6 +189,31 @@ class Trial:
             injector.undo_all()
             with contextlib.suppress(Exception):  # only for the reader of a failed seed
                 self.log = lab.function_log(since_ms=epoch_ms)
+
+    def _await_outcome(self, injector: Injector, operator: Operator, epoch_ms: int) -> None:
+        """Wait until the cluster has healed, or until the controller refuses changes after the loss of a majority."""
+        if self._schedule.loses_majority:
+            lost_at = next((applied.at for applied in injector.done if applied.fault.ranks), 0.0)
+            self._watch_the_refusal(injector, lost_at, epoch_ms)
+            return
+        operator.finish()
+        self._settle(self._schedule.desired)
+        injector.undo_all()
+        self._settle(self._schedule.desired)
+
+    def _run_incident(self, roster: Roster, clients: Clients, operator: Operator, size: int) -> None:
+        """Take the healthy cluster through the seed's partial failure, if it has one."""
+        incident = self._schedule.incident
+        if incident is None:
+            return
+        self.result.incident = str(incident)
+        self._wait_for_clients()
+
+        began = time.monotonic()
+        self._incident = IncidentTrial(incident, self._lab, roster, clients, operator)
+        with self._backups.seldom():
+            self.result.problems += self._incident.run(settle=lambda: self._settle(size))
+        self.result.incident_s = round(time.monotonic() - began, 1)
 
     def _check_data(self, clients: Clients, operator: Operator, applied: list[Applied], epoch_ms: int) -> None:
         """Compare the cluster and its backups with what the clients saw. The clients have stopped."""
@@ -433,24 +460,12 @@ class Trial:
             "schedule.txt": str(self._schedule),
             "result.json": json.dumps(asdict(self.result), indent=1),
             "function.log": "\n".join(self.log),
+            "incident.log": self._incident.log() if self._incident else "",
             "habits.log": self._habits.log(),
             "commands.log": "\n".join(self._commands),
             "journal.jsonl": "\n".join(map(json.dumps, journal)),
             "history.jsonl": "\n".join(json.dumps({type(each).__name__: asdict(each)}) for each in history),
         }
-
-
-@contextlib.contextmanager
-def in_background(work: Callable[[threading.Event], None]) -> Iterator[None]:
-    """Run work in a thread during the ``with`` block; the event is set when the block ends."""
-    ended = threading.Event()
-    thread = threading.Thread(target=work, args=(ended,), daemon=True)
-    thread.start()
-    try:
-        yield
-    finally:
-        ended.set()
-        thread.join()
 
 
 def _as_json(applied: Applied) -> dict[str, Any]:

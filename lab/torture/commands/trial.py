@@ -21,6 +21,7 @@ from etcd_aws_cluster.api.names import status_name
 from lab.clients import Clients
 from lab.local_aws.habits.model import MAX_READ_LAG_S
 from lab.paths import LabError, etcd_version
+from lab.threads import in_background
 from lab.torture.backups import Backups
 from lab.torture.checker import unexpected_errors
 from lab.torture.commands import checker, terminal
@@ -29,7 +30,7 @@ from lab.torture.commands.incidents import Scene, script_for
 from lab.torture.commands.plan import SETTINGS_NAME, SIZE, Action
 from lab.torture.commands.witness import Witness
 from lab.torture.habits import SeedHabits
-from lab.torture.trial import Result, in_background
+from lab.torture.trial import Result
 
 if TYPE_CHECKING:
     import threading

@@ -199,6 +199,7 @@ def test_a_voter_may_be_missing_during_a_standby_without_a_replacement():
 
 SEED_17 = """\
 seed 17: size 3, production settings
+  first, partition: two followers
   0.7: events lost x1
   0.8: AWS reply lost autoscaling:RecordLifecycleActionHeartbeat InternalFailure x3 after its effect
   1.4: AWS reply lost ssm:PutParameter InternalFailure x2 after its effect

@@ -1,0 +1,113 @@
+"""The clients' write latency while the leader's disk is slow (docs/contributing/benchmarks.md). This needs strace."""
+
+from __future__ import annotations
+
+import argparse
+import math
+import statistics
+import tempfile
+import threading
+import time
+from collections.abc import Sequence
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from benchmarks.by_hand import ByHand, find_leader
+from benchmarks.deployed import Deployed
+from benchmarks.results import BY_HAND, OURS, Results
+from lab import Lab
+from lab.clients import Clients
+from lab.history import Write
+from lab.kv import Kv
+from lab.paths import LabError
+from lab.slow_disks import slow_syncs
+from lab.threads import in_background
+
+_RATIO: Final = "ratio"
+_SYNC_S: Final = 0.3
+_MINUTE_S: Final = 60.0
+_TARGET_S: Final = 300.0
+_HEALTHY_S: Final = 30.0
+_WRITES_IN_A_ROW: Final = 20
+
+
+def main() -> None:
+    """Slow down both clusters' leaders at the same time, while clients write to the other members."""
+    argparse.ArgumentParser(prog="python -m benchmarks.slow_leader", description=__doc__).parse_args()
+    with ExitStack() as running:
+        folder = Path(running.enter_context(tempfile.TemporaryDirectory(prefix="bench-")))
+        lab = running.enter_context(Lab(folder / "lab"))
+        stack = Deployed(lab)
+        stack.deploy()
+        instances = set(lab.instances())
+        hand = running.enter_context(ByHand(folder / "by-hand", Path(lab.state.etcd)))
+        hand.form()
+        running.enter_context(in_background(partial(_run_controller_each_minute, lab)))
+
+        our_leader = stack.member(leader=True)
+        hands_leader_pid = hand.pids()[hand.urls().index(hand.leader_url())]
+        clients = {OURS: _clients_of_followers(stack), BY_HAND: _clients_of_followers(hand)}
+        with clients[OURS], clients[BY_HAND]:
+            time.sleep(_HEALTHY_S)
+            with lab.slow_disk(our_leader, _SYNC_S), slow_syncs(hands_leader_pid, _SYNC_S, folder / "strace.log"):
+                slow_since = time.monotonic()
+                time.sleep(_TARGET_S + _MINUTE_S)
+
+        if problems := clients[OURS].problems() + clients[BY_HAND].problems():
+            raise LabError("; ".join(problems))
+        if set(lab.instances()) != instances:
+            raise LabError(f"an instance was replaced: {sorted(instances)} became {sorted(lab.instances())}")
+    print(_compare(clients[OURS].history.writes, clients[BY_HAND].history.writes, slow_since).table())
+
+
+def _run_controller_each_minute(lab: Lab, ended: threading.Event) -> None:
+    while not ended.is_set():
+        lab.send_scheduled_event()
+        ended.wait(_MINUTE_S)
+
+
+def _clients_of_followers(cluster: Deployed | ByHand) -> Clients:
+    with Kv(cluster.tls) as kv:
+        leader, urls = find_leader(kv, cluster.urls())
+    followers = [url for member_id, url in urls.items() if member_id != leader]
+    return Clients(lambda: followers, cluster.tls, writers=2, timeout_s=(_MINUTE_S, _MINUTE_S))
+
+
+def _compare(ours: Sequence[Write], by_hand: Sequence[Write], slow_since: float) -> Results:
+    results = Results(OURS, BY_HAND, _RATIO)
+    periods = {
+        "median write, healthy leader, ms": (slow_since - _HEALTHY_S, slow_since),
+        "median write, first minute with a slow leader, ms": (slow_since, slow_since + _MINUTE_S),
+        "median write, sixth minute, ms": (slow_since + _TARGET_S, slow_since + _TARGET_S + _MINUTE_S),
+    }
+    for row, period in periods.items():
+        our_ms = _median_ms(ours, *period)
+        by_hand_ms = _median_ms(by_hand, *period)
+        results.add(row, OURS, our_ms)
+        results.add(row, BY_HAND, by_hand_ms)
+        results.add(row, _RATIO, our_ms / by_hand_ms)
+
+    for column, writes in {OURS: ours, BY_HAND: by_hand}.items():
+        results.add("until writes are fast again, s", column, _fast_again_at(writes, slow_since) - slow_since)
+    return results
+
+
+def _median_ms(writes: Sequence[Write], since: float, until: float) -> float:
+    return 1000 * statistics.median(write.ended - write.began for write in writes if since <= write.began < until)
+
+
+def _fast_again_at(writes: Sequence[Write], slow_since: float) -> float:
+    """Return when many writes in a row were first faster than one slow sync; infinity if they never were."""
+    streak: list[Write] = []
+    for write in writes:
+        is_fast = write.began > slow_since and write.ended - write.began < _SYNC_S / 2
+        streak = [*streak, write] if is_fast else []
+        if len(streak) == _WRITES_IN_A_ROW:
+            return streak[0].began
+    return math.inf
+
+
+if __name__ == "__main__":
+    main()
