@@ -7,7 +7,8 @@ from typing import assert_never
 from ..api.metrics import Metric
 from ..core import actions
 from ..core.actions import Reason, Refuse, Wait
-from ..core.errors import AwsError, EtcdError
+from ..core.errors import AccessDeniedError, AwsError, EtcdError
+from ..core.final_snapshot import must_keep_requesting
 from ..core.model import LifecycleAction, Result
 from ..core.ports import EtcdApi, InstanceGroup, RecordStore, SnapshotRequests
 from ..core.record import ClusterRecord, FinalSnapshot
@@ -29,6 +30,7 @@ class ActionExecutor:
 
     Attributes:
         completion_errors: The last error of each lifecycle action that could not be completed.
+        retried_attempts: The attempts to take a final snapshot whose request has already failed in this run.
     """
 
     members: EtcdApi
@@ -38,6 +40,7 @@ class ActionExecutor:
     telemetry: Telemetry
     observer: Observer
     completion_errors: dict[LifecycleAction, str] = field(default_factory=dict)
+    retried_attempts: set[int] = field(default_factory=set)
 
     def execute(self, view: View, action: actions.Action) -> Wait | Refuse | None:
         """Carry out the action. Return None on success, or a decision that explains why etcd rejected the action.
@@ -65,7 +68,7 @@ class ActionExecutor:
                 self.group.terminate(instance_id)
                 self.observer.memory.abandoned.add(instance_id)  # as after an abandoned launch, it is terminating now
             case actions.RequestLastSnapshot(attempt):
-                self._request_final_snapshot(attempt)
+                self._request_final_snapshot(view, attempt)
             case actions.MoveLeadership(record=ClusterRecord() as record):
                 self._note_move(record)
                 return self._change_etcd(view, action)
@@ -81,15 +84,27 @@ class ActionExecutor:
             self.observer.memory.transfer_failed = True
             raise
 
-    def _request_final_snapshot(self, attempt: int) -> None:
-        """Request the final snapshot from the backup function. If that fails, store the error as the result."""
-        self.observer.memory.requested_attempt = attempt  # so that this run does not request the same attempt again
+    def _request_final_snapshot(self, view: View, attempt: int) -> None:
+        """Request the final snapshot from the backup function. If that keeps failing, store the error as the result.
+
+        Raises:
+            AwsError: The function may have started or not. The next observation shows whether to call it again.
+        """
         try:
             self.backups.request_final()
+        except AccessDeniedError as error:
+            self._fail_attempt(attempt, error)
         except AwsError as error:
-            failed = FinalSnapshot(attempt=attempt, error=str(error))
-            self.store.write_final_snapshot(failed)
-            self.observer.update_stored(lambda stored: replace(stored, final_snapshot=failed))
+            if attempt not in self.retried_attempts or must_keep_requesting(view):
+                self.retried_attempts.add(attempt)
+                raise
+            self._fail_attempt(attempt, error)
+        self.observer.memory.requested_attempt = attempt  # so that this run does not request the same attempt again
+
+    def _fail_attempt(self, attempt: int, error: AwsError) -> None:
+        failed = FinalSnapshot(attempt=attempt, error=str(error))
+        self.store.write_final_snapshot(failed)
+        self.observer.update_stored(lambda stored: replace(stored, final_snapshot=failed))
 
     def _remember(self, record: ClusterRecord) -> None:
         """Pass the record that was just stored to the observer, so that the next observation has it."""

@@ -15,11 +15,12 @@ from . import actions
 from .actions import Act, Decision, Reason
 from .etcd_alarms import is_write_fence
 from .record import ClusterRecord, FinalSnapshot
-from .stage import announce_resume, begin_saving, current_attempt, has_announced_resume
+from .stage import Saving, announce_resume, begin_saving, current_attempt, has_announced_resume, stage_of
 from .view import FormedCluster, View
 
 SNAPSHOT_TIMEOUT = timedelta(minutes=16)
 """The backup function runs for 15 minutes at most."""
+_MIN_REQUEST_TIME = timedelta(minutes=3)
 _CRASHED = "the backup function may have run out of memory or time; see etcd:function_memory_mib"
 _REASONS = {
     Purpose.STOP: Reason.SAVING_DATA,
@@ -51,6 +52,18 @@ def request_final_snapshot(view: View, current: ClusterRecord, purpose: Purpose,
     if has_started:
         return None
     return Act(action=actions.RequestLastSnapshot(attempt), reason=_REASONS[purpose])
+
+
+def must_keep_requesting(view: View) -> bool:
+    """Whether it is too early to give up an attempt because the calls of the backup function fail.
+
+    A restore has only one attempt, and with the operator's consent it continues without the snapshot.
+    """
+    match stage_of(view.stored.record):
+        case Saving(attempt, Purpose.RESTORE):
+            return view.seconds_since(attempt) < _MIN_REQUEST_TIME.total_seconds()
+        case _:
+            return False
 
 
 def _begin_attempt(view: View, current: ClusterRecord, purpose: Purpose, *, detail: str) -> Act:

@@ -7,7 +7,10 @@ import math
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
+from botocore.exceptions import ClientError
+
 from etcd_aws_cluster.api.restore import RestoreRequest
+from etcd_aws_cluster.aws.errors import aws_call
 from etcd_aws_cluster.core.policy import Policy
 from etcd_aws_cluster.core.record import ClusterRecord
 from tests.world import World, formed
@@ -85,6 +88,20 @@ def submit(world, request):
 
 def request_restore(world, version="backup", **changes):
     return submit(world, prepare(world, version, **changes))
+
+
+def fail_backup_calls(world, *, count, code="ServiceException"):
+    """Have Lambda respond to the controller's next requests for a final snapshot with an error."""
+    request_final = world.backups.request_final
+    calls = itertools.count()
+
+    def invoke():
+        with aws_call("Invoke", "backup"):
+            if next(calls) < count:
+                raise ClientError({"Error": {"Code": code, "Message": "no"}}, "Invoke")
+        request_final()
+
+    world.backups.request_final = invoke
 
 
 def keep_new_hosts_from_booting(world):

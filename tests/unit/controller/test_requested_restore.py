@@ -16,6 +16,7 @@ from tests.unit.controller.operations import (
     ask,
     discard,
     has_all_data,
+    fail_backup_calls,
     keep_new_hosts_from_booting,
     prepare,
     request_restore,
@@ -178,6 +179,35 @@ def test_the_final_snapshot_is_named_although_its_verification_kills_the_backup_
     assert "did not finish" in progress(world).detail
     assert replaced_data(world) >= acknowledged
     assert is_restored(world, request) if accepted_loss is AcceptedLoss.UNSAVED_DATA else is_unchanged(world)
+
+
+@pytest.mark.parametrize("accepted_loss", [AcceptedLoss.LATER_WRITES, AcceptedLoss.UNSAVED_DATA])
+def test_calls_of_the_backup_function_that_fail_for_a_while_do_not_cost_the_final_snapshot(world, accepted_loss):
+    fail_backup_calls(world, count=6)
+    acknowledged = set(world.written)
+    request = request_restore(world, accepted_loss=accepted_loss)
+    world.live(minutes=8)
+
+    assert is_restored(world, request)
+    assert progress(world).replaced
+    assert replaced_data(world) >= acknowledged
+
+
+def test_a_restore_gives_up_on_a_backup_function_that_cannot_be_called_for_minutes(world):
+    fail_backup_calls(world, count=99)
+    request_restore(world)
+    world.live(minutes=5)
+
+    assert progress(world).phase is Phase.FAILED
+    assert "Invoke for backup failed: ServiceException" in progress(world).detail
+    assert is_unchanged(world)
+
+
+def test_a_restore_fails_at_once_if_the_call_of_the_backup_function_is_denied(world):
+    fail_backup_calls(world, count=1, code="AccessDeniedException")
+    request_restore(world)
+    world.run()
+    assert progress(world).phase is Phase.FAILED
 
 
 def test_a_backup_function_that_never_responds_does_not_block_the_cluster_forever(world):

@@ -11,7 +11,7 @@ from etcd_aws_cluster.core.errors import AwsError, EtcdError
 from etcd_aws_cluster.core.model import InstanceId, Transition
 from etcd_aws_cluster.core.policy import Policy
 from etcd_aws_cluster.core.record import ClusterRecord, RecordState
-from tests.unit.controller.operations import ask, discard, has_all_data, running, scale, with_data
+from tests.unit.controller.operations import ask, discard, fail_backup_calls, has_all_data, running, scale, with_data
 from tests.world import World, formed
 
 
@@ -51,6 +51,15 @@ def test_many_attempts_leave_one_alarm() -> None:
     world.backups.failures = [RuntimeError("S3 refuses")] * 99
     scale(world, 0, minutes=20)
     assert len(world.etcd.alarms) == 1
+
+
+def test_one_failed_call_of_the_backup_function_does_not_fail_the_attempt() -> None:
+    world = with_data()
+    fail_backup_calls(world, count=1)
+    world.group.desired = 0
+    world.group.advance()
+    world.run()
+    assert world.store.read().final_snapshot.key == "last.db"
 
 
 def test_a_backup_function_that_cannot_be_called_is_reported() -> None:
