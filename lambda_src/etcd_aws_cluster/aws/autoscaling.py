@@ -148,11 +148,11 @@ class AutoScalingInstanceGroup:
         """Whether an instance refresh is in progress."""
         return self._active_refresh() is not None
 
-    def is_older_template(self, template: str, other: str) -> bool:
+    def is_older_template(self, template: str, other: str, *, if_unknown: bool = True) -> bool:
         """Whether the launch template ``template`` was created no later than ``other``.
 
         The arguments have the form ``ID:version``, and the versions are ignored. Callers use this to detect a rollback,
-        which must never be blocked, so the result is True if a creation time cannot be read.
+        which must never be blocked, so by default the result is True if a creation time cannot be read.
         """
         template_id = template.partition(":")[0]
         other_id = other.partition(":")[0]
@@ -161,11 +161,11 @@ class AutoScalingInstanceGroup:
             with aws_call("DescribeLaunchTemplates", self._name):
                 templates = self._ec2.describe_launch_templates(LaunchTemplateIds=sorted(ids))["LaunchTemplates"]
         except AwsError:
-            return True
+            return if_unknown
 
         created_at = {described["LaunchTemplateId"]: described["CreateTime"] for described in templates}
         if created_at.keys() != ids:
-            return True
+            return if_unknown
         return created_at[template_id] <= created_at[other_id]
 
     def interventions(self) -> GroupReport:

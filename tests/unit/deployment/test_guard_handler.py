@@ -348,6 +348,34 @@ def test_an_upgrade_is_rolled_back_while_the_data_has_the_old_format(deployed):
     assert refusal(deployed, current(), new(etcd_version="3.6.17")) == ACCEPTED
 
 
+@pytest.mark.parametrize(
+    "disturb",
+    [
+        lambda deployed: deployed.kill(0),
+        lambda deployed: deployed.kill(0, 1),
+        lambda deployed: deployed.corrupt(0),
+        lambda deployed: request_for_a_minute(deployed, "pause"),
+        lambda deployed: deployed.group.api.start_instance_refresh(AutoScalingGroupName="orders", Preferences={}),
+    ],
+    ids=["dead member", "no quorum", "corrupt", "paused", "refresh"],
+)
+def test_a_rollback_is_accepted_although_all_members_run_the_template_that_failed(deployed, disturb):
+    disturb(deployed)
+    assert refusal(deployed, new()) != ACCEPTED
+    assert refusal(deployed, properties("lt-0:1")) == ACCEPTED
+
+
+def test_a_rollback_whose_instances_could_never_join_is_refused(deployed):
+    assert "would not reach the old ones" in refusal(deployed, properties("lt-0:1", etcd_peer_port="7001"))
+
+
+def test_members_are_checked_if_ec2_does_not_confirm_a_rollback(deployed, monkeypatch):
+    throttled = ClientError({"Error": {"Code": "RequestLimitExceeded", "Message": ""}}, "DescribeLaunchTemplates")
+    monkeypatch.setattr("tests.fakes.fake_ec2.FakeEc2.describe_launch_templates", Mock(side_effect=throttled))
+    deployed.kill(0)
+    assert "does not respond" in refusal(deployed, new())
+
+
 # The quota
 
 

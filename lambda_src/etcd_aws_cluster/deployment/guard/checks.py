@@ -83,6 +83,11 @@ def problems(
         return
     if any(_has_proposed_template(member, proposed, deployed) for member in members.values()):
         return  # a rollback, or an update that keeps the launch template, such as a change of the size
+    if _is_certain_rollback(proposed, deployed, autoscaling):
+        # All members run the failed deployment's template, for example because a restore has formed them meanwhile.
+        # However unhealthy they are, the rollback is refused only if its instances could never join them.
+        yield from connection_problems(proposed.settings, deployed.settings)
+        return
 
     yield from _pause_problems(group, stored)
     yield from _size_problems(group, deployed)
@@ -321,6 +326,13 @@ def _health_problems(group: Group, failed: Mapping[Instance, EtcdError], member_
         else:
             remedy = "Deploy when the controller has replaced it."
         yield f"The member on {member.instance_id} does not respond: {error}. {remedy}"
+
+
+def _is_certain_rollback(proposed: Deployment, deployed: Deployment, autoscaling: AutoScalingInstanceGroup) -> bool:
+    """Whether EC2 confirms that the deployment returns to an older launch template, which only a rollback does."""
+    if _template_id(proposed.launch_template) == _template_id(deployed.launch_template):
+        return False
+    return autoscaling.is_older_template(proposed.launch_template, deployed.launch_template, if_unknown=False)
 
 
 def _has_proposed_template(member: Instance, proposed: Deployment, deployed: Deployment) -> bool:
