@@ -15,8 +15,8 @@ from etcd_aws_cluster.core.stage import is_forming
 from tests.unit.controller.operations import (
     ask,
     discard,
-    has_all_data,
     fail_backup_calls,
+    has_all_data,
     keep_new_hosts_from_booting,
     prepare,
     request_restore,
