@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
 
 from etcd_aws_cluster.api.payloads import MemberRow
@@ -19,9 +19,6 @@ _CAUSES: Mapping[str | None, str] = {
     Symptom.HANGS: "timeout. The connection opens, but etcd does not respond",
     Symptom.UNREACHABLE: "timeout. The controller cannot reach it",
 }
-_MAY_SERVE_CLIENTS = frozenset(
-    {Symptom.SLOW, Symptom.HANGS, Symptom.UNREACHABLE, Symptom.NO_CREDENTIALS, Symptom.LOGIN_REJECTED}
-)
 SAVE_BY_HAND = "To save a member's data by hand: etcd-aws explain docs/restore.md#save-a-members-data-by-hand"
 
 
@@ -32,7 +29,7 @@ def health(status: Status) -> str:
     if status.is_healthy:
         return "healthy"
     if lacks_healthy_majority(status):
-        return "unknown" if obstacle_to_confirming_quorum(status) else "unavailable"
+        return "unknown" if may_have_unconfirmed_quorum(status) else "unavailable"
     return "unknown" if status.failure_tolerance is None else "degraded"
 
 
@@ -43,24 +40,37 @@ def lacks_healthy_majority(status: Status) -> bool:
     return status.failure_tolerance < 0
 
 
-def obstacle_to_confirming_quorum(status: Status) -> Symptom | None:
-    """Return the most common symptom of the voters, if no quorum was confirmed although there may be one.
-
-    Return None if a quorum was confirmed, or if a majority is known to be down or to have no leader.
-    """
+def may_have_unconfirmed_quorum(status: Status) -> bool:
+    """Whether no quorum was confirmed, although the cluster may have one and serve its clients."""
     if not lacks_healthy_majority(status):
-        return None
-    voters = [member for member in status.members or () if member["role"] != "learner"]
-    # A member that knows no leader is evidence from inside the cluster, which outweighs what the controller cannot see.
-    if any(voter.get("symptom") == Symptom.NO_LEADER for voter in voters):
-        return None
+        return False
 
-    on_live_hosts = [voter for voter in voters if voter["instance_state"] in {"running", "unknown"}]
-    symptoms = [Symptom(symptom) for voter in on_live_hosts if (symptom := voter.get("symptom")) in _MAY_SERVE_CLIENTS]
-    healthy = sum(voter["healthy"] and voter.get("symptom") is None for voter in voters)
-    if not symptoms or healthy + len(symptoms) < majority(len(voters)):
-        return None
-    return Counter(symptoms).most_common(1)[0][0]
+    # Evidence from inside the cluster outweighs what the controller cannot see. A healthy voter has served a quorum
+    # read, whereas a member that knows no leader may only be cut off from the others.
+    voters = list_voters(status)
+    if any(voter["healthy"] for voter in voters):
+        possible = [voter for voter in voters if _is_on_live_host(voter)]
+    elif any(voter.get("symptom") == Symptom.NO_LEADER for voter in voters):
+        return False
+    else:
+        possible = [voter for voter in voters if _is_on_live_host(voter) and _may_serve_clients(voter)]
+    return len(possible) >= majority(len(voters))
+
+
+def list_voters(status: Status) -> list[MemberRow]:
+    """Return the members that vote."""
+    return [member for member in status.members or () if member["role"] != "learner"]
+
+
+def _is_on_live_host(member: MemberRow) -> bool:
+    return member["instance_state"] in {"running", "unknown"}
+
+
+def _may_serve_clients(member: MemberRow) -> bool:
+    """Whether a member's error leaves open that it works. That includes errors without a symptom, such as TLS's."""
+    if "symptom" not in member:  # the stack is of release 0.5.0 or older
+        return False
+    return bool(member["error"]) and member["symptom"] != Symptom.REFUSED
 
 
 def status_hint(cluster: str) -> str:

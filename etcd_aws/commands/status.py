@@ -34,7 +34,7 @@ from ..client.health import (
     health,
     is_unreadable,
     lacks_healthy_majority,
-    obstacle_to_confirming_quorum,
+    may_have_unconfirmed_quorum,
     unhealthy_members,
     versions,
 )
@@ -186,7 +186,7 @@ def _describe_quorum(status: Status) -> str:
         return "it is unknown how many voters are healthy"
 
     if tolerance < 0:
-        margin = "NO QUORUM CONFIRMED" if obstacle_to_confirming_quorum(status) else "NO QUORUM"
+        margin = "NO QUORUM CONFIRMED" if may_have_unconfirmed_quorum(status) else "NO QUORUM"
     elif tolerance == 0:
         margin = "tolerates NO failure"
     elif tolerance == 1:

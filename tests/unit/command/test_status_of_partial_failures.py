@@ -12,7 +12,8 @@ from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.controller.tasks.performance import Performance
 from etcd_aws_cluster.core.model import MemberStatus
 from etcd_aws_cluster.etcd.wire import parse_versions
-from etcd_aws_cluster.status.function import add_metrics
+from etcd_aws_cluster.status.function import add_alarms, add_metrics
+from tests.fakes.etcd_hosts import CONTROLLER
 from tests.unit.command.statuses import observed, printed, status
 from tests.world import formed
 
@@ -43,6 +44,7 @@ def reporting(*, metrics=None, **fields):
         (Symptom.UNREACHABLE, "security groups"),
         (Symptom.NO_CREDENTIALS, "cannot get its certificate"),
         (Symptom.LOGIN_REJECTED, "#certificates-and-users"),
+        pytest.param(None, "Repair what the errors below name", id="an error without a symptom, such as TLS's"),
     ],
 )
 def test_a_cluster_that_may_serve_its_clients_is_not_called_unavailable(capsys, symptom, remedy):
@@ -65,6 +67,28 @@ def test_a_quorum_that_is_known_to_be_lost_is_called_lost(capsys, symptoms):
     output = printed(capsys, status(failing(*symptoms)))
     assert output.startswith("etcd is UNAVAILABLE")
     assert "CONFIRMED" not in output
+
+
+def test_a_quorum_read_outweighs_a_member_that_knows_no_leader(capsys):
+    """Two zones have lost their link, and the functions run in the zone without the leader."""
+    world = formed()
+    leader = world.leader()
+    cut_off, connected = world.followers()
+    world.etcd.cut(leader, cut_off)
+    world.etcd.cut(leader, CONTROLLER)
+
+    output = printed(capsys, status(world))
+
+    assert world.etcd.write_s(connected) < 1
+    assert output.startswith("etcd is of UNKNOWN health   1 of 3 voters healthy, NO QUORUM CONFIRMED")
+    assert "do not restore while clients can write. Undo the last change to security groups" in output
+
+
+def test_the_alarm_does_not_advise_a_restore_while_a_quorum_responds(capsys):
+    output = printed(capsys, add_alarms(status(formed()), ["QuorumLost"]))
+
+    assert "A quorum responds now, so do not restore" in output
+    assert "etcd-aws restore" not in output
 
 
 def test_slow_logins_degrade_a_cluster_that_has_its_quorum(capsys):
