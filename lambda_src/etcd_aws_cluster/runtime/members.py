@@ -69,16 +69,19 @@ class NoQuorumError(EtcdError):
 
         if not statuses:
             message = "no voter is known to be running. Check the cluster with: etcd-aws status"
-        elif sum(status.symptom is Symptom.SLOW for status in statuses) >= majority(len(statuses)):
-            message = f"no quorum was confirmed in time ({detail}). Check the cluster with: etcd-aws status"
-        elif any(status.raft_index or status.reports_no_leader for status in statuses):
-            message = f"the cluster has no quorum ({detail})"
+        elif any(map(_has_responded_without_quorum, statuses)):
+            # The members may be slow, or those that this function cannot reach may have a quorum.
+            message = f"no quorum is confirmed ({detail})"
             if not is_ending_cluster:
                 message += ". For the remedy: etcd-aws explain QuorumLost"
         else:  # the cluster may be healthy, if this function has got no certificate or password
             message = f"no member could be read ({detail}). Check the cluster with: etcd-aws status"
         super().__init__(message)
         self.statuses = statuses
+
+
+def _has_responded_without_quorum(status: MemberStatus) -> bool:
+    return status.raft_index > 0 or status.reports_no_leader or status.symptom is Symptom.SLOW
 
 
 def best_member(statuses: Sequence[MemberStatus], near: Collection[str] = ()) -> MemberStatus:

@@ -263,7 +263,7 @@ def test_a_snapshot_of_replaced_data_reports_that_the_members_have_different_dat
 @pytest.mark.parametrize("event", [{}, {"take": "manual"}, {"take": "manual", "without_quorum": False}, HOURLY_RUN])
 def test_an_ordinary_snapshot_needs_a_quorum(backup, event):
     backup.kill(0, 1)
-    with pytest.raises(EtcdError, match="the cluster has no quorum"):
+    with pytest.raises(EtcdError, match="no quorum is confirmed"):
         backup.invoke(event)
     assert not backup.snapshots
     assert not backup.metrics
@@ -751,7 +751,7 @@ def test_a_requested_snapshot_that_cannot_be_checked_is_not_missing(backup, monk
 
 def test_the_failed_snapshot_of_a_cluster_that_is_being_ended_has_no_advice_on_its_quorum(backup, monkeypatch):
     monkeypatch.setattr(backup.etcd, "read", lambda endpoint: MemberStatus(endpoint=endpoint, reports_no_leader=True))
-    with pytest.raises(EtcdError, match=r"has no quorum \([^)]*\)$"):
+    with pytest.raises(EtcdError, match=r"no quorum is confirmed \([^)]*\)$"):
         backup.invoke({"take": "replaced", "without_quorum": True})
     with pytest.raises(EtcdError, match="explain QuorumLost"):
         backup.invoke({"take": "manual"})
@@ -871,7 +871,7 @@ def test_a_stopped_cluster_is_upgraded_without_a_snapshot(backup):
 def test_a_new_image_is_refused_without_a_snapshot_and_its_rollback_is_not(backup):
     old, new = resource(image="ami-1", template="lt-1:1"), resource(image="ami-2", template="lt-2:1")
     backup.kill(0, 1)
-    assert "the cluster has no quorum" in backup.send_request(backup.invoke, "Update", new, old)["problem"]
+    assert "no quorum is confirmed" in backup.send_request(backup.invoke, "Update", new, old)["problem"]
     assert backup.send_request(backup.invoke, "Update", old, new)["problem"] == ""
 
 

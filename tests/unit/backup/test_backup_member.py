@@ -41,7 +41,7 @@ def test_a_function_that_can_read_no_member_does_not_claim_that_the_quorum_is_lo
     unread = MemberStatus(endpoint=LEADER.endpoint, error="the controller has no certificate: Rate exceeded")
     with pytest.raises(EtcdError, match=r"^no member could be read \(Rate exceeded\)"):
         best_member([unread] * 3)
-    with pytest.raises(EtcdError, match=r"^the cluster has no quorum"):
+    with pytest.raises(EtcdError, match=r"^no quorum is confirmed"):
         best_member([unread, unread, replace(unread, reports_no_leader=True)])
 
 

@@ -15,7 +15,7 @@ from botocore.exceptions import ConnectTimeoutError
 
 from etcd_aws_cluster.aws.errors import aws_call
 from etcd_aws_cluster.core.errors import AwsError, EtcdError
-from etcd_aws_cluster.core.model import Result, Transition
+from etcd_aws_cluster.core.model import MemberStatus, Result, Transition
 from etcd_aws_cluster.deployment.guard.checks import problems, refuse_taken_name
 from etcd_aws_cluster.deployment.guard.facts import check_member, persistent_signer_error
 from etcd_aws_cluster.deployment.guard.handler import check
@@ -200,6 +200,13 @@ def test_an_election_is_no_reason_to_refuse_a_deployment() -> None:
     world.etcd.hang(endpoint)
     with pytest.raises(EtcdError, match="no answer"):
         check_member(world.etcd, endpoint, world.clock)
+
+
+def test_a_member_that_confirms_no_quorum_is_not_said_to_have_none() -> None:
+    world = formed()
+    world.etcd.read = lambda endpoint: MemberStatus(endpoint=endpoint)
+    with pytest.raises(EtcdError, match="it has not confirmed a quorum"):
+        check_member(world.etcd, "http://10.0.0.4:2379", world.clock)
 
 
 def test_new_members_are_refused_while_the_data_of_the_members_differ() -> None:

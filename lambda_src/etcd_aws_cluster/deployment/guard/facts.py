@@ -99,15 +99,15 @@ class DataDiffersError(EtcdError):
 def check_member(etcd: EtcdApi, endpoint: str, clock: Clock | None = None) -> None:
     """Check that a member is healthy.
 
-    If it has no quorum, retry for some seconds: it may be slow for a moment, or there may be an election.
+    If it confirms no quorum, retry for some seconds: it may be slow for a moment, or there may be an election.
 
     Raises:
         DataDiffersError: etcd has a corruption alarm, so new members could copy the wrong data.
-        EtcdError: The member still has no quorum.
+        EtcdError: The member still confirms no quorum.
     """
     status = retry_while(lambda status: not status.is_linearizable, lambda: etcd.read(endpoint), clock)
     for alarm in status.alarms or ():
         if is_corruption(alarm):
             raise DataDiffersError(f"etcd has the alarm {alarm.kind}")
     if not status.is_linearizable:
-        raise EtcdError(status.error or f"{endpoint}: it has no quorum")
+        raise EtcdError(status.error or f"{endpoint}: it has not confirmed a quorum")
