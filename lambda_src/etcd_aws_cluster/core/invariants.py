@@ -16,6 +16,7 @@ Each action has to satisfy these invariants (docs/contributing/invariants.md has
 - INV-11: A snapshot replaces a lost cluster only if EC2 has reported all its instances as terminated.
 - INV-12: A restore replaces only the cluster that the operator named, and loses no more than the operator accepted.
 - INV-13: A move of the leadership that is to cure a failure is rare, and disturbs no other procedure.
+- INV-14: A healthy voter with correct data is replaced only for counted restarts, rarely, and beside steady voters.
 """
 
 from dataclasses import replace
@@ -34,6 +35,8 @@ from .model import POOL, Ec2State, EtcdAlarm, InstanceId, Lifecycle, MemberId, R
 from .publish import discards_data
 from .quorum import allows_add, survives
 from .record import ClusterRecord, FinalSnapshot, RecordState
+from .restarting_members import REPLACEMENT_INTERVAL_S
+from .restarts import has_restarted_often
 from .restoring import old_instances, pending_request
 from .view import Membership, View, read_membership, read_unstarted_voter
 
@@ -232,6 +235,7 @@ def _check_overwriting(view: View, action: actions.ConcludeFormation | actions.P
     _check_beginning(view, record)
     if previous:
         _check_lingering(view, previous, record)
+        _check_noted_replacement(view, previous, record)
     if not _changes_only_restore_progress(previous, record):
         _check_record(view, record)
 
@@ -471,8 +475,47 @@ def _check_change(
             member = membership.of(instance_id)
             replaced_id = member.member_id if member else None
             _check_same_data(view, membership, replaced_id)
+            if replaced_id in membership.healthy:
+                _check_replacing_healthy_voter(view, membership, instance_id)
         case _:
             assert_never(change)
+
+
+def _check_replacing_healthy_voter(view: View, membership: Membership, instance_id: InstanceId) -> None:
+    """Check that the voter keeps restarting, unless its data is corrupt or EC2 is terminating its instance anyway."""
+    if _has_corruption_alarm(membership) or view.group.ec2_state(instance_id).is_ending:
+        return
+    record = view.stored.record
+    if record is None or record.restart_replacement is None or record.restart_replacement.instance != instance_id:
+        raise InvariantViolationError("INV-14: the record does not note the replacement of a healthy voter")
+    _check_restarts(view, record, instance_id)
+
+
+def _check_noted_replacement(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
+    """Check a record that notes a new replacement for restarts. The member may be running or down at this moment."""
+    note = record.restart_replacement
+    earlier = previous.restart_replacement
+    if note is None or note == earlier:
+        return
+    if earlier and earlier.instance != note.instance:
+        has_waited = view.observed_at - earlier.at >= REPLACEMENT_INTERVAL_S
+        _require(has_waited, 14, "another member was replaced for restarts less than six hours ago")
+    _check_restarts(view, record, note.instance)
+
+
+def _check_restarts(view: View, record: ClusterRecord, instance_id: InstanceId) -> None:
+    """Check that the instance's etcd has started too often, and that the other voters can do without it."""
+    membership = _require_quorum(view)
+    _require(has_restarted_often(view, record, instance_id), 14, "the member has not restarted often")
+    _require(survives(voters=len(membership.voters), unresponsive=1), 14, "the cluster cannot spare a voter")
+
+    first_start = record.starts[instance_id][0]
+    for voter in membership.voters:
+        if membership.owners[voter.member_id] == instance_id:
+            continue
+        _require(voter.member_id in membership.healthy, 14, "another voter is unhealthy")
+        started_at = membership.answering[voter.member_id].started_at
+        _require(started_at is not None and started_at < first_start, 14, "another voter may have restarted too")
 
 
 def _allows_another_voter(membership: Membership) -> bool:
