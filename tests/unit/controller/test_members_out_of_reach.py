@@ -10,7 +10,13 @@ from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.model import InstanceId, Transition
 from tests.fakes.etcd_hosts import CONTROLLER
 from tests.unit.command.statuses import printed, status
+from tests.unit.controller.troubles import poll_every
 from tests.world import World, formed
+
+
+@pytest.fixture(autouse=True)
+def _rare_polls(monkeypatch: pytest.MonkeyPatch) -> None:
+    poll_every(monkeypatch, 20)
 
 
 def cut_off(world: World, instance_id: InstanceId) -> None:

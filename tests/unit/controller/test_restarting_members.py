@@ -13,8 +13,13 @@ from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.core.model import InstanceId
 from etcd_aws_cluster.core.record import MAX_BYTES, ClusterRecord, Replacement
 from tests.unit.command.statuses import printed, status
-from tests.unit.controller.troubles import answer
+from tests.unit.controller.troubles import answer, poll_every
 from tests.world import World, formed
+
+
+@pytest.fixture(autouse=True)
+def _rare_polls(monkeypatch: pytest.MonkeyPatch) -> None:
+    poll_every(monkeypatch, 5)  # shorter than any member's time between two crashes
 
 
 def restart(world: World, *instances: InstanceId, times: int = 1) -> None:
@@ -117,7 +122,9 @@ def test_timeouts_replace_nobody() -> None:
     endpoint = world.endpoint(world.followers()[0])
     for _ in range(10):
         world.etcd.hang(endpoint)
-        world.run()
+        world.run(run_s=0)
+        world.clock.advance(timedelta(seconds=50))
+        world.run(run_s=0)
         world.etcd.heal(endpoint)
         world.run()
     assert not replaced(world)

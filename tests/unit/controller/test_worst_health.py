@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import pytest
+
 from etcd_aws_cluster.api.metrics import Metric
+from tests.unit.controller.troubles import poll_every
 from tests.world import formed
 
 HEALTHY = {
@@ -12,6 +15,11 @@ HEALTHY = {
     Metric.HEALTHY_VOTERS: 3,
     Metric.FAILURE_TOLERANCE: 1,
 }
+
+
+@pytest.fixture(autouse=True)
+def _rare_polls(monkeypatch: pytest.MonkeyPatch) -> None:
+    poll_every(monkeypatch, 1)
 
 
 def published_after_outage(*, members: int, down_s: float) -> dict[Metric, float]:

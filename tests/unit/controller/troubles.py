@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
+from datetime import timedelta
+
+import pytest
 
 from etcd_aws_cluster.core.model import EtcdAlarm, InstanceId, MemberStatus
-from tests.world import World, formed
+from tests.world import POLL_INTERVALS, World, formed
 
 REVISION = 100
 
@@ -19,6 +22,13 @@ def answer(world: World, instance_id: InstanceId, changed: Callable[[MemberStatu
     """Have one member answer something else than it would."""
     read, there = world.etcd.read, endpoint(world, instance_id)
     world.etcd.read = lambda endpoint: changed(read(endpoint)) if endpoint == there else read(endpoint)  # type: ignore[method-assign]
+
+
+def poll_every(monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
+    """Let a run observe only this often. During a fault that lasts much longer, more observations only cost time."""
+    delay = timedelta(seconds=seconds)
+    monkeypatch.setattr("etcd_aws_cluster.core.polling._MIN_DELAY", delay)
+    monkeypatch.setattr("tests.world.POLL_INTERVALS", POLL_INTERVALS._replace(max_delay=delay))
 
 
 class Full:
