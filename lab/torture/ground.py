@@ -6,13 +6,16 @@ import contextlib
 import fcntl
 import itertools
 import json
+import os
 import shutil
 from typing import TYPE_CHECKING, Any, Final, Self
+from unittest.mock import patch
 
 from lab import Lab
 from lab.paths import CACHE
 from lab.settings import PRODUCTION
 from lab.torture.backups import disable_continuous_schedules
+from lab.torture.incidents import Failure
 from lab.torture.partial.inject import OPEN_FILES
 from lab.torture.schedule import GRACE_S, Schedule
 from lab.torture.trial import WRITE_PAUSE_S, Result, Trial
@@ -42,6 +45,9 @@ WITHOUT_TLS: Final = {
     "etcd:clients": json.dumps([{**client, "password": True} for client in json.loads(PRODUCTION["etcd:clients"])]),
 }
 """For the seeds that change the signer's clock (:attr:`Schedule.uses_tls`)."""
+_LOWEST_BCRYPT_COST: Final = 4
+"""With etcd's default, the logins of a controller that runs every few seconds take half a processor."""
+_DEFAULT_BCRYPT_COST: Final = 10
 _MOST_SEEDS: Final = 15
 _MOST_INSTANCES: Final = 20
 _KEPT_OF_AN_INSTANCE: Final = ("agent.log", "etcd.log", "etc/sysconfig/etcd-peers")
@@ -77,6 +83,7 @@ class Ground:
         self._keep_all = keep_all
         self._lab: Lab | None = None
         self._settings = SETTINGS
+        self._bcrypt_cost = _LOWEST_BCRYPT_COST
         self._seeds_run = 0
 
     def __enter__(self) -> Self:
@@ -96,9 +103,13 @@ class Ground:
             LabError: no lab could be started.
         """
         settings = SETTINGS if schedule.uses_tls else WITHOUT_TLS
-        if self._lab is None or settings != self._settings or self._seeds_run >= _MOST_SEEDS:
+        has_login_storm = schedule.incident is not None and schedule.incident.failure is Failure.LOGIN_STORM
+        bcrypt_cost = _DEFAULT_BCRYPT_COST if has_login_storm else _LOWEST_BCRYPT_COST
+        is_suitable = settings == self._settings and bcrypt_cost == self._bcrypt_cost
+        if self._lab is None or not is_suitable or self._seeds_run >= _MOST_SEEDS:
             self._down()
             self._settings = settings
+            self._bcrypt_cost = bcrypt_cost
             self._lab = self._up()
         self._seeds_run += 1
         trial = Trial(self._lab, schedule, write_pause_s, bad_habits=self._bad_habits)
@@ -122,7 +133,8 @@ class Ground:
         self._folder.mkdir(parents=True)
         self._seeds_run = 0
         lab = Lab(self._folder, links=True, small_disks=True, clock_steps=True)
-        lab.start()
+        with patch.dict(os.environ, ETCD_BCRYPT_COST=str(self._bcrypt_cost), GOMAXPROCS="1"):
+            lab.start()
         try:
             lab.limit_open_files(OPEN_FILES)
             lab.deploy(self._settings)
