@@ -435,7 +435,7 @@ def next_leader(cluster: FormedCluster, besides: Collection[MemberId] = ()) -> M
     """Choose a new leader: the newest healthy voter that is not leaving, has caught up and is not in ``besides``.
 
     The newest voter will be replaced last (decision 0021). A leader that is far behind would stall all writes.
-    A voter with a slow disk is the last choice.
+    A voter that has a slow disk, or has restarted often, is the last choice.
     """
     voters = _healthy_staying_voters(cluster)
     statuses = [cluster.membership.answering[voter.member_id] for voter in voters]
@@ -445,8 +445,15 @@ def next_leader(cluster: FormedCluster, besides: Collection[MemberId] = ()) -> M
     candidates = [voter for voter in voters if voter.member_id in eligible_ids]
     if not candidates:
         return None
-    fast = [voter for voter in candidates if not cluster.membership.answering[voter.member_id].slow_for_s]
-    return cluster.record.oldest_first(fast or candidates)[-1]
+    reliable = [voter for voter in candidates if _is_reliable(cluster, voter)]
+    return cluster.record.oldest_first(reliable or candidates)[-1]
+
+
+def _is_reliable(cluster: FormedCluster, voter: Member) -> bool:
+    if cluster.membership.answering[voter.member_id].slow_for_s:
+        return False
+    instance_id = cluster.owner(voter)
+    return instance_id is None or not has_restarted_often(cluster.view, cluster.current, instance_id)
 
 
 def _remove_first(cluster: FormedCluster, members: Sequence[Member], reason: Reason) -> Decision | None:

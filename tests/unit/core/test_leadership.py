@@ -111,6 +111,13 @@ def test_whatever_the_grace_period_a_leader_is_slow_after_two_or_three_readings(
     assert decide(view, policy).startswith("MoveLeadership") == moves
 
 
+def test_a_slow_leader_avoids_a_successor_that_keeps_restarting():
+    starts = tuple(int(NOW) - 100 * number for number in (5, 4, 3, 2, 1))
+    view = recording(slow_leader(), starts={iid(3): starts})
+
+    assert decide(view).startswith("MoveLeadership(101, 102")
+
+
 def test_a_leaving_leader_avoids_a_slow_successor():
     instances = [an_instance(1, "Terminating:Wait"), *map(an_instance, (2, 3, 4))]
     view = reporting(a_view(instances, members=[*VOTERS, a_member(4)]), 4, **SLOW)
