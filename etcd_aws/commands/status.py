@@ -455,8 +455,9 @@ def _outage(status: Status) -> Iterator[Text]:
         yield Text(f"{names} unhealthy: {cause}", style="red")
     yield from describe_remedies(status)
     members = status.members or ()
+    is_only_unconfirmed = may_have_unconfirmed_quorum(status) and all(member["running"] for member in members)
     # On an unreadable member, etcd responds but does not report its status.
-    if lacks_healthy_majority(status) and any(map(is_unreadable, members)):
+    if lacks_healthy_majority(status) and not is_only_unconfirmed and any(map(is_unreadable, members)):
         yield Text(
             "Do not terminate a member that is still running: it may hold writes that no backup has.", style="bold"
         )

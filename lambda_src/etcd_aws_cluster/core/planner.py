@@ -24,6 +24,7 @@ from . import (
 from .actions import Act, Decision, Reason, Refuse, Settled, Wait
 from .defragmentation import defragment, disarm_no_space
 from .etcd_alarms import is_corruption
+from .model import MemberStatus
 from .policy import Policy
 from .publish import current_record
 from .record import ClusterRecord
@@ -166,8 +167,14 @@ def _refuse_without_quorum(view: View, record: ClusterRecord) -> Decision:
         return Wait(reason=Reason.LISTS_DIFFER)
 
     if view.statuses:
-        detail = "; ".join(f"{status.endpoint}: {status.error or 'not a healthy voter'}" for status in view.statuses)
+        detail = "; ".join(f"{status.endpoint}: {_describe_health(status)}" for status in view.statuses)
     else:
         instances = ", ".join(member.instance or member.name for member in record.members)
         detail = f"no instance is left; the members were on {instances}"
     return Refuse(reason=Reason.QUORUM_LOST, detail=detail)
+
+
+def _describe_health(status: MemberStatus) -> str:
+    if status.is_linearizable:
+        return "healthy"  # the controller cannot read enough of the other voters
+    return status.error or "not a healthy voter"

@@ -82,6 +82,18 @@ def test_a_quorum_read_outweighs_a_member_that_knows_no_leader(capsys):
     assert world.etcd.write_s(connected) < 1
     assert output.startswith("etcd is of UNKNOWN health   1 of 3 voters healthy, NO QUORUM CONFIRMED")
     assert "do not restore while clients can write. Undo the last change to security groups" in output
+    assert f"{world.endpoint(connected)}: healthy" in output
+
+
+def test_a_wrong_password_is_no_reason_to_save_data_by_hand(capsys):
+    world = formed()
+    rejected = {"version": "3.7.4", "error": "etcd rejected the user", "symptom": Symptom.LOGIN_REJECTED}
+    world.etcd.read = lambda endpoint: MemberStatus(endpoint=endpoint, **rejected)
+
+    output = printed(capsys, status(world))
+
+    assert "Terminate nothing" in output
+    assert "by hand" not in output
 
 
 def test_the_alarm_does_not_advise_a_restore_while_a_quorum_responds(capsys):

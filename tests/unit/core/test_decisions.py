@@ -1194,7 +1194,7 @@ OTHERS: list[Row] = [
     (
         "a member list that a single voter of three confirms is not enough",
         a_view(statuses=[statuses_of(VOTERS)[0], *statuses_of(VOTERS, silent=[2, 3])[1:]]),
-        "Refuse: QUORUM_LOST client-1: not a healthy voter; client-2: no answer; client-3: no answer (soon)",
+        "Refuse: QUORUM_LOST client-1: healthy; client-2: no answer; client-3: no answer (soon)",
     ),
     (
         "two voters need each other",
