@@ -226,7 +226,7 @@ class Lab(FaultInjection):
         trust = json.dumps({"Version": "2012-10-17", "Statement": [root]})
         self.client("iam").create_role(RoleName=name, AssumeRolePolicyDocument=trust)
 
-    def configure_controller(self, **settings: float) -> None:
+    def configure_controller(self, *, timeout_s: int | None = None, **settings: float) -> None:
         """Change settings of the controller's function without a deployment (``runtime.settings``)."""
         functions = self.client("lambda")
         for function in functions.list_functions()["Functions"]:
@@ -238,7 +238,9 @@ class Lab(FaultInjection):
                     section[name] = value
                 variables["SETTINGS"] = json.dumps(current)
                 functions.update_function_configuration(
-                    FunctionName=function["FunctionName"], Environment={"Variables": variables}
+                    FunctionName=function["FunctionName"],
+                    Environment={"Variables": variables},
+                    Timeout=timeout_s or function["Timeout"],
                 )
 
     def disable_deletion_protection(self) -> None:

@@ -142,7 +142,8 @@ class Ground:
                 AutoScalingGroupName=lab.state.cluster, MinSize=0, MaxSize=_MOST_INSTANCES, HealthCheckGracePeriod=0
             )
             disable_continuous_schedules(lab)
-            lab.configure_controller(etcd_read_timeout_s=1, shutdown_margin_s=5)
+            # A run starts nothing new after 10 s. But on a busy machine, a cold start can take much longer.
+            lab.configure_controller(etcd_read_timeout_s=1, timeout_s=60, shutdown_margin_s=50)
         except BaseException:
             lab.down()
             raise
