@@ -30,6 +30,7 @@ from .comparison import Comparison, compare_fenced, compare_unfenced, without_fe
 from .divergence import data_differs
 from .final import MAX_ERROR_CHARS, OnUnverified
 from .inspection import Inspector, UnusableSnapshotError
+from .unfenced import take_with_fallback
 
 _Variants = Sequence[tuple[MemberStatus, TakenSnapshot]]
 _MAX_NAMED_VARIANTS = 3
@@ -175,14 +176,17 @@ class Saver:
 
         Without a fence the cluster is down, and the verification would only prolong the outage.
         """
+        sources = _in_order_of_preference(comparison.sources)
+        if not comparison.is_fenced:
+            source, snapshot = take_with_fallback(sources[0], comparison.members, self._take_unverified)
+            return self._report(comparison, source, snapshot, self._try_variants(comparison))
+
         variants = None
-        for source in _in_order_of_preference(comparison.sources):
-            snapshot = self._take_unverified(source, is_fenced=comparison.is_fenced and not comparison.doubt)
+        for source in sources:
+            snapshot = self._take_unverified(source, is_fenced=not comparison.doubt)
             if variants is None:
                 variants = self._try_variants(comparison)
             report = self._report(comparison, source, snapshot, variants)
-            if not comparison.is_fenced:
-                return report
 
             self.on_unverified(report)
             try:

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 
 from ..api.payloads import TakenSnapshot
+from ..core.errors import EtcdError
 from ..core.model import InstanceId, MemberStatus
 from ..runtime.members import NoQuorumError, best_member
+from ..runtime.telemetry import logger
 from .divergence import data_differs
 
 
@@ -24,6 +26,25 @@ def best_remaining(statuses: Sequence[MemberStatus], near: Collection[str] = ())
         raise NoQuorumError(statuses, is_ending_cluster=True)
     # The last checks of a restore compare revisions, so the revision decides here too.
     return max(survivors, key=lambda status: (status.revision or 0, status.raft_index))
+
+
+def take_with_fallback(
+    best: MemberStatus, statuses: Sequence[MemberStatus], take: Callable[[MemberStatus], TakenSnapshot]
+) -> tuple[MemberStatus, TakenSnapshot]:
+    """Take a snapshot of the best member, or else of another with the same data. Return that member too.
+
+    A member whose disk hangs still reports its status, but may be unable to send a snapshot.
+    """
+    others = [status for status in statuses if status is not best and status.raft_index]
+    equals = [status for status in others if (status.revision, status.data_hash) == (best.revision, best.data_hash)]
+
+    *preferred, last = [best, *equals]
+    for member in preferred:
+        try:
+            return member, take(member)
+        except EtcdError as error:
+            logger.warning("a member sent no snapshot", extra={"member": member.endpoint, "error": str(error)})
+    return last, take(last)
 
 
 def take_of_best_remaining(
@@ -45,9 +66,9 @@ def take_of_best_remaining(
     Raises:
         NoQuorumError: No member can be read.
     """
-    member = best_remaining(statuses, near)
-    snapshot = take(member)
-    if member.is_linearizable:
+    best = best_remaining(statuses, near)
+    member, snapshot = take_with_fallback(best, statuses, take)
+    if best.is_linearizable:
         if data_differs(statuses):
             snapshot["members_differ"] = True
         return snapshot

@@ -2,7 +2,11 @@
 
 from types import SimpleNamespace
 
-from etcd_aws_cluster.backup.unfenced import best_remaining
+import pytest
+
+from etcd_aws_cluster.backup.unfenced import best_remaining, take_of_best_remaining
+from etcd_aws_cluster.core.errors import EtcdError
+from etcd_aws_cluster.core.model import MemberStatus
 
 
 def test_the_survivor_with_the_highest_revision_is_chosen():
@@ -10,3 +14,24 @@ def test_the_survivor_with_the_highest_revision_is_chosen():
     ahead = SimpleNamespace(is_linearizable=False, raft_index=90, revision=41)
 
     assert best_remaining([behind, ahead], ()) is ahead
+
+
+def take_beside_hanging_disk(other_revision):
+    hanging = MemberStatus(endpoint="hanging", raft_index=91, revision=41)
+    other = MemberStatus(endpoint="other", raft_index=90, revision=other_revision)
+
+    def take(member):
+        if member is hanging:
+            raise EtcdError("timed out")
+        return {"version": member.endpoint}
+
+    return take_of_best_remaining([hanging, other], {"hanging": "i-1", "other": "i-2"}, take)
+
+
+def test_a_survivor_with_the_same_revision_stands_in_for_one_that_sends_no_snapshot():
+    assert take_beside_hanging_disk(other_revision=41)["version"] == "other"
+
+
+def test_a_survivor_with_older_data_does_not_stand_in():
+    with pytest.raises(EtcdError):
+        take_beside_hanging_disk(other_revision=40)

@@ -72,6 +72,14 @@ def test_a_forced_restore_saves_the_data_and_says_that_writes_were_not_blocked(w
     assert "any write that etcd acknowledges after it is lost" in progress.detail
 
 
+def test_the_data_is_saved_if_only_one_member_can_send_a_snapshot(world):
+    data = world.data()
+    world.backups.failures = [EtcdError("timed out")] * 2
+
+    assert restore(world).replaced
+    assert final_data(world) == data
+
+
 def test_ending_a_quorum_without_a_fence_needs_consent(world):
     progress = restore(world, AcceptedLoss.UNREAD_MEMBERS)
     assert (progress.phase, progress.needs) == (Phase.FAILED, AcceptedLoss.UNSAVED_DATA)
