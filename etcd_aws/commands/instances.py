@@ -99,7 +99,7 @@ def _refuse_unsafe_stop(cluster: _Cluster) -> None:
 
 
 def _wait_until_stopped(cluster: _Cluster, how_to_start: str, *, expects_snapshot: bool) -> Status:
-    """Wait until no instance is left, and return the status at that moment.
+    """Wait until the cluster's instances are terminated, and return the status at that moment.
 
     Raises:
         CommandError: The final snapshot has failed, the quorum is lost, or somebody has cancelled the stop.
@@ -109,14 +109,16 @@ def _wait_until_stopped(cluster: _Cluster, how_to_start: str, *, expects_snapsho
 
     watch = stop_watch.StopWatch(cluster.progress.clock, cluster.read_group, cluster.read_status)
     status = cluster.status
+    lingering = _lingering_instances(status)
 
     def count_instances() -> int:
         nonlocal status
         status = cluster.read_status()
         watch.require_not_cancelled()
-        if expects_snapshot and not status.instances:
+        remaining = [instance for instance in status.instances if instance["id"] not in lingering]
+        if expects_snapshot and not remaining:
             _require_final_snapshot(status)
-        return len(status.instances)
+        return len(remaining)
 
     try:
         cluster.progress.wait("Cluster", watch.describe, until=stop_watch.STOPPED)
@@ -131,6 +133,15 @@ def _wait_until_stopped(cluster: _Cluster, how_to_start: str, *, expects_snapsho
     except stop_watch.StopCancelledError as error:
         raise CommandError(f"{cluster.name} is not stopped, because {error}") from error
     return status
+
+
+def _lingering_instances(status: Status) -> set[str | None]:
+    """Return the instances that a running cluster has left behind. A failed host can stay shutting-down for hours."""
+    if status.voters is None:
+        return set()
+    members = {member["instance"] for member in status.members or ()}
+    terminating = {instance["id"] for instance in status.instances if instance["lifecycle"] == "Terminating:Proceed"}
+    return terminating - members
 
 
 @command(

@@ -38,6 +38,18 @@ def test_a_restore_finishes_although_two_failed_hosts_stay_shutting_down(cluster
     assert cluster.status()["well"]
 
 
+def test_the_restored_cluster_stops_and_starts_while_an_old_host_stays_shutting_down(cluster):
+    fail_hosts(cluster.world, ["i-0001"])
+    assert cluster.run("restore etcd --yes")[0] == 0
+
+    exit_code, output = cluster.run("stop etcd --yes")
+
+    assert exit_code == 0, output
+    assert "it will start from the snapshot last.db" in output
+    assert cluster.run("start etcd")[0] == 0
+    assert cluster.world.group.instances["i-0001"].state == "shutting-down"
+
+
 def test_the_question_has_the_risk_even_if_all_members_respond(read_question):
     assert "may keep serving the old data" in read_question()
 
