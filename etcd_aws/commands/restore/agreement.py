@@ -181,6 +181,7 @@ class Negotiation:
             if self._final_snapshot.has_no_data_left(group, self._first_status):
                 self._say("All members' instances are terminated, so there is no final snapshot to take.")
                 return None
+            self._say("Taking a final snapshot. If members are unresponsive, this can take minutes.")
             return self._final_snapshot.take(group)
 
         # The backup function finds the members through the record, so it cannot take a snapshot.
@@ -227,12 +228,12 @@ class Negotiation:
 
         if replaced.is_behind(point):
             self._say(
-                "There is no quorum. The restore will use the backup, because it is newer than the data of the "
+                "No quorum is confirmed. The restore will use the backup, because it is newer than the data of the "
                 "members that responded."
             )
             newest = point
         else:
-            self._say("There is no quorum. A surviving member has the newest data, so its snapshot will be restored.")
+            self._say("No quorum is confirmed. A surviving member has the newest data, so that data will be restored.")
             newest = RestorePoint(
                 replaced.snapshot, replaced.snapshot.time, live_cluster_has_quorum=False, is_survivor=True
             )

@@ -87,7 +87,7 @@ def _missing_snapshot(view: View, _record: ClusterRecord, request: RestoreReques
     if final_snapshot_result(view).is_requested_missing:
         return (
             f"the snapshot to restore is no longer in the bucket: {request.key}@{request.version}. "
-            "Run the restore again"
+            f"Choose another from: etcd-aws backup {view.group.name} --list"
         )
     return None
 

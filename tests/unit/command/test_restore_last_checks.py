@@ -92,6 +92,7 @@ def test_a_snapshot_that_is_deleted_after_the_question_fails_even_a_forced_resto
 
     assert exit_code == 2
     assert "nothing was changed, because the snapshot to restore is no longer in the bucket" in output
+    assert "Choose another from: etcd-aws backup etcd --list" in output
     cluster.world.live(minutes=2)
     assert has_all_data(cluster.world)
     assert cluster.world.write()
