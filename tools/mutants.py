@@ -122,6 +122,7 @@ AREAS: Final = {
 
 _SETTINGS: Final = {
     "source_paths": ["src"],  # the only folder name that mutmut removes from the names of modules
+    "also_copy": ["docs"],  # tests/world.py checks each transition against the diagram of the stages
     # The second pattern is for calls that only write to the log.
     "do_not_mutate_patterns": [r"assert_never\(", r"logger\.\w+\("],
     # Another mutation changes each string already.
@@ -153,7 +154,7 @@ def prepare(area: Area, folder: Path) -> None:
     shutil.rmtree(folder, ignore_errors=True)
     for package in (ROOT / "lambda_src" / "etcd_aws_cluster", ROOT / "etcd_aws"):
         shutil.copytree(package, folder / "src" / package.name, ignore=shutil.ignore_patterns("__pycache__"))
-    for name in ("tests", "pyproject.toml"):
+    for name in ("docs", "tests", "pyproject.toml"):
         (folder / name).symlink_to(ROOT / name)
 
     for pattern in area.sources:
