@@ -50,6 +50,8 @@ def nothing(event, context):
 POLL_S, PATIENCE_S, WRITES = 2, 900, 20
 _MAX_SIZE = 3
 _REREAD_S = 0.1
+_HOLD_S = 300
+"""Half of the hooks' timeout."""
 _MANAGED_POLICY = "arn:${AWS::Partition}:iam::aws:policy/service-role/AWSLambdaVPCAccessExecutionRole"
 _STS = "https://sts.${AWS::Region}.${AWS::URLSuffix}"
 _IMAGE = "/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-arm64"
@@ -98,8 +100,8 @@ class First:
     def questions(self) -> Sequence[Step]:
         """Return the steps that need the stack."""
         quick = self.sign, self.start_cold, self.use_memory, self.complete_without_group, self.read_errors
-        slow = self.terminate_at_once, self.go_back, self.watch_alarms, self.delete
-        return *quick, self.read_what_was_written, self.update_nothing, self.use_zone_alias, *slow
+        slow = self.terminate_at_once, self.replace_early, self.go_back, self.watch_alarms, self.delete
+        return *quick, self.read_what_was_written, self.read_history, self.update_nothing, self.use_zone_alias, *slow
 
     def create(self) -> Iterator[str]:
         """Does CloudFormation survive that the first instance of a group is abandoned?"""
@@ -208,6 +210,32 @@ class First:
         yield f"AWS, Parameter Store: {_late_reads(write_parameter, read_parameter)}"
         yield f"AWS, Auto Scaling: {_late_reads(write_max_size, read_max_size)}"
 
+    def read_history(self) -> Iterator[str]:
+        """Does each version of a parameter keep its own time and writer? A restore request's age depends on that."""
+        yield "expected: yes"
+        name = f"/{NAME}"
+        versions = []
+        for value in ("earlier", "later"):
+            versions.append(self._ssm.put_parameter(Name=name, Value=value, Type="String", Overwrite=True)["Version"])
+            time.sleep(POLL_S)
+
+        def read_versions() -> Sequence[Mapping[str, Any]]:
+            pages = self._ssm.get_paginator("get_parameter_history").paginate(Name=name)
+            history = [entry for page in pages for entry in page["Parameters"] if entry["Version"] in versions]
+            return history if len(history) == len(versions) else []
+
+        earlier, later = self._wait(read_versions, "both versions in the history")
+        yield f"AWS: written at {earlier['LastModifiedDate']} by {earlier.get('LastModifiedUser')}"
+        if earlier["Version"] > later["Version"] or earlier["LastModifiedDate"] >= later["LastModifiedDate"]:
+            raise RuntimeError("the history does not list the versions oldest first, each with its own time")
+        if not earlier.get("LastModifiedUser"):
+            raise RuntimeError("the history names no writer, so the status cannot say who has requested a restore")
+
+        # The controller may not read the history, and selects a version instead.
+        (selected,) = self._ssm.get_parameters(Names=[f"{name}:{earlier['Version']}"])["Parameters"]
+        if selected["LastModifiedDate"] >= later["LastModifiedDate"]:
+            raise RuntimeError("an earlier version has the newest version's time, so a copied request can count again")
+
     def update_nothing(self) -> Iterator[str]:
         """Does Auto Scaling accept an update without a property? A restore checks its permission with one."""
         yield "expected: yes"
@@ -230,6 +258,26 @@ class First:
         finally:
             self._set_maintenance_policy(minimum=-1, maximum=-1)
             self._wait(self._only_in_service, "the replacement")
+
+    def replace_early(self) -> Iterator[str]:
+        """Does a group launch a replacement before EC2 has terminated the old instance?"""
+        yield "expected: yes. Otherwise a restore waits for each failed host that stays shutting-down"
+        (old,) = self._wait(self._only_in_service, "one instance in service")
+        self._autoscaling.terminate_instance_in_auto_scaling_group(InstanceId=old, ShouldDecrementDesiredCapacity=False)
+        release_at = time.monotonic() + _HOLD_S
+
+        def has_replacement() -> bool:
+            # No call makes a host fail. So the terminate hook delays the old instance, which is a stricter test.
+            states = self._states() if time.monotonic() < release_at else self._answer_hooks()
+            return bool(states.keys() - {old})
+
+        self._wait(has_replacement, "the replacement")
+        (reservation,) = self._session.client("ec2").describe_instances(InstanceIds=[old])["Reservations"]
+        old_state = reservation["Instances"][0]["State"]["Name"]
+        self._wait(self._only_in_service, "the replacement to be in service")
+        if old_state == "terminated":
+            raise RuntimeError("the replacement appeared only after the old instance was terminated")
+        yield f"AWS: yes, the old instance was still {old_state}"
 
     def go_back(self) -> Iterator[str]:
         """Which version of its launch template does a group have after a cancelled refresh?"""
