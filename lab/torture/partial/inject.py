@@ -5,7 +5,9 @@ from __future__ import annotations
 import contextlib
 import resource
 import socket
+import ssl
 from functools import partial
+from http.client import HTTPConnection, HTTPSConnection
 from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
 
@@ -56,7 +58,7 @@ def injected(lab: Lab, failure: Failure, urls: Mapping[str, str]) -> Iterator[No
                 undo.callback(lab.cut_off_functions, [])
             case Failure.NO_CONNECTIONS:
                 for url in urls.values():
-                    undo.enter_context(_leaked_connections(url))
+                    undo.enter_context(_leaked_connections(lab, url))
             case Failure.LOGIN_STORM:
                 password = lab.tls.password()
                 for url in [*urls.values()] * _PARALLEL_LOGINS:
@@ -80,15 +82,35 @@ def _keep_killing(lab: Lab, instance_id: str, url: str, ended: threading.Event) 
 
 
 @contextlib.contextmanager
-def _leaked_connections(url: str) -> Iterator[None]:
-    """Hold more connections than etcd accepts. The rest wait in the kernel's queue, as all later ones do."""
+def _leaked_connections(lab: Lab, url: str) -> Iterator[None]:
+    """Hold as many connections as etcd accepts, and queue more for the places that other clients give up."""
     _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
     endpoint = urlsplit(url)
+    context = None
+    if endpoint.scheme == "https":
+        files = lab.tls.ready()
+        context = ssl.create_default_context(cafile=files.ca)
+        context.load_cert_chain(files.certificate, files.key)
+
     with contextlib.ExitStack() as connections:
+        with contextlib.suppress(TimeoutError):
+            for _ in range(OPEN_FILES):
+                connection = _connect(endpoint.netloc, context)
+                connections.callback(connection.close)
+                # etcd closes a connection after ten seconds without a TLS handshake, but keeps one that was used.
+                connection.request("GET", "/version")
+                connection.getresponse().read()
+
         for _ in range(OPEN_FILES):
             connections.enter_context(socket.create_connection((endpoint.hostname, endpoint.port), _TIMEOUT_S))
         yield
+
+
+def _connect(address: str, context: ssl.SSLContext | None) -> HTTPConnection:
+    if context is None:
+        return HTTPConnection(address, timeout=_TIMEOUT_S)
+    return HTTPSConnection(address, timeout=_TIMEOUT_S, context=context)
 
 
 def _keep_logging_in(lab: Lab, url: str, password: str, ended: threading.Event) -> None:
