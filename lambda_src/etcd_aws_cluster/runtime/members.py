@@ -47,11 +47,13 @@ def may_be_electing(statuses: Sequence[MemberStatus]) -> bool:
     return len(responding) >= majority(len(statuses))
 
 
-def retry_while(should_retry: Callable[[_T], bool], read: Callable[[], _T], clock: Clock | None = None) -> _T:
-    """Call ``read`` until ``should_retry`` is false, or until a leader election would be over. Return the result."""
+def retry_while(
+    should_retry: Callable[[_T], bool], read: Callable[[], _T], clock: Clock | None = None, *, for_s: float = 0
+) -> _T:
+    """Call ``read`` until ``should_retry`` is false, and return the result. Give up after ``for_s``, or an election."""
     timer = clock or time
     result = read()
-    deadline = timer.monotonic() + _ELECTION_S
+    deadline = timer.monotonic() + (for_s or _ELECTION_S)
     while should_retry(result) and timer.monotonic() < deadline:
         timer.sleep(_PAUSE_S)
         result = read()

@@ -6,12 +6,13 @@ from unittest.mock import DEFAULT, Mock
 import pytest
 
 from etcd_aws_cluster.api.stage import Purpose
+from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.backup.continuous.capture import capture
 from etcd_aws_cluster.backup.inspection import UnusableSnapshotError
 from etcd_aws_cluster.backup.saving import Saver, Storage
 from etcd_aws_cluster.core.errors import EtcdError, SnapshotError
 from etcd_aws_cluster.core.etcd_alarms import write_fence
-from etcd_aws_cluster.core.model import DataHash, EtcdAlarm, MemberId
+from etcd_aws_cluster.core.model import DataHash, EtcdAlarm, MemberId, MemberStatus
 from etcd_aws_cluster.core.stage import Saving
 from etcd_aws_cluster.runtime import members
 from tests.builders import SAVING, a_member, statuses_of
@@ -81,6 +82,21 @@ def test_the_final_snapshot_has_the_data_of_a_majority(wrong, purpose):
     assert final.version != wrong
     assert [name.partition("@")[0] for name in final.variants] == ["replaced.db"]
     assert f"{final.variants[0]} (i-{wrong})" in final.skipped_checks
+
+
+def test_failed_calls_for_the_functions_certificate_do_not_cost_the_final_snapshot():
+    etcd = Etcd(*"aaa")
+    failures = dict.fromkeys(etcd.endpoints, 3)
+
+    def read(endpoint):
+        if not failures[endpoint]:
+            return etcd.statuses[endpoint]
+        failures[endpoint] -= 1
+        return MemberStatus(endpoint=endpoint, error="throttled", symptom=Symptom.NO_CREDENTIALS)
+
+    etcd.read = read
+
+    assert etcd.final(Purpose.RESTORE).is_fenced
 
 
 @pytest.mark.parametrize("purpose", [Purpose.STOP, Purpose.RESTORE])
@@ -179,7 +195,7 @@ def test_the_minority_is_not_used_when_the_majoritys_snapshots_fail():
 
 
 def test_the_final_snapshot_is_of_a_member_that_has_applied_the_write_fence(monkeypatch):
-    monkeypatch.setattr("etcd_aws_cluster.backup.saving.retry_while", lambda _is_wanted, ask: ask())
+    monkeypatch.setattr("etcd_aws_cluster.backup.saving.retry_while", lambda _is_wanted, ask, **_options: ask())
     etcd = Etcd(*"aaa")
     etcd.behind = {preferred()}
     assert etcd.final().version != preferred()
