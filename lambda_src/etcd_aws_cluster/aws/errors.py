@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from botocore.exceptions import BotoCoreError, ClientError
 from botocore.parsers import ResponseParserError
 
-from ..core.errors import AccessDeniedError, AwsError
+from ..core.errors import AwsError
 
 
 @contextmanager
@@ -21,8 +21,8 @@ def aws_call(operation: str, subject: str) -> Iterator[None]:
         yield
     except ClientError as error:
         details = error.response["Error"]
-        error_type = AccessDeniedError if details["Code"] == "AccessDeniedException" else AwsError
-        raise error_type(f"{operation} for {subject} failed: {details['Code']}: {details['Message']}") from error
+        message = f"{operation} for {subject} failed: {details['Code']}: {details['Message']}"
+        raise AwsError(message, is_denied=details["Code"] == "AccessDeniedException") from error
     except (BotoCoreError, ResponseParserError) as error:
         raise AwsError(f"{operation} for {subject} failed: {type(error).__name__}: {error}") from error
 

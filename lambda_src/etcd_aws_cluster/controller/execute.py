@@ -7,7 +7,7 @@ from typing import assert_never
 from ..api.metrics import Metric
 from ..core import actions
 from ..core.actions import Reason, Refuse, Wait
-from ..core.errors import AccessDeniedError, AwsError, EtcdError
+from ..core.errors import AwsError, EtcdError
 from ..core.final_snapshot import must_keep_requesting
 from ..core.model import LifecycleAction, Result
 from ..core.ports import EtcdApi, InstanceGroup, RecordStore, SnapshotRequests
@@ -92,19 +92,15 @@ class ActionExecutor:
         """
         try:
             self.backups.request_final()
-        except AccessDeniedError as error:
-            self._fail_attempt(attempt, error)
         except AwsError as error:
-            if attempt not in self.retried_attempts or must_keep_requesting(view):
+            may_retry = attempt not in self.retried_attempts or must_keep_requesting(view)
+            if may_retry and not error.is_denied:
                 self.retried_attempts.add(attempt)
                 raise
-            self._fail_attempt(attempt, error)
+            failed = FinalSnapshot(attempt=attempt, error=str(error))
+            self.store.write_final_snapshot(failed)
+            self.observer.update_stored(lambda stored: replace(stored, final_snapshot=failed))
         self.observer.memory.requested_attempt = attempt  # so that this run does not request the same attempt again
-
-    def _fail_attempt(self, attempt: int, error: AwsError) -> None:
-        failed = FinalSnapshot(attempt=attempt, error=str(error))
-        self.store.write_final_snapshot(failed)
-        self.observer.update_stored(lambda stored: replace(stored, final_snapshot=failed))
 
     def _remember(self, record: ClusterRecord) -> None:
         """Pass the record that was just stored to the observer, so that the next observation has it."""
