@@ -70,7 +70,7 @@ class Incident:
         return f"{self.failure}: {self.target}"
 
 
-# Their number has no common factor with the other things that depend on the seed's number.
+# The list's length is prime, so an incident does not always meet the same events, which the seeds also take in turn.
 INCIDENTS: Final = (
     # etcd has no metric for the link between two followers.
     Incident(Failure.PARTITION, Target.TWO_FOLLOWERS, is_visible=False),

@@ -8,6 +8,7 @@ from datetime import timedelta
 from typing import NamedTuple
 from unittest.mock import patch
 
+import pytest
 from rich.console import Console
 
 from etcd_aws.client.status import parse_status
@@ -18,11 +19,11 @@ from lab.local_aws.alarm_rules import ALARM
 from tests.fakes.fake_gateway import FakeGateway
 from tests.infra.monitored import Monitored
 from tests.infra.stacks import settings_of
-from tests.world import POLL_INTERVALS, OneAfterTheOther
+from tests.unit.controller.troubles import poll_every
+from tests.world import OneAfterTheOther
 
 _WRITE_INTERVAL_S = 5
-_POLL_DELAY = timedelta(seconds=6)
-"""Real runs poll far more often. These faults last longer, so more observations would only cost time."""
+_POLL_INTERVAL_S = 6
 _RUN_S = 45
 """Most of a minute, as on AWS, so that a run can see a member fail and return."""
 
@@ -59,9 +60,8 @@ class Incident(Monitored):
         self.gateway = FakeGateway(self.world.etcd)
         self.read_member = self.gateway.read
         self.run_s = _RUN_S
-        self._patch("core.polling._MIN_DELAY", _POLL_DELAY)
         self._patch("runtime.members._ELECTION_S", 0)  # the backup function would wait in real time
-        self.enter_context(patch("tests.world.POLL_INTERVALS", POLL_INTERVALS._replace(max_delay=_POLL_DELAY)))
+        poll_every(self.enter_context(pytest.MonkeyPatch.context()), _POLL_INTERVAL_S)
         self._settings = settings_of(template)
         self._attempts: list[bool] = []
         self._next_write_at = self.now

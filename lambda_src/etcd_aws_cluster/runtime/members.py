@@ -48,9 +48,17 @@ def may_be_electing(statuses: Sequence[MemberStatus]) -> bool:
 
 
 def retry_while(
-    should_retry: Callable[[_T], bool], read: Callable[[], _T], clock: Clock | None = None, *, for_s: float = 0
+    should_retry: Callable[[_T], bool],
+    read: Callable[[], _T],
+    clock: Clock | None = None,
+    *,
+    for_s: float | None = None,
 ) -> _T:
-    """Call ``read`` until ``should_retry`` is false, and return the result. Give up after ``for_s``, or an election."""
+    """Call ``read`` until ``should_retry`` is false, and return the last result.
+
+    Args:
+        for_s: When to give up. The default is the time that a leader election takes.
+    """
     timer = clock or time
     result = read()
     deadline = timer.monotonic() + (for_s or _ELECTION_S)
