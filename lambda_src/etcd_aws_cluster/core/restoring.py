@@ -30,6 +30,8 @@ from .restore_checks import answering_voters, restore_obstacle
 from .stage import Replacing, begin_replacing, begin_restore, fail_restore, has_cluster, is_forming, stage_of
 from .view import View, alarms_of
 
+_USUAL_FORMATION_TIME = timedelta(minutes=2)
+"""Less than ``MAX_WAIT_TO_BEGIN``, so that a request outlasts it."""
 _MAX_SAVING_TIME = timedelta(minutes=25)
 """Counted from the request. It leaves time for one attempt of the backup function, however late the restore began."""
 _MAX_DETAIL_CHARS = 400
@@ -116,11 +118,14 @@ def _begin(view: View, record: ClusterRecord, request: RestoreRequest) -> Decisi
 
 
 def _begin_without_cluster(view: View, record: ClusterRecord, request: RestoreRequest) -> Decision | None:
-    """Make the next cluster start from the requested snapshot. A cluster that is still forming is abandoned."""
+    """Make the next cluster start from the requested snapshot. A cluster that is slow to form is abandoned."""
     if is_forming(record):
         conclusion = conclude_if_formed(view, record)
         if conclusion:
             return conclusion  # the cluster has formed and clients may have written to it, so it is not replaced
+        # It may form and accept writes in the seconds until its instances terminate, and nothing would save those.
+        if view.seconds_since(record.created_at) < _USUAL_FORMATION_TIME.total_seconds():
+            return None
 
     old_ids = old_instances(record)
     if any(can_have_data(instance) and instance.instance_id not in old_ids for instance in view.group.instances):

@@ -437,6 +437,20 @@ def test_attempts_that_never_formed_do_not_make_a_request_void(world):
     assert progress(world).replaced.startswith("last.db@")
 
 
+def test_a_cluster_that_is_about_to_form_is_not_replaced_because_its_first_writes_would_be_lost(world):
+    keep_new_hosts_from_booting(world)
+    first = request_restore(world)
+    world.live(minutes=2)
+    assert is_forming(stored_record(world))
+
+    request_restore(world, "other")
+    world.run(run_s=12)
+    world.boots.clear()
+    world.live(minutes=5)
+
+    assert is_restored(world, first)
+
+
 def test_a_request_that_has_not_begun_within_minutes_is_void(world):
     world.pause(minutes=6)
     request_restore(world)
