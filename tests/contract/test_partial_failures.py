@@ -20,7 +20,7 @@ from lab.slow_disks import HANGS_S, slow_syncs
 from tests.contract.worlds import FakeHosts, World
 from tests.fakes.etcd_hosts import FAST_SYNC_S
 from tests.fakes.fake_membership import READ_TIMEOUT_S, FakeEtcd
-from tests.real_etcd import V3, RealEtcd, eventually, find_binary
+from tests.real_etcd import V3, WAIT_S, RealEtcd, eventually, find_binary
 
 TIMEOUT = timedelta(seconds=READ_TIMEOUT_S)
 
@@ -79,6 +79,7 @@ class Real:
             return client.read_metrics(self._hosts.endpoint(name))
 
     def slow_disk(self, name, sync_s):
+        self._commit_database(name)
         return slow_syncs(self._hosts.pid(name), min(sync_s, HANGS_S), self._hosts.directory / f"{name}.strace")
 
     def exhaust_connections(self, name):
@@ -87,6 +88,12 @@ class Real:
     def restart(self, name):
         self._hosts.kill(name)
         self._hosts.restart(name)
+
+    def _commit_database(self, name):
+        """Leave no change for the database's next commit. While a commit hangs, etcd responds to no request."""
+        endpoint, timeout = self._hosts.endpoint(name), timedelta(seconds=WAIT_S)
+        eventually(lambda: self.read(name).is_linearizable)
+        self._client.call(endpoint, "/maintenance/hash", {}, timeout)  # it commits before it reads
 
 
 def new_client(timeout=TIMEOUT):
@@ -138,10 +145,10 @@ def test_a_leader_whose_disk_hangs_is_deposed_and_does_not_notice(etcd):
 
 
 def test_if_all_disks_hang_nothing_is_written_and_no_quorum_is_confirmed_but_a_leader_is_named(etcd):
-    leader = etcd.cluster.leader()
+    leader, followers = etcd.cluster.leader(), etcd.cluster.followers()
 
     with ExitStack() as stack:
-        for name in etcd.cluster.names:
+        for name in [leader, *followers]:  # a leader that has lost its followers first would step down
             stack.enter_context(etcd.slow_disk(name, math.inf))
         is_written = etcd.write(leader)
         status = eventually(lambda: _if_readable(etcd.read(leader)))
