@@ -331,6 +331,11 @@ class Lab(FaultInjection):
         newest = response["InstanceRefreshes"][0]
         return newest["Status"], newest.get("PercentageComplete", 0)
 
+    def is_refreshing(self) -> bool:
+        """Whether an instance refresh has not ended yet."""
+        response = self.autoscaling.describe_instance_refreshes(AutoScalingGroupName=self.state.cluster)
+        return any(each["Status"] in {"Pending", "InProgress", "Cancelling"} for each in response["InstanceRefreshes"])
+
     def publish_image(self, image_id: str, *, age_days: float = 0, boots: bool = True) -> None:
         """Publish a new Amazon Linux image. With ``boots=False``, its instances never start the agent."""
         self.control.tell("/images", image_id=image_id, age_days=age_days, boots=boots)

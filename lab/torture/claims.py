@@ -32,6 +32,11 @@ def blames_a_restore(output: str) -> bool:
     return bool(_RESTORE.search(error_message(output)))
 
 
+def blames_a_refresh(output: str) -> bool:
+    """Whether the error says that the command must wait for an instance refresh."""
+    return "an instance refresh is in progress" in error_message(output)
+
+
 def denies_quorum(output: str) -> bool:
     """Whether the error, or the headline of ``status``, says that the cluster has no quorum."""
     return "NO QUORUM" in output or bool(_NO_QUORUM.search(error_message(output)))

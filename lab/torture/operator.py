@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 ERRORS: Final = (LabError, ControlError, ClientError, BotoCoreError, OSError)
 OPERATED: Final = NEW_CLUSTER | {Kind.SCALED, Kind.STANDBY, Kind.PROTECTED, Kind.PAUSED, Kind.CORRUPTED}
 _T = TypeVar("_T")
-_PATIENCE_S: Final = 180.0  # for each step; longer than AWS refuses writes
+_PATIENCE_S: Final = 600.0  # for each step; longer than an instance refresh takes on a busy machine
 _POLL_S: Final = 0.2
 _RETRY_S: Final = 1.0
 _RUNS_TO_COMPARE: Final = 3  # two runs of the controller must see the same compaction, and the next one records it
@@ -165,6 +165,8 @@ class Operator:
                     self.false_claims.append(f"nobody has interfered, but {error}")
                 elif (requests := len(self._requests())) > earlier_requests:
                     errors.append((str(error), requests))
+                if claims.blames_a_refresh(str(error)):
+                    self._wait("the instance refresh to end", lambda: not self._lab.is_refreshing())
                 raise
 
         self._repeat("the restore", attempt)

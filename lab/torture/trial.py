@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 _EMPTY_S: Final = 240.0
 _FORM_S: Final = 240.0
-SETTLE_S: Final = 240.0
+SETTLE_S: Final = 600.0  # on a busy machine, each of five joins in a row can take most of a minute
 _REFUSES_S: Final = 15.0  # how long the controller must keep refusing after the majority is lost
 _REFUSAL: Final = ["QUORUM_LOST"]
 _EVENT_EACH_S: Final = 2.0
@@ -325,7 +325,7 @@ class Trial:
 
         def steady() -> bool:
             time.sleep(_POLL_S)
-            return self._is_healthy(count) and self._refresh_is_over()
+            return self._is_healthy(count) and not lab.is_refreshing()
 
         while True:
             lab.wait_for(steady, left(), f"{count} voters, all InService, recorded (INV-8)")
@@ -338,11 +338,6 @@ class Trial:
             if not left():
                 reasons = checker.decisions(lab.function_log(since_ms=since_ms - 10_000))[-5:]
                 raise LabError(f"the controller does not settle (INV-8), its last reasons were {reasons}")
-
-    def _refresh_is_over(self) -> bool:
-        name = self._lab.state.cluster
-        found = self._lab.autoscaling.describe_instance_refreshes(AutoScalingGroupName=name)["InstanceRefreshes"]
-        return all(each["Status"] not in {"Pending", "InProgress", "Cancelling"} for each in found)
 
     def _says_settled(self, since_ms: int) -> bool:
         time.sleep(_POLL_S)
