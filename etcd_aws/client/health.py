@@ -45,15 +45,16 @@ def may_have_unconfirmed_quorum(status: Status) -> bool:
     if not lacks_healthy_majority(status):
         return False
 
-    # Evidence from inside the cluster outweighs what the controller cannot see. A healthy voter has served a quorum
-    # read, whereas a member that knows no leader may only be cut off from the others.
+    # A healthy voter has served a quorum read, which outweighs all else. A member that knows no leader is evidence
+    # against the others, unless the controller cannot reach them either: both may be cut off from the majority.
     voters = list_voters(status)
+    on_live_hosts = [voter for voter in voters if _is_on_live_host(voter)]
     if any(voter["healthy"] for voter in voters):
-        possible = [voter for voter in voters if _is_on_live_host(voter)]
+        possible = on_live_hosts
     elif any(voter.get("symptom") == Symptom.NO_LEADER for voter in voters):
-        return False
+        possible = [voter for voter in on_live_hosts if voter.get("symptom") == Symptom.UNREACHABLE]
     else:
-        possible = [voter for voter in voters if _is_on_live_host(voter) and _may_serve_clients(voter)]
+        possible = [voter for voter in on_live_hosts if _may_serve_clients(voter)]
     return len(possible) >= majority(len(voters))
 
 

@@ -85,6 +85,20 @@ def test_a_quorum_read_outweighs_a_member_that_knows_no_leader(capsys):
     assert f"{world.endpoint(connected)}: healthy" in output
 
 
+def test_a_member_that_is_cut_off_together_with_the_functions_does_not_speak_for_the_majority(capsys):
+    world = formed()
+    isolated, connected = world.followers()
+    for member in (world.leader(), connected):
+        world.etcd.cut(member, isolated)
+        world.etcd.cut(member, CONTROLLER)
+
+    output = printed(capsys, status(world))
+
+    assert world.etcd.write_s(connected) < 1
+    assert output.startswith("etcd is of UNKNOWN health   0 of 3 voters healthy, NO QUORUM CONFIRMED")
+    assert "do not restore while clients can write" in output
+
+
 def test_a_wrong_password_is_no_reason_to_save_data_by_hand(capsys):
     world = formed()
     rejected = {"version": "3.7.4", "error": "etcd rejected the user", "symptom": Symptom.LOGIN_REJECTED}
