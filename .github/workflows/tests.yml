@@ -47,6 +47,8 @@ jobs:
       - run: |
           sudo apt-get update
           sudo apt-get install --yes debian-archive-keyring # etcd 3.4 comes from Debian's packages
+          sudo apt-get install --yes strace # it makes etcd's disk slow
+          sudo sysctl kernel.yama.ptrace_scope=0 # Ubuntu lets strace attach only to its own children
       - run: make verify-nightly
 
   hosts:
