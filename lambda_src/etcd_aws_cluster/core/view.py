@@ -36,6 +36,7 @@ class View:
     Attributes:
         observed_at: Epoch seconds.
         run_age_s: Seconds since this run began.
+        quorum_age_s: For how long each observation of this run has shown a quorum. It is 0 in the first one.
         completed: Lifecycle actions that this run has completed. AWS may still show them as waiting.
         has_hooks_to_retry: Whether the call to complete one of those actions has failed, and this run will retry it.
         abandoned: Instances whose launch this run has abandoned, or that it has terminated.
@@ -57,6 +58,7 @@ class View:
     stored: Stored
     statuses: tuple[MemberStatus, ...] = ()
     run_age_s: float = 0.0
+    quorum_age_s: float = 0.0
     completed: frozenset[LifecycleAction] = frozenset()
     has_hooks_to_retry: bool = False
     abandoned: frozenset[InstanceId] = frozenset()

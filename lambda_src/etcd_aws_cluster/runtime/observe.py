@@ -29,7 +29,7 @@ from ..core.ports import Clock, EtcdApi, InstanceGroup, RecordStore
 from ..core.record import Stored
 from ..core.releases import can_recount_free_pages
 from ..core.restoring import may_end_cluster
-from ..core.view import View, add_recorded_addresses, alarms_of, endpoints_to_query, owner_of
+from ..core.view import View, add_recorded_addresses, alarms_of, endpoints_to_query, owner_of, recorded_membership
 from .defragmentation import host_memory, needs_recount, with_metrics, with_recounted_size
 from .metrics_history import MIN_INTERVAL_S, MetricsHistory
 from .peer_traffic import PeerTraffic
@@ -121,6 +121,7 @@ class Observer:
         self._policy = policy
         self._aws_max_age = aws_max_age
         self._began = clock.monotonic()
+        self._quorum_since: float | None = None
         self._executor = executor
         self._may_recount = may_recount  # whether full members may be made to recount their free pages
         self._metrics_history = metrics_history or MetricsHistory()
@@ -149,6 +150,7 @@ class Observer:
         group, stored = self._read_aws()
         view = self._read_members(group, stored)
         self._remember(view)
+        view = self._with_quorum_age(view)
         view = self._with_member_metrics(view)
         view = replace(view, out_of_reach=self._peer_traffic.working_out_of_reach(view))
 
@@ -192,6 +194,17 @@ class Observer:
         for status in view.statuses:
             if status.member_id and status.is_linearizable and not may_need_defragmentation(status):
                 self.memory.defragmented.pop(status.member_id, None)
+
+    def _with_quorum_age(self, view: View) -> View:
+        """Count from the end of the first observation with a quorum, because one observation can take seconds."""
+        if recorded_membership(view) is None:
+            self._quorum_since = None
+            return view
+
+        now = self._clock.monotonic()
+        if self._quorum_since is None:
+            self._quorum_since = now
+        return replace(view, quorum_age_s=now - self._quorum_since)
 
     def _with_member_metrics(self, view: View) -> View:
         """Return the view with the metrics of every member that runs, healthy or not.

@@ -98,6 +98,25 @@ def test_a_member_that_responds_without_a_quorum_gets_its_whole_grace_period(wor
     assert seconds_until_replaced(world) == pytest.approx(GRACE_S, abs=1)
 
 
+@pytest.mark.parametrize(("delay_s", "is_replaced"), [(4, False), (math.inf, True)])
+def test_a_member_that_failed_first_gets_some_seconds_to_return_after_an_outage(world, delay_s, is_replaced):
+    first, second, _ = (endpoint(world, instance_id) for instance_id in world.group.in_service())
+    world.etcd.hang(first)
+    world.run(run_s=10)
+    world.etcd.hang(second)
+    world.live(minutes=5)
+    outage_ends_at = world.clock.now() + 6
+
+    def recover():
+        for member, recovers_at in ((second, outage_ends_at), (first, outage_ends_at + delay_s)):
+            if world.clock.now() >= recovers_at:
+                world.etcd.heal(member)
+
+    world.clock.on_advance = recover
+
+    assert math.isfinite(seconds_until_replaced(world)) == is_replaced
+
+
 def test_a_busy_member_is_not_replaced_because_of_a_status_check(world: World, host: FakeInstance) -> None:
     host.system_status = "impaired"
     answer(world, host.instance_id, lambda s: MemberStatus(endpoint=s.endpoint, version=s.version, error="no answer"))
