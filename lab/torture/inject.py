@@ -22,7 +22,7 @@ _POLL_S: Final = 0.1
 _ALL: Final = 10**9
 _LATE_S: Final = 60.0  # half of the faults that double events also delay them, at most until all faults are undone
 _HOOK_S: Final = 300
-_SHORT_HOOK_S: Final = 40  # a killed run's message is hidden for 22 s, and its next run may last 15 s
+_SHORT_HOOK_S: Final = 70  # a run sends its heartbeats at its end, and on a busy machine it may last 60 s
 
 
 class Injector:

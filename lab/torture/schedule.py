@@ -97,7 +97,7 @@ _ADD_FIRST: Final = frozenset({Kind.REFRESHED, Kind.SCALED, Kind.TERMINATED, Kin
 _EC2_SAYS: Final = ("terminated", "impaired", "running")
 _AWS_COUNTS: Final = (1, 2, 3, 6)  # botocore gives up after two failures
 _SIZES: Final = 3 + 5
-_REFUSED_S: Final = 50.0  # longer than the hooks' timeout during this fault
+_REFUSED_S: Final = 80.0  # longer than the hooks' timeout during this fault
 _SMALL_STEP_S: Final = 120.0  # AWS refuses signatures that are more than five minutes off
 # Faults that change no membership, so that they may come before the majority is lost.
 _HARMLESS: Final = (Kind.AWS_REFUSES, Kind.AWS_DELAYS, Kind.AWS_REPLY_LOST, Kind.CONTROLLER_KILLED, Kind.EVENTS_DOUBLED)

@@ -26,7 +26,7 @@ SCHEDULES = {
         Fault(kind=Kind.SCALED, at_s=1, count=5),
     ),
     "a host is replaced while the record cannot be written": (
-        Fault(kind=Kind.WRITES_REFUSED, at_s=0.5, what="ssm:PutParameter", lasts_s=50),
+        Fault(kind=Kind.WRITES_REFUSED, at_s=0.5, what="ssm:PutParameter", lasts_s=80),
         Fault(kind=Kind.HOST_LOST, at_s=1, ranks=(0,), what="terminated"),
     ),
 }
