@@ -86,9 +86,9 @@ verify-nightly: docs lab-tests long-lab-tests
 # Each worker takes whole files, the longest first. A lab needs about half a processor.
 WORKERS ?= 4
 LAB_OPTIONS = -n $(WORKERS) --dist loadfile --no-loadscope-reorder -r fEs --durations 15
-# These follow the manual's longer procedures. They take almost as long as all other tests in the lab together.
-LONG_LAB_TESTS := $(patsubst %,tests/end_to_end/test_%.py,acceptance documented_commands etcd_2 package patching \
-	strictest_account template tls tutorial versions)
+# These follow the manual's longer procedures, each in a lab of its own.
+LONG_LAB_TESTS := $(patsubst %,tests/end_to_end/test_%.py,acceptance attach disaster_recovery documented_commands \
+	etcd_2 first_deployment own_pki package patching strictest_account template tls transfers tutorial two_clusters versions)
 
 lab-tests: etcds
 	pytest $(LAB_OPTIONS) tests/contract tests/lab tests/planted tests/end_to_end $(addprefix --ignore=,$(LONG_LAB_TESTS))
