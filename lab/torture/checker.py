@@ -25,6 +25,7 @@ _ERROR_MARKS: Final = ("InvariantViolationError", "Traceback", "[ERROR]")
 _EXCEPTION: Final = re.compile(r"(?:\w+\.)*(\w+(?:Error|Exception))(?::|$)")
 # A snapshot fails with these if a fault has taken the quorum, the member or AWS away. Its caller tries again.
 _NO_SNAPSHOT: Final = frozenset({"NoQuorumError", "EtcdError", "SnapshotError", "UnusableSnapshotError", "AwsError"})
+_AMBIGUOUS_TIME: Final = "several snapshots have this time"  # the runs take snapshots much more often than a schedule
 _VERIFICATION_FAILED: Final = "verification failed"
 _MIN_REQUESTS: Final = {"writes": 20, "reads": 5}  # one second of service, at the slowest pace of the clients
 _TIMED_OUT: Final = "Task timed out"  # not an error: the next run continues the work
@@ -213,6 +214,8 @@ def _without_explained_errors(function_log: Iterable[str]) -> Iterator[str]:
         in_backup = any("etcd_aws_cluster/backup/function.py" in line for line in lines)
         explained = _NO_SNAPSHOT if in_backup else {"AwsError"}
         if is_text and raised and raised[-1] in explained:
+            continue
+        if is_text and in_backup and _AMBIGUOUS_TIME in lines[-1]:
             continue
         for line in lines:
             entry = _entry(line)

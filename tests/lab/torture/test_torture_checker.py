@@ -223,6 +223,12 @@ def test_only_a_snapshot_may_fail_because_etcd_has_failed():
     assert checker.unexpected_errors([json.dumps({**entry, "function_name": "Controller"})])
 
 
+def test_the_choice_of_a_snapshot_may_be_ambiguous_but_no_snapshot_may_be_missing():
+    ambiguous = "NoSuchSnapshotError: several snapshots have this time. Name one of them: hourly.db@1, hourly.db@2"
+    assert checker.unexpected_errors(traceback("backup/function.py", ambiguous)) == []
+    assert checker.unexpected_errors(traceback("backup/function.py", "NoSuchSnapshotError: there is no such snapshot"))
+
+
 def test_any_function_may_fail_because_aws_has_failed():
     failed_call = "etcd_aws_cluster.core.errors.AwsError: GetParameters failed: ThrottlingException"
     assert checker.unexpected_errors(traceback("status/function.py", failed_call)) == []
