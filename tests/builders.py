@@ -205,7 +205,6 @@ def a_view(
     return View(
         observed_at=NOW,
         run_age_s=run_age_s,
-        quorum_age_s=run_age_s,
         group=Group(
             arn=arn,
             desired=desired,

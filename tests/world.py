@@ -35,6 +35,7 @@ from etcd_aws_cluster.core.record import ClusterRecord, FinalSnapshot, RecordedM
 from etcd_aws_cluster.core.stage import has_cluster, is_forming, is_retired, stage_of
 from etcd_aws_cluster.core.view import View
 from etcd_aws_cluster.runtime.metrics_history import MetricsHistory
+from etcd_aws_cluster.runtime.recovery import QuorumRecovery
 from etcd_aws_cluster.runtime.telemetry import Telemetry
 from tests.fakes.etcd_hosts import Cluster, Process, endpoint_of
 from tests.fakes.fake_clock import FakeClock
@@ -214,6 +215,7 @@ class World:
         self.certificates = CertificateEnds()
         self.defragmented: dict[MemberId, float] = {}
         self.metrics_history = MetricsHistory()
+        self.recovery = QuorumRecovery()
         self.blindness = Blindness()
         self.clock.on_advance = self.let_hosts_act
         self.group.instances.on_new_volume = self.etcd.wipe
@@ -236,6 +238,7 @@ class World:
             defragmented=self.defragmented,
             matching_lineages=self.hash_check.matching_lineages,
             metrics_history=self.metrics_history,
+            recovery=self.recovery,
             blindness=self.blindness,
         )
         try:
@@ -279,6 +282,7 @@ class World:
     def cold_start(self) -> None:
         """Have Lambda start a new process for the controller, which remembers nothing of earlier runs."""
         self.metrics_history = MetricsHistory()
+        self.recovery = QuorumRecovery()
         self.blindness = Blindness()
         self.defragmented = {}
 

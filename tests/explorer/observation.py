@@ -213,7 +213,7 @@ def view_of(observation: Observation, names: Names) -> View:
     )
     seen = View(
         observed_at=float(NOW + observation.clock),
-        quorum_age_s=float(WHILE_S * observation.has_watched),
+        run_age_s=float(WHILE_S * observation.has_watched),
         group=add_recorded_addresses(group, record),
         stored=Stored(
             record=record,

@@ -206,7 +206,7 @@ LEAVING_BUGS = (
     Bug(
         "a voter that was slow in two observations is replaced",
         "cron jobs begin when the scheduled run does",
-        core("grace.py", " and view.quorum_age_s >= _BRIEF_STALL_S", ""),
+        core("grace.py", " and view.run_age_s >= _BRIEF_STALL_S", ""),
         "slow-3",
         (DECISIONS,),
     ),

@@ -21,6 +21,7 @@ from ..core.ports import Clock, EtcdApi, InstanceGroup, RecordStore, SnapshotReq
 from ..core.view import View
 from ..runtime.metrics_history import MetricsHistory
 from ..runtime.observe import Observer
+from ..runtime.recovery import QuorumRecovery
 from ..runtime.telemetry import Telemetry
 from .blindness import Blindness
 from .execute import MAX_ATTEMPTS, ActionExecutor
@@ -75,6 +76,7 @@ class Reconciler:
             database that does not shrink is not defragmented again in every run.
         matching_lineages: The result of the last comparison by ``tasks.hash_check``.
         metrics_history: The members' metrics from earlier runs.
+        recovery: When the quorum last returned.
         blindness: Remembers the last observation from one run to the next.
     """
 
@@ -93,6 +95,7 @@ class Reconciler:
     defragmented: dict[MemberId, float] = field(default_factory=dict)
     matching_lineages: Mapping[MemberId, str] = field(default_factory=dict)
     metrics_history: MetricsHistory = field(default_factory=MetricsHistory)
+    recovery: QuorumRecovery = field(default_factory=QuorumRecovery)
     blindness: Blindness = field(default_factory=Blindness)
 
     def run(self, time_left: Callable[[], float]) -> RunReport:
@@ -115,6 +118,7 @@ class Reconciler:
                 executor=pool,
                 may_recount=True,  # it may make a member with a full database recount its free pages
                 metrics_history=self.metrics_history,
+                recovery=self.recovery,
             )
             # These two dictionaries outlive the run, so they are shared and not copied.
             observer.memory.defragmented = self.defragmented

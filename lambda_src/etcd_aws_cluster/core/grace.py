@@ -20,12 +20,13 @@ _BRIEF_STALL_S = 5
 def is_grace_over(view: View, policy: Policy, record: ClusterRecord, instance: Instance) -> bool:
     """Whether the instance's grace period has expired.
 
-    This run must also have seen a quorum for a few seconds. Otherwise, it could replace a healthy member that stalls
-    whenever the controller starts, because a cron job has the same schedule, or the last one to return from an outage.
+    The controller must also have been running for a few seconds. Otherwise, it could replace a healthy member that
+    stalls briefly whenever the controller starts, for example because a cron job on its host has the same schedule.
+    The quorum must be that old too, because the members do not return from an outage at the same moment.
     """
     since = record.unresponsive_since.get(instance.instance_id, view.observed_at)
     has_expired = view.seconds_since(since) >= _grace_s(view, policy, instance)
-    return has_expired and view.quorum_age_s >= _BRIEF_STALL_S
+    return has_expired and view.run_age_s >= _BRIEF_STALL_S and view.quorum_age_s >= _BRIEF_STALL_S
 
 
 def _grace_s(view: View, policy: Policy, instance: Instance) -> float:

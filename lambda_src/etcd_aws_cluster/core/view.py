@@ -1,5 +1,6 @@
 """What one observation found, and what follows from it: the members, their health, and which changes are safe."""
 
+import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from ipaddress import ip_address
@@ -36,7 +37,7 @@ class View:
     Attributes:
         observed_at: Epoch seconds.
         run_age_s: Seconds since this run began.
-        quorum_age_s: For how long each observation of this run has shown a quorum. It is 0 in the first one.
+        quorum_age_s: Seconds since the quorum returned; infinite if the controller remembers no outage.
         completed: Lifecycle actions that this run has completed. AWS may still show them as waiting.
         has_hooks_to_retry: Whether the call to complete one of those actions has failed, and this run will retry it.
         abandoned: Instances whose launch this run has abandoned, or that it has terminated.
@@ -58,7 +59,7 @@ class View:
     stored: Stored
     statuses: tuple[MemberStatus, ...] = ()
     run_age_s: float = 0.0
-    quorum_age_s: float = 0.0
+    quorum_age_s: float = math.inf
     completed: frozenset[LifecycleAction] = frozenset()
     has_hooks_to_retry: bool = False
     abandoned: frozenset[InstanceId] = frozenset()

@@ -29,10 +29,11 @@ from ..core.ports import Clock, EtcdApi, InstanceGroup, RecordStore
 from ..core.record import Stored
 from ..core.releases import can_recount_free_pages
 from ..core.restoring import may_end_cluster
-from ..core.view import View, add_recorded_addresses, alarms_of, endpoints_to_query, owner_of, recorded_membership
+from ..core.view import View, add_recorded_addresses, alarms_of, endpoints_to_query, owner_of
 from .defragmentation import host_memory, needs_recount, with_metrics, with_recounted_size
 from .metrics_history import MIN_INTERVAL_S, MetricsHistory
 from .peer_traffic import PeerTraffic
+from .recovery import QuorumRecovery
 
 
 @dataclass(slots=True)
@@ -94,6 +95,7 @@ class Observer:
     Args:
         may_recount: Whether to make full members recount their free pages, which adds entries to the raft log.
         metrics_history: The members' metrics from earlier runs.
+        recovery: When the quorum last returned, also in earlier runs.
 
     Attributes:
         is_fresh: Whether the last observation has read AWS too.
@@ -111,6 +113,7 @@ class Observer:
         executor: Executor,
         may_recount: bool = False,
         metrics_history: MetricsHistory | None = None,
+        recovery: QuorumRecovery | None = None,
     ) -> None:
         self.memory = Memory()
         self.is_fresh = False  # whether the last observation read AWS, instead of using the cache
@@ -121,10 +124,10 @@ class Observer:
         self._policy = policy
         self._aws_max_age = aws_max_age
         self._began = clock.monotonic()
-        self._quorum_since: float | None = None
         self._executor = executor
         self._may_recount = may_recount  # whether full members may be made to recount their free pages
         self._metrics_history = metrics_history or MetricsHistory()
+        self._recovery = recovery or QuorumRecovery()
         self._metrics: dict[str, MemberMetrics | None] = {}  # by endpoint; None if they could not be read
         self._metrics_read_at = self._began
         self._peer_traffic = PeerTraffic(members, clock)
@@ -150,7 +153,7 @@ class Observer:
         group, stored = self._read_aws()
         view = self._read_members(group, stored)
         self._remember(view)
-        view = self._with_quorum_age(view)
+        view = replace(view, quorum_age_s=self._recovery.age_s(view, self._clock.monotonic()))
         view = self._with_member_metrics(view)
         view = replace(view, out_of_reach=self._peer_traffic.working_out_of_reach(view))
 
@@ -194,17 +197,6 @@ class Observer:
         for status in view.statuses:
             if status.member_id and status.is_linearizable and not may_need_defragmentation(status):
                 self.memory.defragmented.pop(status.member_id, None)
-
-    def _with_quorum_age(self, view: View) -> View:
-        """Count from the end of the first observation with a quorum, because one observation can take seconds."""
-        if recorded_membership(view) is None:
-            self._quorum_since = None
-            return view
-
-        now = self._clock.monotonic()
-        if self._quorum_since is None:
-            self._quorum_since = now
-        return replace(view, quorum_age_s=now - self._quorum_since)
 
     def _with_member_metrics(self, view: View) -> View:
         """Return the view with the metrics of every member that runs, healthy or not.

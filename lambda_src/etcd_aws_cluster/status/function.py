@@ -376,7 +376,7 @@ def describe(view: View, settings: FunctionSettings) -> Status:
 def _predict_decision(view: View, policy: Policy) -> tuple[View, Decision]:
     """Return the view as the controller would have it, and what the controller would decide on that view."""
     # The controller replaces an unresponsive voter only after a run has watched it for some seconds. Assume it has.
-    view = replace(view, quorum_age_s=math.inf)
+    view = replace(view, run_age_s=math.inf)
     decision = plan(view, policy)
 
     # These notes in the record are only bookkeeping, so show the decision that follows them.

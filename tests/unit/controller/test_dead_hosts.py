@@ -117,6 +117,27 @@ def test_a_member_that_failed_first_gets_some_seconds_to_return_after_an_outage(
     assert math.isfinite(seconds_until_replaced(world)) == is_replaced
 
 
+def test_if_one_observation_fills_a_run_the_second_run_after_an_outage_replaces_a_dead_member(world):
+    dead, second, _ = (endpoint(world, instance_id) for instance_id in world.group.in_service())
+    world.etcd.hang(dead)
+    world.run(run_s=10)
+    world.etcd.hang(second)
+    world.live(minutes=5)
+    world.etcd.heal(second)
+    read = world.etcd.read
+
+    def read_slowly(member):
+        world.clock.advance(timedelta(seconds=10))
+        return read(member)
+
+    world.etcd.read = read_slowly
+
+    world.run(run_s=60)
+    assert world.group.calls["mark_unhealthy"] == 0
+    world.run(run_s=60)
+    assert world.group.calls["mark_unhealthy"] == 1
+
+
 def test_a_busy_member_is_not_replaced_because_of_a_status_check(world: World, host: FakeInstance) -> None:
     host.system_status = "impaired"
     answer(world, host.instance_id, lambda s: MemberStatus(endpoint=s.endpoint, version=s.version, error="no answer"))

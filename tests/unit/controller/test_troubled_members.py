@@ -116,7 +116,7 @@ def test_a_failed_status_check_shortens_the_grace_period_only_if_etcd_does_not_r
     instance = view.group.instances[0]
     instance_id = instance.instance_id
     status = MemberStatus(endpoint=endpoint(world, instance_id), version=version, reports_no_leader=bool(version))
-    view = replace(view, statuses=(status,), failed_hosts=frozenset({instance_id}), quorum_age_s=10)
+    view = replace(view, statuses=(status,), failed_hosts=frozenset({instance_id}), run_age_s=10)
     record = replace(view.stored.record, unresponsive_since={instance_id: int(view.observed_at) - 10})
 
     assert is_grace_over(view, world.policy, record, instance) is is_over
