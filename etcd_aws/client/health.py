@@ -45,16 +45,12 @@ def may_have_unconfirmed_quorum(status: Status) -> bool:
     if not lacks_healthy_majority(status):
         return False
 
-    # A healthy voter has served a quorum read, which outweighs all else. A member that knows no leader is evidence
-    # against the others, unless the controller cannot reach them either: both may be cut off from the majority.
+    # A healthy voter has served a quorum read, which outweighs what the controller sees of the others. A member that
+    # knows no leader speaks only for itself, because it may be cut off from the majority.
     voters = list_voters(status)
-    on_live_hosts = [voter for voter in voters if _is_on_live_host(voter)]
-    if any(voter["healthy"] for voter in voters):
-        possible = on_live_hosts
-    elif any(voter.get("symptom") == Symptom.NO_LEADER for voter in voters):
-        possible = [voter for voter in on_live_hosts if voter.get("symptom") == Symptom.UNREACHABLE]
-    else:
-        possible = [voter for voter in on_live_hosts if _may_serve_clients(voter)]
+    possible = [voter for voter in voters if _is_on_live_host(voter)]
+    if not any(voter["healthy"] for voter in voters):
+        possible = [voter for voter in possible if _may_serve_clients(voter)]
     return len(possible) >= majority(len(voters))
 
 
@@ -71,7 +67,7 @@ def _may_serve_clients(member: MemberRow) -> bool:
     """Whether a member's error leaves open that it works. That includes errors without a symptom, such as TLS's."""
     if "symptom" not in member:  # the stack is of release 0.5.0 or older
         return False
-    return bool(member["error"]) and member["symptom"] != Symptom.REFUSED
+    return bool(member["error"]) and member["symptom"] not in {Symptom.REFUSED, Symptom.NO_LEADER}
 
 
 def status_hint(cluster: str) -> str:

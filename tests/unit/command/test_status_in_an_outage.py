@@ -106,7 +106,7 @@ def test_logs_reports_an_outage_that_the_controller_has_not_logged(monkeypatch):
     monkeypatch.setattr(Function, "invoke", lambda _: report)
 
     output = ControllerLog(SESSION, "etcd", FakeClock()).show([])
-    assert "etcd is unavailable (QuorumLost" in output
+    assert "etcd is of unknown health (QuorumLost" in output
     assert "etcd-aws status etcd" in output
     assert "no errors" not in output
 

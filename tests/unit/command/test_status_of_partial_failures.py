@@ -47,8 +47,9 @@ def reporting(*, metrics=None, **fields):
         pytest.param(None, "Repair what the errors below name", id="an error without a symptom, such as TLS's"),
     ],
 )
-def test_a_cluster_that_may_serve_its_clients_is_not_called_unavailable(capsys, symptom, remedy):
-    found = status(failing(symptom, symptom, Symptom.REFUSED))
+@pytest.mark.parametrize("third", [Symptom.REFUSED, Symptom.NO_LEADER])
+def test_a_cluster_that_may_serve_its_clients_is_not_called_unavailable(capsys, symptom, remedy, third):
+    found = status(failing(symptom, symptom, third))
     output = printed(capsys, found)
 
     assert "QuorumLost" in found["alarms"]
@@ -60,8 +61,8 @@ def test_a_cluster_that_may_serve_its_clients_is_not_called_unavailable(capsys, 
 
 @pytest.mark.parametrize(
     "symptoms",
-    [(Symptom.REFUSED, Symptom.REFUSED, Symptom.SLOW), (Symptom.HANGS, Symptom.HANGS, Symptom.NO_LEADER)],
-    ids=["most are down", "the survivor knows no leader"],
+    [(Symptom.REFUSED, Symptom.REFUSED, Symptom.SLOW), (Symptom.REFUSED, Symptom.HANGS, Symptom.NO_LEADER)],
+    ids=["most are down", "one is down, and one knows no leader"],
 )
 def test_a_quorum_that_is_known_to_be_lost_is_called_lost(capsys, symptoms):
     output = printed(capsys, status(failing(*symptoms)))
