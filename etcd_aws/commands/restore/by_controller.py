@@ -274,8 +274,8 @@ class _Watch:
         is_same_cluster = record is not None and record.formed_generation == self._request.replaces_generation
         if not is_same_cluster:
             raise TentativeError(
-                "this restore changed nothing, because another restore, or a stop and start, replaced the cluster "
-                "first. To replace the new cluster, run this command again"
+                "this restore changed nothing, because a new cluster has formed meanwhile. To replace the new cluster, "
+                "run this command again"
             )
 
         # The controller may begin at the last moment, and write that into the record a little later.
@@ -288,7 +288,7 @@ class _Watch:
         # Scale up only once the request can be read. Otherwise a stopped cluster would start with its old data.
         if is_readable and not self._target.group()["DesiredCapacity"]:
             self._target.resize(self._target.size_to_start_with(self._status))
-        return "waiting for the controller"
+        return "waiting for the cluster that is forming" if is_forming(record) else "waiting for the controller"
 
     def _failure(self, record: ClusterRecord, progress: RestoreProgress) -> CommandError:
         """Return the error for a failed restore. If the old cluster still exists, the restore has changed nothing."""
