@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, Self
 
 from acceptance.window import open_window
 from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
-from etcd_aws_cluster.api.names import stack_name
+from etcd_aws_cluster.api.names import ACTIVE_REFRESH_STATES, stack_name
 from lab import clock, processes
 from lab.client_tls import ROLE
 from lab.control import ControlError
@@ -334,7 +334,7 @@ class Lab(FaultInjection):
     def is_refreshing(self) -> bool:
         """Whether an instance refresh has not ended yet."""
         response = self.autoscaling.describe_instance_refreshes(AutoScalingGroupName=self.state.cluster)
-        return any(each["Status"] in {"Pending", "InProgress", "Cancelling"} for each in response["InstanceRefreshes"])
+        return any(each["Status"] in ACTIVE_REFRESH_STATES for each in response["InstanceRefreshes"])
 
     def publish_image(self, image_id: str, *, age_days: float = 0, boots: bool = True) -> None:
         """Publish a new Amazon Linux image. With ``boots=False``, its instances never start the agent."""

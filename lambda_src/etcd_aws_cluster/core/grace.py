@@ -22,7 +22,7 @@ def is_grace_over(view: View, policy: Policy, record: ClusterRecord, instance: I
 
     The controller must also have been running for a few seconds. Otherwise, it could replace a healthy member that
     stalls briefly whenever the controller starts, for example because a cron job on its host has the same schedule.
-    The quorum must be that old too, because the members do not return from an outage at the same moment.
+    After an outage, the quorum must have been back for as long, because members do not return at the same moment.
     """
     since = record.unresponsive_since.get(instance.instance_id, view.observed_at)
     has_expired = view.seconds_since(since) >= _grace_s(view, policy, instance)

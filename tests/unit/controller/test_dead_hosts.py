@@ -98,13 +98,19 @@ def test_a_member_that_responds_without_a_quorum_gets_its_whole_grace_period(wor
     assert seconds_until_replaced(world) == pytest.approx(GRACE_S, abs=1)
 
 
-@pytest.mark.parametrize(("delay_s", "is_replaced"), [(4, False), (math.inf, True)])
-def test_a_member_that_failed_first_gets_some_seconds_to_return_after_an_outage(world, delay_s, is_replaced):
+def lose_quorum_in_two_steps(world):
+    """Let two members hang in turn, until the grace period of the first is over. Return their endpoints."""
     first, second, _ = (endpoint(world, instance_id) for instance_id in world.group.in_service())
     world.etcd.hang(first)
     world.run(run_s=10)
     world.etcd.hang(second)
     world.live(minutes=5)
+    return first, second
+
+
+@pytest.mark.parametrize(("delay_s", "is_replaced"), [(4, False), (math.inf, True)])
+def test_a_member_that_failed_first_gets_some_seconds_to_return_after_an_outage(world, delay_s, is_replaced):
+    first, second = lose_quorum_in_two_steps(world)
     outage_ends_at = world.clock.now() + 6
 
     def recover():
@@ -118,11 +124,7 @@ def test_a_member_that_failed_first_gets_some_seconds_to_return_after_an_outage(
 
 
 def test_if_one_observation_fills_a_run_the_second_run_after_an_outage_replaces_a_dead_member(world):
-    dead, second, _ = (endpoint(world, instance_id) for instance_id in world.group.in_service())
-    world.etcd.hang(dead)
-    world.run(run_s=10)
-    world.etcd.hang(second)
-    world.live(minutes=5)
+    _, second = lose_quorum_in_two_steps(world)
     world.etcd.heal(second)
     read = world.etcd.read
 
