@@ -8,7 +8,7 @@ import sys
 import tempfile
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import IO, Any, NamedTuple
@@ -52,6 +52,7 @@ from ..files.unpack import (
 )
 from ..progress_bar import progress_bar
 from .backups import BackupClient, RestorePoint, Snapshot
+from .retries import is_transient
 
 _TEMPORARY_KEY = ASSEMBLED
 """The key that holds an import until it is accepted.
@@ -322,10 +323,14 @@ class Transfers:
             # Reading a snapshot's owner takes a request to S3, so check only the newest few versions of each kind.
             if kind not in _REGULAR_BACKUP_KINDS or versions_seen[kind] > _MAX_COMPARED_VERSIONS:
                 continue
-            with suppress(ClientError):  # an unreadable older snapshot must not stop the restore
+            try:
                 head = self._s3.head_object(Bucket=bucket, Key=kind, VersionId=snapshot["version"])
-                if owner := head["Metadata"].get(OWNER):
-                    newest_by_owner.setdefault(owner, snapshot)
+            except ClientError as error:
+                if is_transient(error):  # this snapshot may be the only sign of another cluster
+                    raise
+                continue  # an older snapshot that is denied or has expired must not stop the restore
+            if owner := head["Metadata"].get(OWNER):
+                newest_by_owner.setdefault(owner, snapshot)
 
         if len(newest_by_owner) > 1:
             choices = [f"  --at {name_of(snapshot)} (of {owner!a})" for owner, snapshot in newest_by_owner.items()]

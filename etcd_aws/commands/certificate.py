@@ -27,7 +27,7 @@ from ..subcommand import CLUSTER, command, option
 )
 def certificate(session: Session, options: Namespace) -> None:
     """Write or renew the client's key and certificate, and print the environment variables for etcdctl."""
-    variables = get_certificate(session, options.profile, options.cluster, options.out)
+    variables = get_certificate(session, options.profile, options.cluster, options.out, options.clock)
     # Only a person needs the endpoint. A scheduled renewal often has a role that may not read the status.
     is_interactive = sys.stdout.isatty()
     if is_interactive:

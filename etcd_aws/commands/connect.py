@@ -64,7 +64,7 @@ def connect(session: Session, options: Namespace) -> int:
         tempfile.TemporaryDirectory(prefix="etcd-aws-") as folder,
     ):
         if scheme == "https" and status.has_signer:
-            variables |= get_certificate(session, options.profile, options.cluster, Path(folder))
+            variables |= get_certificate(session, options.profile, options.cluster, Path(folder), options.clock)
         with tunnel(session, options.profile, member["instance"] or "", port) as local_port:
             variables["ETCDCTL_ENDPOINTS"] = f"{scheme}://127.0.0.1:{local_port}"
             if not options.program:

@@ -12,7 +12,7 @@ from etcd_aws.client.backups import BackupClient
 from etcd_aws.client.functions import Function
 from etcd_aws.errors import CommandError
 from tests.fakes.fake_clock import FakeClock
-from tests.unit.command.unreliable_aws import aws_error
+from tests.fakes.fake_session import aws_error
 
 
 def test_a_lost_connection_is_reported_and_the_call_is_not_repeated() -> None:

@@ -9,12 +9,14 @@ from unittest.mock import Mock
 import pytest
 from botocore.exceptions import EndpointConnectionError, NoCredentialsError
 
+from etcd_aws.__main__ import GROUPS
 from etcd_aws.client.group import Group, Size
 from etcd_aws.client.pause import current_pause
 from tests.fakes.fake_clock import FakeClock
+from tests.fakes.fake_session import aws_error
 from tests.unit.command.operated import Operated
 from tests.unit.command.toolbox import LOST_KEYS, SNAPSHOT_FILE, OperatedWithTools
-from tests.unit.command.unreliable_aws import Fault, UnreliableAws, aws_error
+from tests.unit.command.unreliable_aws import Fault, UnreliableAws
 from tests.unit.controller.operations import has_all_data, running, scale
 
 
@@ -148,6 +150,16 @@ def is_exported(cluster, output):
     has_one_snapshot(cluster, output)
 
 
+def has_certificate(_cluster, _output):
+    certificate = Path("pki/client.crt")
+    assert certificate.read_text() == "signed"
+    certificate.unlink()
+
+
+def has_one_tunnel(cluster, _output):
+    assert cluster.tunnels == list(cluster.world.in_service())
+
+
 def prints(text):
     def check(_cluster, output):
         assert text in output
@@ -195,7 +207,19 @@ SCENARIOS = {
     "list": Scenario("list", as_it_is, prints("etcd  healthy")),
     "logs": Scenario("logs etcd", as_it_is, prints("the controller has crashed")),
     "plan": Scenario("plan etcd", as_it_is, prints("nothing to do")),
+    "certificate": Scenario("certificate etcd --out pki", as_it_is, has_certificate),
+    "connect": Scenario("connect etcd -- printenv ETCDCTL_CERT", as_it_is, has_one_tunnel),
+    "copy-template": Scenario("copy-template etcd --reader recovery", as_it_is, prints("111122223333")),
 }
+
+
+def test_each_command_that_calls_aws_is_tested_with_faults():
+    without_aws = {"completion", "explain"}
+    without_cluster = {"check-group", "init", "template"}  # their own tests use FakeSession.possible_faults
+    with_scenario = {scenario.line.split()[0] for scenario in SCENARIOS.values()}
+
+    commands = {command.name for group in GROUPS.values() for command in group if command.is_listed}
+    assert commands == with_scenario | without_cluster | without_aws
 
 
 def check_run(scenario, capsys, faulty_call=None, fault=None):

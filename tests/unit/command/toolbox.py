@@ -1,15 +1,17 @@
-"""Adds to ``Operated`` what the repair, transfer and read-only commands call."""
+"""Adds to ``Operated`` what the repair, transfer, connection and read-only commands call."""
 
 import hashlib
 import io
 import json
 from base64 import b64encode
+from contextlib import nullcontext
 from datetime import UTC, datetime
 from pathlib import Path
 
 from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.handlers import Handler
+from etcd_aws_cluster.api.names import signer_name
 from etcd_aws_cluster.api.parameters import Parameter
 from tests.unit.command.operated import Operated
 
@@ -32,6 +34,7 @@ class OperatedWithTools(Operated):
         restored_keys: The keys that the repair function has written, one in each call.
         valid_record: The text that ``repair-record`` finds in the record's history.
         record_writes: The texts that a command has written as the record.
+        tunnels: The instances to which a command has opened a tunnel.
     """
 
     def __init__(self, monkeypatch, capsys, size=3):
@@ -41,16 +44,28 @@ class OperatedWithTools(Operated):
         self.restored_keys = []
         self.valid_record = self.world.store.record.to_json()
         self.record_writes = []
+        self.tunnels = []
         self._objects = {}
 
+        monkeypatch.setattr("etcd_aws_agent.aws.Aws.client", lambda *_: self.session)
+        monkeypatch.setattr("etcd_aws_agent.certificates._proof", lambda *_: "")
+        monkeypatch.setattr("etcd_aws.commands.connect.require_programs", lambda: None)
+        monkeypatch.setattr("etcd_aws.commands.connect.tunnel", self._tunnel)
+
     def status(self):
-        return super().status() | {"log_group": "controller"}
+        return super().status() | {"log_group": "controller", "client_scheme": "https", "has_signer": True}
 
     def invoke(self, **request):
+        if request["FunctionName"] == signer_name("etcd"):
+            return {"Payload": io.BytesIO(b'{"certificate": "signed", "ca": "ca"}')}
         if request["FunctionName"] != CONTROLLER:
             return super().invoke(**request)
         self.manual_runs += 1
         return {"Payload": io.BytesIO(b"null"), "LogResult": b64encode(b'{"decision": "Settled"}')}
+
+    def _tunnel(self, _session, _profile, instance, port):
+        self.tunnels.append(instance)
+        return nullcontext(port)
 
     # The repair function
 
@@ -80,7 +95,7 @@ class OperatedWithTools(Operated):
         return super().put_parameter(**request)
 
     def get_caller_identity(self):
-        return {"Arn": "alice"}
+        return {"Arn": "alice", "Account": "111122223333"}
 
     # The controller's function, queue and rule
 

@@ -8,16 +8,13 @@ from functools import partial
 from types import SimpleNamespace
 from typing import NamedTuple
 
-from botocore.exceptions import ClientError, ConnectionClosedError
+from botocore.exceptions import ConnectionClosedError
 
+from tests.fakes.fake_session import aws_error
 from tests.unit.command.toolbox import CONTROLLER
 
 _LATE_READS = ("get_parameter", "describe_parameters", "describe_auto", "describe_instance", "describe_stacks")
 """The reads of Parameter Store, Auto Scaling and CloudFormation. S3 and etcd are consistent."""
-
-
-def aws_error(code, status):
-    return ClientError({"Error": {"Code": code}, "ResponseMetadata": {"HTTPStatusCode": status}}, "Call")
 
 
 class Fault(Enum):
