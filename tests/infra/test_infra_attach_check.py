@@ -1,7 +1,6 @@
 """The check of a group before it is attached to: what is refused, and what is recommended."""
 
 import base64
-import copy
 import gzip
 import json
 import textwrap
@@ -13,11 +12,9 @@ import boto3
 import pytest
 from aws_cdk import App, Environment, Stack
 from aws_cdk.assertions import Annotations, Match
-from botocore.awsrequest import AWSResponse
-from botocore.compat import HTTPHeaders
-from botocore.model import OperationModel
 from botocore.validate import validate_parameters
 
+from etcd_aws.__main__ import main
 from etcd_aws.commands.template.lookups import Lookups
 from etcd_aws_cdk.attach import __main__ as command
 from etcd_aws_cdk.attach import at_synth
@@ -27,34 +24,27 @@ from etcd_aws_cdk.parts.network import Network
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.core.trust import only_ec2_may_assume
 from tests import attach_guide
+from tests.fakes.fake_session import Failure, FakeSession, aws_error
 from tests.infra.stacks import ATTACHED, SOMEWHERE, make_stack
 from tests.unit.certificates.callers import TRUST_POLICIES
 
 ARN = "arn:aws:autoscaling:eu-west-1:111122223333:autoScalingGroup:uuid:autoScalingGroupName/legacy"
-_BOTO3 = boto3.session.Session(aws_access_key_id="test", aws_secret_access_key="test", region_name="eu-west-1")
 Answer = dict[str, Any] | str
 """What AWS answers to a call, or an error such as ``AccessDenied: not authorized``."""
 
 
-class Aws:
-    """A session with these answers. botocore checks them, and the calls, against AWS's own model."""
+def session_with(answers: Mapping[str, Answer], faulty_call=None) -> Any:
+    """Return a session with these answers. botocore checks them against AWS's own model."""
 
-    def __init__(self, answers: Mapping[str, Answer]) -> None:
-        self._answers = answers
-
-    def client(self, service: Any) -> Any:
-        made = _BOTO3.client(service)
-        made.meta.events.register("before-call", self._answer)
-        return made
-
-    def _answer(self, model: OperationModel, **_: object) -> tuple[AWSResponse, dict[str, Any]]:
-        answer = self._answers[model.name]
+    def respond(model, _request):
+        answer = answers[model.name]
         if isinstance(answer, str):
             code, message = answer.split(": ")
-            return AWSResponse("", 400, HTTPHeaders(), None), {"Error": {"Code": code, "Message": message}}
-        assert model.output_shape
+            raise aws_error(code, 400, message)
         validate_parameters(answer, model.output_shape)
-        return AWSResponse("", 200, HTTPHeaders(), None), copy.deepcopy(answer)  # botocore decodes policies in it
+        return answer
+
+    return FakeSession(respond, faulty_call)
 
 
 VPC = "vpc-0123456789abcdef0"
@@ -172,7 +162,7 @@ def a_group(vpc_id: str = "vpc-1", security_group: str = "sg-1", **other: Any) -
     """A suitable group, with these AWS answers or fields replaced. None removes a field."""
     described = {key: value for key, value in {**GROUP, **other}.items() if key not in FINE and value is not None}
     answers = {"DescribeAutoScalingGroups": {"AutoScalingGroups": [described]}, **FINE, **other}
-    session: Any = Aws(answers)
+    session = session_with(answers)
     return ExistingGroup(session, "legacy", vpc_id=vpc_id, security_group=security_group)
 
 
@@ -320,15 +310,15 @@ ACCOUNT: dict[str, Answer] = {"GetCallerIdentity": {"Account": SOMEWHERE.account
 def test_the_command_exits_with_2_if_a_call_failed(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(boto3.session, "Session", lambda **_: Aws(DENIED))
+    monkeypatch.setattr(boto3.session, "Session", lambda **_: session_with(DENIED))
     assert command.main(["legacy"]) == 2
     assert "not authorized" in capsys.readouterr().err
 
 
-def report_of(name: str = "legacy-etcd", security_group: str = SECURITY_GROUP, **answers: Answer) -> Report:
-    """Check a suitable group, with these AWS answers replaced. Its instances have two security groups."""
+def answers_for(name: str) -> dict[str, Answer]:
+    """Return AWS's answers for a suitable group. Its instances have two security groups."""
     subnets = [{"SubnetId": subnet, "AvailabilityZone": zone, "VpcId": VPC} for zone, subnet in SUBNETS.items()]
-    suitable = {
+    return FINE | {
         "DescribeAutoScalingGroups": {"AutoScalingGroups": [GROUP]},
         "DescribeInstances": hosts(name, SECURITY_GROUP),
         "DescribeSecurityGroups": {"SecurityGroups": [{"VpcId": VPC}]},
@@ -336,8 +326,26 @@ def report_of(name: str = "legacy-etcd", security_group: str = SECURITY_GROUP, *
         "DescribeRouteTables": default_routes(a=NAT, b=NAT),
         "DescribeVpcEndpoints": endpoints(),
     }
-    session: Any = Aws(FINE | suitable | answers)
-    return check(session, name, vpc_id="", security_group=security_group)
+
+
+def report_of(name: str = "legacy-etcd", security_group: str = SECURITY_GROUP, **answers: Answer) -> Report:
+    """Check a suitable group, with these AWS answers replaced."""
+    return check(session_with(answers_for(name) | answers), name, vpc_id="", security_group=security_group)
+
+
+def test_a_fault_in_any_call_neither_refuses_a_group_nor_shortens_its_report(monkeypatch, capsys):
+    monkeypatch.setattr("time.sleep", lambda _: None)
+
+    def check_group(session):
+        monkeypatch.setattr(boto3.session, "Session", lambda **_: session)
+        exit_code = main(["check-group", "legacy", "--members-security-group-id", SECURITY_GROUP])
+        return exit_code, capsys.readouterr().out
+
+    session = session_with(answers_for("legacy"))
+    _, report = check_group(session)
+    for call in session.possible_faults():
+        result = check_group(session_with(answers_for("legacy"), call))
+        assert result == ((2, "") if call.failure is Failure.ALWAYS else (0, report)), call
 
 
 def test_the_report_has_the_settings_of_the_guide_and_the_launch_template() -> None:
@@ -392,7 +400,7 @@ def test_with_the_reported_settings_the_stack_selects_subnets_with_egress(routes
     settings = read_settings(report.settings)
     subnets = [{"SubnetId": subnet, "AvailabilityZone": zone} for zone, subnet in SUBNETS.items()]
     vpc = {"DescribeVpcs": {"Vpcs": [{"OwnerId": SOMEWHERE.account}]}, "DescribeSubnets": {"Subnets": subnets}}
-    session: Any = Aws(vpc | {"DescribeRouteTables": routes})
+    session = session_with(vpc | {"DescribeRouteTables": routes})
     lookup_key = (
         f"vpc-provider:account={SOMEWHERE.account}:filter.vpc-id={VPC}:region={SOMEWHERE.region}"
         ":returnAsymmetricSubnets=true"
@@ -409,7 +417,7 @@ def notes_of(
 ) -> Annotations:
     stack = make_stack(ATTACHED, env=env)
     assert isinstance(stack.node.root, App)
-    monkeypatch.setattr(boto3.session, "Session", lambda **_: Aws(answers))
+    monkeypatch.setattr(boto3.session, "Session", lambda **_: session_with(answers))
     at_synth.check_group(stack, read_settings(ATTACHED), env)
     return Annotations.from_stack(stack)
 

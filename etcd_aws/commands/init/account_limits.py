@@ -14,7 +14,8 @@ from etcd_aws_cdk.settings.recommended import LOW_MEMORY
 from etcd_aws_cluster.api.findings import Finding
 from etcd_aws_cluster.aws.account import Account, Check, offered_zones
 
-SHORT_TIMEOUTS = Config(connect_timeout=2, read_timeout=3, retries={"total_max_attempts": 1})
+SHORT_TIMEOUTS = Config(connect_timeout=2, read_timeout=3, retries={"total_max_attempts": 3})
+"""One failed call must not decide a setting, but ``init`` also has to work without a network."""
 _FREE_PLAN_TYPES = ("t4g.small", "t3.small")
 _DEFAULT_CONCURRENCY = 1000
 """No API returns an account's limit for Lambda's memory. But new accounts get less of both, concurrency and memory:

@@ -5,12 +5,14 @@ import io
 import json
 import zipfile
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import boto3.session
 from botocore.exceptions import ClientError
 
+from ...client.retries import is_transient
 from ...errors import CommandError
 from .content import Template
 
@@ -36,15 +38,18 @@ class Bucket:
         self._bucket_arguments: dict[str, Any] = {"Bucket": place.bucket, "ExpectedBucketOwner": place.account}
 
     def create_if_missing(self) -> bool:
-        """Return True if the bucket was missing and has been created. Other problems are left to ``check``."""
+        """Return True if the bucket was missing and has been created. An unsuitable bucket is left to ``check``."""
         try:
             self._s3.head_bucket(**self._bucket_arguments)
         except ClientError as error:
+            if is_transient(error):
+                raise
             if error.response["Error"]["Code"] == "404":
                 location: dict[str, Any] = {}
                 if self._place.region != "us-east-1":  # S3 rejects its default region as a constraint
                     location["CreateBucketConfiguration"] = {"LocationConstraint": self._place.region}
-                self._s3.create_bucket(Bucket=self._place.bucket, **location)
+                with suppress(self._s3.exceptions.BucketAlreadyOwnedByYou):  # boto3 has retried after a lost response
+                    self._s3.create_bucket(Bucket=self._place.bucket, **location)
                 return True
         return False
 
@@ -58,6 +63,8 @@ class Bucket:
         try:
             bucket_region = self._s3.head_bucket(**self._bucket_arguments).get("BucketRegion", region)
         except ClientError as error:
+            if is_transient(error):
+                raise
             expected_by_code = {
                 "404": f"a bucket that exists. To create it: aws s3 mb s3://{name} --region {region}",
                 "403": f"a bucket that you may list, and that belongs to account {account}",

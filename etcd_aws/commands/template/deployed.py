@@ -75,7 +75,11 @@ class Deployed:
         name = f"etcd-aws-{time.time_ns() // 1_000_000}"
         change_set: dict[str, Any] = {"StackName": self.name, "ChangeSetName": name}
         self._cloudformation.create_change_set(
-            TemplateURL=url, Parameters=self._parameters(template), Capabilities=["CAPABILITY_IAM"], **change_set
+            TemplateURL=url,
+            Parameters=self._parameters(template),
+            Capabilities=["CAPABILITY_IAM"],
+            ClientToken=name,  # without it, CloudFormation refuses boto3's retry after a lost response
+            **change_set,
         )
         with suppress(WaiterError):  # the change set's status has the reason for a failure
             self._cloudformation.get_waiter("change_set_create_complete").wait(WaiterConfig={"Delay": 3}, **change_set)

@@ -4,13 +4,12 @@ import io
 import json
 from dataclasses import dataclass, field
 from pathlib import Path
-from types import SimpleNamespace
 
-import boto3.session
 import pytest
 
 from etcd_aws.__main__ import main
 from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION, TRIAL
+from tests.fakes.fake_session import Failure, FakeSession, aws_error
 
 ACCOUNT = "111122223333"
 ROLE = f"arn:aws:iam::{ACCOUNT}:role/Admin"
@@ -18,14 +17,13 @@ OWN_KEY = f"arn:aws:kms:eu-west-1:{ACCOUNT}:key/11111111-1111-1111-1111-11111111
 AWS_KEY = f"arn:aws:kms:eu-west-1:{ACCOUNT}:key/22222222-2222-2222-2222-222222222222"
 ZONES = [f"eu-west-1{letter}" for letter in "abcde"]
 VCPUS = {"m7g.medium": 1, "t4g.small": 2, "t3.small": 2}
-SESSION = boto3.session.Session("key", "secret", region_name="eu-west-1")
 NEW_ACCOUNT = {"plan": "FREE", "vcpus": 5, "concurrency": 10}
 QUESTION = "Is the AWS account new"
 
 
 @dataclass
 class FakeAccount:
-    """A session whose clients check their requests against AWS's model, and get their responses from this account."""
+    """An account's limits, and its responses to the calls of a ``FakeSession``."""
 
     plan: str = "PAID"
     vcpus: int = 64
@@ -37,19 +35,10 @@ class FakeAccount:
     has_dns_hostnames: bool = True
     denied: tuple = ()
 
-    def client(self, service, **_options):
-        client = SESSION.client(service)
-        client.meta.events.register("before-parameter-build", self._remember_request)
-        client.meta.events.register("before-call", self._respond)
-        return client
-
-    def _remember_request(self, params, **_):
-        self._request = params
-
-    def _respond(self, model, **_):
+    def respond(self, model, request):
         if model.name in self.denied:
-            return SimpleNamespace(status_code=403), {"Error": {"Code": "AccessDeniedException", "Message": ""}}
-        return SimpleNamespace(status_code=200), self._response(model.name, self._request)
+            raise aws_error("AccessDeniedException", 403)
+        return self._response(model.name, request)
 
     def _response(self, operation, request):
         match operation:
@@ -82,9 +71,10 @@ class FakeAccount:
             },
             "GetAccountPlanState": {"accountPlanType": self.plan},
             "GetAccountSettings": {"AccountLimit": {"ConcurrentExecutions": self.concurrency}},
-            "GetCallerIdentity": {"Account": ACCOUNT},
+            "GetCallerIdentity": {"Account": ACCOUNT, "Arn": f"arn:aws:sts::{ACCOUNT}:assumed-role/Admin/alice"},
             "GetEbsDefaultKmsKeyId": {"KmsKeyId": self.default_key},
             "GetKeyPolicy": {"Policy": json.dumps({"Statement": []})},
+            "GetRole": {"Role": {"Arn": ROLE}},
             "ListGrants": {"Grants": []},
         }[operation]
 
@@ -99,7 +89,7 @@ def init(tmp_path, monkeypatch, capsys):
     monkeypatch.setattr("time.sleep", lambda _: pytest.fail("a person does not wait for permissions"))
 
     def run(*options, answers="no\nno\n", **account):
-        monkeypatch.setattr("boto3.session.Session", lambda **_: FakeAccount(**account))
+        monkeypatch.setattr("boto3.session.Session", lambda **_: FakeSession(FakeAccount(**account).respond))
         terminal = io.StringIO(answers)
         terminal.isatty = lambda: True
         monkeypatch.setattr("sys.stdin", terminal)
@@ -207,13 +197,13 @@ def test_no_new_account_keeps_the_usual_settings(init):
 
 
 def test_an_unusable_default_key_is_reported_if_no_other_can_be_found(init, monkeypatch):
-    respond = FakeAccount._respond
+    respond = FakeAccount.respond
 
-    def deny_the_alias(self, model, **arguments):
-        self.denied = ("DescribeKey",) if self._request.get("KeyId") == "alias/aws/ebs" else ()
-        return respond(self, model, **arguments)
+    def deny_the_alias(self, model, request):
+        self.denied = ("DescribeKey",) if request.get("KeyId") == "alias/aws/ebs" else ()
+        return respond(self, model, request)
 
-    monkeypatch.setattr(FakeAccount, "_respond", deny_the_alias)
+    monkeypatch.setattr(FakeAccount, "respond", deny_the_alias)
     settings, output = init("--test", default_key=OWN_KEY)
 
     assert settings == {}
@@ -248,3 +238,26 @@ def test_a_trial_can_be_chosen_at_the_prompt_and_is_not_asked_about_limits(init)
     assert QUESTION not in output
     assert "does not survive the loss of its instance" in output
     assert "nobody is notified of a failure" in output
+
+
+@pytest.mark.parametrize("vpc", ["", "vpc-0123abcd"], ids=["new VPC", "own VPC"])
+def test_one_fault_changes_no_setting_and_a_lasting_one_invents_no_limit(vpc, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("time.sleep", lambda _: None)
+    account = FakeAccount(concurrency=10, default_key=OWN_KEY, missing_types={"m7g.medium": ZONES[1:2]})
+
+    def output_of(session):
+        monkeypatch.setattr("boto3.session.Session", lambda **_: session)
+        assert main(["init", "orders", "--yes", "--force", f"--vpc-id={vpc}"]) == 0
+        return capsys.readouterr().out
+
+    session = FakeSession(account.respond)
+    expected_output = output_of(session)
+    for call in session.possible_faults():
+        output = output_of(FakeSession(account.respond, call))
+
+        if call.failure is Failure.ALWAYS:
+            assert not json.loads(Path("etcd.json").read_text()).keys() & {"size", "instance_type"}, call
+            assert output.count("Fix this") == output.count("not allowed to use the account's default key"), call
+        else:
+            assert output == expected_output, call

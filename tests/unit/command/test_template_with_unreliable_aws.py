@@ -1,0 +1,104 @@
+"""Whichever call of ``etcd-aws template`` fails, the command does not blame the user, and creates nothing twice."""
+
+import json
+import sys
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from etcd_aws.__main__ import main
+from tests.fakes.fake_session import Failure, FakeSession, aws_error
+
+DEPLOYED_TEMPLATE = {"Description": "(etcd-aws-cluster)", "Parameters": {}, "Resources": {}}
+NEW_TEMPLATE = DEPLOYED_TEMPLATE | {"Resources": {"Status": {"Type": "AWS::Lambda::Function"}}}
+CHANGE = {"Action": "Add", "ResourceType": "AWS::Lambda::Function", "LogicalResourceId": "Status"}
+
+
+class Account:
+    """An account without the command's bucket. A repeated creation gets the response that the API reference gives."""
+
+    def __init__(self, *, has_stack):
+        self.has_stack = has_stack
+        self.has_bucket = False
+        self.keys = set()
+        self.change_set_tokens = {}
+
+    def respond(self, model, request):
+        match model.name:
+            case "HeadBucket" if not self.has_bucket:
+                raise aws_error("404", 404)
+            case "CreateBucket" if self.has_bucket:
+                raise aws_error("BucketAlreadyOwnedByYou", 409)
+            case "CreateBucket":
+                self.has_bucket = True
+            case "GetBucketLifecycleConfiguration":
+                raise aws_error("NoSuchLifecycleConfiguration", 404)
+            case "GetObject":
+                raise aws_error("NoSuchKey", 404)
+            case "PutObject":
+                self.keys.add(request["Key"])
+            case "DescribeStacks" if not self.has_stack:
+                raise aws_error("ValidationError", 400, "Stack with id etcd-aws-cluster-orders does not exist")
+            case "CreateChangeSet":
+                self._create_change_set(request["ChangeSetName"], request.get("ClientToken", object()))
+
+        return {
+            "DescribeAutoScalingGroups": {"AutoScalingGroups": []},
+            "DescribeAvailabilityZones": {"AvailabilityZones": []},
+            "DescribeChangeSet": {"Status": "CREATE_COMPLETE", "Changes": [{"ResourceChange": CHANGE}]},
+            "DescribeRouteTables": {"RouteTables": []},
+            "DescribeStacks": {"Stacks": [{"StackStatus": "CREATE_COMPLETE"}]},
+            "DescribeSubnets": {"Subnets": []},
+            "DescribeVpcs": {"Vpcs": [{"OwnerId": "111122223333"}]},
+            "GetCallerIdentity": {"Account": "111122223333"},
+            "GetParameters": {"Parameters": [{"Value": "ami-1"}]},
+            "GetTemplate": {"TemplateBody": json.dumps(DEPLOYED_TEMPLATE)},
+        }.get(model.name, {})
+
+    def _create_change_set(self, name, token):
+        if self.change_set_tokens.setdefault(name, token) != token:
+            raise aws_error("AlreadyExistsException", 400)
+
+
+def synthesize(_settings_file, place, lookups, _folder):
+    """Make each lookup that CDK can request, without the seconds that CDK needs."""
+    for provider in ("ssm", "availability-zones", "vpc-provider"):
+        lookups.answer(provider, {"parameterName": "/image", "region": place.region})
+    return SimpleNamespace(template=NEW_TEMPLATE, files={"agent": Path("etcd.json")}, warnings=[])
+
+
+@pytest.fixture
+def template(monkeypatch, tmp_path, capsys):
+    """Run the command in a session. Return its exit code and its output."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("time.sleep", lambda _: None)
+    monkeypatch.setattr("etcd_aws.commands.template.steps._prepare_cdk", lambda: None)
+    monkeypatch.setitem(sys.modules, "etcd_aws.commands.template.synth", SimpleNamespace(synthesize=synthesize))
+    Path("etcd.json").write_text("{}")
+
+    def run(session):
+        Path("orders.template.json").unlink(missing_ok=True)
+        monkeypatch.setattr("boto3.session.Session", lambda **_: session)
+        return main(["template", "orders"]), capsys.readouterr()
+
+    return run
+
+
+@pytest.mark.parametrize("has_stack", [False, True], ids=["creation", "update"])
+def test_one_fault_changes_nothing_and_a_lasting_one_is_reported_as_it_is(template, has_stack):
+    reliable_account = Account(has_stack=has_stack)
+    session = FakeSession(reliable_account.respond)
+    _, expected_output = template(session)
+
+    for call in session.possible_faults():
+        account = Account(has_stack=has_stack)
+        exit_code, output = template(FakeSession(account.respond, call))
+
+        if exit_code == 2 and call.failure is Failure.ALWAYS:
+            assert output.err.startswith("etcd-aws: An error occurred (InternalFailure)"), call
+            assert not Path("orders.template.json").exists(), call
+        else:
+            assert (exit_code, output) == (0, expected_output), call
+            assert account.keys == reliable_account.keys, call
+            assert len(account.change_set_tokens) == len(reliable_account.change_set_tokens), call
