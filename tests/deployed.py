@@ -18,6 +18,7 @@ from etcd_aws_cluster.certificates.ca import CaGeneration, Subject, pem, request
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberId, Result, Transition
 from etcd_aws_cluster.etcd.protobuf import encode
 from etcd_aws_cluster.etcd.wire import parse_versions
+from etcd_aws_cluster.runtime.connect import shared_session
 from etcd_aws_cluster.runtime.telemetry import metrics
 from etcd_aws_cluster.snapshot import bolt, mvcc
 from etcd_aws_cluster.snapshot.checksum import DIGEST_BYTES
@@ -275,6 +276,7 @@ class Deployed:
         patch = self._monkeypatch.setattr
         patch("boto3.client", client)
         patch("boto3.session.Session", lambda: SimpleNamespace(client=client))
+        shared_session.cache_clear()
         patch("etcd_aws_cluster.runtime.connect.EtcdClient", etcd_client)
         patch("etcd_aws_cluster.aws.custom_resource.respond", self._respond)
         patch("time.time", self.clock.now)

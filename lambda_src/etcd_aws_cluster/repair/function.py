@@ -39,7 +39,7 @@ from ..core.stage import has_cluster, is_retired
 from ..core.view import alarms_of
 from ..history.keys import COMPACTED, Keys
 from ..history.search import HistorySearch
-from ..runtime.connect import CLIENT_CONFIG, Connections, connect
+from ..runtime.connect import CLIENT_CONFIG, Connections, connect, shared_session
 from ..runtime.defragmentation import host_memory, with_metrics, with_recounted_size
 from ..runtime.keep_active import ignore_keep_active
 from ..runtime.members import best_member, read_members, retry_while, voter_endpoints
@@ -90,7 +90,7 @@ def handle(event: Mapping[str, Any], context: LambdaContext) -> Mapping[str, Any
     """
     deadline = time.monotonic() + context.get_remaining_time_in_millis() / 1000 - _MARGIN_S
     settings = FunctionSettings.from_environment()
-    session = boto3.session.Session()
+    session = shared_session()
 
     ((step, arguments),) = event.items()
     if step == "record":  # the other steps need a valid record to find the members

@@ -72,6 +72,12 @@ class Connections(NamedTuple):
     secrets: SecretReader
 
 
+@functools.cache
+def shared_session() -> boto3.session.Session:
+    """Return one session for all invocations of this process, because each session loads AWS's API models again."""
+    return boto3.session.Session()
+
+
 def connect(settings: FunctionSettings, session: boto3.session.Session, telemetry: Telemetry) -> Connections:
     """Build the adapters for a cluster. This calls neither AWS nor etcd."""
     ssm = session.client("ssm", config=CLIENT_CONFIG)

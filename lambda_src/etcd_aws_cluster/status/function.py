@@ -55,7 +55,7 @@ from ..core.stage import has_cluster, is_retired
 from ..core.tokens import password_clients
 from ..core.view import View, alarms_of, recorded_membership
 from ..etcd.login import CREDENTIALS_RETRY_DELAY
-from ..runtime.connect import CLIENT_CONFIG, SystemClock, connect
+from ..runtime.connect import CLIENT_CONFIG, SystemClock, connect, shared_session
 from ..runtime.keep_active import ignore_keep_active
 from ..runtime.members import may_be_electing, retry_while
 from ..runtime.observe import Observer
@@ -101,7 +101,7 @@ _UNRESPONSIVE = MemberStatus(endpoint="")
 def handle(_event: object, _context: LambdaContext) -> Status:
     """Return the cluster's status. The event is ignored, so a caller cannot influence what the function does."""
     settings = FunctionSettings.from_environment()
-    session = boto3.session.Session()
+    session = shared_session()
     cluster = connect(settings, session, Telemetry(settings.cluster_name))
     with cluster.etcd:
         view = observe_with_credentials(cluster.etcd, cluster.group, cluster.store, SystemClock(), settings.policy)

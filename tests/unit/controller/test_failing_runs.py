@@ -37,7 +37,7 @@ class Functions:
             monkeypatch.setattr(module, "SystemClock", lambda: world.clock)
             monkeypatch.setattr(module, "Telemetry", lambda *_: world.telemetry)
         monkeypatch.setattr(status_function.FunctionSettings, "from_environment", lambda: settings)
-        monkeypatch.setattr(status_function.boto3.session, "Session", MagicMock)
+        monkeypatch.setattr(status_function, "shared_session", MagicMock)
         monkeypatch.setattr(status_function, "has_authentication", lambda *_: False)
         monkeypatch.setattr(status_function, "oldest_image", lambda *_: None)
         monkeypatch.setattr(world.group, "interventions", lambda: None)
