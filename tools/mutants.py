@@ -88,7 +88,12 @@ AREAS: Final = {
     "repair": Area(["etcd_aws_cluster/history/*.py", "etcd_aws_cluster/repair/*.py"], ["repair"]),
     "transfer": Area(
         ["etcd_aws/client/transfer.py"],
-        ["command/test_transfer_choice.py", "command/test_transfer_requests.py", "command/test_import_files.py"],
+        [
+            "command/test_transfer_choice.py",
+            "command/test_transfer_requests.py",
+            "command/test_import_files.py",
+            "command/test_import_with_unreliable_aws.py",
+        ],
         test_filter="not (bomb or damaged_archive or any_other_file or in_the_manual)",  # these test unpack.py
     ),
     "restore": Area(

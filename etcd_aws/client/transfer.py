@@ -52,7 +52,6 @@ from ..files.unpack import (
 )
 from ..progress_bar import progress_bar
 from .backups import BackupClient, RestorePoint, Snapshot
-from .retries import is_transient
 
 _TEMPORARY_KEY = ASSEMBLED
 """The key that holds an import until it is accepted.
@@ -326,8 +325,8 @@ class Transfers:
             try:
                 head = self._s3.head_object(Bucket=bucket, Key=kind, VersionId=snapshot["version"])
             except ClientError as error:
-                if is_transient(error):  # this snapshot may be the only sign of another cluster
-                    raise
+                if error.response["Error"]["Code"] not in {"403", "404"}:
+                    raise  # this snapshot may be the only sign of another cluster
                 continue  # an older snapshot that is denied or has expired must not stop the restore
             if owner := head["Metadata"].get(OWNER):
                 newest_by_owner.setdefault(owner, snapshot)

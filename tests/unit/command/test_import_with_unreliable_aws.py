@@ -70,15 +70,28 @@ def test_a_failed_call_does_not_hide_that_several_clusters_share_a_bucket(monkey
         assert stack.refuses("nothing was changed, because s3://shared cannot be read", source="s3://shared")
 
 
-def test_an_older_snapshot_that_may_not_be_read_does_not_stop_an_import(monkeypatch):
-    stack = StackWithUnreliableS3(monkeypatch)
-    older, _ = stack.s3.objects["users"]
+def fail_for_the_older_snapshot(stack, bucket, status):
+    older, _ = stack.s3.objects[bucket]
 
-    def deny_the_older_snapshot(**request):
+    def head_object(**request):
         if request.get("VersionId") == older.version:
-            raise aws_error("403", 403)
+            raise aws_error(str(status), status)  # a response to HEAD has no body, and so no other code
         return stack.s3.head_object(**request)
 
-    stack.head_object = deny_the_older_snapshot
+    stack.head_object = head_object
+
+
+@pytest.mark.parametrize("status", [403, 404])
+def test_an_older_snapshot_that_is_denied_or_has_expired_does_not_stop_an_import(monkeypatch, status):
+    stack = StackWithUnreliableS3(monkeypatch)
+    fail_for_the_older_snapshot(stack, "users", status)
+
     stack.restore(source="s3://users")
     assert stack.restored == DATA
+
+
+def test_an_unexplained_error_does_not_hide_that_several_clusters_share_a_bucket(monkeypatch):
+    stack = StackWithUnreliableS3(monkeypatch)
+    fail_for_the_older_snapshot(stack, "shared", 400)
+
+    assert stack.refuses("nothing was changed", source="s3://shared")
