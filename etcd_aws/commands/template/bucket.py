@@ -50,6 +50,7 @@ class Bucket:
                     location["CreateBucketConfiguration"] = {"LocationConstraint": self._place.region}
                 with suppress(self._s3.exceptions.BucketAlreadyOwnedByYou):  # boto3 has retried after a lost response
                     self._s3.create_bucket(Bucket=self._place.bucket, **location)
+                self._s3.get_waiter("bucket_exists").wait(**self._bucket_arguments)  # S3 may not find it at once
                 return True
         return False
 

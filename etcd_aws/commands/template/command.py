@@ -39,7 +39,12 @@ def template(session: Session, options: Namespace) -> None:
         from .steps import write_template  # noqa: PLC0415 - it needs the optional packages
 
         write_template(
-            session, options.cluster, settings_path=settings_path, bucket=options.bucket, stack=options.stack
+            session,
+            options.cluster,
+            settings_path=settings_path,
+            bucket=options.bucket,
+            stack=options.stack,
+            clock=options.clock,
         )
     except ModuleNotFoundError as error:
         raise CommandError(

@@ -2,18 +2,20 @@
 
 import time
 from collections.abc import Mapping
-from contextlib import suppress
 from typing import Any
 
 import boto3.session
-from botocore.exceptions import ClientError, WaiterError
+from botocore.exceptions import ClientError
 
-from ...errors import CommandError
+from ...client.retries import is_transient, reread, retry
+from ...clock import Clock
+from ...errors import CommandError, InconclusiveError
 from .content import Template, existing_subnets, of_type
 
 _UPDATABLE = {"CREATE_COMPLETE", "UPDATE_COMPLETE", "UPDATE_ROLLBACK_COMPLETE", "IMPORT_COMPLETE"}
 _NEVER_CREATED = {"REVIEW_IN_PROGRESS", "ROLLBACK_COMPLETE", "DELETE_COMPLETE"}
 _NO_CHANGES = ("didn't contain changes", "No updates are to be performed")
+_CHANGE_SET_TIMEOUT_S = 360
 
 
 class Deployed:
@@ -70,7 +72,7 @@ class Deployed:
         """Whether the stack has to be deleted before it can be created again."""
         return self.status in {"ROLLBACK_COMPLETE", "ROLLBACK_FAILED"}
 
-    def propose(self, template: Template, url: str) -> list[Mapping[str, Any]]:
+    def propose(self, template: Template, url: str, clock: Clock) -> list[Mapping[str, Any]]:
         """Create a change set, which changes no resource. Return its ``ResourceChange`` for each resource."""
         name = f"etcd-aws-{time.time_ns() // 1_000_000}"
         change_set: dict[str, Any] = {"StackName": self.name, "ChangeSetName": name}
@@ -81,16 +83,32 @@ class Deployed:
             ClientToken=name,  # without it, CloudFormation refuses boto3's retry after a lost response
             **change_set,
         )
-        with suppress(WaiterError):  # the change set's status has the reason for a failure
-            self._cloudformation.get_waiter("change_set_create_complete").wait(WaiterConfig={"Delay": 3}, **change_set)
 
-        pages = list(self._cloudformation.get_paginator("describe_change_set").paginate(**change_set))
+        pages = reread(
+            lambda: self._describe(change_set, clock), clock, may_be_late=_is_pending, for_s=_CHANGE_SET_TIMEOUT_S
+        )
+        if _is_pending(pages):
+            raise InconclusiveError(
+                f"CloudFormation is still creating the change set {name}, which previews the update. "
+                f"The stack {self.name} is unchanged. Run the command again"
+            )
+
         status = pages[0]["Status"]
         reason = pages[0].get("StatusReason", "")
         is_empty = any(phrase in reason for phrase in _NO_CHANGES)  # CloudFormation reports that as a failure
         if status != "CREATE_COMPLETE" and not is_empty:
             raise CommandError(f"the change set {name} of the stack {self.name} is {status}: {reason}")
         return [change["ResourceChange"] for page in pages for change in page.get("Changes", ())]
+
+    def _describe(self, change_set: Mapping[str, Any], clock: Clock) -> list[Any]:
+        """Return the pages of a change set that has been created. Only a late read would not find it."""
+        paginator = self._cloudformation.get_paginator("describe_change_set")
+
+        def may_retry(error: Exception) -> bool:
+            is_late = isinstance(error, ClientError) and error.response["Error"]["Code"] == "ChangeSetNotFound"
+            return is_late or is_transient(error)
+
+        return retry(lambda: list(paginator.paginate(**change_set)), clock, may_retry=may_retry)
 
     def new_parameters(self, template: Template) -> dict[str, str]:
         """Return the stack's current VPC and subnets if the update turns them into parameters, or else nothing."""
@@ -109,3 +127,7 @@ class Deployed:
         for key, value in self.new_parameters(template).items():
             parameters.append({"ParameterKey": key, "ParameterValue": value})
         return parameters
+
+
+def _is_pending(change_set_pages: list[Any]) -> bool:
+    return change_set_pages[0]["Status"] in {"CREATE_PENDING", "CREATE_IN_PROGRESS"}

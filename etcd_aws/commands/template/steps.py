@@ -15,6 +15,7 @@ from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cluster.api.names import stack_name
 
 from ... import cost
+from ...clock import Clock
 from ...console import say
 from ...errors import CommandError
 from . import changes
@@ -27,7 +28,7 @@ from .settings_file import SettingsFile, read_file
 
 
 def write_template(
-    session: boto3.session.Session, cluster: str, *, settings_path: Path, bucket: str, stack: str
+    session: boto3.session.Session, cluster: str, *, settings_path: Path, bucket: str, stack: str, clock: Clock
 ) -> None:
     """Upload a cluster's template, save it beside the settings, and print its cost, changes and next steps."""
     # Fail early if CDK is missing. It is imported much later, because importing it starts Node.
@@ -49,14 +50,17 @@ def write_template(
         deployed = Deployed(session, stack or stack_name(cluster))
         _check_group(session, settings_file.settings, deployed)
 
-        if not custom_bucket and Bucket(session, place, cluster).create_if_missing():
+        file_bucket = Bucket(session, place, cluster)
+        if not custom_bucket and file_bucket.create_if_missing():
             say(f"Created the bucket {place.bucket} for the functions' code and the agent.")
+        else:
+            file_bucket.check()
         template, url = _publish(session, settings_file, place, deployed)
 
         say(f"\nThe stack {deployed.name} in {place.region}, account {place.account}:")
         costs = cost.describe(count_resources(template), settings_file.settings)
         say("\n".join([*costs, ""]))
-        needs_deployment = _preview(deployed, template, url)
+        needs_deployment = _preview(deployed, template, url, clock)
 
         file = settings_path.with_name(f"{cluster}.template.json")
         file.write_bytes(_as_bytes(template))
@@ -108,10 +112,9 @@ def _publish(
     """Build the template and its files, upload them, print any warnings, and return the template with its URL.
 
     Raises:
-        CommandError: The bucket is unsuitable, the build has failed, or the stack must not get this template.
+        CommandError: The build has failed, or the stack must not get this template.
     """
     bucket = Bucket(session, place, settings_file.settings.cluster_name)
-    bucket.check()
     lookups = Lookups(session, settings_file.settings, [deployed.template, bucket.last_template()])
 
     say("Building the functions, the agent and the template ...")
@@ -152,7 +155,7 @@ def _prepare_cdk() -> None:
     os.environ.setdefault("CDK_VALIDATION", "false")  # validation is slow, and our tests lint these templates
 
 
-def _preview(deployed: Deployed, template: Template, url: str) -> bool:
+def _preview(deployed: Deployed, template: Template, url: str, clock: Clock) -> bool:
     """Print what a deployment would change. Return whether there is something to deploy now."""
     if deployed.creation_has_failed:
         say("The stack's creation has failed.")
@@ -170,7 +173,7 @@ def _preview(deployed: Deployed, template: Template, url: str) -> bool:
         say("The stack already has this template, so there is nothing to deploy.")
         return False
 
-    resource_changes = deployed.propose(template, url)
+    resource_changes = deployed.propose(template, url, clock)
     if not resource_changes:
         say("This template would change none of the stack's resources.")
         return False

@@ -1,6 +1,7 @@
 """Whichever call of ``etcd-aws template`` fails, the command does not blame the user, and creates nothing twice."""
 
 import json
+import math
 import sys
 from pathlib import Path
 from types import SimpleNamespace
@@ -8,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from etcd_aws.__main__ import main
+from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_session import Failure, FakeSession, aws_error
 
 DEPLOYED_TEMPLATE = {"Description": "(etcd-aws-cluster)", "Parameters": {}, "Resources": {}}
@@ -16,15 +18,23 @@ CHANGE = {"Action": "Add", "ResourceType": "AWS::Lambda::Function", "LogicalReso
 
 
 class Account:
-    """An account without the command's bucket. A repeated creation gets the response that the API reference gives."""
+    """A repeated creation gets the response that the API reference gives, and a change set takes some time.
 
-    def __init__(self, *, has_stack):
+    Attributes:
+        late_reads: The number of reads that do not find a bucket or a change set after its creation.
+        pending_reads: The number of reads that find the change set unfinished.
+    """
+
+    def __init__(self, *, has_stack, late_reads=0, pending_reads=2):
         self.has_stack = has_stack
-        self.has_bucket = False
+        self.has_bucket = has_stack
+        self.late_reads = late_reads
+        self.pending_reads = pending_reads
         self.keys = set()
         self.change_set_tokens = {}
 
     def respond(self, model, request):
+        self._hide_new_resource(model.name)
         match model.name:
             case "HeadBucket" if not self.has_bucket:
                 raise aws_error("404", 404)
@@ -42,6 +52,9 @@ class Account:
                 raise aws_error("ValidationError", 400, "Stack with id etcd-aws-cluster-orders does not exist")
             case "CreateChangeSet":
                 self._create_change_set(request["ChangeSetName"], request.get("ClientToken", object()))
+            case "DescribeChangeSet" if self.pending_reads:
+                self.pending_reads -= 1
+                return {"Status": "CREATE_IN_PROGRESS"}
 
         return {
             "DescribeAutoScalingGroups": {"AutoScalingGroups": []},
@@ -55,6 +68,15 @@ class Account:
             "GetParameters": {"Parameters": [{"Value": "ami-1"}]},
             "GetTemplate": {"TemplateBody": json.dumps(DEPLOYED_TEMPLATE)},
         }.get(model.name, {})
+
+    def _hide_new_resource(self, operation):
+        is_bucket_new = self.has_bucket and not self.has_stack
+        codes = {"DescribeChangeSet": "ChangeSetNotFound"}
+        if is_bucket_new:
+            codes |= {"HeadBucket": "404", "GetObject": "NoSuchBucket"}
+        if self.late_reads and operation in codes:
+            self.late_reads -= 1
+            raise aws_error(codes[operation], 404)
 
     def _create_change_set(self, name, token):
         if self.change_set_tokens.setdefault(name, token) != token:
@@ -80,7 +102,7 @@ def template(monkeypatch, tmp_path, capsys):
     def run(session):
         Path("orders.template.json").unlink(missing_ok=True)
         monkeypatch.setattr("boto3.session.Session", lambda **_: session)
-        return main(["template", "orders"]), capsys.readouterr()
+        return main(["template", "orders"], FakeClock(0)), capsys.readouterr()
 
     return run
 
@@ -96,9 +118,43 @@ def test_one_fault_changes_nothing_and_a_lasting_one_is_reported_as_it_is(templa
         exit_code, output = template(FakeSession(account.respond, call))
 
         if exit_code == 2 and call.failure is Failure.ALWAYS:
-            assert output.err.startswith("etcd-aws: An error occurred (InternalFailure)"), call
+            assert "An error occurred (InternalFailure)" in output.err, call
+            assert "--bucket" not in output.err, call
             assert not Path("orders.template.json").exists(), call
         else:
-            assert (exit_code, output) == (0, expected_output), call
+            assert (exit_code, output.out) == (0, expected_output.out), call
             assert account.keys == reliable_account.keys, call
             assert len(account.change_set_tokens) == len(reliable_account.change_set_tokens), call
+
+
+@pytest.mark.parametrize("has_stack", [False, True], ids=["bucket", "change set"])
+def test_late_reads_of_a_new_resource_change_nothing(template, has_stack):
+    _, expected_output = template(FakeSession(Account(has_stack=has_stack).respond))
+    account = Account(has_stack=has_stack, late_reads=2)
+
+    exit_code, output = template(FakeSession(account.respond))
+
+    assert (exit_code, output.out) == (0, expected_output.out)
+    assert account.late_reads == 0
+
+
+def test_a_slow_change_set_is_not_called_failed(template):
+    exit_code, output = template(FakeSession(Account(has_stack=True, pending_reads=math.inf).respond))
+
+    assert exit_code == 2
+    assert "is still creating the change set" in output.err
+
+
+def test_a_denied_bucket_is_refused_before_anything_is_uploaded(template):
+    account = Account(has_stack=True)
+
+    def deny_the_bucket(model, request):
+        if model.name == "HeadBucket":
+            raise aws_error("403", 403)
+        return account.respond(model, request)
+
+    exit_code, output = template(FakeSession(deny_the_bucket))
+
+    assert exit_code == 2
+    assert "expected a bucket that you may list" in output.err
+    assert not account.keys
