@@ -14,6 +14,8 @@ from etcd_aws_cdk.settings.recommended import LOW_MEMORY
 from etcd_aws_cluster.api.findings import Finding
 from etcd_aws_cluster.aws.account import Account, Check, offered_zones
 
+from ...client.retries import is_transient
+
 SHORT_TIMEOUTS = Config(connect_timeout=2, read_timeout=3, retries={"total_max_attempts": 3})
 """One failed call must not decide a setting, but ``init`` also has to work without a network."""
 _FREE_PLAN_TYPES = ("t4g.small", "t3.small")
@@ -90,8 +92,11 @@ def advise(session: Session, request: Request) -> Advice:
     """Look at the account. Without credentials, a region or the permission to list zones, the advice is empty."""
     try:
         return _Advisor(session, request).advise()
-    except (BotoCoreError, ClientError):
-        return Advice(changes={}, messages=(), knows_limits=False)
+    except (BotoCoreError, ClientError) as error:
+        messages = []
+        if is_transient(error):
+            messages.append(f"Warning: init could not check the account's zones and limits: {error}")
+        return Advice(changes={}, messages=messages, knows_limits=False)
 
 
 class _Advisor:
@@ -157,8 +162,12 @@ class _Advisor:
         """Choose the first candidate that can run and be replaced, or else one that can run, or else the request."""
         results = []
         for members in self._candidates():
-            results.append(self._check(members))
-            if results[-1].can_replace_a_member:
+            result = self._check(members)
+            results.append(result)
+            failed_checks = results[0].findings.keys() - result.findings.keys()
+            if result.can_launch and failed_checks:  # it is unknown whether this candidate is better than the request
+                return results[0]
+            if result.can_replace_a_member:
                 break
         best = max(results, key=lambda result: (result.can_replace_a_member, result.can_launch))  # the first of equals
 

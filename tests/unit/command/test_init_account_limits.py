@@ -9,7 +9,7 @@ import pytest
 
 from etcd_aws.__main__ import main
 from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION, TRIAL
-from tests.fakes.fake_session import Failure, FakeSession, aws_error
+from tests.fakes.fake_session import Failure, FakeSession, FaultyCall, aws_error
 
 ACCOUNT = "111122223333"
 ROLE = f"arn:aws:iam::{ACCOUNT}:role/Admin"
@@ -240,24 +240,47 @@ def test_a_trial_can_be_chosen_at_the_prompt_and_is_not_asked_about_limits(init)
     assert "nobody is notified of a failure" in output
 
 
-@pytest.mark.parametrize("vpc", ["", "vpc-0123abcd"], ids=["new VPC", "own VPC"])
-def test_one_fault_changes_no_setting_and_a_lasting_one_invents_no_limit(vpc, tmp_path, monkeypatch, capsys):
+@pytest.fixture
+def output_of(tmp_path, monkeypatch, capsys):
+    """Run init in a session, without questions. Return its output."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("time.sleep", lambda _: None)
-    account = FakeAccount(concurrency=10, default_key=OWN_KEY, missing_types={"m7g.medium": ZONES[1:2]})
 
-    def output_of(session):
+    def run(session, vpc=""):
         monkeypatch.setattr("boto3.session.Session", lambda **_: session)
         assert main(["init", "orders", "--yes", "--force", f"--vpc-id={vpc}"]) == 0
         return capsys.readouterr().out
 
+    return run
+
+
+@pytest.mark.parametrize("vpc", ["", "vpc-0123abcd"], ids=["new VPC", "own VPC"])
+def test_one_fault_changes_no_setting_and_a_lasting_one_invents_no_limit(output_of, vpc):
+    account = FakeAccount(concurrency=10, default_key=OWN_KEY, missing_types={"m7g.medium": ZONES[1:2]})
     session = FakeSession(account.respond)
-    expected_output = output_of(session)
+    expected_output = output_of(session, vpc)
     for call in session.possible_faults():
-        output = output_of(FakeSession(account.respond, call))
+        output = output_of(FakeSession(account.respond, call), vpc)
 
         if call.failure is Failure.ALWAYS:
             assert not json.loads(Path("etcd.json").read_text()).keys() & {"size", "instance_type"}, call
             assert output.count("Fix this") == output.count("not allowed to use the account's default key"), call
         else:
             assert output == expected_output, call
+
+
+def test_an_instance_type_whose_check_has_failed_does_not_count_as_fitting(output_of):
+    account = FakeAccount(vcpus=1)  # too few for any other instance type
+    session = FakeSession(account.respond)
+    output_of(session)
+
+    calls = [call for call in session.possible_faults() if call[1:] == ("GetServiceQuota", Failure.ALWAYS)]
+    assert calls
+    for call in calls:
+        output_of(FakeSession(account.respond, call))
+        assert "instance_type" not in json.loads(Path("etcd.json").read_text()), call
+
+
+def test_init_says_that_an_outage_has_kept_it_from_checking_the_account(output_of):
+    outage = FaultyCall(0, "DescribeAvailabilityZones", Failure.ALWAYS)
+    assert "could not check the account" in output_of(FakeSession(FakeAccount().respond, outage))
