@@ -22,7 +22,14 @@ from urllib.parse import urlsplit
 
 from etcd_aws_agent import backoff, disk
 from etcd_aws_agent.aws import Aws
-from etcd_aws_agent.errors import AgentError, NoCertificateError, OpensslError, ReadError, UnusableCertificatesError
+from etcd_aws_agent.errors import (
+    AgentError,
+    NoCertificateError,
+    OpensslError,
+    ReadError,
+    SignerFailedError,
+    UnusableCertificatesError,
+)
 from etcd_aws_agent.plan import Identity
 from etcd_aws_agent.settings import Settings
 
@@ -134,9 +141,10 @@ class Certificates:
             response = self._aws.client("lambda").invoke(FunctionName=signer, Payload=payload)
             result = json.loads(response["Payload"].read())
 
+        if "refused" in result:
+            raise NoCertificateError(f"{signer}: {result['refused']}")
         if "certificate" not in result:
-            reason = result.get("refused") or result.get("errorMessage")
-            raise NoCertificateError(f"{signer}: {reason}")
+            raise SignerFailedError(f"{signer}: {result.get('errorMessage')}")
         return {self._key_file: key, self._certificate_file: result["certificate"], self._ca_file: result["ca"]}
 
     def _from_source(self, source: str) -> dict[str, str]:

@@ -70,6 +70,10 @@ class NoCertificateError(AgentError):
     exit_code = ExitCode.NO_CERTIFICATE
 
 
+class SignerFailedError(NoCertificateError):
+    """The signer has failed without refusing the request, so another attempt may succeed."""
+
+
 class OpensslError(AgentError):
     """The openssl command is missing or fails."""
 

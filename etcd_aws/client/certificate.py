@@ -23,7 +23,7 @@ def get_certificate(
     # Imported here because the agent's code needs Linux or macOS, and the other commands do not.
     from etcd_aws_agent.aws import Aws  # noqa: PLC0415
     from etcd_aws_agent.certificates import Certificates  # noqa: PLC0415
-    from etcd_aws_agent.errors import AgentError  # noqa: PLC0415
+    from etcd_aws_agent.errors import AgentError, SignerFailedError  # noqa: PLC0415
     from etcd_aws_agent.settings import Settings  # noqa: PLC0415
 
     environment = {
@@ -37,6 +37,8 @@ def get_certificate(
             settings = Settings(environment, is_client=True)
             aws = Aws(session.region_name, profile=profile)
             Certificates(settings, identity=None, aws=aws, log=lambda *_, **__: None).renew()
+        except SignerFailedError as error:
+            raise InconclusiveError(str(error), is_transient=True) from error
         except (AgentError, OSError) as error:
             raise InconclusiveError(str(error), is_transient=_has_transient_cause(error)) from error
         return settings.pki_dir

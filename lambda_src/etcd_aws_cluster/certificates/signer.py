@@ -308,7 +308,8 @@ class Signer:
 
         # A tag has the form {namespace}name.
         fields = {element.tag.rpartition("}")[2]: element.text or "" for element in document.iter()}
-        if response.status in _CLIENT_ERRORS:
+        is_throttled = fields.get("Code", "").startswith("Throttling")  # that has the status 400 too
+        if response.status in _CLIENT_ERRORS and not is_throttled:
             raise RefusedError(f"STS rejected the caller's proof of identity: {fields.get('Code')}")
         if response.status != _OK:
             raise AwsError(f"GetCallerIdentity failed: {response.status} {fields.get('Code')}")

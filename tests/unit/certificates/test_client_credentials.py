@@ -10,6 +10,7 @@ from cryptography import x509
 from etcd_aws_cluster.api.clients import Client, clients_path
 from etcd_aws_cluster.certificates.ca import CaGeneration, CaSecret, new_key
 from etcd_aws_cluster.certificates.signer import RefusedError, Signer, SignerSettings
+from etcd_aws_cluster.core.errors import AwsError
 from tests.fakes.fake_store import Parameters
 from tests.pki import csr
 from tests.unit.certificates.callers import ACCOUNT, NOW, identity, query
@@ -103,3 +104,13 @@ def test_a_renewal_replaces_the_key_in_a_secret(signing, monkeypatch):
 
     assert second["cert"] != first["cert"]
     assert second["key"] != first["key"]
+
+
+@pytest.mark.parametrize(("code", "expected"), [("Throttling", AwsError), ("ExpiredToken", RefusedError)])
+def test_throttling_by_sts_is_not_reported_as_a_refusal(signing, monkeypatch, code, expected):
+    monkeypatch.undo()  # the signer asks STS again
+    response = Mock(status=400, data=f"<ErrorResponse><Error><Code>{code}</Code></Error></ErrorResponse>")
+    monkeypatch.setattr("urllib3.PoolManager.request", Mock(return_value=response))
+
+    with pytest.raises(expected, match=code):
+        signing.certificate()

@@ -3,35 +3,44 @@
 import io
 import json
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
-from botocore.exceptions import ClientError
 
 from etcd_aws.client.certificate import get_certificate
 from etcd_aws.errors import CommandError, with_remedy
 from tests.fakes.fake_clock import FakeClock
+from tests.fakes.fake_session import aws_error
 
 
-def request_after(code, status, monkeypatch, folder):
-    """Request a certificate from a signer whose first invocation fails with this error."""
-    errors = [ClientError({"Error": {"Code": code}, "ResponseMetadata": {"HTTPStatusCode": status}}, "Invoke")]
+def payload(**fields):
+    return {"Payload": io.StringIO(json.dumps(fields))}
 
-    def invoke(**_):
-        if errors:
-            raise errors.pop()
-        return {"Payload": io.StringIO(json.dumps({"certificate": "signed", "ca": "ca"}))}
 
+def request_after(failure, monkeypatch, folder):
+    """Request a certificate from a signer whose first invocation raises this error, or returns this response."""
+    invoke = Mock(side_effect=[failure, payload(certificate="signed", ca="ca")])
     monkeypatch.setattr("etcd_aws_agent.aws.Aws.client", lambda *_: SimpleNamespace(invoke=invoke))
     monkeypatch.setattr("etcd_aws_agent.certificates._proof", lambda *_: "")
     get_certificate(SimpleNamespace(region_name="us-east-1"), None, "orders", folder, FakeClock(0))
 
 
 def test_a_throttled_request_for_a_certificate_is_repeated(monkeypatch, tmp_path):
-    request_after("TooManyRequestsException", 429, monkeypatch, tmp_path)
+    request_after(aws_error("TooManyRequestsException", 429), monkeypatch, tmp_path)
     assert (tmp_path / "client.crt").read_text() == "signed"
 
 
 def test_a_denied_request_for_a_certificate_fails_at_once(monkeypatch, tmp_path):
     with pytest.raises(CommandError) as raised:
-        request_after("AccessDeniedException", 403, monkeypatch, tmp_path)
+        request_after(aws_error("AccessDeniedException", 403), monkeypatch, tmp_path)
     assert "etcd-aws explain permissions" in with_remedy(raised.value)
+
+
+def test_a_request_is_repeated_if_a_call_of_the_signer_has_failed(monkeypatch, tmp_path):
+    request_after(payload(errorMessage="GetCallerIdentity failed: 500 InternalFailure"), monkeypatch, tmp_path)
+    assert (tmp_path / "client.crt").read_text() == "signed"
+
+
+def test_a_request_that_the_signer_refuses_fails_at_once(monkeypatch, tmp_path):
+    with pytest.raises(CommandError, match="not in etcd:clients"):
+        request_after(payload(refused="the role is not in etcd:clients"), monkeypatch, tmp_path)
