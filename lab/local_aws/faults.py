@@ -17,7 +17,7 @@ Response = tuple[int, dict[str, str], bytes]
 Handler = Callable[..., Awaitable[Response]]
 CLOSED_CONNECTION: Final = 599
 """A fault with this status sends no response, and closes the connection (``closed_connections.py``)."""
-_REST_XML: Final = frozenset({"route53", "s3"})
+_XML_SERVICES: Final = frozenset({"route53", "s3", "sts"})
 _QUERY: Final = "application/x-www-form-urlencoded"
 
 
@@ -91,7 +91,7 @@ def _signal(process: int, number: signal.Signals) -> None:
 def failure(fault: Fault, service: str, headers: Mapping[str, str]) -> Response:
     """An error in the format of the request's protocol: XML of EC2, S3, REST or the query protocol, or JSON."""
     message = "The lab lets this call fail."
-    if service not in _REST_XML and not headers.get("content-type", "").startswith(_QUERY):
+    if service not in _XML_SERVICES and not headers.get("content-type", "").startswith(_QUERY):
         body = json.dumps({"__type": fault.code, "message": message}).encode()
         return fault.status, {"Content-Type": "application/x-amz-json-1.1"}, body
     error = f"<Code>{escape(fault.code)}</Code><Message>{message}</Message>"

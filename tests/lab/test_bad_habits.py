@@ -1,5 +1,6 @@
 """AWS's bad habits, as boto3 meets them in the running local AWS."""
 
+import contextlib
 import io
 import itertools
 import json
@@ -8,6 +9,7 @@ import zipfile
 
 import boto3.session
 import pytest
+import urllib3
 from botocore.config import Config
 from botocore.exceptions import ClientError, ConnectionClosedError
 
@@ -92,6 +94,20 @@ def test_writes_fail_in_each_way_and_some_take_effect_nevertheless(lab):
         observed.add((result, version > previous_version))
 
     assert observed == {("ok", True), ("ThrottlingException", False), *unknown_outcomes}
+
+
+def test_presigned_requests_fail_too(lab):
+    url = operator(lab, "sts").generate_presigned_url("get_caller_identity", HttpMethod="GET")
+    lab.enable_bad_habits(1, [Habit.FAILING_CALLS], max_failures_in_a_row=30)
+
+    bodies = ""
+    for _ in range(80):
+        with contextlib.suppress(urllib3.exceptions.ProtocolError):
+            bodies += urllib3.request("GET", url, retries=False).data.decode()
+
+    assert OPERATOR_ROLE in bodies
+    assert "<Code>Throttling</Code>" in bodies
+    assert "<Code>InternalFailure</Code>" in bodies
 
 
 @pytest.mark.parametrize("limit", [1, 2])

@@ -41,6 +41,7 @@ _ERRORS: Final = {
     "s3": _Errors(_Error("SlowDown", 503), _Error("InternalError", 500)),
     "secretsmanager": _Errors(_Error("ThrottlingException", 400), _Error("InternalServiceError", 500)),
     "ssm": _Errors(_Error("ThrottlingException", 400), _Error("InternalServerError", 500)),
+    "sts": _Errors(_Error("Throttling", 400), _Error("InternalFailure", 500)),
 }
 _CLOSED: Final = _Error("ConnectionClosed", CLOSED_CONNECTION)
 

@@ -9,7 +9,7 @@ import re
 import threading
 import time
 from typing import TYPE_CHECKING, Any, Final
-from urllib.parse import unquote
+from urllib.parse import unquote, urlencode
 
 from ministack.core.iam_actions import extract_iam_action
 from ministack.services import lambda_svc, sts
@@ -36,7 +36,7 @@ _SAMPLE_EACH_S: Final = 0.1
 _ACCESS_KEY: Final = re.compile(r"Credential=([^/]+)/")
 _SESSION: Final = re.compile(r":assumed-role/(?P<role>[^/]+)/(?P<name>.+)")
 _INVOKED_FUNCTION: Final = re.compile(r"/functions/(?:.*:function:)?([^/:]+).*/invocations")
-_CDK_SESSION: Final = "aws-cdk-"
+_CDK_USER_AGENT: Final = "aws-sdk-js/"
 
 
 class BadHabits:
@@ -84,7 +84,7 @@ class BadHabits:
         async def wrapped(
             method: str, path: str, headers: Mapping[str, str], body: bytes, query: Mapping[str, Any]
         ) -> Response:
-            caller = _caller(headers)
+            caller = _caller(headers, query)
             if caller is None:
                 return await handler(method, path, headers, body, query)
 
@@ -120,17 +120,19 @@ class BadHabits:
             self._late_permissions.sample()
 
 
-def _caller(headers: Mapping[str, str]) -> tuple[str, str] | None:
+def _caller(headers: Mapping[str, str], query: Mapping[str, Any]) -> tuple[str, str] | None:
     """Return the role and the access key of a request, or None if the habits spare its caller.
 
     They spare the lab's own checks, and the CDK CLI, which is not ours to fix. CloudFormation, which retries on AWS,
     makes no calls in the lab. The calls of the custom resources are struck.
     """
-    access_key = _ACCESS_KEY.search(headers.get("authorization", ""))
-    if access_key is None:
+    # A presigned request has the access key in its query.
+    authorization = headers.get("authorization") or urlencode(query, doseq=True, safe="/")
+    access_key = _ACCESS_KEY.search(authorization)
+    if access_key is None or _CDK_USER_AGENT in headers.get("user-agent", ""):
         return None
     session = _SESSION.search(sts._sessions.get(access_key[1], {}).get("Arn", ""))
-    if session is None or session["name"] == OBSERVER_SESSION or session["name"].startswith(_CDK_SESSION):
+    if session is None or session["name"] == OBSERVER_SESSION:
         return None
     return session["role"], access_key[1]
 
