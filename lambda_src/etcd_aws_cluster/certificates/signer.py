@@ -247,7 +247,12 @@ class Signer:
             raise RefusedError(str(error)) from error
 
         query = checked_query(proof, datetime.fromtimestamp(self._now(), UTC))
-        caller = role_session(self._identity(query, csr), self._settings.account)
+        try:
+            identity = self._identity(query, csr)
+        except AwsError:  # boto3 does not send this request, so its retries do not apply
+            identity = self._identity(query, csr)
+
+        caller = role_session(identity, self._settings.account)
         wants_root = bool(request.get("root"))
         subject, valid_for = self._subject_and_validity(caller, wants_root=wants_root)
 

@@ -6,6 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 from cryptography import x509
+from urllib3.exceptions import ProtocolError
 
 from etcd_aws_cluster.api.clients import Client, clients_path
 from etcd_aws_cluster.certificates.ca import CaGeneration, CaSecret, new_key
@@ -18,6 +19,11 @@ from tests.unit.certificates.callers import ACCOUNT, NOW, identity, query
 SHOP = Client(role="shop-role", user="shop", write=["/shop/"], secret=True, certificate_hours=48)
 
 
+def response_of_sts(status, **fields):
+    elements = "".join(f"<{name}>{value}</{name}>" for name, value in fields.items())
+    return Mock(status=status, data=f"<Response>{elements}</Response>")
+
+
 class Signing:
     """The signer of a stack with one client, and a caller that has the role ``shop-role``."""
 
@@ -25,7 +31,8 @@ class Signing:
         ca = CaGeneration.new("orders", 1, now=NOW.timestamp())
         caller = identity(f"arn:aws:sts::{ACCOUNT}:assumed-role/shop-role/session")
         monkeypatch.setattr(CaSecret, "generation", lambda *_: ca)
-        monkeypatch.setattr(Signer, "_identity", lambda *_: caller)
+        self.sts = Mock(return_value=response_of_sts(200, **caller))
+        monkeypatch.setattr("urllib3.PoolManager.request", self.sts)
 
         self.elapsed_s = 0
         self._parameters = Parameters()
@@ -107,10 +114,15 @@ def test_a_renewal_replaces_the_key_in_a_secret(signing, monkeypatch):
 
 
 @pytest.mark.parametrize(("code", "expected"), [("Throttling", AwsError), ("ExpiredToken", RefusedError)])
-def test_throttling_by_sts_is_not_reported_as_a_refusal(signing, monkeypatch, code, expected):
-    monkeypatch.undo()  # the signer asks STS again
-    response = Mock(status=400, data=f"<ErrorResponse><Error><Code>{code}</Code></Error></ErrorResponse>")
-    monkeypatch.setattr("urllib3.PoolManager.request", Mock(return_value=response))
+def test_throttling_by_sts_is_not_reported_as_a_refusal(signing, code, expected):
+    signing.sts.return_value = response_of_sts(400, Code=code)
 
     with pytest.raises(expected, match=code):
         signing.certificate()
+
+
+@pytest.mark.parametrize("failure", [ProtocolError(), response_of_sts(500)], ids=["closed connection", "500"])
+def test_one_failed_call_to_sts_does_not_fail_a_request(signing, failure):
+    signing.sts.side_effect = [failure, signing.sts.return_value]
+
+    assert signing.certificate() == ("CN=shop,O=orders", 48)
