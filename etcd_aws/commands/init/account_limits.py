@@ -160,13 +160,13 @@ class _Advisor:
 
     def _choose_members(self) -> _Result:
         """Choose the first candidate that can run and be replaced, or else one that can run, or else the request."""
-        results = []
+        results: list[_Result] = []
         for members in self._candidates():
             result = self._check(members)
+            lacks_a_check = any(earlier.findings.keys() - result.findings.keys() for earlier in results)
+            if result.can_launch and lacks_a_check:  # it is unknown whether this candidate is better
+                break
             results.append(result)
-            failed_checks = results[0].findings.keys() - result.findings.keys()
-            if result.can_launch and failed_checks:  # it is unknown whether this candidate is better than the request
-                return results[0]
             if result.can_replace_a_member:
                 break
         best = max(results, key=lambda result: (result.can_replace_a_member, result.can_launch))  # the first of equals

@@ -281,6 +281,17 @@ def test_an_instance_type_whose_check_has_failed_does_not_count_as_fitting(outpu
         assert "instance_type" not in json.loads(Path("etcd.json").read_text()), call
 
 
+def test_a_failed_check_does_not_discard_a_candidate_that_is_known_to_run(output_of):
+    account = FakeAccount(plan="FREE", vcpus=6)  # enough for three members, but not for a replacement
+    vpc = "vpc-0123abcd"  # for a new VPC, init would read the quota of addresses last
+    session = FakeSession(account.respond)
+    output_of(session, vpc)
+
+    *_, last_check = (call for call in session.possible_faults() if call[1:] == ("GetServiceQuota", Failure.ALWAYS))
+    output_of(FakeSession(account.respond, last_check), vpc)
+    assert json.loads(Path("etcd.json").read_text())["instance_type"] == "t4g.small"
+
+
 def test_init_says_that_an_outage_has_kept_it_from_checking_the_account(output_of):
     outage = FaultyCall(0, "DescribeAvailabilityZones", Failure.ALWAYS)
     assert "could not check the account" in output_of(FakeSession(FakeAccount().respond, outage))
