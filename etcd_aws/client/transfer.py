@@ -316,6 +316,7 @@ class Transfers:
         """
         newest_by_owner: dict[str, payloads.Snapshot] = {}
         versions_seen = Counter[str]()
+        is_any_denied = False
         for snapshot in snapshots:
             kind = snapshot["key"]  # such as hourly.db. All snapshots of one kind are versions of one S3 object
             versions_seen[kind] += 1
@@ -325,8 +326,10 @@ class Transfers:
             try:
                 head = self._s3.head_object(Bucket=bucket, Key=kind, VersionId=snapshot["version"])
             except ClientError as error:
-                if error.response["Error"]["Code"] not in {"403", "404"}:
+                code = error.response["Error"]["Code"]
+                if code not in {"403", "404"}:
                     raise  # this snapshot may be the only sign of another cluster
+                is_any_denied |= code == "403"
                 continue  # an older snapshot that is denied or has expired must not stop the restore
             if owner := head["Metadata"].get(OWNER):
                 newest_by_owner.setdefault(owner, snapshot)
@@ -337,6 +340,8 @@ class Transfers:
                 f"nothing was changed, because s3://{bucket} has snapshots of several clusters. Choose a snapshot:"
             )
             raise CommandError("\n".join([problem, *choices]))
+        if is_any_denied:
+            say(f"Warning: access to some snapshots is denied, so other clusters may share s3://{bucket}.", sys.stderr)
 
     def _copy_of(self, name: str, bucket: str, snapshot: Snapshot, point: RestorePoint) -> _Source:
         """Return an import source that S3 copies from another bucket, without a download."""

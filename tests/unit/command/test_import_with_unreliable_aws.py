@@ -82,12 +82,13 @@ def fail_for_the_older_snapshot(stack, bucket, status):
 
 
 @pytest.mark.parametrize("status", [403, 404])
-def test_an_older_snapshot_that_is_denied_or_has_expired_does_not_stop_an_import(monkeypatch, status):
+def test_an_older_snapshot_that_is_denied_or_has_expired_does_not_stop_an_import(monkeypatch, capsys, status):
     stack = StackWithUnreliableS3(monkeypatch)
     fail_for_the_older_snapshot(stack, "users", status)
 
     stack.restore(source="s3://users")
     assert stack.restored == DATA
+    assert ("other clusters may share" in capsys.readouterr().err) == (status == 403)
 
 
 def test_an_unexplained_error_does_not_hide_that_several_clusters_share_a_bucket(monkeypatch):
