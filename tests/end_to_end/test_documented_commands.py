@@ -238,7 +238,9 @@ def test_the_runbook_repairs_an_invalid_record(lab: Lab, on_call: OnCall) -> Non
 def test_the_runbook_restores_the_last_write_from_one_surviving_member(lab: Lab, on_call: OnCall) -> None:
     on_call.types("etcd-aws backup orders")
     lose_most_members(lab, "written since")
-    assert "etcd-aws explain QuorumLost" in on_call.types("etcd-aws status orders")
+    status = on_call.types("etcd-aws status orders")
+    assert "QuorumLost:" in status
+    assert section("QuorumLost")[0] in status
 
     on_call.follows("QuorumLost")
 
