@@ -58,7 +58,7 @@ check: dev ## seconds: format, lint, architecture, spelling, types
 	mypy lambda_src bootstrap_agent etcd_aws infra lab tools app.py benchmarks acceptance
 
 # The checks use one processor, so they run beside the tests.
-test: ## two minutes: the checks, the unit tests, the promises, and a synthesis of the recommended stack
+test: ## four minutes: the checks, the unit tests, the promises, and a synthesis of the recommended stack
 	@$(MAKE) --no-print-directory --jobs 2 check fast-tests
 
 fast-tests: dev
