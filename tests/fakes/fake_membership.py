@@ -266,6 +266,9 @@ class FakeEtcd(EtcdHosts):
         led.data |= {text}
         return True
 
+    def close(self) -> None:
+        """Do nothing, because this fake has no connections."""
+
     def arm_alarm(self, endpoint: str, alarm: EtcdAlarm) -> None:
         """Raise an alarm, of a member or not; see the port."""
         self._reach_voter(endpoint)

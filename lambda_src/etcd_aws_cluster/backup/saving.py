@@ -11,13 +11,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from datetime import timedelta
 from functools import partial
 from typing import Protocol, cast
 
 from ..api.payloads import Snapshot, TakenSnapshot
 from ..api.snapshots import FINAL, MANUAL, REPLACED, name_by_time_or_version, seconds_of
 from ..api.stage import Purpose
-from ..api.symptoms import Symptom
 from ..core.errors import ClusterError, EtcdError, SnapshotError
 from ..core.etcd_alarms import is_write_fence, write_fence
 from ..core.model import InstanceId, MemberStatus
@@ -34,8 +34,7 @@ from .inspection import Inspector, UnusableSnapshotError
 from .unfenced import take_with_fallback
 
 _Variants = Sequence[tuple[MemberStatus, TakenSnapshot]]
-_CREDENTIALS_WAIT_S = 30
-"""The function requests its credentials again every few seconds."""
+_CREDENTIALS_WAIT = timedelta(seconds=30)
 _MAX_NAMED_VARIANTS = 3
 """The record has room for 400 characters of warnings, and a variant's name and instance take 60."""
 
@@ -98,11 +97,11 @@ class Saver:
             if self.stage.purpose is not Purpose.RESTORE:  # the controller repeats all other attempts
                 raise
             logger.warning("trying the final snapshot again", extra={"error": str(error)})
+            self.etcd.close()  # older etcd versions report their status without a login, which then fails later
             return self._save(needs_fence=False)  # a member or the quorum may have been lost meanwhile
 
     def _save(self, *, needs_fence: bool) -> FinalSnapshot:
-        read = partial(read_members, self.etcd, self.voters)
-        statuses = retry_while(_lacks_credentials, read, for_s=_CREDENTIALS_WAIT_S)
+        statuses = read_members(self.etcd, self.voters, credentials_wait=_CREDENTIALS_WAIT)
         has_quorum = any(status.is_linearizable for status in statuses)
         accepts_unverified = self.stage.purpose is Purpose.RESTORE
         if not has_quorum and not accepts_unverified:
@@ -279,11 +278,6 @@ class Saver:
         if any((other["key"], other["time"]) == (snapshot["key"], snapshot["time"]) for other in others):
             return 0
         return seconds_of(cast("Snapshot", snapshot))
-
-
-def _lacks_credentials(statuses: Sequence[MemberStatus]) -> bool:
-    """Whether the function's own certificate or password is missing, which says nothing about the members."""
-    return any(status.symptom is Symptom.NO_CREDENTIALS for status in statuses)
 
 
 def _in_order_of_preference(sources: Sequence[MemberStatus]) -> list[MemberStatus]:

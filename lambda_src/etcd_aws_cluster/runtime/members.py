@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
 from typing import TypeVar
 from urllib.parse import urlsplit
 
@@ -16,6 +17,7 @@ from ..core.policy import Policy
 from ..core.ports import Clock, EtcdApi
 from ..core.quorum import majority
 from ..core.record import ClusterRecord
+from ..etcd.login import CREDENTIALS_RETRY_DELAY
 
 _ELECTION_S = 5
 _PAUSE_S = 0.2
@@ -32,8 +34,29 @@ def voter_endpoints(record: ClusterRecord, policy: Policy) -> Mapping[str, Insta
     return {policy.client_url(host): instance for host, instance in instances_by_host.items() if host}
 
 
-def read_members(etcd: EtcdApi, endpoints: Collection[str]) -> Sequence[MemberStatus]:
-    """Return each member's status. If an election seems to be in progress, wait for it to finish."""
+def read_members(
+    etcd: EtcdApi, endpoints: Collection[str], *, credentials_wait: timedelta = CREDENTIALS_RETRY_DELAY
+) -> Sequence[MemberStatus]:
+    """Return each member's status. If an election seems to be in progress, wait for it to finish.
+
+    Args:
+        credentials_wait: For how long to retry if AWS fails to supply the function's certificate or password.
+    """
+    statuses = _read_after_election(etcd, endpoints)
+    deadline = time.monotonic() + credentials_wait.total_seconds()
+    while any(map(_lacks_credentials, statuses)) and time.monotonic() < deadline:
+        time.sleep(CREDENTIALS_RETRY_DELAY.total_seconds())
+        etcd.close()  # otherwise the client does not request the password again
+        statuses = _read_after_election(etcd, endpoints)
+    return statuses
+
+
+def _lacks_credentials(status: MemberStatus) -> bool:
+    """Whether the function's own certificate or password is missing, which says nothing about the member."""
+    return status.symptom is Symptom.NO_CREDENTIALS
+
+
+def _read_after_election(etcd: EtcdApi, endpoints: Collection[str]) -> Sequence[MemberStatus]:
     # In parallel, because each dead member takes a second or more to time out.
     with ThreadPoolExecutor(max(1, len(endpoints))) as pool:
         return retry_while(may_be_electing, lambda: list(pool.map(etcd.read, endpoints)))
@@ -47,21 +70,11 @@ def may_be_electing(statuses: Sequence[MemberStatus]) -> bool:
     return len(responding) >= majority(len(statuses))
 
 
-def retry_while(
-    should_retry: Callable[[_T], bool],
-    read: Callable[[], _T],
-    clock: Clock | None = None,
-    *,
-    for_s: float | None = None,
-) -> _T:
-    """Call ``read`` until ``should_retry`` is false, and return the last result.
-
-    Args:
-        for_s: When to give up. The default is the time that a leader election takes.
-    """
+def retry_while(should_retry: Callable[[_T], bool], read: Callable[[], _T], clock: Clock | None = None) -> _T:
+    """Call ``read`` until ``should_retry`` is false or a leader election must be over. Return the last result."""
     timer = clock or time
     result = read()
-    deadline = timer.monotonic() + (for_s or _ELECTION_S)
+    deadline = timer.monotonic() + _ELECTION_S
     while should_retry(result) and timer.monotonic() < deadline:
         timer.sleep(_PAUSE_S)
         result = read()
@@ -73,8 +86,7 @@ class NoQuorumError(EtcdError):
 
     def __init__(self, statuses: Sequence[MemberStatus], *, is_ending_cluster: bool = False) -> None:
         """An operator who ``is_ending_cluster`` gets no advice on recovering its quorum."""
-        # Only the last part of each error, without duplicates. `etcd-aws status` shows the errors in full.
-        causes = dict.fromkeys(status.error.rpartition(": ")[2] for status in statuses if status.error)
+        causes = dict.fromkeys(_cause(status) for status in statuses if status.error)
         detail = "; ".join(causes) or "no member is healthy"
 
         if not statuses:
@@ -88,6 +100,13 @@ class NoQuorumError(EtcdError):
             message = f"no member could be read ({detail}). Check the cluster with: etcd-aws status"
         super().__init__(message)
         self.statuses = statuses
+
+
+def _cause(status: MemberStatus) -> str:
+    """Shorten a member's error, which ``etcd-aws status`` shows in full. Keep the name of a failed AWS call."""
+    if _lacks_credentials(status):
+        return status.error.removeprefix(f"{status.endpoint}: ")
+    return status.error.rpartition(": ")[2]
 
 
 def _has_responded_without_quorum(status: MemberStatus) -> bool:

@@ -1,23 +1,32 @@
 """Of which member the snapshot is taken that has to replace a cluster's data."""
 
 from dataclasses import replace
+from itertools import chain, repeat
 from unittest.mock import DEFAULT, Mock
 
 import pytest
 
 from etcd_aws_cluster.api.stage import Purpose
-from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.backup.continuous.capture import capture
 from etcd_aws_cluster.backup.inspection import UnusableSnapshotError
 from etcd_aws_cluster.backup.saving import Saver, Storage
-from etcd_aws_cluster.core.errors import EtcdError, SnapshotError
+from etcd_aws_cluster.core.errors import AwsError, EtcdError, SnapshotError
 from etcd_aws_cluster.core.etcd_alarms import write_fence
 from etcd_aws_cluster.core.model import DataHash, EtcdAlarm, MemberId, MemberStatus
 from etcd_aws_cluster.core.stage import Saving
+from etcd_aws_cluster.etcd.login import Login, User
+from etcd_aws_cluster.etcd.wire import with_error
 from etcd_aws_cluster.runtime import members
 from tests.builders import SAVING, a_member, statuses_of
+from tests.fakes.fake_clock import FakeClock
 
 VOTERS = [a_member(n) for n in (1, 2, 3)]
+
+
+def login_after_failed_reads(count):
+    """Return a real login, because it remembers that its secret was unreadable."""
+    results = chain([AwsError("throttled")] * count, repeat(User("root", "secret")))
+    return Login(Mock(side_effect=results))
 
 
 class Etcd:
@@ -32,6 +41,10 @@ class Etcd:
         self.revisions = dict.fromkeys(self.endpoints, 5)
         self.unreadable = set()
         self.unverified = []
+        self.login = login_after_failed_reads(0)
+
+    def close(self):
+        self.login.close()
 
     def read(self, endpoint):
         return self.statuses[endpoint]
@@ -39,7 +52,8 @@ class Etcd:
     def change(self, index, **fields):
         self.statuses[self.endpoints[index]] = replace(self.statuses[self.endpoints[index]], **fields)
 
-    def arm_alarm(self, _endpoint, alarm):
+    def arm_alarm(self, endpoint, alarm):
+        self.login.renew(endpoint, lambda _user: "token")
         for index in set(range(len(self.endpoints))) - self.behind:
             self.change(index, alarms=frozenset({alarm}))
 
@@ -84,17 +98,26 @@ def test_the_final_snapshot_has_the_data_of_a_majority(wrong, purpose):
     assert f"{final.variants[0]} (i-{wrong})" in final.skipped_checks
 
 
-def test_failed_calls_for_the_functions_certificate_do_not_cost_the_final_snapshot():
+def test_failed_reads_of_the_password_do_not_cost_the_final_snapshot(monkeypatch):
+    monkeypatch.setattr(members, "time", FakeClock())
     etcd = Etcd(*"aaa")
-    failures = dict.fromkeys(etcd.endpoints, 3)
+    etcd.login = login_after_failed_reads(5)
 
     def read(endpoint):
-        if not failures[endpoint]:
-            return etcd.statuses[endpoint]
-        failures[endpoint] -= 1
-        return MemberStatus(endpoint=endpoint, error="throttled", symptom=Symptom.NO_CREDENTIALS)
+        try:
+            etcd.login.renew(endpoint, lambda _user: "token")
+        except EtcdError as error:
+            return with_error(MemberStatus(endpoint=endpoint), error)
+        return etcd.statuses[endpoint]
 
     etcd.read = read
+
+    assert etcd.final(Purpose.RESTORE).is_fenced
+
+
+def test_the_password_is_requested_again_if_only_the_write_fence_needs_a_login():
+    etcd = Etcd(*"aaa")
+    etcd.login = login_after_failed_reads(1)
 
     assert etcd.final(Purpose.RESTORE).is_fenced
 
@@ -195,7 +218,7 @@ def test_the_minority_is_not_used_when_the_majoritys_snapshots_fail():
 
 
 def test_the_final_snapshot_is_of_a_member_that_has_applied_the_write_fence(monkeypatch):
-    monkeypatch.setattr("etcd_aws_cluster.backup.saving.retry_while", lambda _is_wanted, ask, **_options: ask())
+    monkeypatch.setattr("etcd_aws_cluster.backup.saving.retry_while", lambda _is_wanted, ask: ask())
     etcd = Etcd(*"aaa")
     etcd.behind = {preferred()}
     assert etcd.final().version != preferred()

@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 
 from etcd_aws_cluster.core.errors import AwsError, EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User, parse_user
+from etcd_aws_cluster.runtime.members import best_member, read_members
+from tests.fakes.fake_clock import FakeClock
 from tests.unit.etcd import recorded as r
 from tests.unit.etcd.logins import LOGIN, NO_LEADER, NO_NAME, TOKEN, USER, WRONG
 from tests.unit.etcd.scripted_server import ScriptedServer, http, ok, serving
@@ -185,6 +188,18 @@ def test_an_unreadable_secret_is_reported_and_is_requested_once_per_run() -> Non
         assert client.lacks_credentials
     assert not client.lacks_credentials
     assert len(asked) == 1
+
+
+def test_a_function_that_observes_once_requests_its_password_twice_and_names_the_failed_call(monkeypatch):
+    monkeypatch.setattr("etcd_aws_cluster.runtime.members.time", FakeClock())
+    source = Mock(side_effect=AwsError("GetSecretValue failed: Rate exceeded"))
+
+    with serving(status=NO_NAME) as server, a_client(source) as client:
+        statuses = read_members(client, [server.endpoint])
+
+    assert source.call_count == 2
+    with pytest.raises(EtcdError, match="the etcd user cannot be read: GetSecretValue failed"):
+        best_member(statuses)
 
 
 @pytest.mark.parametrize("answer", [ok("{}"), ok("[]"), ok("rubbish")])

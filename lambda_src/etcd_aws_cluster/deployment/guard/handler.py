@@ -116,6 +116,7 @@ def _problems(event: Mapping[str, Any], proposed: Deployment, deployed: Deployme
 
         read_stored = functools.cache(cluster.store.read)
 
+        @functools.cache
         def voters() -> Sequence[MemberStatus]:
             return read_voters(cluster.etcd, read_stored(), settings)
 
