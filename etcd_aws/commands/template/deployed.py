@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
 import boto3.session
@@ -76,13 +77,11 @@ class Deployed:
         """Create a change set, which changes no resource. Return its ``ResourceChange`` for each resource."""
         name = f"etcd-aws-{time.time_ns() // 1_000_000}"
         change_set: dict[str, Any] = {"StackName": self.name, "ChangeSetName": name}
-        self._cloudformation.create_change_set(
-            TemplateURL=url,
-            Parameters=self._parameters(template),
-            Capabilities=["CAPABILITY_IAM"],
-            ClientToken=name,  # without it, CloudFormation refuses boto3's retry after a lost response
-            **change_set,
-        )
+        # The name is new, so the change set can only exist if boto3 has retried after a lost response.
+        with suppress(self._cloudformation.exceptions.AlreadyExistsException):
+            self._cloudformation.create_change_set(
+                TemplateURL=url, Parameters=self._parameters(template), Capabilities=["CAPABILITY_IAM"], **change_set
+            )
 
         pages = reread(
             lambda: self._describe(change_set, clock), clock, may_be_late=_is_pending, for_s=_CHANGE_SET_TIMEOUT_S

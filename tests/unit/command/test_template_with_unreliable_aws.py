@@ -31,7 +31,7 @@ class Account:
         self.late_reads = late_reads
         self.pending_reads = pending_reads
         self.keys = set()
-        self.change_set_tokens = {}
+        self.change_sets = set()
 
     def respond(self, model, request):
         self._hide_new_resource(model.name)
@@ -51,10 +51,10 @@ class Account:
             case "DescribeStacks" if not self.has_stack:
                 raise aws_error("ValidationError", 400, "Stack with id etcd-aws-cluster-orders does not exist")
             case "CreateChangeSet":
-                self._create_change_set(request["ChangeSetName"], request.get("ClientToken", object()))
+                self._create_change_set(request["ChangeSetName"])
             case "DescribeChangeSet" if self.pending_reads:
                 self.pending_reads -= 1
-                return {"Status": "CREATE_IN_PROGRESS"}
+                return {"Status": "CREATE_PENDING" if self.pending_reads else "CREATE_IN_PROGRESS"}
 
         return {
             "DescribeAutoScalingGroups": {"AutoScalingGroups": []},
@@ -78,9 +78,10 @@ class Account:
             self.late_reads -= 1
             raise aws_error(codes[operation], 404)
 
-    def _create_change_set(self, name, token):
-        if self.change_set_tokens.setdefault(name, token) != token:
+    def _create_change_set(self, name):
+        if name in self.change_sets:
             raise aws_error("AlreadyExistsException", 400)
+        self.change_sets.add(name)
 
 
 def synthesize(_settings_file, place, lookups, _folder):
@@ -118,13 +119,14 @@ def test_one_fault_changes_nothing_and_a_lasting_one_is_reported_as_it_is(templa
         exit_code, output = template(FakeSession(account.respond, call))
 
         if exit_code == 2 and call.failure is Failure.ALWAYS:
+            assert call.operation != "DescribeChangeSet", "a failed poll must not end the wait"
             assert "An error occurred (InternalFailure)" in output.err, call
             assert "--bucket" not in output.err, call
             assert not Path("orders.template.json").exists(), call
         else:
             assert (exit_code, output.out) == (0, expected_output.out), call
             assert account.keys == reliable_account.keys, call
-            assert len(account.change_set_tokens) == len(reliable_account.change_set_tokens), call
+            assert len(account.change_sets) == len(reliable_account.change_sets), call
 
 
 @pytest.mark.parametrize("has_stack", [False, True], ids=["bucket", "change set"])
