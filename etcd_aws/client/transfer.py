@@ -16,7 +16,7 @@ from urllib.parse import quote
 
 from boto3.exceptions import Boto3Error
 from boto3.session import Session
-from botocore.exceptions import ClientError
+from botocore.exceptions import BotoCoreError, ClientError
 from s3transfer.exceptions import RetriesExceededError
 
 from etcd_aws_cluster.api import payloads
@@ -388,7 +388,7 @@ def _source_errors(url: str) -> Iterator[None]:
     """Turn errors from reading an import's source into a CommandError."""
     try:
         yield
-    except (ClientError, Boto3Error, RetriesExceededError, NoSuchSnapshotError) as error:
+    except (ClientError, BotoCoreError, Boto3Error, RetriesExceededError, NoSuchSnapshotError) as error:
         raise CommandError(f"nothing was changed, because {url} cannot be read: {error}") from error
 
 

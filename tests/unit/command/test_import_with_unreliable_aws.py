@@ -5,9 +5,10 @@ test_unreliable_aws.py covers the restore's other calls, and the import from a c
 
 import gzip
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
-from botocore.exceptions import BotoCoreError
+from botocore.exceptions import BotoCoreError, ConnectionClosedError
 
 from etcd_aws.errors import CommandError
 from tests.fakes.fake_session import aws_error
@@ -68,6 +69,13 @@ def test_a_failed_call_does_not_hide_that_several_clusters_share_a_bucket(monkey
 
     for stack in with_each_fault(reliable.aws.calls, monkeypatch):
         assert stack.refuses("nothing was changed, because s3://shared cannot be read", source="s3://shared")
+
+
+def test_after_a_closed_connection_to_the_source_the_error_says_that_nothing_was_changed(monkeypatch):
+    stack = StackWithUnreliableS3(monkeypatch)
+    stack.head_object = Mock(side_effect=ConnectionClosedError(endpoint_url="s3"))
+
+    assert stack.refuses("nothing was changed", source="s3://users")
 
 
 def fail_for_the_older_snapshot(stack, bucket, status):
