@@ -278,6 +278,7 @@ def test_a_failed_call_is_reported_as_pending_and_a_taken_name_as_a_problem():
         with pytest.raises(AwsError):
             sync.run(a_view())
         (pending,) = sync.missing(a_view()).pending
+        assert "may not point to the members" in pending
         assert "Throttling" in pending
 
         clock.sleep(30)

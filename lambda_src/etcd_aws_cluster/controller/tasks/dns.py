@@ -56,9 +56,9 @@ class DnsSync:
             return Missing()
         if isinstance(self._error, NameTakenError):
             return Missing(problems=[str(self._error)])
-
-        cause = f": {self._error}" if self._error else ""
-        return Missing(pending=[f"the DNS name {self._domain.name} does not point to the members yet{cause}"])
+        if self._error:  # the records may be correct, even if a write has failed
+            return Missing(pending=[f"the DNS name {self._domain.name} may not point to the members: {self._error}"])
+        return Missing(pending=[f"the DNS name {self._domain.name} does not point to the members yet"])
 
     def run(self, view: View) -> None:
         """Write the records if the voters have changed, or if a retry or a periodic check is due."""
