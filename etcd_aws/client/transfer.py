@@ -329,7 +329,8 @@ class Transfers:
                 code = error.response["Error"]["Code"]
                 if code not in {"403", "404"}:
                     raise  # this snapshot may be the only sign of another cluster
-                is_any_denied |= code == "403"
+                if code == "403":
+                    is_any_denied = True
                 continue  # an older snapshot that is denied or has expired must not stop the restore
             if owner := head["Metadata"].get(OWNER):
                 newest_by_owner.setdefault(owner, snapshot)
@@ -341,7 +342,8 @@ class Transfers:
             )
             raise CommandError("\n".join([problem, *choices]))
         if is_any_denied:
-            say(f"Warning: access to some snapshots is denied, so other clusters may share s3://{bucket}.", sys.stderr)
+            warning = f"Warning: access to some snapshots is denied, so other clusters may share s3://{bucket}."
+            say(f"{warning} To choose a snapshot yourself, add --at KIND@TIME.", sys.stderr)
 
     def _copy_of(self, name: str, bucket: str, snapshot: Snapshot, point: RestorePoint) -> _Source:
         """Return an import source that S3 copies from another bucket, without a download."""
