@@ -52,6 +52,12 @@ def test_an_election_is_not_shown_as_a_lost_quorum() -> None:
     assert status(world)["well"]
 
 
+def test_a_backup_that_is_newer_than_the_observation_has_no_negative_age(capsys):
+    report = status(formed())
+    report["backup"]["time"] = "2023-11-15T00:00:00+00:00"
+    assert "312.0 MB, 0 s ago" in printed(capsys, report)
+
+
 def test_status_of_a_healthy_cluster(capsys: pytest.CaptureFixture[str]) -> None:
     found = status(formed(), etcd_user_secret="arn")
     assert found["well"]
