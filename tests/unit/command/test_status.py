@@ -54,7 +54,7 @@ def test_an_election_is_not_shown_as_a_lost_quorum() -> None:
 
 def test_a_backup_that_is_newer_than_the_observation_has_no_negative_age(capsys):
     report = status(formed())
-    report["backup"]["time"] = "2023-11-15T00:00:00+00:00"
+    report["backup"] = report["backup"] | {"time": "2023-11-15T00:00:00+00:00"}
     assert "312.0 MB, 0 s ago" in printed(capsys, report)
 
 
