@@ -301,7 +301,8 @@ def _last_backup(status: Status) -> Iterator[Text]:
     if backup["error"]:
         yield Text(f"Last backup: unknown. {backup['error']}", style="yellow")
     elif backup["time"]:
-        age = between(min(backup["time"], status.observed_at), status.observed_at)  # the bucket is read last
+        # A backup can finish after the members were observed.
+        age = between(min(backup["time"], status.observed_at), status.observed_at)
         line = f"Last backup: {to_minute(backup['time'])}, {decimal(backup['bytes'] or 0)}, {age} ago"
         if unchanged_until := backup["unchanged_until"]:
             line += f". It was still up to date at {to_minute(unchanged_until)}"

@@ -97,7 +97,7 @@ class Saver:
             if self.stage.purpose is not Purpose.RESTORE:  # the controller repeats all other attempts
                 raise
             logger.warning("trying the final snapshot again", extra={"error": str(error)})
-            self.etcd.close()  # older etcd versions report their status without a login, which then fails later
+            self.etcd.close()  # if the password could not be read, the client now requests it again
             return self._save(needs_fence=False)  # a member or the quorum may have been lost meanwhile
 
     def _save(self, *, needs_fence: bool) -> FinalSnapshot:
