@@ -45,8 +45,8 @@ from tests.fakes.fake_store import FakeStore
 from tests.stage_diagram import check_against_diagram
 
 RUN_S = 60
-POLL_INTERVALS = PollIntervals(max_delay=timedelta(seconds=1))
-"""Real runs read etcd ten times as often. These hosts act at once, so more reads would find nothing new."""
+POLL_INTERVALS = PollIntervals(min_delay=timedelta(seconds=1), max_delay=timedelta(seconds=1))
+"""Real runs read etcd 10 to 50 times as often. These hosts act at once, so more reads would find nothing new."""
 
 
 T = TypeVar("T")

@@ -13,7 +13,6 @@ from .restarts import restarting_instances
 from .restoring import running_restore
 from .view import View
 
-_MIN_DELAY = timedelta(milliseconds=20)
 _DELAY_AS_SHARE_OF_WAIT = 1 / 16
 _RESTART_WATCH_DELAY = timedelta(seconds=2)
 _MAX_REFUSAL_S = 10
@@ -25,11 +24,13 @@ class PollIntervals(NamedTuple):
     """How often a run observes, and when it stops.
 
     Attributes:
+        min_delay: The delay between two observations at the start of a wait.
         max_delay: The longest delay between two observations while the controller waits for etcd.
         aws_cache_time: How long a response from AWS is cached, and the delay after a failed AWS call.
         shutdown_margin: The time reserved at the end of a run for heartbeats, metrics and a call that hangs.
     """
 
+    min_delay: timedelta = timedelta(milliseconds=20)
     max_delay: timedelta = timedelta(milliseconds=100)
     aws_cache_time: timedelta = timedelta(seconds=2)
     shutdown_margin: timedelta = timedelta(seconds=10)
@@ -50,7 +51,7 @@ class PollIntervals(NamedTuple):
             # The run ends, unless it has to retry a failed call to complete a lifecycle action.
             return self.aws_cache_time if view.has_hooks_to_retry else None
 
-        delay = max(timedelta(seconds=lasted_s) * _DELAY_AS_SHARE_OF_WAIT, _MIN_DELAY)
+        delay = max(timedelta(seconds=lasted_s) * _DELAY_AS_SHARE_OF_WAIT, self.min_delay)
         if isinstance(decision, Refuse) or decision.reason.polling is Polling.WITH_BACKOFF:
             return delay
         return min(delay, self.max_delay)

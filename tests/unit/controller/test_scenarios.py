@@ -10,11 +10,12 @@ import pytest
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.errors import EtcdError, InvariantViolationError
 from etcd_aws_cluster.core.model import MemberId, Result, Transition
+from etcd_aws_cluster.core.polling import PollIntervals
 from etcd_aws_cluster.core.record import RecordState
 from etcd_aws_cluster.repair.record import Text, newest_good, record_problem
 from tests.fakes.etcd_hosts import endpoint_of
 from tests.fakes.fake_membership import FakeEtcd
-from tests.world import World, formed
+from tests.world import POLL_INTERVALS, World, formed
 
 GIB = 1024**3
 
@@ -61,7 +62,9 @@ def test_a_lost_host_is_replaced_by_a_voter() -> None:
     assert lost not in world.voters()
 
 
-def test_a_hung_etcd_is_replaced_after_the_grace_period() -> None:
+@pytest.mark.parametrize("poll_intervals", [POLL_INTERVALS, PollIntervals()], ids=["rare polls", "as deployed"])
+def test_a_hung_etcd_is_replaced_after_the_grace_period(poll_intervals, monkeypatch) -> None:
+    monkeypatch.setattr("tests.world.POLL_INTERVALS", poll_intervals)
     world = formed()
     hung = world.group.in_service()[1]
     world.etcd.hang(f"http://{world.group.instances[hung].private_ip}:2379")

@@ -27,8 +27,7 @@ def answer(world: World, instance_id: InstanceId, changed: Callable[[MemberStatu
 def poll_every(monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
     """Let a run observe only this often. During a fault that lasts much longer, more observations only cost time."""
     delay = timedelta(seconds=seconds)
-    monkeypatch.setattr("etcd_aws_cluster.core.polling._MIN_DELAY", delay)
-    monkeypatch.setattr("tests.world.POLL_INTERVALS", POLL_INTERVALS._replace(max_delay=delay))
+    monkeypatch.setattr("tests.world.POLL_INTERVALS", POLL_INTERVALS._replace(min_delay=delay, max_delay=delay))
 
 
 class Full:
