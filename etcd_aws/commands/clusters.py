@@ -14,7 +14,7 @@ from botocore.exceptions import BotoCoreError
 
 from ..client.clusters import find_clusters
 from ..client.group import in_service
-from ..client.health import health, versions
+from ..client.health import health, may_have_unconfirmed_quorum, versions
 from ..client.status import Status, status_reader
 from ..console import say
 from ..errors import CommandError
@@ -37,7 +37,7 @@ def list_command(session: Session, options: Namespace) -> None:
     say(_table(rows) if rows else f"there is no cluster in {session.region_name}")
     for row in rows:
         if row["error"]:
-            say(f"etcd-aws: {row['error']}", file=sys.stderr)
+            say(f"etcd-aws: {row['name']}: {row['error']}", file=sys.stderr)
 
 
 def _row(group: Mapping[str, Any], read_status: Callable[[], Status]) -> dict[str, Any]:
@@ -51,7 +51,8 @@ def _row(group: Mapping[str, Any], read_status: Callable[[], Status]) -> dict[st
         "health": health(status),
         "versions": versions(status),
         "paused": bool(status.pause),
-        "error": "",
+        # The health is then "unknown", but that can be an outage.
+        "error": "no quorum confirmed" if may_have_unconfirmed_quorum(status) else "",
     }
 
 

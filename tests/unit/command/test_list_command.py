@@ -53,7 +53,7 @@ def _only_orders_answers(monkeypatch):
 def test_clusters_that_have_a_group_are_listed_with_health_and_version(capsys):
     assert main(["list"]) == 0
     printed = capsys.readouterr()
-    assert printed.err == "etcd-aws: denied\n"
+    assert printed.err == "etcd-aws: users: denied\n"
     assert printed.out.splitlines() == [
         "NAME    HEALTH   VERSION  INSTANCES",
         "orders  healthy  3.7.4    1 of 3",
