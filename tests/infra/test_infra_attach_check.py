@@ -21,6 +21,7 @@ from etcd_aws_cdk.attach import at_synth
 from etcd_aws_cdk.attach.check import ExistingGroup, recommendations, refusals
 from etcd_aws_cdk.attach.report import Report, check
 from etcd_aws_cdk.parts.network import Network
+from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.core.trust import only_ec2_may_assume
 from tests import attach_guide
@@ -304,6 +305,7 @@ def test_the_check_evaluates_trust_policies_as_the_signer_does(statements: objec
 # -- at the command line and at synth ------------------------------------------------------------------------------
 
 DENIED: dict[str, Answer] = {"DescribeAutoScalingGroups": "AccessDenied: not authorized"}
+WITHOUT_SECURITY_GROUPS = {"Reservations": [{"Instances": [{"InstanceId": "i-1", "VpcId": VPC}]}]}
 ACCOUNT: dict[str, Answer] = {"GetCallerIdentity": {"Account": SOMEWHERE.account}}
 
 
@@ -354,10 +356,27 @@ def test_the_report_has_the_settings_of_the_guide_and_the_launch_template() -> N
     assert "template     lt-1, version 3" in report
 
 
+def test_the_report_says_what_its_settings_turn_off():
+    report = report_of()
+    assert report.settings["etcd:backup_interval_min"] == 0
+    assert "turn off alarms, backups and the DNS name" in report.recommended[-1]
+
+
 def test_the_report_does_not_propose_to_remove_the_backups_of_an_attached_group() -> None:
-    settings = report_of(**IS_ATTACHED).settings
-    assert settings["etcd:attach"] is True
-    assert "etcd:backup_interval_min" not in settings
+    report = report_of(**IS_ATTACHED)
+    assert report.settings["etcd:attach"] is True
+    assert "etcd:backup_interval_min" not in report.settings
+    assert "turn off alarms" not in str(report)
+
+
+def test_with_two_security_groups_the_user_has_to_choose_one_before_synthesis():
+    report = report_of(security_group="")
+
+    assert report.refused == []
+    assert report.settings == {**report_of().settings, "etcd:members_security_group_id": "..."}
+    assert f"have these in common: {SECURITY_GROUP}, sg-2" in report.recommended[-2]
+    with pytest.raises(SettingsError, match="etcd:members_security_group_id"):
+        read_settings(report.settings)
 
 
 def test_an_attached_group_is_not_refused_for_having_two_security_groups() -> None:
@@ -374,7 +393,8 @@ def test_an_attached_group_is_not_refused_for_having_two_security_groups() -> No
         ),
         ({"DescribeRouteTables": default_routes(a=NAT | {"State": "blackhole"})}, "have no egress"),
         ({"name": "my group"}, "etcd:cluster_name: got 'my group', expected "),
-        ({"security_group": ""}, f"have these in common: {SECURITY_GROUP}, sg-2"),
+        ({"security_group": "", "DescribeRouteTables": default_routes(a=INTERNET, b=INTERNET)}, "only public subnets"),
+        ({"security_group": "", "DescribeInstances": WITHOUT_SECURITY_GROUPS}, "they have none in common"),
     ],
 )
 def test_the_report_refuses_what_the_deployment_would_refuse(facts: dict[str, Any], message: str) -> None:

@@ -1,6 +1,6 @@
 """Chooses settings with which an existing group can be deployed, or explains why there are none."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from ..settings.model import KEY_PREFIX, Settings, SettingsError
 from ..settings.recommended import MEMBERSHIP_ONLY
@@ -8,9 +8,11 @@ from ..settings.rules import needed_endpoints, read_settings
 from ..support.subnets import Subnet, read_subnets
 from .check import ExistingGroup
 
+_ANY_SECURITY_GROUP = "sg-00000000"
+
 
 def propose_settings(group: ExistingGroup) -> dict[str, object]:
-    """Return the CDK context that attaches the group. For an attached group, an unknown value is ``...``.
+    """Return the CDK context that attaches the group. The user has to fill in the values that are ``...``.
 
     Raises:
         SettingsError: The deployment would fail. Each line of the message is one reason.
@@ -29,16 +31,37 @@ def propose_settings(group: ExistingGroup) -> dict[str, object]:
 
     if not group.vpc_id:
         raise SettingsError("the group has neither subnets nor instances, so its VPC is unknown: pass --vpc-id")
-    if not group.security_group:
-        shared = ", ".join(sorted(group.common_security_groups)) or "none"
+    if not group.security_group and group.instances and not group.common_security_groups:
         raise SettingsError(
-            "the controller needs a rule in one security group that all instances have. Choose it with "
-            f"--members-security-group-id. The instances have these in common: {shared}"
+            "the controller needs a rule in one security group that all instances have, but they have none in "
+            "common. Add all instances to one security group"
         )
 
     values |= MEMBERSHIP_ONLY
-    settings = read_settings(_as_context(values))
+    # The other settings are checked even if the user has not chosen the security group yet.
+    security_group = group.security_group or _ANY_SECURITY_GROUP
+    settings = read_settings(_as_context(values | {"members_security_group_id": security_group}))
     return _as_context(values | _egress_settings(group, settings))
+
+
+def advise_on_proposal(group: ExistingGroup) -> Iterator[str]:
+    """Yield what the user must decide before deploying the proposed settings."""
+    if group.is_attached:  # its owner has already decided
+        return
+
+    if not group.security_group:
+        shared = ", ".join(sorted(group.common_security_groups)) or "none"
+        yield (
+            f'replace "..." in {KEY_PREFIX}members_security_group_id, or pass --members-security-group-id. The '
+            "controller needs a rule in one security group that all instances have. "
+            f"They have these in common: {shared}"
+        )
+
+    names = ", ".join(KEY_PREFIX + name for name in MEMBERSHIP_ONLY)
+    yield (
+        f"the proposed settings turn off alarms, backups and the DNS name ({names}). Keep your own backups and "
+        "monitoring, or leave out these settings (docs/attach.md)"
+    )
 
 
 def _as_context(values: dict[str, object]) -> dict[str, object]:

@@ -8,7 +8,7 @@ import boto3.session
 
 from ..settings.model import SettingsError
 from .check import ExistingGroup, recommendations, refusals
-from .proposal import propose_settings
+from .proposal import advise_on_proposal, propose_settings
 
 
 class Report(NamedTuple):
@@ -66,7 +66,10 @@ def check(session: boto3.session.Session, name: str, *, vpc_id: str, security_gr
             refused += str(error).splitlines()
 
     summary = _summary(group) if group_exists else []
-    return Report(summary, refused, recommendations(group), {} if refused else settings)
+    recommended = recommendations(group)
+    if refused:
+        return Report(summary, refused, recommended, {})
+    return Report(summary, refused, [*recommended, *advise_on_proposal(group)], settings)
 
 
 def _only_value(values: Collection[str]) -> str:
