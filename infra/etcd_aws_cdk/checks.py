@@ -78,7 +78,8 @@ def _add_warnings(cluster: Construct, settings: Settings) -> None:
     if long_retention := retention_warning(settings):
         annotations.add_warning_v2("etcd-aws-cluster:compaction_retention_hours", long_retention)
     if large_database := continuous_backup_warning(settings):
-        annotations.add_warning_v2("etcd-aws-cluster:continuous_backup", large_database)
+        # Stacks with such a quota are already deployed, so a CDK warning would fail their `cdk deploy --strict`.
+        annotations.add_info_v2("etcd-aws-cluster:continuous_backup", f"Warning: {large_database}")
 
     if not settings.attach:  # the stack does not know which release an attached group runs
         _report_release(annotations, settings.etcd_version)

@@ -41,7 +41,7 @@ def test_more_roles_than_fit_into_the_signers_policy_are_refused_with_the_limit(
 def test_synthesis_warns_if_the_database_can_outgrow_the_continuous_backup(context, warns):
     annotations = Annotations.from_stack(make_stack(context))
 
-    assert bool(annotations.find_warning("*", Match.string_like_regexp("may not be restorable"))) is warns
+    assert bool(annotations.find_info("*", Match.string_like_regexp("may not be restorable"))) is warns
 
 
 @pytest.mark.parametrize(
