@@ -22,7 +22,7 @@ from benchmarks.results import BY_HAND, OURS, Results
 from lab import Lab
 from lab.clients import Clients
 from lab.paths import LabError, etcd_version
-from tests.promises.releases import check_out
+from tests.promises.releases import write_sources
 
 _SETTLE_S: Final = 6.0
 """etcd refuses new members for 5 s after a peer has connected."""
@@ -37,7 +37,7 @@ def main() -> None:
         folder = Path(running.enter_context(tempfile.TemporaryDirectory(prefix="bench-")))
         stacks = {}
         if options.before:
-            check_out(options.before, folder / "sources")
+            write_sources(options.before, folder / "sources")
             stacks[f"at {options.before}"] = Deployed(running.enter_context(Lab(folder / "before")), folder / "sources")
         lab = running.enter_context(Lab(folder / "lab"))
         stacks[OURS], etcd = Deployed(lab), Path(lab.state.etcd)

@@ -27,7 +27,7 @@ from benchmarks.slow_s3 import SlowS3, slow_s3
 from etcd_aws_cluster.buckets.chain import Segment
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
-from tests.promises.releases import check_out
+from tests.promises.releases import write_sources
 from tests.real_etcd import V3, RealEtcd, eventually, find_binary
 
 _OLD, _NEW, _RATIO = "0.4.0", "now", "ratio"
@@ -188,7 +188,7 @@ def main(only: str = "") -> None:
     results = Results(_OLD, _NEW, _RATIO)
     with tempfile.TemporaryDirectory(prefix="bench-") as folder:
         old_sources = Path(folder) / "sources"
-        check_out(_OLD, old_sources)
+        write_sources(_OLD, old_sources)
         for name, measure in measures.items():
             compare(results, name, measure, old_sources)
     print(f"{time.strftime('%Y-%m-%d')}, {os.cpu_count()} processors, etcd {V3[-1]}\n\n{results.table()}")

@@ -12,6 +12,7 @@ import hypothesis
 import pytest
 
 from lab.paths import HOME
+from tests.promises.releases import NO_HISTORY
 
 os.environ["HOME"] = str(HOME)
 # Many containers set this variable. Each subprocess would then compile all its imports again.
@@ -101,6 +102,12 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     """Sort the tests for the workers of pytest-xdist."""
     if hasattr(config, "workerinput"):
         items.sort(key=lambda item: _rank(item.location[0]))
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    """Say why the tests of earlier releases were skipped. By default, pytest shows only the number of skips."""
+    if any(NO_HISTORY in str(report.longrepr) for report in terminalreporter.stats.get("skipped", [])):
+        terminalreporter.write_line(NO_HISTORY, yellow=True)
 
 
 def _rank(path: str) -> int:

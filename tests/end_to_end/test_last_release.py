@@ -30,8 +30,9 @@ pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout
 
 OLDEST, *_, NEWEST = released()[0]
 RELEASED_SETTINGS = for_last_release(SETTINGS)
+NEWEST_SETTINGS = RELEASED_SETTINGS | {"etcd:etcd_alarm_days": SETTINGS["etcd:etcd_alarm_days"]}
 # The oldest release has no init, and knows few of the settings that init writes. So it runs with its defaults.
-SETTINGS_OF = {OLDEST: TIMEOUTS | {"etcd:etcd_version": TESTED[DEFAULT]}, NEWEST: RELEASED_SETTINGS}
+SETTINGS_OF = {OLDEST: TIMEOUTS | {"etcd:etcd_version": TESTED[DEFAULT]}, NEWEST: NEWEST_SETTINGS}
 
 
 def ask(lab: Lab, sources: Path, command: str, *options: str) -> Any:

@@ -29,6 +29,7 @@ from lab.settings import OPERATOR_ROLE, OPERATOR_SESSION
 from tests.end_to_end import session_manager
 from tests.end_to_end.aws_cli import aws_cli
 from tests.end_to_end.conftest import SETTLE_S, TIMEOUTS
+from tests.project_files import project_files
 
 pytestmark = [
     pytest.mark.end_to_end,
@@ -53,8 +54,7 @@ def readme_commands():
 
 def clone(folder):
     """Copy the tracked files. The copy shares this clone's downloads."""
-    names = subprocess.check_output(["git", "-c", f"safe.directory={ROOT}", "ls-files"], cwd=ROOT, text=True)
-    for name in names.splitlines():
+    for name in project_files():
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / name, folder / name)
     (folder / ".cache").symlink_to(CACHE)

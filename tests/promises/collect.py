@@ -5,7 +5,9 @@
 
 from __future__ import annotations
 
+import hashlib
 import inspect
+import itertools
 import json
 import re
 import tempfile
@@ -18,7 +20,7 @@ from datetime import UTC, datetime
 from io import StringIO
 from pathlib import Path
 from typing import Any, TypeAlias, get_args
-from unittest.mock import MagicMock, patch
+from unittest.mock import MagicMock, Mock, patch
 
 LOSSES: Mapping[str, str] = {
     "closed": "Installed commands and agents would refuse what they read: they know exactly this, and nothing more.",
@@ -32,6 +34,7 @@ LOSSES: Mapping[str, str] = {
     "hook": "Groups and scripts of users would not find this lifecycle hook.",
     "iam": "A permissions boundary that was written for an earlier release denies these new actions.",
     "json": "Programs would not find these keys.",
+    "launch-template": "This replaces every member, because their launch template has changed.",
     "lookup": "All members might be replaced: this key in users' cdk.context.json would not be used any more.",
     "metric": "Alarms and dashboards of users would have no data.",
     "output": "Scripts would not find this output of the stack.",
@@ -43,7 +46,9 @@ LOSSES: Mapping[str, str] = {
     "setting": "A cdk.json with this setting or value would be refused, or clusters without it would change.",
     "stack": "The next deployment would create an empty cluster beside the one in this stack.",
     "tag": "Proxies and scripts would not find the group and its instances by this tag.",
+    "threshold": "Alarms of users would fire at other times, or not at all. A new meaning needs a new metric.",
     "variable": "Agents on instances that set this would not know it, and others would have another default.",
+    "warning": "`cdk deploy --strict` would fail for released settings with these new warnings. Use add_info_v2.",
     "AWS::AutoScaling::AutoScalingGroup": "Users would lose all members, or the upgrade fails: the name is taken.",
     "AWS::AutoScaling::LifecycleHook": "The upgrade would fail, because the group has a hook with this name.",
     "AWS::CloudWatch::Alarm": "Users would lose an alarm that their own automation may name.",
@@ -67,7 +72,7 @@ LOSSES: Mapping[str, str] = {
 }
 """What is collected, by the first word of its subject, and what happens if it goes.
 
-For ``iam`` it is the other way round: a role may lose actions, but not gain any.
+For ``iam`` and ``warning`` it is the other way round: actions and warnings may go, but none may be added.
 CloudFormation deletes a resource whose logical id is gone, and replaces it if one of ``_FIXED`` changes.
 """
 # "Update requires: Replacement" in https://docs.aws.amazon.com/AWSCloudFormation/latest/TemplateReference/
@@ -127,8 +132,10 @@ def project() -> Promises:
     """What users install, and the commands of a clone."""
     parsed = tomllib.loads(Path("pyproject.toml").read_text(encoding="utf-8"))
     extras = (f"[{extra}]" for extra in parsed["project"]["optional-dependencies"])
-    modules = parsed["tool"]["hatch"]["build"]["targets"]["wheel"]["force-include"]
-    yield "package", [parsed["project"]["name"], *extras, *parsed["project"]["scripts"], modules["infra/etcd_aws_cdk"]]
+    wheel = parsed["tool"]["hatch"]["build"]["targets"]["wheel"]
+    modules = {*(Path(folder).name for folder in wheel["packages"]), *wheel["force-include"].values()}
+    public_modules = modules & {"etcd_aws_cdk"}
+    yield "package", [parsed["project"]["name"], *extras, *parsed["project"]["scripts"], *public_modules]
     targets = r"^(install|synth|acceptance|agent-image|demo|lab-\w+):"
     yield "command make", re.findall(targets, Path("Makefile").read_text(encoding="utf-8"), re.MULTILINE)
 
@@ -288,12 +295,68 @@ def metrics() -> Promises:
     yield "reason", (reason.name for reason in Reason)
 
 
+def thresholds() -> Promises:
+    """The constants that decide what a metric's value means. docs/metrics.md describes them."""
+    from etcd_aws_cluster.api import alarms, restore, symptoms  # noqa: PLC0415
+    from etcd_aws_cluster.api.metrics import SLOW_SYNC_S  # noqa: PLC0415
+    from etcd_aws_cluster.controller.tasks import image_age, performance  # noqa: PLC0415
+
+    yield "threshold SlowWalSyncs", [f"slow_s={SLOW_SYNC_S}"]
+    for metric in ("WalSyncLatency", "CommitLatency", "PeerLatency"):
+        yield f"threshold {metric}", [f"quantile={performance._QUANTILE}"]
+    yield "threshold MemberCountMismatch", [f"starts={symptoms.FAILING_STARTS}"]
+    yield "threshold MemberCountMismatch", [f"within_min={symptoms.STARTS_WINDOW_MIN}"]
+    yield "threshold ToleratedBlindRuns", [f"for_min={alarms.TOLERATED_BLINDNESS_MIN}"]
+    yield "threshold RestoreStuck", [f"after_s={restore.STUCK_AFTER.total_seconds():.0f}"]
+    yield "threshold OutdatedImageAge", [f"abandoned_days={image_age._ABANDONED_DAYS}"]
+    yield "threshold OutdatedImageAge", [f"deregistered_days={image_age._DEREGISTERED_DAYS}"]
+
+
+def warnings() -> Promises:
+    """The warnings that each setting causes at its limits and with each of its choices, as ``id@value``.
+
+    This needs no synthesis, because it runs only the checks of the settings. ``templates`` has the other warnings.
+    """
+    import aws_cdk as cdk  # noqa: PLC0415
+
+    from etcd_aws_cdk import checks  # noqa: PLC0415
+    from etcd_aws_cdk.settings.model import KEY_PREFIX, Settings, SettingsError  # noqa: PLC0415
+    from etcd_aws_cdk.settings.rules import read_settings  # noqa: PLC0415
+
+    stack = cdk.Stack()
+    # Large values of some settings are valid only with a large volume.
+    with_large_volume = _CLUSTERS[-1] | {"volume_gib": 200}
+    changes = [(name, value) for name, field in Settings.model_fields.items() for value in _extreme_values(field)]
+    for cluster, (name, value) in itertools.product((*_CLUSTERS, with_large_volume), changes):
+        context = {KEY_PREFIX + key: given for key, given in (cluster | {name: value}).items()}
+        try:
+            changed = read_settings(context)
+        except SettingsError:
+            continue
+
+        annotations = Mock()
+        with patch.object(checks, "Annotations", annotations):
+            checks.check_cluster(stack, changed, has_own_stack=True)
+        calls = annotations.of.return_value.add_warning_v2.call_args_list
+        yield f"warning {KEY_PREFIX}{name}", [f"{call.args[0]}@{json.dumps(value)}" for call in calls]
+
+
+def _extreme_values(field: Any) -> list[object]:
+    """Return a setting's limits, or all its choices."""
+    if field.annotation is bool:
+        return [False, True]
+    limits = [getattr(limit, key) for limit in field.metadata for key in ("ge", "le") if hasattr(limit, key)]
+    choices = [choice for choice in get_args(field.annotation) if isinstance(choice, str | int)]
+    return limits + choices
+
+
 def templates() -> Promises:
     """What CloudFormation compares when a stack is upgraded, and the construct."""
     import aws_cdk as cdk  # noqa: PLC0415
     from aws_cdk import aws_ec2 as ec2  # noqa: PLC0415
     from constructs import Construct  # noqa: PLC0415
 
+    from etcd_aws_cdk.parts.members import member_settings  # noqa: PLC0415
     from etcd_aws_cdk.settings.clusters import clusters_from_context  # noqa: PLC0415
     from etcd_aws_cdk.stack import EtcdCluster, EtcdClusterStack  # noqa: PLC0415
     from etcd_aws_cdk.user_data.host_files import host_files  # noqa: PLC0415
@@ -321,7 +384,9 @@ def templates() -> Promises:
             private_subnet_ids=["subnet-0123456789abcdef0"],
         )
         construct = EtcdCluster(shop, "Orders", vpc=vpc)
-        app.synth()
+        for stack in app.synth().stacks:
+            warned = (message for message in stack.messages if message.level.name == "WARNING")
+            yield f"warning {stack.id}", [_warning_id(message.entry.data) for message in warned]
         for file in sorted(Path(folder).glob("*.template.json")):
             template = json.loads(file.read_text(encoding="utf-8"))
             yield from _template(file.name.partition(".")[0], template)
@@ -331,6 +396,8 @@ def templates() -> Promises:
         yield "lookup", (each["key"] for each in missing)
     files = host_files(clusters[0], architecture="arm64")
     yield "host-file", (file.path for file in files if file.is_started or file.path.endswith("/agent.env"))
+    # These are part of the launch template's logical id. A newer patch release of etcd is meant to replace members.
+    yield "launch-template settings", [_checksum(member_settings(clusters[0]) | {"etcd_version": ""})]
     yield "construct", _arguments(EtcdCluster.__init__)
     for name in sorted(set(dir(construct)) - set(dir(Construct))):
         if not name.startswith("_"):
@@ -338,6 +405,16 @@ def templates() -> Promises:
                 "construct",
                 [f".{name}", *(f".{name}({each})" for each in _arguments(getattr(EtcdCluster, name, None)))],
             )
+
+
+def _warning_id(text: str) -> str:
+    """Return the id with which users acknowledge a warning, or its text if it has none."""
+    acknowledgement = re.search(r"\[ack: (.+)\]$", text)
+    return acknowledgement[1] if acknowledgement else text
+
+
+def _checksum(document: object) -> str:
+    return hashlib.sha256(json.dumps(document, sort_keys=True).encode()).hexdigest()[:16]
 
 
 def _arguments(function: object) -> list[str]:
@@ -360,6 +437,10 @@ def _template(stack: str, template: Mapping[str, Any]) -> Promises:
             yield f"{kind} {stack}", (f"{name}.{key}=Retain" for key in kept)
         if kind == "AWS::AutoScaling::AutoScalingGroup":
             yield f"tag {stack}", (f"{tag['Key']}={tag['Value']}" for tag in properties["Tags"])
+        if kind == "AWS::EC2::LaunchTemplate":
+            # test_member_replacement.py pins the user data, whose etcd release changes with each patch release.
+            data = {key: value for key, value in properties["LaunchTemplateData"].items() if key != "UserData"}
+            yield f"launch-template {stack}", [_checksum(data)]
         if "Path" in properties:
             yield "role-path", [properties["Path"]]
 
@@ -405,7 +486,7 @@ def _role_name(logical_id: str) -> str:
 
 if __name__ == "__main__":
     found: dict[str, dict[str, None]] = {}
-    for part in (project, settings, endpoints, commands, answers, stored, metrics, templates):
+    for part in (project, settings, endpoints, commands, answers, stored, metrics, thresholds, warnings, templates):
         for subject, words in part():
             found.setdefault(subject, {}).update(dict.fromkeys(str(word).replace(" ", "_") for word in words))
     print("\n".join(f"{subject}: {' '.join(words)}" for subject, words in found.items() if words))  # noqa: T201

@@ -8,11 +8,14 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
 import textwrap
 from pathlib import Path
+
+import pytest
 
 from lab.paths import HOME, ROOT
 from lab.setup import python_path
@@ -20,6 +23,10 @@ from tests.promises.collect import LOSSES
 from tests.promises.patterns import is_as_wide
 
 RELEASED = Path(__file__).with_name("released.txt")
+NO_HISTORY = (
+    "The tests of earlier releases were skipped, because they need the git history. "
+    "Use git clone, or run git fetch --unshallow in a shallow clone."
+)
 Promises = dict[str, list[str]]
 """The words of each subject."""
 
@@ -55,14 +62,22 @@ def lost(promised: Promises, now: Promises) -> Promises:
 
 
 def broken(promised: Promises, now: Promises) -> Promises:
-    """Return the promises that are not kept, and the IAM actions that no release has given to a role."""
-    losses = {subject: words for subject, words in lost(promised, now).items() if not _is_iam(subject)}
-    new_actions = {subject: words for subject, words in lost(now, promised).items() if _is_iam(subject)}
-    return losses | new_actions
+    """Return the promises that are not kept, and the IAM actions and warnings that no release has had."""
+    losses = {subject: words for subject, words in lost(promised, now).items() if not _may_only_shrink(subject)}
+    additions = {
+        subject: words
+        for subject, words in lost(now, promised).items()
+        if _may_only_shrink(subject) and not _is_warning_of_new_setting(subject, promised)
+    }
+    return losses | additions
 
 
-def _is_iam(subject: str) -> bool:
-    return subject.startswith("iam ")
+def _may_only_shrink(subject: str) -> bool:
+    return subject.startswith(("iam ", "warning "))
+
+
+def _is_warning_of_new_setting(subject: str, promised: Promises) -> bool:
+    return subject.startswith("warning etcd:") and subject.replace("warning", "setting", 1) not in promised
 
 
 def _is_kept(word: str, words: list[str]) -> bool:
@@ -89,7 +104,7 @@ def as_lines(promises: Promises) -> list[str]:
 def add(version: str) -> None:
     """Add a release to ``released.txt``."""
     with tempfile.TemporaryDirectory() as folder:
-        check_out(version, Path(folder) / "sources")
+        write_sources(version, Path(folder) / "sources")
         new = {"release": [version], **lost(collect(Path(folder) / "sources"), released()[1])}
     wrapped = textwrap.TextWrapper(118, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False)
     with RELEASED.open("a", encoding="utf-8") as file:
@@ -103,14 +118,26 @@ def commits() -> dict[str, str]:
 
 
 def check_out(version: str, folder: Path) -> None:
+    """Write the files of a release into a new folder, or skip the calling test if the git history is missing."""
+    skip_without_history()
+    write_sources(version, folder)
+
+
+def skip_without_history() -> None:
+    """Skip the calling test in a download or a shallow clone. With the history, a missing commit is an error."""
+    oldest_commit = next(iter(commits().values()))
+    if not shutil.which("git") or _git("cat-file", "-e", oldest_commit).returncode:
+        pytest.skip(NO_HISTORY)
+
+
+def write_sources(version: str, folder: Path) -> None:
     """Write the files of a release, or of any commit, into a new folder.
 
     Raises:
         SystemExit: This clone does not have the commit.
     """
     commit = commits().get(version, version)
-    git = ("git", "-c", f"safe.directory={ROOT}", "-C", str(ROOT), "archive", commit)
-    archive = subprocess.run(git, capture_output=True, check=False)
+    archive = _git("archive", commit)
     if archive.returncode:
         raise SystemExit(
             f"this clone does not have the released commit {commit}: {archive.stderr.decode().strip()}. "
@@ -118,6 +145,11 @@ def check_out(version: str, folder: Path) -> None:
         )
     folder.mkdir()
     subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+
+
+def _git(*arguments: str) -> subprocess.CompletedProcess[bytes]:
+    command = ["git", "-c", f"safe.directory={ROOT}", *arguments]
+    return subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
 
 
 def collect(sources: Path) -> Promises:

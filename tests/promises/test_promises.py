@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 import tomllib
 from datetime import date
 from pathlib import Path
@@ -12,6 +11,7 @@ import pytest
 from etcd_aws_cdk.settings.known_releases import release
 from etcd_aws_cluster.api.version import VERSION
 from lab.paths import ROOT
+from tests.project_files import project_texts
 from tests.promises.releases import Promises, broken, check_out, collect, commits, explain, lost, parse, released
 
 RETIRED = tomllib.loads(Path(__file__).with_name("retired.toml").read_text(encoding="utf-8")).get("retired", [])
@@ -60,6 +60,13 @@ def test_what_is_retired_is_gone_and_has_a_date_and_a_reason(losses: Promises) -
         ("json status: well members[].id", "json status: well members[].name", "json status: members[].id"),
         ("iam Status: ssm:GetParameters", "iam Status: ssm:GetParameters s3:GetObject", "iam Status: s3:GetObject"),
         ("iam Backups: s3:GetObject", "iam Status: s3:GetObject", "iam Status: s3:GetObject"),
+        ("stack: etcd", "stack: etcd\nwarning etcd: route53", "warning etcd: route53"),
+        ("setting etcd:a: 1 9", "setting etcd:a: 1 9\nwarning etcd:a: large@9", "warning etcd:a: large@9"),
+        (
+            "threshold SlowWalSyncs: slow_s=0.5",
+            "threshold SlowWalSyncs: slow_s=1",
+            "threshold SlowWalSyncs: slow_s=0.5",
+        ),
         ("AWS::S3::Bucket etcd: Bucket01", "AWS::S3::Bucket etcd: Snapshots23", "AWS::S3::Bucket etcd: Bucket01"),
         ("AWS::IAM::Role a: Repair", "AWS::IAM::Role a: Repair[Path=/backup/]", "AWS::IAM::Role a: Repair"),
         ("AWS::EC2::VPC a: V[CidrBlock=x]", "AWS::EC2::VPC a: V[CidrBlock=y]", "AWS::EC2::VPC a: V[CidrBlock=x]"),
@@ -82,6 +89,10 @@ def test_a_role_may_lose_an_action():
     assert broken(parse("iam Status: ssm:GetParameters s3:GetObject"), parse("iam Status: s3:GetObject")) == {}
 
 
+def test_a_warning_may_go_and_a_new_setting_may_have_one():
+    assert broken(parse("warning etcd: route53"), parse("setting etcd:new: 1 9\nwarning etcd:new: large@9")) == {}
+
+
 def test_the_changelog_names_each_new_iam_action(losses):
     unreleased_entry = (ROOT / "CHANGELOG.md").read_text(encoding="utf-8").split("\n## ")[1]
     for subject, actions in losses.items():
@@ -100,7 +111,6 @@ def test_each_release_has_a_commit_and_the_current_version_is_a_later_one():
 
 
 def test_commit_ids_stand_in_one_table_and_nowhere_else():
-    ids = [word for each in commits().values() for word in ("-e", each)]
-    git = ["git", "-c", f"safe.directory={ROOT}", "grep", "--count", *ids]
-    found = subprocess.check_output(git, cwd=ROOT, text=True).split()
-    assert found == [f"docs/contributing/formats.md:{len(commits())}"]
+    ids = commits().values()
+    counts = {name: sum(map(text.count, ids)) for name, text in project_texts().items()}
+    assert {name: count for name, count in counts.items() if count} == {"docs/contributing/formats.md": len(ids)}

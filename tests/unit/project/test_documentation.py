@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import subprocess
 from pathlib import Path
 
 import pytest
@@ -14,6 +13,7 @@ from etcd_aws_cdk.settings.clusters import clusters_from_context
 from etcd_aws_cdk.settings.etcd_versions import TESTED
 from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION, TRIAL, for_administrator
 from etcd_aws_cluster.core.etcd_alarms import write_fence
+from tests.project_files import project_texts
 from tools import reference
 
 ROOT = Path(__file__).parents[3]
@@ -45,14 +45,15 @@ def test_every_link_leads_to_a_page_and_a_heading_that_exist() -> None:
 def test_every_path_to_the_manual_in_the_code_exists() -> None:
     """Messages and comments name pages as docs/backups.md#limits, and decision records by their number."""
     pattern = r"(?<![\w/.-])docs/[\w/-]+(\.md(#[\w-]+)?)?"
-    git = ["git", "-c", f"safe.directory={ROOT}", "grep", "-I", "docs/", "--", ":!*.md", ":!tests"]
     broken = []
-    for line in subprocess.check_output(git, cwd=ROOT, text=True).splitlines():
-        for found in re.finditer(pattern, line):
+    for name, text in project_texts().items():
+        if name.endswith(".md") or name.startswith("tests/") or "docs/" not in text:
+            continue
+        for found in re.finditer(pattern, text):
             path, _, anchor = found[0].partition("#")
             target = next(ROOT.glob(f"{path}*"), None)
             if not target or (anchor and anchor not in anchors(target)):
-                broken.append(f"{line.partition(':')[0]}: {found[0]}")
+                broken.append(f"{name}: {found[0]}")
     assert broken == []
 
 

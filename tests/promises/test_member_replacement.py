@@ -1,0 +1,81 @@
+"""A deployment replaces all members if the agent or their user data has changed, so neither may change by accident.
+
+After a deliberate change, update its line in ``CHECKSUMS``. ``collect.py`` covers the rest of the launch template.
+"""
+
+import hashlib
+
+import pytest
+
+from bootstrap_agent.build import build
+from etcd_aws_cdk.settings.rules import read_settings
+from etcd_aws_cdk.user_data import DeployTimeValues, render_user_data
+
+CHECKSUMS = {
+    "agent": "5a91a6e9eeb84443",
+    "default": "43321799240fac24",
+    "production": "da6c9f122659f0c1",
+    "http": "19152651c455f22d",
+    "own_pki": "ef56d55d1cf0718c",
+    "flatcar": "7fc5c5e28aeee3a2",
+    "data_volume": "91b4a435afe237fb",
+    "member_logs": "fa34469f390a59c9",
+}
+"""The first digits of the SHA-256 of the agent's file, and of the user data of each variant."""
+
+FLATCAR = {
+    "operating_system": "flatcar",
+    "ami_id": "ami-0123456789abcdef0",
+    "agent_image": f"s3://images/agent.tar@sha256:{'1' * 64}",
+}
+VARIANTS = {
+    "default": [{}, {"operating_system": "ubuntu"}],
+    "production": [{"etcd_version": "3.7.4", "auth": True, "continuous_backup": True, "metrics_port": 2381}],
+    "http": [{"etcd_client_scheme": "http", "etcd_peer_scheme": "http", "backup_interval_min": 0}],
+    "own_pki": [{"pki": "own", "controller_tls_source": "ssm:/tls/controller", "host_tls_source": "ssm:/tls/host"}],
+    "flatcar": [FLATCAR],
+    "data_volume": [
+        {"data_volume": "ebs"},
+        {"data_volume": "ebs", **FLATCAR},
+        {"data_volume": "instance-store", "instance_type": "m7gd.medium"},
+    ],
+    "member_logs": [{"member_logs": True}],
+}
+"""The settings of each variant. A feature with files of its own is in one variant, so changing them costs one line."""
+
+# A minor version stands for its newest patch release, so the checksums would change with the list of releases.
+PINNED_ETCD = {"etcd_version": "3.5.21", "etcd_sha256": "2" * 64}
+DEPLOY_TIME_VALUES = DeployTimeValues(
+    region="eu-west-1",
+    url_suffix="amazonaws.com",
+    agent_url="s3://assets/agent.pyz",
+    agent_sha256="3" * 64,
+    backup_bucket="backups",
+    etcd_copy="s3://archives/etcd.tar.gz",
+)
+
+
+def assert_unchanged(name, content, clusters):
+    checksum = hashlib.sha256(content).hexdigest()[:16]
+    if checksum != CHECKSUMS[name]:
+        pytest.fail(
+            f"This replaces every member of {clusters}. If the change is worth that, say so in CHANGELOG.md under "
+            f'"Before you upgrade", and put this line into CHECKSUMS:\n    "{name}": "{checksum}",',
+            pytrace=False,
+        )
+
+
+def test_the_agent_is_unchanged(tmp_path):
+    bundle = build(tmp_path / "agent.pyz")
+    assert_unchanged("agent", bundle.read_bytes(), "all clusters, because the agent has changed")
+
+
+@pytest.mark.parametrize("variant", VARIANTS)
+def test_the_user_data_is_unchanged(variant):
+    content = ""
+    for values in VARIANTS[variant]:
+        settings = read_settings({f"etcd:{name}": value for name, value in (PINNED_ETCD | values).items()})
+        for architecture in ("amd64", "arm64"):
+            content += render_user_data(settings, architecture=architecture, unknown=DEPLOY_TIME_VALUES)
+
+    assert_unchanged(variant, content.encode(), f"clusters with settings like {VARIANTS[variant][0]}")

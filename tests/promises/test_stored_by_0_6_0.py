@@ -1,0 +1,71 @@
+"""The current code reads each parameter and key that release 0.6.0 has added.
+
+``stored_by_0_6_0.json`` was written by that release's code, and never changes.
+"""
+
+import json
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+
+from etcd_aws_cluster.buckets.metadata import SnapshotInfo
+from etcd_aws_cluster.status.function import add_metrics
+from tests.fakes.fake_store import FakeStore
+from tests.promises.lifecycles import rewrite
+from tests.unit.command.statuses import status
+from tests.world import formed
+
+STORED = json.loads(Path(__file__).with_name("stored_by_0_6_0.json").read_bytes())
+SENT_AT = STORED["restore-request"]["sent_at"]
+DAY_S = 24 * 3600
+
+
+def store_with(name, value, written_at=SENT_AT):
+    store = FakeStore()
+    store.parameters.now = written_at
+    store.parameters[name] = value
+    return store
+
+
+def assert_keeps(rewritten, name):
+    """A later release may add keys."""
+    document = json.loads(rewritten)
+    assert {key: document.get(key) for key in STORED[name]} == STORED[name]
+
+
+@pytest.mark.parametrize("name", ["record", "last-snapshot"])
+def test_a_rewrite_keeps_each_key(name):
+    assert_keeps(rewrite(name, json.dumps(STORED[name])), name)
+
+
+def test_a_restore_request_is_read_whole():
+    store = store_with("restore-request", json.dumps(STORED["restore-request"]))
+    assert_keeps(store.read().restore_request.to_json(), "restore-request")
+
+
+def test_the_copy_of_a_request_to_restore_by_resizing_keeps_its_age():
+    request = {"key": "manual.db", "version": "v1", "sent_at": SENT_AT}
+    store = store_with("restore", json.dumps(request), written_at=SENT_AT + DAY_S)
+    assert store.read().resize_request.requested_at <= SENT_AT
+
+
+def test_the_last_failure_is_read():
+    assert "access denied" in store_with("last-failure", "access denied").last_failure()
+
+
+def test_the_date_of_the_etcd_release_is_read():
+    store = store_with("etcd-release", '{"version": "3.7.4", "released_on": "2026-11-02"}')
+    assert store.etcd_released_at() == datetime(2026, 11, 2, tzinfo=UTC).timestamp()
+
+
+def test_a_members_sync_time_is_read():
+    response = status(formed())
+    address = response["members"][0]["address"]
+    store = store_with("last-run", json.dumps({f"SyncMs:{address}": 2.5}))
+    assert add_metrics(response, store.last_metrics())["members"][0]["sync_ms"] == 2.5
+
+
+def test_the_metadata_of_a_fenced_snapshot_is_read():
+    snapshot = {"time": "2026-12-29T00:00:00+00:00", "key": "replaced.db", "version": "v8", "bytes": 1}
+    assert SnapshotInfo(snapshot, {"fenced": "true"}).is_fenced
