@@ -17,6 +17,14 @@ def install(place: Path, extra: str = "") -> Path:
     with one_at_a_time(CACHE / "wheel.lock"), tempfile.TemporaryDirectory() as folder:
         uv("build", "--wheel", "--out-dir", folder)
         (wheel,) = Path(folder).glob("*.whl")
+        constraints = Path(folder, "constraints.txt")
+        constraints.write_text("\n".join(_pins()), encoding="utf-8")
         uv("venv", "--clear", place)
-        uv("pip", "install", "--python", place / "bin/python", "--constraint", "requirements.txt", f"{wheel}{extra}")
+        uv("pip", "install", "--python", place / "bin/python", "--constraint", constraints, f"{wheel}{extra}")
     return place / "bin"
+
+
+def _pins() -> list[str]:
+    """Return the pinned versions. requirements.txt itself is no valid constraints file, because it has ``-e .``."""
+    files = (ROOT / "requirements.txt", ROOT / "lambda_src/requirements.txt")
+    return [line for file in files for line in file.read_text(encoding="utf-8").splitlines() if "==" in line]
