@@ -17,6 +17,7 @@ from etcd_aws.__main__ import main as etcd_aws
 from etcd_aws_cdk.settings.clusters import clusters_from_context
 from etcd_aws_cdk.settings.model import MAX_MEMBERS, SettingsError
 from lab.deployment import aws_environment
+from lab.environment import isolated
 from lab.lab import Lab
 from lab.paths import DEFAULT_DIRECTORY, LabError
 from lab.setup import remove_old_builds
@@ -41,6 +42,7 @@ Practise a restore before you need one, with the command that operates a cluster
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command. Return 0, or 1 after an error. ``status`` has the exit codes of ``etcd-aws``."""
     options = _parser().parse_args(arguments)
+    options.shell = dict(os.environ)  # before Lab() changes it
     lab = Lab(options.dir, etcd=getattr(options, "etcd", None), detached=True)
     commands = {
         "up": up,
@@ -163,10 +165,17 @@ def down(lab: Lab, options: argparse.Namespace) -> None:
     remove_old_builds()
 
 
-def env(lab: Lab, _options: argparse.Namespace) -> None:
-    """Print the variables with which a shell uses the lab in place of AWS."""
-    programs = f"{Path(sys.executable).parent}{os.pathsep}{os.environ.get('PATH', os.defpath)}"
-    for name, value in {**aws_environment(lab.state.aws_endpoint), "PATH": programs}.items():
+def env(lab: Lab, options: argparse.Namespace) -> None:
+    """Print the commands with which a shell uses the lab in place of AWS."""
+    shell: dict[str, str] = options.shell
+    kept = isolated(shell)
+    changed = {name: value for name, value in kept.items() if shell.get(name) != value}
+    programs = f"{Path(sys.executable).parent}{os.pathsep}{shell.get('PATH', os.defpath)}"
+    exported = {**changed, **aws_environment(lab.state.aws_endpoint), "PATH": programs}
+
+    for name in sorted(shell.keys() - kept.keys()):
+        print(f"unset {shlex.quote(name)}")
+    for name, value in exported.items():
         print(f"export {name}={shlex.quote(value)}")
 
 

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from lab.cloud_assembly import CloudAssembly
+from lab.environment import NO_ACCOUNT, isolated
 from lab.loopback_only import sealed
 from lab.paths import CACHE, HOME, ROOT, LabError
 from lab.processes import one_at_a_time
@@ -160,8 +161,8 @@ class Deployment:
                 raise LabError(f"cdk {arguments[0]} failed (all of it: {self._log}):\n{why_it_failed(log.read())}")
 
     def _environment(self) -> dict[str, str]:
-        dropped = {"AWS_CA_BUNDLE", "AWS_PROFILE", "PYTHONDONTWRITEBYTECODE"}
-        kept = {name: value for name, value in os.environ.items() if name not in dropped}
+        kept = isolated(os.environ)
+        kept.pop("PYTHONDONTWRITEBYTECODE", None)
         here = str(Path(sys.executable).parent)
         return {
             **kept,
@@ -231,9 +232,7 @@ def aws_environment(endpoint: str) -> dict[str, str]:
         "AWS_SECRET_ACCESS_KEY": SECRET_ACCESS_KEY,
         "AWS_REGION": REGION,
         "AWS_DEFAULT_REGION": REGION,
-        "AWS_EC2_METADATA_DISABLED": "true",
-        "AWS_CONFIG_FILE": os.devnull,
-        "AWS_SHARED_CREDENTIALS_FILE": os.devnull,
+        **NO_ACCOUNT,
     }
 
 

@@ -15,6 +15,7 @@ from etcd_aws_cluster.api.names import signer_name, stack_name
 from lab.client_tls import CLIENT, ROLE, ClientTls
 from lab.control import Control
 from lab.deployment import aws_environment
+from lab.environment import isolate_this_process
 from lab.etcdctl import Etcdctl
 from lab.hosts.user_data import environment_file
 from lab.local_aws.habits.model import OBSERVER_SESSION
@@ -41,13 +42,14 @@ def _session() -> Any:  # noqa: ANN401  # it makes clients by name
 
 
 class Observed:
-    """Reads the state of a lab, and waits for changes.
+    """Reads the state of a lab, and waits for changes. A process that creates one loses its shell's AWS variables.
 
     Args:
         directory: keeps all files of the lab.
     """
 
     def __init__(self, directory: Path) -> None:
+        isolate_this_process()
         self.directory = directory.resolve()
         self._state: LabState | None = None
         self._clients: dict[tuple[str, int], Any] = {}
@@ -280,7 +282,7 @@ class Observed:
                 return value
             waited_s = time.monotonic() - began
             if waited_s >= timeout_s:
-                raise LabError(f"waited {timeout_s:g} s for {description}; now {self._describe_state()}")
+                raise LabError(f"waited {timeout_s:g} s for {description}; now {self.describe_state()}")
             time.sleep(min(max(waited_s / _POLL_PART, _POLL_S[0]), _POLL_S[1]))
 
     def wait_in_service(self, count: int, timeout_s: float, name: str | None = None) -> None:
@@ -298,7 +300,8 @@ class Observed:
             settled, timeout_s, f"{count} instances of {name or self.state.cluster} to be InService, no other"
         )
 
-    def _describe_state(self) -> str:
+    def describe_state(self) -> str:
+        """Return the instances' states and the controller's last decision, for the message of a timeout."""
         try:
             return f"{self.instances()}; the controller's last decision: {last_decision(self.function_log())}"
         except Exception as error:  # noqa: BLE001  # this must not hide the timeout

@@ -46,7 +46,7 @@ class Terminal:
 
     def run(self, commands, role=OPERATOR_ROLE):
         """Run commands until one fails, and return their output."""
-        dropped = ("AWS_CA_BUNDLE", "AWS_PROFILE", "CDK_HOME", "NODE_OPTIONS", "PYTHON", "VIRTUAL_ENV")
+        dropped = ("CDK_HOME", "NODE_OPTIONS", "PYTHON", "VIRTUAL_ENV")
         variables = self._lab.operator_environment(role).items()
         inherited = {name: value for name, value in variables if not name.startswith(dropped)}
         done = subprocess.run(
