@@ -17,6 +17,7 @@ Response = tuple[int, dict[str, str], bytes]
 Handler = Callable[..., Awaitable[Response]]
 CLOSED_CONNECTION: Final = 599
 """A fault with this status sends no response, and closes the connection (``closed_connections.py``)."""
+FAILURE_MESSAGE: Final = "The lab lets this call fail."
 _XML_SERVICES: Final = frozenset({"route53", "s3", "sts"})
 _QUERY: Final = "application/x-www-form-urlencoded"
 
@@ -90,11 +91,10 @@ def _signal(process: int, number: signal.Signals) -> None:
 
 def failure(fault: Fault, service: str, headers: Mapping[str, str]) -> Response:
     """An error in the format of the request's protocol: XML of EC2, S3, REST or the query protocol, or JSON."""
-    message = "The lab lets this call fail."
     if service not in _XML_SERVICES and not headers.get("content-type", "").startswith(_QUERY):
-        body = json.dumps({"__type": fault.code, "message": message}).encode()
+        body = json.dumps({"__type": fault.code, "message": FAILURE_MESSAGE}).encode()
         return fault.status, {"Content-Type": "application/x-amz-json-1.1"}, body
-    error = f"<Code>{escape(fault.code)}</Code><Message>{message}</Message>"
+    error = f"<Code>{escape(fault.code)}</Code><Message>{FAILURE_MESSAGE}</Message>"
     if service == "ec2":
         text = f"<Response><Errors><Error>{error}</Error></Errors><RequestID>{uuid.uuid4()}</RequestID></Response>"
     elif service == "s3":

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from etcd_aws_cluster.api.names import backup_name
 from lab.history import find_problems, some
+from lab.torture.aws_errors import is_injected, is_missing_permission
 from lab.torture.faults import Kind
 
 if TYPE_CHECKING:
@@ -210,18 +211,23 @@ def _without_explained_errors(function_log: Iterable[str]) -> Iterator[str]:
     """The log without the failed snapshots and failed AWS calls that a fault explains, as entries or as tracebacks."""
     for is_text, group in itertools.groupby(function_log, lambda line: not line.startswith(("{", "START", "END"))):
         lines = list(group)
-        raised = [found[1] for found in map(_EXCEPTION.match, lines) if found]
+        raised = [found for found in map(_EXCEPTION.match, lines) if found]
         in_backup = any("etcd_aws_cluster/backup/function.py" in line for line in lines)
-        explained = _NO_SNAPSHOT if in_backup else {"AwsError"}
-        if is_text and raised and raised[-1] in explained:
+        if is_text and raised and _is_explained(raised[-1][1], raised[-1].string, in_backup=in_backup):
             continue
         if is_text and in_backup and _AMBIGUOUS_TIME in lines[-1]:
             continue
         for line in lines:
             entry = _entry(line)
             is_backup = str(entry.get("function_name")).startswith(backup_name(""))
-            if not (is_backup and entry.get("exception_name") in _NO_SNAPSHOT):
+            if not (is_backup and _is_explained(str(entry.get("exception_name")), line, in_backup=True)):
                 yield line
+
+
+def _is_explained(exception: str, message: str, *, in_backup: bool) -> bool:
+    if in_backup:  # its calls also fail because a seed deletes the backups while the function runs
+        return exception in _NO_SNAPSHOT and not is_missing_permission(message)
+    return exception == "AwsError" and is_injected(message)
 
 
 def _entry(line: str) -> dict[str, Any]:

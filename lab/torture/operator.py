@@ -24,6 +24,7 @@ from lab.history import Restore
 from lab.kv import FAILURES, Kv
 from lab.paths import ROOT, LabError
 from lab.torture import claims
+from lab.torture.deadline import MAX_STALL_S, Deadline
 from lab.torture.faults import NEW_CLUSTER, Kind, Variant
 
 if TYPE_CHECKING:
@@ -39,7 +40,6 @@ if TYPE_CHECKING:
 ERRORS: Final = (LabError, ControlError, ClientError, BotoCoreError, OSError)
 OPERATED: Final = NEW_CLUSTER | {Kind.SCALED, Kind.STANDBY, Kind.PROTECTED, Kind.PAUSED, Kind.CORRUPTED}
 _T = TypeVar("_T")
-_PATIENCE_S: Final = 600.0  # for each step; longer than an instance refresh takes on a busy machine
 _POLL_S: Final = 0.2
 _RETRY_S: Final = 1.0
 _RUNS_TO_COMPARE: Final = 3  # two runs of the controller must see the same compaction, and the next one records it
@@ -72,6 +72,7 @@ class Operator:
         self._history = history
         self._backups = backups
         self._size = schedule.size
+        self._ahead_s = schedule.ahead_s
         self._has_resize = schedule.has(Kind.SCALED, Kind.STOPPED, Kind.STANDBY)
         self._group = {"AutoScalingGroupName": lab.state.cluster}
         self._is_stopped = False
@@ -241,10 +242,10 @@ class Operator:
     # -- corruption ---------------------------------------------------------------------------------------------------
 
     def _compare(self) -> None:
-        self._lab.run_now(_PATIENCE_S)
+        self._lab.run_now(MAX_STALL_S)
         self._compact()
         for _ in range(_RUNS_TO_COMPARE):
-            self._lab.run_now(_PATIENCE_S)
+            self._lab.run_now(MAX_STALL_S)
         record = self._lab.record() or {}
         if set(record.get("same_data", {})) != {member["id"] for member in record["members"]}:
             raise LabError("the record does not say that all members have the same data")
@@ -360,13 +361,14 @@ class Operator:
         state = self._lab.state
         environment = {**self._lab.operator_environment(), "PYTHONUNBUFFERED": "1"}
         arguments = [sys.executable, "-m", "etcd_aws", command, state.cluster, *options]
-        began, deadline = time.time(), time.monotonic() + _PATIENCE_S
+        began = time.time()
+        deadline = self._deadline()
         with subprocess.Popen(
             arguments, cwd=ROOT, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         ) as process:
             output = None
             while output is None:
-                if self._aborted.is_set() or time.monotonic() > deadline:
+                if self._aborted.is_set() or deadline.overrun():
                     process.kill()
                 with contextlib.suppress(subprocess.TimeoutExpired):
                     output, _ = process.communicate(timeout=_POLL_S)
@@ -376,13 +378,13 @@ class Operator:
             raise LabError(said)
 
     def _repeat(self, what: str, step: Callable[[], _T]) -> _T:
-        deadline = time.monotonic() + _PATIENCE_S
+        deadline = self._deadline()
         while True:
             try:
                 return step()
             except ERRORS as error:
-                if time.monotonic() > deadline:
-                    raise OperatorError(f"{what} still fails after {_PATIENCE_S:g} s: {error}") from error
+                if overrun := deadline.overrun():
+                    raise OperatorError(f"{what} still fails after {overrun}: {error}") from error
             self._sleep(_RETRY_S)
 
     def _repeat_on(self, instance_id: str, what: str, step: Callable[[], object]) -> None:
@@ -394,7 +396,10 @@ class Operator:
             self._sleep(_POLL_S)
             return is_done()
 
-        self._lab.wait_for(poll, _PATIENCE_S, what)
+        self._deadline().wait_for(self._lab, poll, what)
+
+    def _deadline(self) -> Deadline:
+        return Deadline(self._roster, self._ahead_s)
 
     def _sleep(self, seconds: float) -> None:
         if self._aborted.wait(seconds):

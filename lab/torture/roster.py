@@ -21,6 +21,9 @@ class Roster:
         lab: the lab.
         after: number of the last journal entry before this seed.
         scheme: of the client URLs.
+
+    Attributes:
+        changed_at: when an instance has last changed its lifecycle state, in monotonic seconds.
     """
 
     def __init__(self, lab: Lab, after: int, scheme: str) -> None:
@@ -33,6 +36,7 @@ class Roster:
         self._ended = threading.Event()
         self._thread = threading.Thread(target=self._follow, name="roster", daemon=True)
         self.journal: list[dict[str, Any]] = []
+        self.changed_at = 0.0
         self.serves = threading.Event()
         self._thread.start()
 
@@ -84,6 +88,7 @@ class Roster:
             if entry["kind"] != "lifecycle" or entry["group"] != self._lab.state.cluster:
                 continue
             self._states[entry["instance"]] = entry["to"]
+            self.changed_at = entry["at"]
             if entry["to"] == "InService":
                 self.serves.set()
         if set(self._states) - set(self._addresses):

@@ -19,6 +19,7 @@ from lab.paths import LabError, etcd_version
 from lab.threads import in_background
 from lab.torture import checker
 from lab.torture.backups import Backups
+from lab.torture.deadline import Deadline
 from lab.torture.faults import RESTORES, Applied, Kind
 from lab.torture.habits import SeedHabits
 from lab.torture.inject import Injector
@@ -34,7 +35,7 @@ if TYPE_CHECKING:
 
 _EMPTY_S: Final = 240.0
 _FORM_S: Final = 240.0
-SETTLE_S: Final = 600.0  # on a busy machine, each of five joins in a row can take most of a minute
+_SETTLED_RUN_S: Final = 20.0
 _REFUSES_S: Final = 15.0  # how long the controller must keep refusing after the majority is lost
 _REFUSAL: Final = ["QUORUM_LOST"]
 _EVENT_EACH_S: Final = 2.0
@@ -290,7 +291,12 @@ class Trial:
             writers = {write.key.rpartition("/")[0] for write in list(history.writes) if write.began > now}
             return len(writers) == _WRITERS and any(read.began > now for read in list(history.reads))
 
-        self._lab.wait_for(all_are_served, SETTLE_S, "the cluster to serve each client")
+        self._deadline().wait_for(self._lab, all_are_served, "the cluster to serve each client")
+
+    def _deadline(self) -> Deadline:
+        if self.roster is None:
+            raise LabError("the seed has not begun")
+        return Deadline(self.roster, self._schedule.ahead_s)
 
     def _serve_until(self, ended: threading.Event, clients: Clients) -> None:
         """Start the clients when the first instance is in service: before that there is no cluster to write to."""
@@ -318,24 +324,22 @@ class Trial:
         Raises:
             LabError: it did not heal in time (INV-8).
         """
-        lab, deadline = self._lab, time.monotonic() + SETTLE_S + self._schedule.ahead_s
-
-        def left() -> float:
-            return max(0.0, deadline - time.monotonic())
+        lab = self._lab
+        deadline = self._deadline()
 
         def steady() -> bool:
             time.sleep(_POLL_S)
             return self._is_healthy(count) and not lab.is_refreshing()
 
         while True:
-            lab.wait_for(steady, left(), f"{count} voters, all InService, recorded (INV-8)")
+            deadline.wait_for(lab, steady, f"{count} voters, all InService, recorded (INV-8)")
             since_ms = int(time.time() * 1000)
             lab.send_scheduled_event()
             with contextlib.suppress(LabError):
-                lab.wait_for(lambda since=since_ms: self._says_settled(since), min(left(), 20.0), "a settled run")  # type: ignore[misc]
+                lab.wait_for(lambda since=since_ms: self._says_settled(since), _SETTLED_RUN_S, "a settled run")  # type: ignore[misc]
                 if steady():
                     return
-            if not left():
+            if deadline.overrun():
                 reasons = checker.decisions(lab.function_log(since_ms=since_ms - 10_000))[-5:]
                 raise LabError(f"the controller does not settle (INV-8), its last reasons were {reasons}")
 
@@ -403,7 +407,7 @@ class Trial:
         survivors = {each for each in self.roster.in_service() if each not in lost} if self.roster else set()
         before = lab.record()
         with contextlib.suppress(LabError):  # judged below; after a killed run its message is hidden for a while
-            lab.wait_for(lambda: self._refuses(epoch_ms), SETTLE_S, "a refusal")
+            self._deadline().wait_for(lab, lambda: self._refuses(epoch_ms), "a refusal")
         time.sleep(_REFUSES_S)
         self.log = lab.function_log(since_ms=epoch_ms)
         after = lab.record()

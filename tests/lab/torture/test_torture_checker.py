@@ -229,11 +229,6 @@ def test_the_choice_of_a_snapshot_may_be_ambiguous_but_no_snapshot_may_be_missin
     assert checker.unexpected_errors(traceback("backup/function.py", "NoSuchSnapshotError: there is no such snapshot"))
 
 
-def test_any_function_may_fail_because_aws_has_failed():
-    failed_call = "etcd_aws_cluster.core.errors.AwsError: GetParameters failed: ThrottlingException"
-    assert checker.unexpected_errors(traceback("status/function.py", failed_call)) == []
-
-
 def test_a_backup_may_fail_verification_only_if_a_member_was_corrupted():
     log = [json.dumps({"level": "ERROR", "message": "verification failed", "reason": "keys that differ: 1"})]
     found = checker.judge(HISTORY, FINAL, etcd_logs=[], function_log=log)

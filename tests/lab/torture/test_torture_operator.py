@@ -13,7 +13,8 @@ from lab.torture.schedule import Schedule
 def false_claims(error, *, second_attempt_requests=False, faults=()):
     """Restore twice. The first attempt writes a request and ends with the error, and the second one succeeds."""
     lab = SimpleNamespace(state=SimpleNamespace(cluster="etcd"))
-    operator = Operator(lab, None, None, None, Schedule(seed=0, size=3, from_formation=False, faults=faults))
+    schedule = Schedule(seed=0, size=3, from_formation=False, faults=faults)
+    operator = Operator(lab, SimpleNamespace(changed_at=0.0), None, None, schedule)
     requests = []
 
     def command(*_):
