@@ -1,4 +1,4 @@
-"""An account with all limits at once. A trial runs there, also without GitHub, and then grows into production.
+"""An account with all limits at once. A trial runs in its VPC, also without GitHub, and grows into production.
 
 The tests run in the order written. The hosts and the restore test download etcd here, unlike in other labs.
 """
@@ -95,9 +95,9 @@ def vpc(lab):
     return plain_vpc(lab)
 
 
-def init(lab, folder, option):
+def init(lab, vpc, folder, option):
     """Run init as the administrator with its default answers, and return its settings as context."""
-    command = [sys.executable, "-m", "etcd_aws", "init", "trial", option]
+    command = [sys.executable, "-m", "etcd_aws", "init", "trial", option, "--vpc-id", vpc["etcd:vpc_id"]]
     environment = lab.operator_environment() | {"PYTHONPATH": python_path(ROOT)}
     subprocess.run(command, cwd=folder, env=environment, stdin=subprocess.DEVNULL, check=True)
     return as_context({f"etcd:{name}": value for name, value in json.loads((folder / "etcd.json").read_text()).items()})
@@ -108,13 +108,14 @@ def as_context(settings):
 
 
 @pytest.fixture(scope="module")
-def for_the_lab(github):
-    return TIMEOUTS | {"etcd:etcd_sha256": github.sha256}
+def for_the_lab(github, vpc):
+    # The VPC has no NAT gateway from which the stack could choose the subnets.
+    return TIMEOUTS | {"etcd:subnet_ids": vpc["etcd:subnet_ids"], "etcd:etcd_sha256": github.sha256}
 
 
 @pytest.fixture(scope="module")
-def settings(lab, for_the_lab, tmp_path_factory):
-    return init(lab, tmp_path_factory.mktemp("trial"), "--trial") | for_the_lab
+def settings(lab, vpc, for_the_lab, tmp_path_factory):
+    return init(lab, vpc, tmp_path_factory.mktemp("trial"), "--trial") | for_the_lab
 
 
 def stack(lab):
@@ -167,7 +168,8 @@ def test_the_template_shows_every_remedy_before_a_function_is_in_the_vpc(lab, vp
     assert_nothing_slow_was_created(lab, "orders")
 
 
-def test_init_for_a_trial_and_one_deployment_give_a_working_cluster(lab, settings):
+def test_init_and_the_remedy_for_dns_give_a_working_trial_in_the_users_vpc(lab, vpc, settings):
+    lab.client("ec2").modify_vpc_attribute(VpcId=vpc["etcd:vpc_id"], EnableDnsHostnames={"Value": True})
     denial = {"action": "autoscaling:CompleteLifecycleAction", "code": "AccessDenied", "status": 403}
     lab.control.tell("/faults", **denial)  # the first call is that for a group that does not exist yet
 
@@ -177,6 +179,7 @@ def test_init_for_a_trial_and_one_deployment_give_a_working_cluster(lab, setting
     assert f"EC2 does not offer {FREE_TYPE} in {ZONES[0]}, so no member can run there" in warnings
     assert "CompleteLifecycleAction returned AccessDenied, which may be harmless" in warnings
     assert "could not be" not in warnings
+    assert set(lab.group()["VPCZoneIdentifier"].split(",")) == set(vpc["etcd:subnet_ids"].split(","))
     lab.etcdctl.run("put", "orders", "kept")
 
 
@@ -247,7 +250,7 @@ def edited_as_in(step, settings):
     return remaining
 
 
-def test_the_trial_grows_into_production_with_its_data_as_the_manual_says(lab, settings, for_the_lab, tmp_path):
+def test_the_trial_grows_into_production_with_its_data_as_the_manual_says(lab, vpc, settings, for_the_lab, tmp_path):
     page = (ROOT / "docs" / "trial.md").read_text("utf-8")
     _, limits_step, instance_step, size_step, _checklist = re.split(r"^\d\. ", page, flags=re.MULTILINE)
     lift_the_limits(lab)
@@ -264,7 +267,7 @@ def test_the_trial_grows_into_production_with_its_data_as_the_manual_says(lab, s
     assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "kept"
     assert len({instance["AvailabilityZone"] for instance in lab.group()["Instances"]}) == len(ZONES)
     assert stack(lab)["EnableTerminationProtection"]
-    assert without(grown, "alarm_email") == init(lab, tmp_path, "--production") | for_the_lab
+    assert without(grown, "alarm_email") == init(lab, vpc, tmp_path, "--production") | for_the_lab
 
 
 def test_no_new_alarm_fires_for_the_grown_cluster(lab):
