@@ -18,7 +18,7 @@ import pytest
 import requests
 
 from lab import Lab
-from lab.deployment import ACCOUNT, REGION, create_toolkit_stack, function_platform
+from lab.deployment import ACCOUNT, REGION, _assets, _link_assets, create_toolkit_stack, function_platform
 from lab.loopback_only import sealed
 from lab.old_group import NAME_TAG
 from lab.paths import ROOT
@@ -71,7 +71,7 @@ def writing_through_proxies(lab):
         for number in itertools.count():
             if call_etcd(lab, PROXIES, f"keys/written/{number}", value="yes"):
                 acknowledged.append(f"/written/{number}")
-            if stop.wait(0.1):
+            if stop.wait(0.2):
                 return
 
     writer = threading.Thread(target=write)
@@ -110,6 +110,7 @@ def terminal(lab, tmp_path):
     clone.mkdir()
     for name in ("app.py", "node_modules", "package.json"):
         (clone / name).symlink_to(ROOT / name)
+    _link_assets(_assets(ROOT), clone / "cdk.out")  # so that the functions are not bundled and zipped again
 
     config = json.loads((ROOT / "cdk.json").read_text())
     config["context"] = {key: value for key, value in config["context"].items() if not key.startswith("etcd:")}
@@ -178,7 +179,14 @@ def replace_instances(lab, terminal, group):
     lab.wait_in_service(len(old), SETTLE_S, group)
 
 
-def test_a_group_with_a_proxy_moves_from_the_bash_container_and_loses_no_write(lab, terminal, tmp_path):
+def kill_a_member(lab):
+    victim = min(lab.instances())
+    lab.kill(victim)
+    lab.wait_for(lambda: victim not in lab.instances(), SETTLE_S, "the dead host to be terminated")
+    lab.wait_in_service(3, SETTLE_S)
+
+
+def test_a_group_with_a_proxy_moves_from_the_bash_container_heals_and_loses_no_write(lab, terminal, tmp_path):
     with writing_through_proxies(lab) as acknowledged:
         wait_for_another_write(lab, acknowledged)
         check_group_and_paste_settings(terminal)
@@ -199,6 +207,9 @@ def test_a_group_with_a_proxy_moves_from_the_bash_container_and_loses_no_write(l
         wait_for_another_write(lab, acknowledged)  # the container's proxy has followed
         replace_instances(lab, terminal, PROXIES)
         lab.wait_for(lambda: len(addresses(lab, PROXIES)) == 1, SETTLE_S, "the old proxy to be off")
+        wait_for_another_write(lab, acknowledged)
+
+        kill_a_member(lab)
         wait_for_another_write(lab, acknowledged)
 
     stored = call_etcd(lab, PROXIES, "keys/written?quorum=true")["node"]["nodes"]
