@@ -44,7 +44,13 @@ def isolate_this_process() -> None:
         del os.environ[name]
     os.environ.update(environment)
 
-    # urllib does not understand the range either. botocore copies this function when it is imported.
+    # Only if the shell has a proxy, because some tests set a proxy to show that the product ignores it.
+    if "no_proxy" in environment:
+        _exempt_loopback_in_urllib()
+
+
+def _exempt_loopback_in_urllib() -> None:
+    """Make up for urllib, which understands no ranges. botocore uses the same function, if it is imported later."""
     is_exempt = urllib.request.proxy_bypass
 
     def proxy_bypass(host: str) -> bool:
