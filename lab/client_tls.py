@@ -7,6 +7,7 @@ import subprocess
 import sys
 import threading
 import time
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
@@ -22,7 +23,8 @@ ROLE: Final = "lab-client"
 """The role of the lab's client: ``etcd:client_roles`` names it."""
 CLIENT: Final = {"role": ROLE, "user": "lab", "admin": True, "password": True}
 """With ``etcd:auth`` it is declared like this instead."""
-_TRY_EACH_S: Final = 1.0
+_FIRST_PAUSE_S: Final = 1.0
+_MAX_PAUSE_S: Final = 8.0
 _TIMEOUT_S: Final = 120.0
 _LOCK: Final = threading.Lock()
 
@@ -59,7 +61,9 @@ class ClientTls:
         self._environment = environment
         self._folder = folder
         self.files = ClientFiles.below(folder)
-        self._tried = 0.0
+        self._next_request_at = 0.0
+        self._pause_s = _FIRST_PAUSE_S
+        self._last_error = "the last request was a moment ago"
 
     def ready(self) -> ClientFiles:
         """The files; they are requested if they do not exist.
@@ -68,7 +72,9 @@ class ClientTls:
             LabError: the signer gave no certificate; the message says why.
         """
         if not self.files.certificate.exists():
-            self.renew()
+            with _LOCK:
+                if not self.files.certificate.exists():  # another thread may have requested them meanwhile
+                    self._request_unless_paused()
         return self.files
 
     def forget(self) -> None:
@@ -82,17 +88,36 @@ class ClientTls:
             LabError: the signer gave none; the message says why.
         """
         with _LOCK:
-            if time.monotonic() - self._tried < _TRY_EACH_S:
-                return
-            command: list[str | Path] = [sys.executable, agent_bundle(), "certificate", "--signer", self._signer]
-            done = subprocess.run(
-                [*command, "--directory", self._folder],
-                env=sealed({"PATH": os.environ.get("PATH", os.defpath), **self._environment()}),
-                capture_output=True,
-                text=True,
-                timeout=_TIMEOUT_S,
-                check=False,
-            )
-            self._tried = time.monotonic()
+            self._request()
+
+    def renew_after_rejection(self) -> None:
+        """Like :meth:`renew`, for clients that call this after each failed handshake. It skips most of these calls."""
+        with _LOCK, suppress(LabError):
+            self._request_unless_paused()
+
+    def _request_unless_paused(self) -> None:
+        """Request a certificate, with pauses that double while the requests fail. Each request starts a process."""
+        if time.monotonic() < self._next_request_at:
+            raise LabError(f"no certificate for the lab's client: {self._last_error}")
+        try:
+            self._request()
+            self._pause_s = _FIRST_PAUSE_S
+        except LabError:
+            self._pause_s = min(2 * self._pause_s, _MAX_PAUSE_S)
+            raise
+        finally:
+            self._next_request_at = time.monotonic() + self._pause_s
+
+    def _request(self) -> None:
+        command: list[str | Path] = [sys.executable, agent_bundle(), "certificate", "--signer", self._signer]
+        done = subprocess.run(
+            [*command, "--directory", self._folder],
+            env=sealed({"PATH": os.environ.get("PATH", os.defpath), **self._environment()}),
+            capture_output=True,
+            text=True,
+            timeout=_TIMEOUT_S,
+            check=False,
+        )
         if done.returncode:
-            raise LabError(f"no certificate for the lab's client: {done.stderr.strip()[-1000:]}")
+            self._last_error = done.stderr.strip()[-1000:]
+            raise LabError(f"no certificate for the lab's client: {self._last_error}")

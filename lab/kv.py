@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import contextlib
 import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, Self
@@ -20,6 +19,8 @@ if TYPE_CHECKING:
 
 TIMEOUT_S: Final = (1.0, 1.0)  # to connect (TLS too), to be answered
 _NEEDS_LOGIN: Final = re.compile("user name is empty|invalid auth token|revision of auth store is old")
+# Either side may reject the other's certificate. A closed connection and a port without TLS raise SSLError too.
+_CERTIFICATE_ERROR: Final = re.compile("CERTIFICATE|UNKNOWN_CA|DECRYPT_ERROR")
 _LONG_S: Final = (10.0, 60.0)
 # The errors of a failed call, or of an unreadable answer. The call may have taken effect all the same.
 FAILURES: Final = (requests.RequestException, KeyError, ValueError, LabError)
@@ -55,7 +56,7 @@ class Kv:
     """A client with connections of its own; for one thread.
 
     Args:
-        tls: for https: its certificate and the CAs that it trusts. Both are renewed when TLS fails.
+        tls: for https: its certificate and the CAs that it trusts. Both are renewed after a certificate error.
         timeout_s: to connect, and to be answered. The default is that of clients which soon try another member.
     """
 
@@ -104,10 +105,9 @@ class Kv:
         headers = {"Authorization": self._tokens[url]} if url in self._tokens else {}
         try:
             return self._session.post(f"{url}{path}", json=body, headers=headers, timeout=timeout_s or self._timeout_s)
-        except requests.exceptions.SSLError:
-            if self._tls is not None:
-                with contextlib.suppress(LabError):
-                    self._tls.renew()
+        except requests.exceptions.SSLError as error:
+            if self._tls is not None and _CERTIFICATE_ERROR.search(str(error)):
+                self._tls.renew_after_rejection()
             raise
 
     def put(self, url: str, key: str, value: str) -> Header:
