@@ -21,6 +21,7 @@ from lab.loopback_only import sealed
 from lab.paths import CACHE, HOME, ROOT, LabError
 from lab.processes import one_at_a_time
 from lab.setup import BUNDLED, cdk_command, fingerprint, python_path
+from lab.warm_cdk import Request, warm_cdk
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -58,18 +59,19 @@ class Deployment:
         """
         self._cdk("bootstrap", f"aws://{ACCOUNT}/{REGION}", "--app", "", timeout_s=_DEPLOY_S)
 
-    def synth(self, context: Mapping[str, str], *app: str) -> Path:
-        """Run ``cdk synth``, and return its output folder. The result is cached by sources and context.
+    def synth(self, context: Mapping[str, str], *app: str, cdk_cli: bool = False) -> Path:
+        """Synthesize, and return the output folder. The result is cached by sources and context.
 
         Args:
             context: settings of the app.
             app: program and arguments; the default is the project's app.
+            cdk_cli: run the real ``cdk synth``, even where a process that keeps CDK loaded could do it faster.
 
         Raises:
             LabError: the synth failed; the message has the end of its output.
         """
         assets = _assets(self._sources)
-        inputs = json.dumps([dict(context), app], sort_keys=True)
+        inputs = json.dumps([dict(context), app, cdk_cli], sort_keys=True)
         key = f"{fingerprint(sources=self._sources)}-{hashlib.sha256(inputs.encode()).hexdigest()[:8]}"
         folder = CACHE / "lab-build" / f"synth-{key}"
         if (folder / "manifest.json").exists():
@@ -78,11 +80,11 @@ class Deployment:
         with nullcontext() if assets.exists() else one_at_a_time(CACHE / "lab-bundling.lock"):
             fresh = folder.with_name(f"{folder.name}.{os.getpid()}")
             _link_assets(assets, fresh)
-            # The CLI writes cdk.context.json into its working directory, so that must not be the project.
-            here = self._scratch_project(app or [str(self._sources / "app.py")])
-            flags = [word for name, value in context.items() for word in ("--context", f"{name}={value}")]
+            is_this_app = not app and self._sources == ROOT
+            needs_cli = cdk_cli or not is_this_app or "etcd:vpc_id" in context  # only the CLI can look up a VPC
             try:
-                self._cdk("synth", "--quiet", "--output", str(fresh), *flags, timeout_s=_SYNTH_S, folder=here)
+                if needs_cli or not self._synth_in_warm_process(context, fresh):
+                    self._synth_with_cli(context, app or [str(self._sources / "app.py")], fresh)
                 _link_assets(fresh, assets)
                 shutil.rmtree(folder, ignore_errors=True)
                 fresh.rename(folder)
@@ -122,25 +124,41 @@ class Deployment:
         """
         self._cdk("destroy", "--app", str(app), "--all", "--force", timeout_s=_DEPLOY_S)
 
-    def _scratch_project(self, app: Sequence[str]) -> Path:
-        """Return a folder that has only a cdk.json, which runs this app.
+    def _synth_in_warm_process(self, context: Mapping[str, str], output: Path) -> bool:
+        self._log.parent.mkdir(parents=True, exist_ok=True)
+        request = Request(
+            context={**self._cdk_json()["context"], **context},
+            output=str(output),
+            environment=sealed(self._environment()) | {"CDK_DEFAULT_ACCOUNT": ACCOUNT, "CDK_DEFAULT_REGION": REGION},
+            log=str(self._log),
+        )
+        return warm_cdk().synth(request, _SYNTH_S)
+
+    def _synth_with_cli(self, context: Mapping[str, str], app: Sequence[str], output: Path) -> None:
+        # The CLI writes cdk.context.json into its working directory, so that must not be the project.
+        project = self._log.with_name("cdk-project")
+        shutil.rmtree(project, ignore_errors=True)
+        project.mkdir(parents=True)
+        config = self._cdk_json() | {"app": shlex.join([sys.executable, *app])}
+        (project / "cdk.json").write_text(json.dumps(config), encoding="utf-8")
+
+        flags = [word for name, value in context.items() for word in ("--context", f"{name}={value}")]
+        self._cdk("synth", "--quiet", "--output", str(output), *flags, timeout_s=_SYNTH_S, folder=project)
+
+    def _cdk_json(self) -> dict[str, Any]:
+        """Return the project's cdk.json, without settings.
 
         Its context has the account's zones and the newest image. Otherwise the CLI would look them up and
         run the app twice.
         """
-        folder = self._log.with_name("cdk-project")
-        shutil.rmtree(folder, ignore_errors=True)
-        folder.mkdir(parents=True)
-        config = json.loads((self._sources / "cdk.json").read_text(encoding="utf-8"))
+        config: dict[str, Any] = json.loads((self._sources / "cdk.json").read_text(encoding="utf-8"))
         # `etcd-aws init` writes the settings of the user's own cluster into that file.
         config["context"] = {key: value for key, value in config["context"].items() if not key.startswith("etcd:")}
-        config["app"] = shlex.join([sys.executable, *app])
         config["context"][f"availability-zones:account={ACCOUNT}:region={REGION}"] = ZONES
         for kind in ("6.1-arm64", "6.1-x86_64", "default-arm64", "default-x86_64"):
             image = f"/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-{kind}"
             config["context"][f"ssm:account={ACCOUNT}:parameterName={image}:region={REGION}"] = IMAGE
-        (folder / "cdk.json").write_text(json.dumps(config), encoding="utf-8")
-        return folder
+        return config
 
     def _cdk(self, *arguments: str, timeout_s: float, folder: Path = ROOT) -> None:
         self._log.parent.mkdir(parents=True, exist_ok=True)

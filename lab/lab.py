@@ -178,7 +178,7 @@ class Lab(FaultInjection):
                 recommended version.
             say: called with a progress message before each step.
             example: deploy this app of ``examples/`` in place of the project's.
-            cdk_cli: run the real ``cdk deploy``. By default the lab makes the same calls itself, which is faster.
+            cdk_cli: run the real ``cdk synth`` and ``cdk deploy``. By default the lab does the same in less time.
 
         Raises:
             LabError: synth or deployment failed.
@@ -187,7 +187,7 @@ class Lab(FaultInjection):
         context = context or {}
         deployment = self._deployment
         say("cdk synth builds the function, the agent and the template (the first time up to a minute)")
-        app = self.synthesize(context, example=example)
+        app = self.synthesize(context, example=example, cdk_cli=cdk_cli)
         if not state.app:
             self._make_roles()
             create_toolkit_stack(self.client("cloudformation"))
@@ -199,14 +199,15 @@ class Lab(FaultInjection):
         state.cluster, state.app = context.get("etcd:cluster_name", "etcd"), str(app)
         state.save(self.directory)
 
-    def synthesize(self, context: Mapping[str, str], *, example: str = "") -> Path:
+    def synthesize(self, context: Mapping[str, str], *, example: str = "", cdk_cli: bool = False) -> Path:
         """Download and build all that :meth:`deploy` needs, and return the folder of the synthesized app."""
         requested = with_lab_client(context)
         network = {} if "etcd:vpc_id" in requested else {"etcd:vpc_cidr": self.state.cidr}
         version = {} if "etcd:attach" in requested or self._etcd else {"etcd:etcd_version": RECOMMENDED}
         settings = {**network, **version, **function_platform(), **requested}
         Etcds(self.directory / ETCDS).fetch(settings)
-        return self._deployment.synth(settings, *(["-m", "lab.example", example] if example else []))
+        app = ["-m", "lab.example", example] if example else []
+        return self._deployment.synth(settings, *app, cdk_cli=cdk_cli)
 
     def _make_roles(self) -> None:
         """Create the IAM roles that must exist before the deployment."""
