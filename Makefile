@@ -15,7 +15,7 @@ export UV_DEFAULT_INDEX ?= $(or $(PIP_INDEX_URL),https://pypi.org/simple)
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help install dev check test fast-tests verify verify-change cdk-tests explorer-tests quiet-demo verify-nightly lab-tests long-lab-tests repeat etcds etcd-releases acceptance terraform hosts agent-image demo explore torture mutants bench lock synth lab-up lab-status lab-kill lab-refresh lab-scale lab-down clean
+.PHONY: help install dev check test fast-tests verify verify-change cdk-tests explorer-tests quiet-demo verify-nightly lab-tests long-lab-tests repeat etcds function-python etcd-releases acceptance terraform hosts agent-image demo explore torture mutants bench lock synth lab-up lab-status lab-kill lab-refresh lab-scale lab-down clean
 
 help: ## show this list
 	@grep -hE '^[a-z0-9. -]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*##/\t/' | expand -t 14
@@ -86,10 +86,10 @@ LAB_OPTIONS = -n $(WORKERS) --dist loadfile --no-loadscope-reorder -r fEs --dura
 LONG_LAB_TESTS := $(patsubst %,tests/end_to_end/test_%.py,acceptance attach disaster_recovery documented_commands \
 	etcd_2 first_deployment own_pki package patching strictest_account template tls transfers tutorial two_clusters versions)
 
-lab-tests: etcds
+lab-tests: etcds function-python
 	pytest $(LAB_OPTIONS) tests/contract tests/lab tests/planted tests/end_to_end $(addprefix --ignore=,$(LONG_LAB_TESTS))
 
-long-lab-tests: etcds
+long-lab-tests: etcds function-python
 	pytest $(LAB_OPTIONS) $(LONG_LAB_TESTS)
 
 repeat: dev ## find tests that fail by chance: make repeat N=10, or with RUN="pytest FILE"
@@ -97,6 +97,9 @@ repeat: dev ## find tests that fail by chance: make repeat N=10, or with RUN="py
 
 etcds: dev
 	python -m tools.etcd --exact 2.3 3.4 3.5 3.6 3.7
+
+function-python: dev
+	python -m tools.function_python
 
 etcd-releases: dev ## add etcd's new releases to the list, and test the newest
 	python -m tools.etcd_releases

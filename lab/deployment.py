@@ -20,7 +20,7 @@ from lab.environment import NO_ACCOUNT, isolated
 from lab.loopback_only import sealed
 from lab.paths import CACHE, HOME, ROOT, LabError
 from lab.processes import one_at_a_time
-from lab.setup import BUNDLED, cdk_command, fingerprint, python_path
+from lab.setup import BUNDLED, cdk_command, fingerprint, function_runtime, python_path
 from lab.warm_cdk import Request, warm_cdk
 
 if TYPE_CHECKING:
@@ -257,5 +257,4 @@ def aws_environment(endpoint: str) -> dict[str, str]:
 def function_platform() -> dict[str, str]:
     """The settings with which the function's compiled dependencies fit MiniStack's Python on this machine."""
     architecture = {"aarch64": "arm64"}.get(platform.machine(), platform.machine())
-    runtime = "python" + ".".join(platform.python_version_tuple()[:2])
-    return {"etcd:function_architecture": architecture, "etcd:function_runtime": runtime}
+    return {"etcd:function_architecture": architecture, "etcd:function_runtime": function_runtime()}

@@ -8,14 +8,15 @@ import shutil
 import subprocess
 import sys
 import time
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from lab.paths import AGENT_MODULE, CACHE, CDK, MINISTACK, ROOT, LabError
+from lab.paths import AGENT_MODULE, CACHE, CDK, ROOT, LabError
 from lab.processes import one_at_a_time
+from tools import function_python
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
-    from pathlib import Path
 
 _REQUIREMENTS: Final = ROOT / "lab" / "requirements.txt"
 _SOURCES: Final = (
@@ -34,18 +35,30 @@ _PIP_S: Final = 600.0
 _DAY_S: Final = 24 * 3600.0
 
 
+def function_runtime() -> str:
+    """Return the functions' runtime: the one that is deployed on AWS if ``make function-python`` has installed it."""
+    if function_python.LINK.exists():
+        return function_python.RUNTIME
+    return f"python{sys.version_info.major}.{sys.version_info.minor}"
+
+
 def ministack_python() -> Path:
     """The Python of MiniStack's own environment, which is made on first use and whenever its pins change.
+
+    MiniStack runs the functions with this Python too.
 
     Raises:
         LabError: the installation failed; the message has the end of its output.
     """
-    python, stamp = MINISTACK / "bin" / "python", MINISTACK / ".requirements"
+    base = function_python.LINK.resolve() if function_python.LINK.exists() else Path(sys.executable)
+    folder = CACHE / f"ministack-{function_runtime()}"
+    python = folder / "bin" / "python"
+    stamp = folder / ".requirements"
     wanted = _REQUIREMENTS.read_text(encoding="utf-8")
     with one_at_a_time(CACHE / "ministack.lock"):
-        if not stamp.exists() or stamp.read_text(encoding="utf-8") != wanted:
+        if not python.exists() or not stamp.exists() or stamp.read_text(encoding="utf-8") != wanted:
             uv = [sys.executable, "-m", "uv"]
-            _run([*uv, "venv", "--clear", "--python", sys.executable, str(MINISTACK)], "making MiniStack's environment")
+            _run([*uv, "venv", "--clear", "--python", str(base), str(folder)], "making MiniStack's environment")
             install = [*uv, "pip", "install", "--python", str(python), "--requirement", str(_REQUIREMENTS)]
             _run(install, f"installing {_REQUIREMENTS.relative_to(ROOT)}")
             stamp.write_text(wanted, encoding="utf-8")

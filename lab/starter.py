@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from lab import clock, processes
 from lab.deployment import ACCESS_KEY_ID, SECRET_ACCESS_KEY
 from lab.loopback_only import sealed
-from lab.paths import CUT_OFF, ETCDS, MINISTACK, ROOT
+from lab.paths import CUT_OFF, ETCDS, ROOT
 from lab.site import METADATA_PORT, LabState, guard_address
 from tools.etcd import FOLDER
 
@@ -54,7 +54,7 @@ class Starter:
         shutil.rmtree(temporary, ignore_errors=True)
         temporary.mkdir(parents=True)
         environment = {
-            "PATH": os.pathsep.join([str(MINISTACK / "bin"), os.environ.get("PATH", os.defpath)]),
+            "PATH": os.pathsep.join([str(python.parent), os.environ.get("PATH", os.defpath)]),
             "LAB_ETCDS": json.dumps([str(self._directory / ETCDS), str(FOLDER)]),
             "LAB_ACCOUNT": self._state.account,
             "HOME": str(temporary),

@@ -43,7 +43,10 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          # The lab runs the functions on the first. The last one is the default.
+          python-version: |
+            3.14
+            3.11
       - run: |
           sudo apt-get update
           sudo apt-get install --yes debian-archive-keyring # etcd 3.4 comes from Debian's packages

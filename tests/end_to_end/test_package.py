@@ -97,7 +97,7 @@ def team_repository(tmp_path_factory):
     (repository / "node_modules").symlink_to(ROOT / "node_modules")
 
     platform = "".join(f"    {key.removeprefix('etcd:')}={value!r},\n" for key, value in function_platform().items())
-    edit(repository / "app.py", "    **SETTINGS", f"{platform}    **SETTINGS")  # the lab has only this machine's Python
+    edit(repository / "app.py", "    **SETTINGS", f"{platform}    **SETTINGS")  # the lab's Python and processor
     edit(repository / "app.py", '"Admin"', repr(OPERATOR_ROLE))
     edit(repository / "app.py", '"size": 3', '"size": 1')  # to save time
     yield repository

@@ -1,7 +1,9 @@
 """The running local AWS, called through boto3, and ``etcd-aws destroy`` against it."""
 
 import contextlib
+import io
 import json
+import zipfile
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -20,8 +22,10 @@ from lab import Lab
 from lab.control import ControlError
 from lab.deployment import aws_environment, function_platform
 from lab.paths import LabError
+from lab.setup import ministack_python
 from tests.lab.conftest import SETTLE_S, SOON
 from tests.lab.hooks import HOOKS, complete
+from tools import function_python
 
 TEMPLATE = {
     "Resources": {
@@ -432,10 +436,34 @@ def test_the_control_api_refuses_an_unknown_setting(lab: Lab) -> None:
 
 
 def test_ministack_has_none_of_the_packages_that_the_function_must_bundle(lab: Lab) -> None:
-    from lab.paths import MINISTACK  # noqa: PLC0415
-
-    installed = {path.name.split("-")[0] for path in MINISTACK.glob("lib/python3*/site-packages/*.dist-info")}
+    environment = ministack_python().parents[1]
+    installed = {path.name.split("-")[0] for path in environment.glob("lib/python3*/site-packages/*.dist-info")}
+    assert "boto3" in installed
     assert not installed & {"aws_lambda_powertools", "requests"}
+
+
+def test_functions_run_on_the_python_that_is_deployed_on_aws(lab: Lab) -> None:
+    if not function_python.LINK.exists():
+        pytest.skip("not run: make function-python installs that Python")
+    code = io.BytesIO()
+    with zipfile.ZipFile(code, "w") as archive:
+        archive.writestr("index.py", "import sys\ndef handle(*_): return 'python%d.%d' % sys.version_info[:2]")
+    trust = {"Effect": "Allow", "Principal": {"Service": "lambda.amazonaws.com"}, "Action": "sts:AssumeRole"}
+    role = lab.client("iam").create_role(RoleName="python", AssumeRolePolicyDocument=json.dumps({"Statement": [trust]}))
+    runtime = function_platform()["etcd:function_runtime"]
+    functions = lab.client("lambda")
+    functions.create_function(
+        FunctionName="python",
+        Runtime=runtime,
+        Handler="index.handle",
+        Role=role["Role"]["Arn"],
+        Code={"ZipFile": code.getvalue()},
+    )
+
+    actual = json.load(functions.invoke(FunctionName="python")["Payload"])
+    functions.delete_function(FunctionName="python")
+
+    assert actual == runtime == read_settings({}).function_runtime
 
 
 def test_a_lab_that_is_down_has_left_no_process(tmp_path: Path) -> None:
