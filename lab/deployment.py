@@ -22,6 +22,7 @@ from lab.paths import CACHE, HOME, ROOT, LabError
 from lab.processes import one_at_a_time
 from lab.setup import BUNDLED, cdk_command, fingerprint, function_runtime, python_path
 from lab.warm_cdk import Request, warm_cdk
+from tools import function_python
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -187,7 +188,8 @@ class Deployment:
             **aws_environment(self._endpoint),
             "HOME": str(HOME),
             "PYTHONPATH": python_path(self._sources),
-            "PATH": os.pathsep.join([here, kept.get("PATH", os.defpath)]),
+            # Synthesis compiles the functions' code if it finds their Python.
+            "PATH": os.pathsep.join([here, str(function_python.LINK.parent), kept.get("PATH", os.defpath)]),
             "CDK_DISABLE_CLI_TELEMETRY": "true",
             "CI": "true",
             # It takes 4 s to load, only warns, and cfn-lint looks at the same templates in the tests.
@@ -216,6 +218,11 @@ def create_toolkit_stack(cloudformation: Any) -> None:  # noqa: ANN401  # a boto
         )
     often = {"Delay": 0.1, "MaxAttempts": 1200}
     cloudformation.get_waiter("stack_create_complete").wait(StackName="CDKToolkit", WaiterConfig=often)
+
+
+def reuse_assets(output: Path) -> None:
+    """Put the bundles that labs have built into the output folder of another ``cdk`` command, to save it that work."""
+    _link_assets(_assets(ROOT), output)
 
 
 def _assets(sources: Path) -> Path:

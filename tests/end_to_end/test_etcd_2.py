@@ -18,7 +18,7 @@ import pytest
 import requests
 
 from lab import Lab
-from lab.deployment import ACCOUNT, REGION, _assets, _link_assets, create_toolkit_stack, function_platform
+from lab.deployment import ACCOUNT, REGION, create_toolkit_stack, function_platform, reuse_assets
 from lab.loopback_only import sealed
 from lab.old_group import NAME_TAG
 from lab.paths import ROOT
@@ -110,13 +110,13 @@ def terminal(lab, tmp_path):
     clone.mkdir()
     for name in ("app.py", "node_modules", "package.json"):
         (clone / name).symlink_to(ROOT / name)
-    _link_assets(_assets(ROOT), clone / "cdk.out")  # so that the functions are not bundled and zipped again
+    reuse_assets(clone / "cdk.out")
 
     config = json.loads((ROOT / "cdk.json").read_text())
     config["context"] = {key: value for key, value in config["context"].items() if not key.startswith("etcd:")}
     (clone / "cdk.json").write_text(json.dumps(config))
 
-    # The reader answers y, and the lab runs the functions with this machine's Python.
+    # The reader answers y, and the lab runs the functions with its own Python and processor.
     defaults = {"requireApproval": "never", "context": function_platform()}
     return Terminal(lab, clone, python=Path(sys.executable).parent, cdk_defaults=defaults)
 
