@@ -7,7 +7,14 @@ from typing import NamedTuple
 from unittest.mock import Mock
 
 import pytest
-from botocore.exceptions import EndpointConnectionError, NoCredentialsError
+from botocore.exceptions import (
+    ConnectionClosedError,
+    ConnectTimeoutError,
+    EndpointConnectionError,
+    IncompleteReadError,
+    NoCredentialsError,
+    ReadTimeoutError,
+)
 
 from etcd_aws.__main__ import GROUPS
 from etcd_aws.client.group import Group, Size
@@ -269,6 +276,13 @@ def test_one_fault_in_any_call_leaves_the_claim_true(name, capsys, monkeypatch, 
 # Longer failures
 
 WAITING = ["restore", "restore-old-stack", "stop", "start", "refresh", "destroy"]
+NETWORK_ERRORS = [
+    EndpointConnectionError(endpoint_url="aws"),
+    ConnectTimeoutError(endpoint_url="aws"),
+    ConnectionClosedError(endpoint_url="aws"),
+    ReadTimeoutError(endpoint_url="aws"),
+    IncompleteReadError(actual_bytes=1, expected_bytes=2),
+]
 
 
 def run_with_outage(name, monkeypatch, capsys, error, seconds):
@@ -297,6 +311,14 @@ def test_a_waiting_command_outlasts_minutes_of_throttling(name, monkeypatch, cap
     cluster, exit_code, output = run_with_outage(name, monkeypatch, capsys, aws_error("Throttling", 400), 240)
     assert exit_code == 0, output
     SCENARIOS[name].check(cluster, output)
+
+
+@pytest.mark.parametrize("error", NETWORK_ERRORS, ids=lambda error: type(error).__name__)
+def test_a_waiting_command_outlasts_minutes_without_a_network(error, monkeypatch, capsys):
+    cluster, exit_code, output = run_with_outage("stop", monkeypatch, capsys, error, 240)
+    assert exit_code == 0, output
+    assert "A call has failed. Retrying" in output
+    SCENARIOS["stop"].check(cluster, output)
 
 
 @pytest.mark.parametrize("name", WAITING)

@@ -12,6 +12,7 @@ from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.core.model import InstanceId
 from etcd_aws_cluster.core.record import MAX_BYTES, ClusterRecord, Replacement
+from tests.fakes.fake_group import FakeGroup
 from tests.unit.command.statuses import printed, status
 from tests.unit.controller.troubles import answer, poll_every
 from tests.world import World, formed
@@ -179,6 +180,20 @@ def test_nobody_is_replaced_for_restarts_while_a_voter_is_missing() -> None:
     world.group.desired = 5
     restart(world, world.followers()[0], times=6)
     assert not replaced(world)
+
+
+@pytest.mark.parametrize("remove", [FakeGroup.terminate, FakeGroup.mark_unhealthy], ids=["leaving", "marked unhealthy"])
+def test_nobody_is_replaced_for_restarts_while_another_instance_is_on_its_way_out(remove) -> None:
+    world = formed()
+    member, other = world.followers()
+    restart(world, member, times=4)
+
+    remove(world.group, other)  # Auto Scaling has not launched its replacement yet
+    restart(world, member)
+
+    assert not replaced(world)
+    assert other in world.voters()
+    assert status(world)["restarting"][0]["obstacle"] == "another instance is joining or leaving"
 
 
 def test_a_member_that_has_recovered_is_kept_when_the_obstacle_ends() -> None:
