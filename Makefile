@@ -15,7 +15,7 @@ export UV_DEFAULT_INDEX ?= $(or $(PIP_INDEX_URL),https://pypi.org/simple)
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help install dev check test fast-tests verify verify-change cdk-tests explorer-tests quiet-demo verify-nightly lab-tests long-lab-tests repeat etcds function-python etcd-releases acceptance terraform hosts agent-image demo explore torture mutants bench lock synth lab-up lab-status lab-kill lab-refresh lab-scale lab-down clean
+.PHONY: help install dev check test fast-tests verify verify-change cdk-tests explorer-tests sweep-tests quiet-demo verify-nightly lab-tests long-lab-tests repeat etcds function-python etcd-releases acceptance terraform hosts agent-image demo explore torture mutants bench lock synth lab-up lab-status lab-kill lab-refresh lab-scale lab-down clean
 
 help: ## show this list
 	@grep -hE '^[a-z0-9. -]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*##/\t/' | expand -t 14
@@ -57,20 +57,26 @@ check: dev ## seconds: format, lint, architecture, spelling, types
 test: ## four minutes: the checks, the unit tests, the promises, and a synthesis of the recommended stack
 	@$(MAKE) --no-print-directory --jobs 2 check fast-tests
 
+FAST_TESTS := tests/promises tests/synthesis tests/unit
+
 fast-tests: dev
-	pytest -n auto --dist worksteal tests/promises tests/synthesis tests/unit
+	pytest -n auto --dist worksteal -m "not sweep" $(FAST_TESTS)
 
 verify: verify-change verify-nightly ## one to two hours: all other tests, with each supported etcd
 
 # What CI runs for each change, besides make test. The demo waits half of its time, so it runs beside the rest.
 verify-change: dev
-	@$(MAKE) --no-print-directory --jobs 2 quiet-demo cdk-tests explorer-tests
+	@$(MAKE) --no-print-directory --jobs 2 quiet-demo cdk-tests explorer-tests sweep-tests
 
 cdk-tests: dev
 	pytest -n auto --dist worksteal tests/infra
 
 explorer-tests: dev
 	pytest -n auto --dist worksteal tests/explorer
+
+# Only the files with a sweep are named, because each worker needs seconds to collect the others.
+sweep-tests: dev
+	pytest -n auto --dist worksteal -m sweep $(shell grep -rlF --include='test_*.py' mark.sweep $(FAST_TESTS))
 
 quiet-demo: dev
 	@mkdir -p build

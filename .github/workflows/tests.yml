@@ -21,7 +21,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test, cdk-tests, explorer-tests, quiet-demo]
+        target: [test, cdk-tests, explorer-tests, sweep-tests, quiet-demo]
     steps:
       - uses: actions/checkout@v6
         with:

@@ -254,6 +254,7 @@ def output_of(tmp_path, monkeypatch, capsys):
     return run
 
 
+@pytest.mark.sweep
 @pytest.mark.parametrize("vpc", ["", "vpc-0123abcd"], ids=["new VPC", "own VPC"])
 def test_one_fault_changes_no_setting_and_a_lasting_one_invents_no_limit(output_of, vpc):
     account = FakeAccount(concurrency=10, default_key=OWN_KEY, missing_types={"m7g.medium": ZONES[1:2]})

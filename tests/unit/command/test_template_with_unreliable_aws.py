@@ -108,6 +108,7 @@ def template(monkeypatch, tmp_path, capsys):
     return run
 
 
+@pytest.mark.sweep
 @pytest.mark.parametrize("has_stack", [False, True], ids=["creation", "update"])
 def test_one_fault_changes_nothing_and_a_lasting_one_is_reported_as_it_is(template, has_stack):
     reliable_account = Account(has_stack=has_stack)

@@ -262,6 +262,7 @@ def check_failure(aws, output, faulty_call, fault):
     assert fault is not Fault.LOSES_RESPONSE or faulty_call.operation in {"invoke", "copy"}
 
 
+@pytest.mark.sweep
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_one_fault_in_any_call_leaves_the_claim_true(name, capsys, monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)

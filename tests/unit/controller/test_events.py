@@ -90,6 +90,7 @@ EVENTS = (host_dies, etcd_stops_for_good, is_terminated, group_grows, group_shri
 ASIDE = {Lifecycle.STANDBY, Lifecycle.TERMINATING_RETAINED}
 
 
+@pytest.mark.sweep
 @pytest.mark.parametrize("circumstance", CIRCUMSTANCES, ids=lambda event: event.__name__)
 @pytest.mark.parametrize("event", EVENTS, ids=lambda event: event.__name__)
 def test_a_cluster_heals_after_each_event_in_each_circumstance(circumstance: Event, event: Event) -> None:

@@ -120,6 +120,7 @@ def simulate(scenario: Callable[[World], None], interrupter: Interrupter) -> Wor
     return world
 
 
+@pytest.mark.sweep
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda s: s.__name__)
 def test_the_next_run_continues_wherever_a_run_is_interrupted(scenario: Callable[[World], None]) -> None:
     complete_run = Interrupter(at=0, after_effect=False)
@@ -228,4 +229,4 @@ AnyOrder.TestCase.settings = settings(
     stateful_step_count=15,
     suppress_health_check=list(HealthCheck),
 )
-test_any_order_of_events_is_survived = AnyOrder.TestCase
+test_any_order_of_events_is_survived = pytest.mark.sweep(AnyOrder.TestCase)
