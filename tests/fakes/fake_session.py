@@ -1,7 +1,4 @@
-"""A boto3 session whose clients get their responses from a function, and in which one call can go wrong.
-
-Only the HTTP request is replaced. So boto3 still validates each request, retries it, paginates and waits.
-"""
+"""boto3 sessions that send nothing. Their clients are real, so boto3 still validates each request."""
 
 from copy import deepcopy
 from enum import Enum
@@ -10,8 +7,12 @@ from typing import NamedTuple
 
 import boto3.session
 from botocore.exceptions import ClientError, ConnectionClosedError
+from botocore.stub import Stubber
 
-_SESSION = boto3.session.Session("key", "secret", region_name="eu-west-1")
+from etcd_aws.commands.template.bucket import Place
+
+PLACE = Place("111122223333", "eu-west-1", "files")
+_SESSION = boto3.session.Session("key", "secret", region_name=PLACE.region)
 
 
 def aws_error(code, status, message=""):
@@ -35,15 +36,41 @@ class FaultyCall(NamedTuple):
     failure: Failure
 
 
-class FakeSession:
-    """Stands in for ``boto3.session.Session``. With a faulty call, patch ``time.sleep``: boto3 pauses before a retry.
+class _Session:
+    """What the code uses of ``boto3.session.Session``, besides ``client``."""
+
+    region_name = _SESSION.region_name
+    profile_name = "default"
+
+
+class ScriptedSession(_Session):
+    """A session whose clients return prepared responses: ``session["s3"].add_response(...)``.
+
+    boto3 checks these responses against AWS's API model too.
+    """
+
+    def __init__(self):
+        self.stubs = {}
+
+    def __getitem__(self, service):
+        if service not in self.stubs:
+            self.stubs[service] = Stubber(_SESSION.client(service))
+            self.stubs[service].activate()
+        return self.stubs[service]
+
+    def client(self, service, *_arguments, **_options):
+        return self[service].client
+
+
+class FakeSession(_Session):
+    """A session whose clients get their responses from a function, and in which one call can go wrong.
+
+    Only the HTTP request is replaced, so boto3 still retries, paginates and waits. With a faulty call, patch
+    ``time.sleep``: boto3 pauses before a retry.
 
     Args:
         respond: Gets an operation's model and the request. It returns the response, or raises an ``aws_error``.
     """
-
-    region_name = _SESSION.region_name
-    profile_name = "default"
 
     def __init__(self, respond, faulty_call=None):
         self._respond = respond

@@ -18,6 +18,7 @@ from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cdk.settings.rules import read_settings
+from tests.fakes.fake_session import ScriptedSession
 from tests.infra.permissions import ACCOUNT, REGION, Call, Policies
 from tests.infra.stacks import (
     APPS,
@@ -34,7 +35,6 @@ from tests.infra.stacks import (
     synthesize,
     text,
 )
-from tests.unit.command.scripted_session import Aws
 
 WINDOW = {"etcd:maintenance_window": "Sun 03:00 Europe/Berlin"}
 
@@ -81,7 +81,7 @@ def test_without_the_setting_there_is_no_window_but_a_snapshot_before_a_new_imag
 
 def test_the_window_of_a_plain_template_keeps_all_its_parameters(tmp_path):
     settings = Settings(vpc_id=SOME_VPC, maintenance_window="Sun 3:00")
-    place, lookups = Place(ACCOUNT, REGION, "files"), Lookups(Aws(), settings, [])
+    place, lookups = Place(ACCOUNT, REGION, "files"), Lookups(ScriptedSession(), settings, [])
     template = plain_template(SettingsFile(settings, UNBUNDLED), place, lookups, tmp_path).template
     request = json.loads(text(only(template, "AWS::Scheduler::Schedule")["Target"]["Input"]))
     assert {each["ParameterKey"] for each in request["Parameters"]} == template["Parameters"].keys() > {"VpcId"}

@@ -11,9 +11,9 @@ from etcd_aws.commands.template.lookups import Lookups
 from etcd_aws.commands.template.settings_file import SOME_SUBNET, SOME_VPC, SettingsFile
 from etcd_aws.commands.template.synth import FLAGS, synthesize
 from etcd_aws_cdk.settings.model import Settings
+from tests.fakes.fake_session import PLACE, ScriptedSession
 from tests.infra.endpoints import ranges_admitted_to_endpoints
 from tests.infra.stacks import ROOT, UNBUNDLED, lint, only
-from tests.unit.command.scripted_session import PLACE, Aws
 
 
 def test_the_plain_template_uses_the_same_feature_flags_and_cdk_version_as_a_clone() -> None:
@@ -25,7 +25,9 @@ def test_the_plain_template_uses_the_same_feature_flags_and_cdk_version_as_a_clo
 
 def test_a_template_with_the_vpc_as_a_parameter_is_valid_and_does_not_depend_on_cdk(tmp_path: Path) -> None:
     settings = Settings(vpc_id=SOME_VPC, ami_id="ami-0123456789abcdef0")
-    template = synthesize(SettingsFile(settings, UNBUNDLED), PLACE, Lookups(Aws(), settings, []), tmp_path).template
+    template = synthesize(
+        SettingsFile(settings, UNBUNDLED), PLACE, Lookups(ScriptedSession(), settings, []), tmp_path
+    ).template
     lint(template, tmp_path)
     assert only(template, "AWS::AutoScaling::AutoScalingGroup")["VPCZoneIdentifier"] == {"Ref": "SubnetIds"}
     text = json.dumps(template)
@@ -44,7 +46,7 @@ def test_endpoints_admit_all_ranges_of_a_named_vpc(tmp_path: Path) -> None:
     states = {"10.1.0.0/16": "associated", "100.64.0.0/16": "associated", "10.2.0.0/16": "disassociated"}
     ranges = [{"CidrBlock": cidr, "CidrBlockState": {"State": state}} for cidr, state in states.items()]
     subnet = {"SubnetId": "subnet-0123456789abcdef0", "AvailabilityZone": "eu-west-1a"}
-    aws = Aws()
+    aws = ScriptedSession()
     aws["ec2"].add_response("describe_vpcs", {"Vpcs": [{"OwnerId": PLACE.account, "CidrBlockAssociationSet": ranges}]})
     aws["ec2"].add_response("describe_route_tables", {"RouteTables": []})
     aws["ec2"].add_response("describe_subnets", {"Subnets": [subnet]})

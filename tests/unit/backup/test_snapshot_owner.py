@@ -3,6 +3,7 @@
 import time
 from dataclasses import replace
 from datetime import UTC, datetime
+from operator import itemgetter
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -20,6 +21,8 @@ from etcd_aws_cluster.core.record import Restore
 from etcd_aws_cluster.snapshot.mvcc import StoredUser
 from etcd_aws_cluster.status.backups import oldest_and_newest
 from tests.builders import CLUSTER, SAVING, a_member, a_record, iid
+from tests.fakes.fake_buckets import FakeBuckets
+from tests.fakes.fake_clock import FakeClock
 
 LOST = replace(a_record([a_member(1)]), snapshot_attempt=SAVING, terminated_since={iid(1): SAVING})
 NAME = "1/eu-west-1/orders"
@@ -27,26 +30,19 @@ OURS = {"owner": NAME, "cluster-id": f"{CLUSTER:x}"}
 THEIRS = OURS | {"owner": "1/eu-west-1/users"}
 
 
-class S3:
-    """Lists these objects: each has a key, a minute and metadata. tests/contract/test_inspection.py reads real ones."""
-
-    def __init__(self, *objects):
-        self._objects = {
-            f"v{minute}": {"Key": key, "VersionId": f"v{minute}", "Size": 1, "ContentLength": 1, "Metadata": metadata}
-            | {"LastModified": datetime.fromtimestamp(60 * minute, UTC)}
-            for key, minute, metadata in objects
-        }
-
-    def get_paginator(self, _call):
-        return SimpleNamespace(paginate=lambda **_request: [{"Versions": list(self._objects.values())}])
-
-    def head_object(self, **request):
-        return self._objects[request["VersionId"]]
+def s3_with(*objects):
+    """Return S3 with these objects. Each has a key, metadata, and a minute that also names its version."""
+    s3 = FakeBuckets(FakeClock())
+    for key, minute, metadata in sorted(objects, key=itemgetter(1)):
+        stored = s3.add("bucket", key, b"x", metadata)
+        stored.version = f"v{minute}"
+        stored.stored_at = datetime.fromtimestamp(60 * minute, UTC)
+    return s3
 
 
 def restores(*objects, **findings):
     """Return the restores of a bucket. ``findings`` has the inspections by version; other snapshots pass."""
-    backups = SnapshotBucket(S3(*objects), "bucket", Owner(NAME))
+    backups = SnapshotBucket(s3_with(*objects), "bucket", Owner(NAME))
     inspector = SimpleNamespace(stored=lambda snapshot: findings.get(snapshot["version"], Findings(keys=7)))
     inspector.settings = SimpleNamespace(manages_users=False)
     return Restores(backups, RestorePoints(backups, None), inspector)
@@ -163,7 +159,7 @@ def test_the_restore_test_fails_unless_etcd_has_served_the_snapshot(found):
     [("v5", True, "v5"), ("v5", False, "v5"), ("deleted", True, None), (None, True, "v9"), (None, False, None)],
 )
 def test_the_status_shows_no_foreign_snapshot_as_the_last_backup(noted, has_own_bucket, version):
-    s3 = S3(("daily.db", 5, OURS), ("manual.db", 9, THEIRS), ("replaced.db", 10, OURS))
+    s3 = s3_with(("daily.db", 5, OURS), ("manual.db", 9, THEIRS), ("replaced.db", 10, OURS))
     store = SimpleNamespace(last_backup=lambda: noted and {"version": noted})
     settings = SimpleNamespace(backup_bucket="bucket", has_own_bucket=has_own_bucket)
     oldest, found = oldest_and_newest(s3, store, LOST, settings)
@@ -173,7 +169,7 @@ def test_the_status_shows_no_foreign_snapshot_as_the_last_backup(noted, has_own_
 
 def test_the_status_counts_no_import_as_a_restore_point():
     imported = {"imported-from": "old.db"}
-    s3 = S3(("imported.db", 1, imported), ("daily.db", 5, OURS), ("imported.db", 9, imported))
+    s3 = s3_with(("imported.db", 1, imported), ("daily.db", 5, OURS), ("imported.db", 9, imported))
     settings = SimpleNamespace(backup_bucket="bucket", has_own_bucket=True)
     found = oldest_and_newest(s3, SimpleNamespace(last_backup=lambda: None), LOST, settings)
     assert [snapshot["version"] for snapshot in found] == ["v5", "v5"]

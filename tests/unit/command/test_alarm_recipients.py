@@ -7,8 +7,8 @@ import pytest
 from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
 from etcd_aws_cluster.api.alarms import cluster_marker
+from tests.fakes.fake_session import ScriptedSession
 from tests.unit.aws.stubs import asg
-from tests.unit.command.scripted_session import Aws
 from tests.unit.command.statuses import status
 from tests.world import formed
 
@@ -19,7 +19,7 @@ CONFIRMED = f"{TOPIC}:1"
 
 @pytest.fixture
 def aws(monkeypatch):
-    session = Aws()
+    session = ScriptedSession()
     monkeypatch.setattr("boto3.session.Session", lambda **_: session)
     return session
 

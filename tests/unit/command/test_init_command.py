@@ -16,7 +16,7 @@ from etcd_aws.__main__ import main
 from etcd_aws.commands.template.settings_file import read_file
 from etcd_aws_cdk.settings.clusters import clusters_from_context
 from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION, TRIAL
-from tests.unit.command.scripted_session import Aws
+from tests.fakes.fake_session import ScriptedSession
 
 ROOT = Path(__file__).parents[3]
 
@@ -28,7 +28,7 @@ def _empty_folder(tmp_path, monkeypatch):
 
 @pytest.fixture
 def aws(monkeypatch):
-    session = Aws()
+    session = ScriptedSession()
     monkeypatch.setattr("boto3.session.Session", lambda **_: session)
     return session
 

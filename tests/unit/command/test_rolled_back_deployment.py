@@ -10,8 +10,8 @@ from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
 from etcd_aws.errors import NotFoundError
 from etcd_aws_cdk.support.failed_creation import memory_limit_notice, protected_failed_creation
+from tests.fakes.fake_session import PLACE, ScriptedSession
 from tests.unit.aws.stubs import asg
-from tests.unit.command.scripted_session import PLACE, Aws
 from tests.unit.command.statuses import status
 from tests.world import formed
 
@@ -21,7 +21,7 @@ REFUSED = "Received response status [FAILED] from custom resource. Message retur
 
 @pytest.fixture
 def aws(monkeypatch):
-    session = Aws()
+    session = ScriptedSession()
     monkeypatch.setattr("boto3.session.Session", lambda **_: session)
     return session
 

@@ -19,14 +19,14 @@ from etcd_aws.commands.template.lookups import Lookups
 from etcd_aws.commands.template.settings_file import read_file
 from etcd_aws.errors import CommandError
 from etcd_aws_cdk.settings.model import Settings, SettingsError
-from tests.unit.command.scripted_session import PLACE, Aws
+from tests.fakes.fake_session import PLACE, ScriptedSession
 
 VPC = "vpc-0123456789abcdef0"
 
 
 @pytest.fixture
-def aws() -> Iterator[Aws]:
-    session = Aws()
+def aws() -> Iterator[ScriptedSession]:
+    session = ScriptedSession()
     yield session
     for stub in session.stubs.values():
         stub.assert_no_pending_responses()
@@ -91,7 +91,7 @@ def test_only_lifecycle_rules_that_affect_the_agents_files_are_refused(
     assert takes_files_away({"Status": "Enabled", "Expiration": {"Days": 30}} | rule) is is_refused
 
 
-def test_a_bucket_that_cannot_serve_the_cluster_is_refused(aws: Aws) -> None:
+def test_a_bucket_that_cannot_serve_the_cluster_is_refused(aws: ScriptedSession) -> None:
     aws["s3"].add_client_error("head_bucket", "404")
     aws["s3"].add_client_error("head_bucket", "403")
     for region in ("us-east-2", PLACE.region):
@@ -103,7 +103,7 @@ def test_a_bucket_that_cannot_serve_the_cluster_is_refused(aws: Aws) -> None:
             Bucket(aws, PLACE, "orders").check()
 
 
-def test_the_deployed_image_stays_until_the_system_or_processor_changes(aws: Aws) -> None:
+def test_the_deployed_image_stays_until_the_system_or_processor_changes(aws: ScriptedSession) -> None:
     earlier = [{"Metadata": {NOTES: {"Images": {"/arm64": image}}}} for image in ("ami-deployed", "ami-tried")]
     lookups = Lookups(aws, Settings(), earlier)
     for name, expected in {"/arm64": ("ami-deployed", "ami-new"), "/x86_64": ("ami-new", "")}.items():
@@ -111,7 +111,7 @@ def test_the_deployed_image_stays_until_the_system_or_processor_changes(aws: Aws
         assert (lookups.answer("ssm", {"parameterName": name}), lookups.newer_image) == expected
 
 
-def test_the_deployed_zones_come_first_and_local_zones_never(aws: Aws) -> None:
+def test_the_deployed_zones_come_first_and_local_zones_never(aws: ScriptedSession) -> None:
     kinds = {"a": "availability-zone", "b": "availability-zone", "-lax": "local-zone"}
     zones = [{"ZoneName": name, "State": "available", "ZoneType": kind} for name, kind in kinds.items()]
     aws["ec2"].add_response("describe_availability_zones", {"AvailabilityZones": zones})
@@ -124,7 +124,7 @@ def test_the_deployed_zones_come_first_and_local_zones_never(aws: Aws) -> None:
     [([], ["a Private", "b Private", "c Private", "d Public", "e Isolated"]), (["c", "a"], ["c Private", "a Private"])],
 )
 def test_subnets_are_classified_and_a_deployed_cluster_keeps_its_subnets(
-    aws: Aws, used: list[str], expected: list[str]
+    aws: ScriptedSession, used: list[str], expected: list[str]
 ) -> None:
     tables = [
         {"Associations": [{"Main": True}], "Routes": [{"DestinationCidrBlock": "0.0.0.0/0", "NatGatewayId": "nat-1"}]},
@@ -139,7 +139,7 @@ def test_subnets_are_classified_and_a_deployed_cluster_keeps_its_subnets(
     assert [f"{each['name']} {each['type']}" for each in found["subnetGroups"]] == expected
 
 
-def test_a_stack_with_other_resources_is_not_taken_over(aws: Aws) -> None:
+def test_a_stack_with_other_resources_is_not_taken_over(aws: ScriptedSession) -> None:
     stack = {"StackName": "Shop", "CreationTime": "2026-12-17", "StackStatus": "CREATE_COMPLETE"}
     aws["cloudformation"].add_response("describe_stacks", {"Stacks": [stack]})
     aws["cloudformation"].add_response("get_template", {"TemplateBody": '{"Resources": {}}'})
@@ -207,7 +207,7 @@ def test_the_preview_shows_each_client_that_changes() -> None:
     ]
 
 
-def instructions(aws: Aws, settings: Settings, status: str, **stack: Any) -> Instructions:
+def instructions(aws: ScriptedSession, settings: Settings, status: str, **stack: Any) -> Instructions:
     stack |= {"StackName": "etcd-aws-cluster-etcd", "CreationTime": "2026-12-17", "StackStatus": status}
     aws["cloudformation"].add_response("describe_stacks", {"Stacks": [stack]})
     if status != "ROLLBACK_COMPLETE":
@@ -216,7 +216,7 @@ def instructions(aws: Aws, settings: Settings, status: str, **stack: Any) -> Ins
 
 
 @pytest.mark.parametrize("role", [{}, {"RoleARN": "arn:aws:iam::111122223333:role/deploy"}])
-def test_an_update_keeps_the_tags_and_asks_for_a_role_only_if_the_window_lacks_one(aws: Aws, role) -> None:
+def test_an_update_keeps_the_tags_and_asks_for_a_role_only_if_the_window_lacks_one(aws: ScriptedSession, role) -> None:
     settings = Settings(maintenance_window="Sun 03:00")
     update = instructions(aws, settings, "UPDATE_COMPLETE", Tags=[{"Key": "team", "Value": "a b"}], **role)
     (command,) = (line for line in update.deploy({"Parameters": {}}, Path("t.json")) if "cloudformation deploy" in line)
@@ -224,7 +224,9 @@ def test_an_update_keeps_the_tags_and_asks_for_a_role_only_if_the_window_lacks_o
     assert ("--role-arn" in command) == (not role)
 
 
-def test_a_protected_stack_whose_creation_failed_is_unprotected_deleted_and_protected_again(aws: Aws) -> None:
+def test_a_protected_stack_whose_creation_failed_is_unprotected_deleted_and_protected_again(
+    aws: ScriptedSession,
+) -> None:
     retry = instructions(aws, Settings(deletion_protection=True), "ROLLBACK_COMPLETE", EnableTerminationProtection=True)
     text = "\n".join([*retry.delete_failed_stack(), *retry.set_protection()])
     assert re.search("(?s)--no-enable-termination.*delete-stack.*stack-delete-complete.*--enable-termination", text)

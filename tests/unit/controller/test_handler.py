@@ -7,10 +7,10 @@ import json
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
+from unittest.mock import patch
 
-import boto3.session
 import pytest
-from botocore.stub import Stubber
+from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.controller import wiring
@@ -21,13 +21,12 @@ from etcd_aws_cluster.controller.wiring import Controller
 from etcd_aws_cluster.core.errors import GroupGoneError, InvariantViolationError, RecordError
 from etcd_aws_cluster.core.policy import Policy
 from etcd_aws_cluster.runtime.telemetry import Telemetry, logger, metrics
+from tests.deployed import Deployed
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_group import FakeGroup
 from tests.fakes.fake_membership import FakeEtcd
 from tests.fakes.fake_store import FakeStore
 from tests.unit.aws.queue_events import batch, terminated
-from tests.unit.aws.stubs import SESSION, scripted
-from tests.unit.runtime.function_settings import REQUIRED
 from tests.world import FakeBackups
 
 
@@ -170,64 +169,31 @@ def test_metrics_have_the_cluster_as_their_only_dimension(
     assert {"DesiredMembers", "QuorumLost", "ChangesRefused"} <= emf.keys()
 
 
-@dataclass
-class LambdaContext:
-    """What Lambda gives beside the event."""
-
-    function_name: str = "etcd-controller"
-    memory_limit_in_mb: int = 256
-    invoked_function_arn: str = "arn:aws:lambda:eu-west-1:123456789012:function:etcd-controller"
-    aws_request_id: str = "52fdfc07-2182-454f-963f-5f0f9a621d72"
-
-    def get_remaining_time_in_millis(self) -> int:
-        """Return the time left."""
-        return 60_000
-
-
-@dataclass
-class Deployed:
-    """The scripts of the function's own clients."""
-
-    ssm: Stubber
-    autoscaling: Stubber
-
-
 @pytest.fixture
 def deployed(monkeypatch: pytest.MonkeyPatch) -> Iterator[Deployed]:
-    """Set the function's environment, and have boto3 make clients whose answers are scripted."""
-    # The long reserve leaves no time to try a failed call again.
-    monkeypatch.setenv("SETTINGS", json.dumps(REQUIRED | {"shutdown_margin_s": 600}))
-    clients = {service: SESSION.client(service) for service in ("autoscaling", "ec2", "ssm")}
-
-    class Session:
-        def client(self, service: str, **_: object) -> object:
-            return clients[service]
-
-    monkeypatch.setattr(boto3.session, "Session", Session)
-    monkeypatch.setattr(metrics.provider, "namespace", "EtcdAwsCluster")
+    deployed = Deployed(monkeypatch)
+    deployed.configure(shutdown_margin_s=deployed.context.remaining_s)  # no time is left to retry a failed call
     wiring.controller.cache_clear()
-    with scripted(clients["ssm"]) as ssm, scripted(clients["autoscaling"]) as autoscaling:
-        yield Deployed(ssm, autoscaling)
+    yield deployed
     wiring.controller.cache_clear()
 
 
 def test_a_message_makes_the_function_reconcile_and_print_its_metrics(
     function: Function, deployed: Deployed, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    for _ in range(2):
-        deployed.ssm.add_response("get_parameters", {"Parameters": []})
-    for _ in range(2):  # to decide, and to keep hooks alive
-        deployed.autoscaling.add_client_error("describe_auto_scaling_groups", "Throttling", "Rate exceeded")
-    for _ in range(2):
-        deployed.autoscaling.add_response("describe_auto_scaling_groups", {"AutoScalingGroups": []})
+    throttling = ClientError({"Error": {"Code": "Throttling", "Message": "Rate exceeded"}}, "DescribeAutoScalingGroups")
+    with patch.object(deployed.group.api, "describe_auto_scaling_groups", side_effect=throttling):
+        handle({"Records": [{"body": "not even JSON"}]}, deployed.context)
 
-    handle({"Records": [{"body": "not even JSON"}]}, LambdaContext())
-    handle(batch(terminated("i-0f")), LambdaContext())  # an instance of others: no call, and no metrics
-    handle({}, LambdaContext())
+    reads = deployed.store.calls["read"]
+    handle(batch(terminated("i-0f")), deployed.context)  # an instance of others: no call, and no metrics
+    assert deployed.store.calls["read"] == reads
+
+    handle({}, deployed.context)
 
     failed, looked = (json.loads(line) for line in capsys.readouterr().out.splitlines())
     assert failed["ReconcileErrors"] != [0.0]
     assert looked["RunsCompleted"] == [1.0]
     (line,) = function.lines("run failed")
-    assert line["error"] == "DescribeAutoScalingGroups for etcd failed: Throttling: Rate exceeded"
-    assert line["function_request_id"] == LambdaContext.aws_request_id
+    assert line["error"] == "DescribeAutoScalingGroups for orders failed: Throttling: Rate exceeded"
+    assert line["function_request_id"] == deployed.context.aws_request_id
