@@ -32,7 +32,7 @@ gc.set_threshold(50_000)
 hypothesis.settings.register_profile("no deadline", deadline=None)
 hypothesis.settings.load_profile("no deadline")
 
-pytest_plugins = ["tests.unharmed"]
+pytest_plugins = ["tests.shared_api_models", "tests.unharmed"]
 
 LONGEST_FIRST = (
     "end_to_end/test_acceptance.py",

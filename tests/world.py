@@ -41,7 +41,7 @@ from tests.fakes.etcd_hosts import Cluster, Process, endpoint_of
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_group import FakeGroup
 from tests.fakes.fake_membership import FakeEtcd
-from tests.fakes.fake_store import FakeStore
+from tests.fakes.fake_store import FakeStore, parse_record
 from tests.stage_diagram import check_against_diagram
 
 RUN_S = 60
@@ -244,7 +244,8 @@ class World:
         try:
             with (
                 patch.object(reconcile, "check", partial(_check_with_diagram, reconcile.check)),
-                patch("etcd_aws_cluster.controller.reconcile.ThreadPoolExecutor", OneAfterTheOther),
+                patch.object(reconcile, "ThreadPoolExecutor", OneAfterTheOther),
+                patch.object(ClusterRecord, "from_json", parse_record),
             ):
                 return reconciler.run(lambda: end - self.clock.monotonic())
         except AwsError:

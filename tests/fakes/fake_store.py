@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import UserDict
 from datetime import UTC, datetime
+from functools import lru_cache
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -14,6 +15,9 @@ from etcd_aws_cluster.core.record import ClusterRecord
 from .failures import Failures
 
 OUTCOME = "/outcome"
+
+parse_record = lru_cache(maxsize=1024)(ClusterRecord.from_json)
+"""A simulation reads the same record thousands of times. Records are immutable, so the readers can share one."""
 
 
 class Parameters(UserDict[str, str]):
@@ -127,7 +131,7 @@ class FakeStore(SsmRecordStore):
         """The claimed records by generation."""
         prefix = "generations/"
         return {
-            int(name.removeprefix(prefix)): ClusterRecord.from_json(text)
+            int(name.removeprefix(prefix)): parse_record(text)
             for name, text in self.parameters.items()
             if name.startswith(prefix) and not name.endswith(OUTCOME)
         }

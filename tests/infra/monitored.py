@@ -35,10 +35,10 @@ from etcd_aws_cluster.controller.tasks.performance import Performance
 from etcd_aws_cluster.controller.tasks.users import UserSync
 from etcd_aws_cluster.core.errors import AwsError, ClusterError
 from etcd_aws_cluster.core.health import CertificateEnds
-from etcd_aws_cluster.core.record import ClusterRecord
 from etcd_aws_cluster.runtime.telemetry import Telemetry, logger
 from lab.local_aws.alarm_rules import ALARM, Alarm
 from tests.fakes.fake_membership import FakeEtcd
+from tests.fakes.fake_store import parse_record
 from tests.infra.stacks import function, of_type, settings_of
 from tests.world import OneAfterTheOther, World
 
@@ -192,7 +192,7 @@ class Monitored(ExitStack):
         self._patch("runtime.telemetry.metrics", Mock())
         world.telemetry = Telemetry("etcd", settings_of(self.template).published_metrics)
         # Both would take half of the time.
-        self._patch("core.record.ClusterRecord.from_json", functools.cache(ClusterRecord.from_json))
+        self._patch("core.record.ClusterRecord.from_json", parse_record)
         world.check_promises = lambda: None
         world.certificates = CertificateEnds(cas=self.now + 3650 * DAY_S)
 

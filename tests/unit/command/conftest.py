@@ -1,10 +1,13 @@
 """Fixtures of the command's tests."""
 
 import os
+from functools import cache
 
 import pytest
 
+from etcd_aws.__main__ import GROUPS
 from etcd_aws.client.functions import Function
+from etcd_aws.parser import Parser
 from tests.unit.command.restore_stack import Stack
 
 
@@ -16,6 +19,18 @@ def _no_credentials(monkeypatch):
     monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
     for name in ("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE"):
         monkeypatch.setenv(name, os.devnull)
+
+
+@cache
+def _parser_for(_region):
+    """Return a parser. It reads the default of --region from the environment when it is built."""
+    return Parser(GROUPS)
+
+
+@pytest.fixture(autouse=True)
+def _shared_parser(monkeypatch):
+    """Building the parser takes longer than most commands."""
+    monkeypatch.setattr("etcd_aws.__main__.Parser", lambda _groups: _parser_for(os.environ.get("AWS_REGION")))
 
 
 @pytest.fixture

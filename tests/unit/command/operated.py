@@ -10,11 +10,10 @@ from types import SimpleNamespace
 
 from botocore.exceptions import ClientError
 
-from etcd_aws.__main__ import GROUPS, main
+from etcd_aws.__main__ import main
 from etcd_aws.client.deployment import STACK_TAG
 from etcd_aws.client.functions import FunctionFailedError
 from etcd_aws.errors import CommandError
-from etcd_aws.parser import Parser
 from etcd_aws_cluster.api import backup_operations as operations
 from etcd_aws_cluster.api.names import parameter_prefix, repair_name
 from etcd_aws_cluster.api.payloads import SetupReport
@@ -31,8 +30,6 @@ from etcd_aws_cluster.status.lifecycle import obstacle_to_final_snapshot
 from tests.unit.controller.operations import running, with_data
 
 _STEP = timedelta(seconds=10)
-_PARSER = Parser(GROUPS)
-"""Building it takes as long as a step."""
 
 
 class ParameterNotFoundError(ClientError, LookupError):
@@ -81,7 +78,6 @@ class Operated:
         monkeypatch.setattr("etcd_aws_cluster.runtime.members._ELECTION_S", 0)
         monkeypatch.setattr("etcd_aws.commands.status.describe_rollback", lambda *_: None)
         monkeypatch.setattr("etcd_aws.commands.status.describe_missing_recipients", lambda *_: None)
-        monkeypatch.setattr("etcd_aws.__main__.Parser", lambda _: _PARSER)
         monkeypatch.setattr("boto3.session.Session", lambda **_: self.session)
 
     def run(self, line):

@@ -18,7 +18,7 @@ from etcd_aws_cluster.status import function as status_function
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_membership import FakeEtcd
 from tests.unit.runtime.function_settings import read
-from tests.world import RUN_S, formed
+from tests.world import POLL_INTERVALS, RUN_S, OneAfterTheOther, formed
 
 
 class Functions:
@@ -36,6 +36,8 @@ class Functions:
             monkeypatch.setattr(module, "connect", lambda *_: connections)
             monkeypatch.setattr(module, "SystemClock", lambda: world.clock)
             monkeypatch.setattr(module, "Telemetry", lambda *_: world.telemetry)
+        monkeypatch.setattr(wiring, "PollIntervals", POLL_INTERVALS._replace)
+        monkeypatch.setattr("etcd_aws_cluster.controller.reconcile.ThreadPoolExecutor", OneAfterTheOther)
         monkeypatch.setattr(status_function.FunctionSettings, "from_environment", lambda: settings)
         monkeypatch.setattr(status_function, "shared_session", MagicMock)
         monkeypatch.setattr(status_function, "has_authentication", lambda *_: False)
