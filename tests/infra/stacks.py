@@ -1,7 +1,6 @@
 """Makes templates of the real stack, without building the functions' code and the agent."""
 
 import atexit
-import functools
 import json
 import sys
 import tempfile
@@ -59,6 +58,7 @@ UNBUNDLED: dict[str, Any] = {"aws:cdk:bundling-stacks": []}
 # 5 MB for each of hundreds of apps, so they go with the process.
 APPS = tempfile.TemporaryDirectory(prefix="infra-test-")
 atexit.register(APPS.cleanup)
+_TEMPLATES: dict[str, dict[str, Any]] = {}
 PSEUDO = {
     "AWS::Partition": "aws",
     "AWS::Region": "eu-west-1",
@@ -77,14 +77,12 @@ def make_stack(context: Mapping[str, Any] | None = None, *, env: cdk.Environment
     return EtcdClusterStack(app, "Cluster", settings=read_settings(context), env=env)
 
 
-def synthesize(context: Mapping[str, Any] | None = None) -> dict[str, Any]:
+def synthesize(context: Mapping[str, Any] | None = None, *, env: cdk.Environment | None = None) -> dict[str, Any]:
     """The template of :func:`make_stack`, as plain data; it is cached, so do not change it."""
-    return _synthesize(json.dumps(context or {}, sort_keys=True))
-
-
-@functools.cache
-def _synthesize(context: str) -> dict[str, Any]:
-    return dict(assertions.Template.from_stack(make_stack(json.loads(context))).to_json())
+    key = json.dumps([HTTP | dict(context or {}), env and [env.account, env.region]], sort_keys=True)
+    if key not in _TEMPLATES:
+        _TEMPLATES[key] = dict(assertions.Template.from_stack(make_stack(context, env=env)).to_json())
+    return _TEMPLATES[key]
 
 
 def of_type(template: Mapping[str, Any], resource_type: str) -> dict[str, dict[str, Any]]:

@@ -15,6 +15,7 @@ from tests.infra.stacks import (
     of_type,
     only,
     settings_of,
+    synthesize,
     text,
 )
 
@@ -25,7 +26,7 @@ HOOK = "AWS::AutoScaling::LifecycleHook"
 
 @pytest.fixture(scope="module")
 def attached() -> Template:
-    return dict(assertions.Template.from_stack(make_stack(ATTACHED, env=SOMEWHERE)).to_json())
+    return synthesize(ATTACHED, env=SOMEWHERE)
 
 
 def hooks(template: Template) -> dict[str, tuple[str, Template]]:

@@ -85,7 +85,7 @@ def test_the_function_chooses_the_backup_interval_unless_it_is_set() -> None:
 
 
 def test_the_function_knows_if_its_s3_traffic_may_pass_a_nat_gateway() -> None:
-    in_existing_vpc = assertions.Template.from_stack(make_stack(ATTACHED, env=SOMEWHERE)).to_json()
+    in_existing_vpc = synthesize(ATTACHED, env=SOMEWHERE)
     rules = of_type(in_existing_vpc, "AWS::Events::Rule")
     assert sum('"has_nat":true' in json.dumps(rule).replace("\\", "") for rule in rules.values()) == 2
 

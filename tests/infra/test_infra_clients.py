@@ -41,6 +41,8 @@ SSO_PATH = f"aws-reserved/sso.amazonaws.com/eu-west-1/{SSO}"
 
 
 def stack_of(*clients, **settings):
+    """Return a stack with these clients. By default it has no dashboard, which takes a fifth of the time."""
+    settings.setdefault("dashboard", False)
     context = AUTH | {"etcd:clients": list(clients)} | {f"etcd:{key}": value for key, value in settings.items()}
     return make_stack({key: value for key, value in context.items() if value is not None})
 
@@ -247,7 +249,7 @@ def test_the_maximum_number_of_clients_fits_into_aws_limits(tmp_path):
     clients = [
         {"role": f"{n:r>64}", "user": f"{n:u>64}", "secret": True, "write": ["/" * 2900]} for n in range(MAX_CLIENTS)
     ]
-    template = template_of(*clients, cluster_name="c" * 63)
+    template = template_of(*clients, cluster_name="c" * 63, dashboard=True)
     lint(template, tmp_path)
     assert len(template["Resources"]) <= 500
     assert len(json.dumps(template, indent=1)) < 1_000_000

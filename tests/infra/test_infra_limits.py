@@ -3,11 +3,11 @@
 import re
 
 import pytest
-from aws_cdk.assertions import Annotations, Match, Template
+from aws_cdk.assertions import Annotations, Match
 
 from etcd_aws_cdk.parts.preflight import ACCOUNT_CHECK
 from etcd_aws_cdk.settings.model import SettingsError
-from tests.infra.stacks import ATTACHED, HTTPS, SOMEWHERE, make_stack, only
+from tests.infra.stacks import ATTACHED, HTTPS, SOMEWHERE, make_stack, only, synthesize
 from tools import quotas
 
 EIGHT_GIB = {"etcd:quota_mib": 8192, "etcd:volume_gib": 40, "etcd:size": 9}
@@ -48,6 +48,6 @@ def test_synthesis_warns_if_the_database_can_outgrow_the_continuous_backup(conte
     ("context", "is_checked"), [(ATTACHED, True), (ATTACHED | {"etcd:backup_interval_min": 0}, False), ({}, False)]
 )
 def test_the_route_to_s3_is_checked_for_backups_in_an_existing_vpc(context, is_checked):
-    template = Template.from_stack(make_stack(context, env=SOMEWHERE)).to_json()
+    template = synthesize(context, env=SOMEWHERE)
 
     assert ("RouteToS3" in only(template, ACCOUNT_CHECK)) is is_checked

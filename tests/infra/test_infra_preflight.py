@@ -30,11 +30,7 @@ Template = dict[str, Any]
 
 @pytest.mark.parametrize("is_attached", [False, True])
 def test_no_function_in_the_vpc_has_to_respond_before_the_egress_check(*, is_attached: bool) -> None:
-    template = (
-        dict(assertions.Template.from_stack(make_stack(ATTACHED, env=SOMEWHERE)).to_json())
-        if is_attached
-        else synthesize()
-    )
+    template = synthesize(ATTACHED, env=SOMEWHERE) if is_attached else synthesize()
     resources = {name: body["Properties"] for name, body in template["Resources"].items()}
     (first,) = (name for name in of_type(template, PREFLIGHT) if "WayOut" in resources[name])
     answered_from_the_vpc = [
