@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import timedelta
+from functools import lru_cache
+from typing import NamedTuple
 
 from etcd_aws_cluster.api.restore import MAX_WAIT_TO_BEGIN, AcceptedLoss, Phase, RestoreProgress, RestoreRequest
 from etcd_aws_cluster.api.snapshots import REPLACED
@@ -75,17 +77,19 @@ PHASES = {SAVING: Phase.SAVING, REPLACING: Phase.REPLACING, DONE: Phase.DONE, GI
 PHASE_NUMBERS = {v: k for k, v in PHASES.items()}
 INCARNATION_BITS = 4
 
+_cached = lru_cache(maxsize=2**14)
+"""Most observations differ from an earlier one in a single part, and the shipped code's values are immutable."""
 
-class Names:
+
+class Names(NamedTuple):
     """Gives each node its IDs and its address. Numbering them backwards makes the planner break ties the other way."""
 
-    def __init__(self, count: int, *, backwards: bool = False) -> None:
-        self._count = count
-        self._backwards = backwards
+    size: int
+    backwards: bool = False
 
     def number(self, node: int) -> int:
         """Return the number in a node's IDs. The same function turns the number back into the node."""
-        return self._count - 1 - node if self._backwards else node
+        return self.size - 1 - node if self.backwards else node
 
     def instance(self, node: int) -> InstanceId:
         """Return the instance id."""
@@ -108,6 +112,7 @@ class Names:
         return self.number((member_id >> INCARNATION_BITS) - 1), member_id % (1 << INCARNATION_BITS)
 
 
+@_cached
 def member_of(listed: Listed, index: int, names: Names, *, is_twin: int) -> Member:
     """Return a node's entry in a member list."""
     host = names.address(index, is_twin=is_twin)
@@ -126,7 +131,8 @@ def _is_initial(member: int, incarnation: int) -> bool:
     return member == VOTER_UNSTARTED and incarnation == 0
 
 
-def record_of(head: Head, nodes: Sequence[Node], names: Names) -> ClusterRecord:
+@_cached
+def record_of(head: Head, nodes: tuple[Node, ...], names: Names) -> ClusterRecord:
     """Return the record that the entries of the nodes make."""
     entries = [(i, n.entry, n.is_twin) for i, n in enumerate(nodes)]
     members = [_recorded(i, e, twin, head, names) for i, e, twin in entries if e.kind]
@@ -215,6 +221,7 @@ def _time(is_long_ago: int) -> int:
     return LONG_AGO if is_long_ago else NOW
 
 
+@_cached
 def _recorded(index: int, entry: Entry, is_twin: int, head: Head, names: Names) -> RecordedMember:
     host = names.address(index, is_twin=is_twin)
     started = entry.kind in (LEARNER, VOTER)
@@ -298,9 +305,10 @@ def _entry(recorded: RecordedMember) -> Entry:
     )
 
 
+@_cached
 def group_of(
-    seen: Sequence[Seen],
-    nodes: Sequence[Node],
+    seen: tuple[Seen, ...],
+    nodes: tuple[Node, ...],
     desired: int,
     *,
     is_window_over: int,

@@ -177,9 +177,9 @@ def _fact(node: Node, control: int, age: Age, *, led: bool, differs: int) -> Fac
 def view_of(observation: Observation, names: Names) -> View:
     """Return the shipped code's view, put together as ``Observer.observe`` does."""
     facts = observation.facts
-    nodes = [Node(entry=f.entry, is_twin=f.is_twin) for f in facts]
+    nodes = tuple(Node(entry=f.entry, is_twin=f.is_twin) for f in facts)
     group = group_of(
-        [f.seen for f in facts],
+        tuple(f.seen for f in facts),
         nodes,
         observation.desired,
         is_window_over=observation.is_window_over,
@@ -188,7 +188,7 @@ def view_of(observation: Observation, names: Names) -> View:
         names=names,
     )
     record = record_of(observation.head, nodes, names) if observation.head.state != NO_RECORD else None
-    if record:
+    if record and any(f.is_compared for f in facts):
         compared = (names.member(i, f.listed.incarnation) for i, f in enumerate(facts) if f.is_compared)
         record = replace(record, matching_lineages=dict.fromkeys(sorted(compared), "own"))
     by_endpoint: dict[str, MemberStatus] = {}

@@ -7,6 +7,7 @@ import itertools
 import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
+from functools import cache
 from urllib.parse import urlsplit
 
 from etcd_aws_cluster.core.model import ClusterId, DataHash, Member, MemberId
@@ -26,6 +27,7 @@ _SYNCS_PER_WRITE = 1.5
 """A write waits for the sync that is running, and then for its own."""
 
 
+@cache
 def endpoint_of(peer_url: str) -> str:
     """Return the client endpoint of the member with that peer URL."""
     parts = urlsplit(peer_url)
