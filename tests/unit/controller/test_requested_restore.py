@@ -26,6 +26,7 @@ from tests.unit.controller.operations import (
     submit,
     with_data,
 )
+from tests.unit.controller.troubles import poll_every
 
 BACKUP = frozenset({"from the backup"})
 OTHER_BACKUP = frozenset({"from another backup"})
@@ -34,6 +35,11 @@ OTHER_BACKUP = frozenset({"from another backup"})
 @pytest.fixture(autouse=True)
 def _no_wait_for_an_election(monkeypatch):
     monkeypatch.setattr("etcd_aws_cluster.runtime.members._ELECTION_S", 0)
+
+
+@pytest.fixture
+def _rare_polls(monkeypatch):
+    poll_every(monkeypatch, 5)
 
 
 @pytest.fixture
@@ -160,6 +166,7 @@ def test_data_that_fails_verification_is_stored_anyway_and_needs_consent(world, 
 
 
 @pytest.mark.parametrize("accepted_loss", [AcceptedLoss.LATER_WRITES, AcceptedLoss.UNSAVED_DATA])
+@pytest.mark.usefixtures("_rare_polls")
 def test_the_final_snapshot_is_named_although_its_verification_kills_the_backup_function(world, accepted_loss):
     take = world.backups.request_final
 
@@ -421,6 +428,7 @@ def test_a_request_is_void_if_a_cluster_has_formed_and_ended_before_the_current_
     assert progress(world) is None
 
 
+@pytest.mark.usefixtures("_rare_polls")
 def test_attempts_that_never_formed_do_not_make_a_request_void(world):
     waiting_at_the_question = prepare(world)
     scale(world, 0)
@@ -558,6 +566,7 @@ def test_a_stop_during_a_restore_keeps_the_restored_data_for_the_next_start(worl
     assert is_restored(world, request)
 
 
+@pytest.mark.usefixtures("_rare_polls")
 def test_a_stuck_restore_raises_an_alarm_and_a_new_request_replaces_it(world):
     keep_new_hosts_from_booting(world)
     request_restore(world)
@@ -600,6 +609,7 @@ def test_a_request_of_an_earlier_command_that_left_the_cluster_running_does_not_
     assert has_all_data(world)
 
 
+@pytest.mark.usefixtures("_rare_polls")
 def test_an_ignored_request_of_an_earlier_command_stays_ignored_in_the_next_generation(world):
     world.pause(minutes=3)
     request = request_restore(world)
