@@ -6,6 +6,7 @@ One process loads the bundle and forks for each run. Its ``sleep`` advances a fa
 from __future__ import annotations
 
 import atexit
+import gc
 import json
 import os
 import shutil
@@ -54,10 +55,22 @@ def _host() -> tuple[IO[str], IO[str]]:
     return process.stdin, process.stdout
 
 
+def _load_api_models() -> None:
+    """Parse the bundle's API models once. Otherwise each run would parse them again."""
+    from botocore.loaders import JSONFileLoader, Loader  # noqa: PLC0415 - the bundle's
+
+    load_file = cache(JSONFileLoader().load_file)
+    for path in Path(Loader.BUILTIN_DATA_PATH).rglob("*.json*"):
+        load_file(str(path).rpartition(".json")[0])
+    JSONFileLoader.load_file = staticmethod(load_file)
+    gc.freeze()  # a collection in a run would copy the memory that the runs share
+
+
 def _serve() -> None:
     sys.path[0] = sys.argv[1]
     from etcd_aws_agent.__main__ import main  # noqa: PLC0415 - the bundle's
 
+    _load_api_models()
     slept_s, ends_after_s = 0.0, 0.0
 
     def sleep(seconds: float) -> None:
