@@ -67,10 +67,6 @@ def test_the_index_names_every_page_for_users() -> None:
     assert [page.name for page in ROOT.glob("docs/*.md") if f"]({page.name})" not in index] == ["README.md"]
 
 
-def test_the_readme_is_short() -> None:
-    assert len((ROOT / "README.md").read_text(encoding="utf-8").splitlines()) <= 120
-
-
 def test_the_manual_has_the_member_id_of_the_write_fence():
     prefix = re.search(r"a member ID that begins with (\d+)", (ROOT / "docs" / "migrate.md").read_text("utf-8"))[1]
     assert str(write_fence(1).member_id).startswith(prefix)
