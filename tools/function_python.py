@@ -42,12 +42,14 @@ def _install_from_conda_forge() -> Path:
     if not shutil.which("micromamba"):
         sys.exit(f"The lab's tests need Python {_VERSION}. Run `uv python install {_VERSION}`, or install micromamba.")
 
+    # micromamba lists its environments in the user's home, and creates a missing home with write access for the group.
+    # CDK refuses to run in such a home, so this is not the one that the lab and the tests use.
+    home = _CACHE / "mamba"
     prefix = _CACHE / f"conda-{RUNTIME}"
     channel = ["--no-rc", "--override-channels", "--channel=conda-forge"]
-    folders = [f"--root-prefix={_CACHE / 'mamba'}", f"--prefix={prefix}"]
+    folders = [f"--root-prefix={home}", f"--prefix={prefix}"]
     command = ["micromamba", "create", "--yes", "--quiet", *channel, *folders, f"python={_VERSION}"]
-    # micromamba lists its environments in the user's home.
-    subprocess.run(command, env={**os.environ, "HOME": str(_CACHE / "home")}, check=True)
+    subprocess.run(command, env={**os.environ, "HOME": str(home)}, check=True)
     return prefix / "bin" / RUNTIME
 
 
