@@ -12,6 +12,7 @@ import subprocess
 import sys
 import threading
 from functools import cache
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypedDict
 
 from lab.paths import ROOT, LabError
@@ -42,7 +43,9 @@ class WarmCdk:
         It cannot if the app has failed, has reported an error, or needs a lookup. Only the CDK CLI handles these.
         """
         with self._lock:
-            process = self._process or self._start(request["environment"])
+            if self._process and self._process.poll() is not None:  # Ctrl-C, or a lack of memory, has ended it
+                self.close()
+            process = self._process or self._start(request)
             watchdog = threading.Timer(timeout_s, process.kill)
             watchdog.start()
             try:
@@ -61,15 +64,17 @@ class WarmCdk:
             process.terminate()
             process.communicate()
 
-    def _start(self, environment: Mapping[str, str]) -> subprocess.Popen[str]:
-        self._process = subprocess.Popen(
-            [sys.executable, "-m", "lab.warm_cdk"],
-            cwd=ROOT,
-            env=environment,
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            text=True,
-        )
+    def _start(self, request: Request) -> subprocess.Popen[str]:
+        with Path(request["log"]).open("ab") as log:
+            self._process = subprocess.Popen(
+                [sys.executable, "-m", "lab.warm_cdk"],
+                cwd=ROOT,
+                env=request["environment"],
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=log,
+                text=True,
+            )
         return self._process
 
 
