@@ -113,5 +113,5 @@ def check() -> None:
         found = importlib.metadata.version("ministack")
         raise SystemExit(
             f"lab: MiniStack {found} lacks {', '.join(missing)}; the lab needs ministack=={VERSION} "
-            "(delete .cache/ministack and start the lab again to install it)"
+            "(delete .cache/ministack-python* and start the lab again to install it)"
         )
