@@ -33,6 +33,12 @@ def test_each_test_file_is_run_by_a_target():
     assert TEST_FILES - files_run_by("test", "verify", "hosts", "terraform") == set()
 
 
+def test_the_tests_that_other_targets_skip_or_deselect_are_run():
+    assert any(" -m sweep " in command for command in commands_of("verify-change"))
+    # Without that Python, the lab falls back to its own, and the test of the functions' Python is skipped.
+    assert "python -m tools.function_python" in commands_of("lab-tests")
+
+
 def test_make_test_needs_no_etcd():
     assert [command for command in commands_of("test") if re.search(r"tools\.etcd|-m lab", command)] == []
     assert {file.relative_to(ROOT).parts[1] for file in files_run_by("test")} == {"unit", "promises", "synthesis"}
