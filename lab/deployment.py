@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from lab.cloud_assembly import CloudAssembly
-from lab.environment import NO_ACCOUNT, isolated
+from lab.environment import NO_ACCOUNT, isolated, project_home
 from lab.loopback_only import sealed
-from lab.paths import CACHE, HOME, ROOT, LabError
+from lab.paths import CACHE, ROOT, LabError
 from lab.processes import one_at_a_time
 from lab.setup import BUNDLED, cdk_command, fingerprint, function_runtime, python_path
 from lab.warm_cdk import Request, warm_cdk
@@ -186,7 +186,7 @@ class Deployment:
         return {
             **kept,
             **aws_environment(self._endpoint),
-            "HOME": str(HOME),
+            **project_home(),
             "PYTHONPATH": python_path(self._sources),
             # Synthesis compiles the functions' code if it finds their Python.
             "PATH": os.pathsep.join([here, str(function_python.LINK.parent), kept.get("PATH", os.defpath)]),

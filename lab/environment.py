@@ -6,15 +6,18 @@ The local AWS, the hosts and etcd need none of this, because they inherit only t
 from __future__ import annotations
 
 import os
+import stat
 import urllib.request
 from functools import cache
 from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
 
 from lab.loopback_only.sitecustomize import is_loopback
+from lab.paths import HOME
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
+    from pathlib import Path
 
 NO_ACCOUNT: Final = {
     "AWS_CONFIG_FILE": os.devnull,
@@ -47,6 +50,26 @@ def isolate_this_process() -> None:
     # Only if the shell has a proxy, because some tests set a proxy to show that the product ignores it.
     if "no_proxy" in environment:
         _exempt_loopback_in_urllib()
+
+
+def project_home(home: Path = HOME) -> dict[str, str]:
+    """Create a home in the project's folder, and return the variables with which CDK can run there.
+
+    CDK's runtime, jsii, refuses to start if other users could change its cache. That is so in every clone that was
+    made with the umask 002. Without the cache, each process unpacks CDK again, which takes a few seconds.
+    """
+    home.mkdir(mode=0o700, parents=True, exist_ok=True)
+    folder = home.resolve()
+    if any(map(_can_others_change, (folder, *folder.parents))):
+        return {"HOME": str(home), "JSII_RUNTIME_PACKAGE_CACHE": "disabled"}
+    return {"HOME": str(home)}
+
+
+def _can_others_change(folder: Path) -> bool:
+    status = folder.stat()
+    is_writable = status.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
+    is_sticky = status.st_mode & stat.S_ISVTX  # as in /tmp, only an entry's owner can replace it
+    return status.st_uid not in {0, os.getuid()} or bool(is_writable and not is_sticky)
 
 
 def _exempt_loopback_in_urllib() -> None:

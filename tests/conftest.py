@@ -11,12 +11,11 @@ from collections.abc import Iterator
 import hypothesis
 import pytest
 
-from lab.environment import isolate_this_process
-from lab.paths import HOME
+from lab.environment import isolate_this_process, project_home
 from tests.promises.releases import NO_HISTORY
 
 isolate_this_process()
-os.environ["HOME"] = str(HOME)
+os.environ.update(project_home())
 # Many containers set this variable. Each subprocess would then compile all its imports again.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False

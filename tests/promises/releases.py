@@ -17,7 +17,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.paths import HOME, ROOT
+from lab.environment import NO_ACCOUNT, project_home
+from lab.paths import ROOT
 from lab.setup import python_path
 from tests.promises.collect import LOSSES
 from tests.promises.patterns import is_as_wide
@@ -162,10 +163,8 @@ def run_with(sources: Path, program: Path, stdin: str = "") -> str:
     variables = {
         "PATH": os.environ["PATH"],
         "PYTHONPATH": python_path(sources),
-        "HOME": str(HOME),
-        "AWS_CONFIG_FILE": os.devnull,
-        "AWS_SHARED_CREDENTIALS_FILE": os.devnull,
-        "AWS_EC2_METADATA_DISABLED": "true",
+        **project_home(),
+        **NO_ACCOUNT,
         "CDK_VALIDATION": "false",  # that takes half a minute, and tests/infra checks the templates
     }
     # -P: modules come from the sources, and not from the program's folder.

@@ -10,7 +10,7 @@ import threading
 import pytest
 
 from lab.deployment import ACCESS_KEY_ID, Deployment
-from lab.environment import isolated
+from lab.environment import _can_others_change, isolated, project_home
 from lab.paths import ROOT
 from lab.site import LabState
 
@@ -137,3 +137,18 @@ def test_the_labs_hosts_are_added_to_the_users_exemptions(name):
 
 def test_an_exemption_of_all_hosts_stays():
     assert isolated({"https_proxy": "proxy", "NO_PROXY": "*"})["no_proxy"] == "*"
+
+
+def test_cdks_runtime_starts_in_a_clone_that_the_group_may_write_to(tmp_path):
+    clone = tmp_path / "clone"
+    clone.mkdir()
+    clone.chmod(0o775)
+    environment = os.environ | project_home(clone / ".cache" / "home")
+
+    subprocess.run([sys.executable, "-c", "import constructs"], env=environment, check=True)
+
+
+@pytest.mark.parametrize(("mode", "expected"), [(0o755, False), (0o1777, False), (0o775, True), (0o757, True)])
+def test_only_a_folder_that_others_can_change_costs_cdk_its_cache(tmp_path, mode, expected):
+    tmp_path.chmod(mode)
+    assert _can_others_change(tmp_path) is expected
