@@ -80,10 +80,10 @@ class Deployment:
         # Labs that start together would all build the same bundles, so they wait for the first one.
         with nullcontext() if assets.exists() else one_at_a_time(CACHE / "lab-bundling.lock"):
             fresh = folder.with_name(f"{folder.name}.{os.getpid()}")
-            _link_assets(assets, fresh)
             is_this_app = not app and self._sources == ROOT
             needs_cli = cdk_cli or not is_this_app or "etcd:vpc_id" in context  # only the CLI can look up a VPC
             try:
+                _link_assets(assets, fresh)
                 if needs_cli or not self._synth_in_warm_process(context, fresh):
                     self._synth_with_cli(context, app or [str(self._sources / "app.py")], fresh)
                 _link_assets(fresh, assets)
