@@ -51,17 +51,17 @@ class WarmCdk:
             try:
                 return _exchange(process, request)
             except BaseException:
-                self.close()  # otherwise the next request could get this one's response
+                process.terminate()  # otherwise the next request could get this one's response
+                self.close()
                 raise
             finally:
                 watchdog.cancel()
 
     def close(self) -> None:
-        """End the process."""
+        """Close the input, and wait for the process to end. A signal would leave jsii's temporary files behind."""
         process = self._process
         self._process = None
         if process is not None:
-            process.terminate()
             process.communicate()
 
     def _start(self, request: Request) -> subprocess.Popen[str]:

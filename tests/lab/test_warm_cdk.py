@@ -117,3 +117,14 @@ def test_a_process_that_has_died_between_two_syntheses_is_replaced(warm, invalid
 
     assert not warm.synth(invalid_request, TIMEOUT_S)
     assert "etcd:size: got 'many'" in Path(invalid_request["log"]).read_text()
+
+
+def test_the_process_leaves_no_temporary_files(warm, invalid_request, tmp_path):
+    temporary = tmp_path / "tmp"
+    temporary.mkdir()
+    invalid_request["environment"]["TMPDIR"] = str(temporary)
+
+    warm.synth(invalid_request, TIMEOUT_S)
+    warm.close()
+
+    assert list(temporary.iterdir()) == []
