@@ -8,6 +8,7 @@ from dataclasses import asdict
 from datetime import UTC, datetime
 from unittest.mock import Mock
 
+import boto3.session
 import pytest
 from botocore.exceptions import ClientError, EndpointConnectionError
 
@@ -498,3 +499,13 @@ def test_a_possible_rollback_is_accepted_if_cloudformation_does_not_respond(depl
     deployed.etcd.auth.is_enabled = True
     deployed.clients["cloudformation"] = Mock(describe_stacks=Mock(side_effect=error))
     assert refusal(deployed, with_auth(""), with_auth("true")) == ACCEPTED
+
+
+def test_a_warm_function_creates_no_further_session(deployed, monkeypatch):
+    create_session = Mock(wraps=boto3.session.Session)
+    monkeypatch.setattr(boto3.session, "Session", create_session)
+
+    refusal(deployed, new())
+    refusal(deployed, new())
+
+    create_session.assert_called_once()

@@ -6,7 +6,6 @@ import functools
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-import boto3.session
 from botocore.config import Config
 
 from ...aws.autoscaling import AutoScalingInstanceGroup
@@ -15,7 +14,7 @@ from ...aws.parameter_store import SsmRecordStore
 from ...core.model import MemberStatus
 from ...core.users import Users
 from ...etcd.wire import Versions
-from ...runtime.connect import connect
+from ...runtime.connect import connect, shared_session
 from ...runtime.keep_active import ignore_keep_active
 from ...runtime.settings import FunctionSettings
 from ...runtime.telemetry import Telemetry, logger
@@ -50,7 +49,8 @@ def handle(event: dict[str, Any], _context: LambdaContext) -> None:
     """Handle a request from CloudFormation: check a deployment, or prepare the stack's deletion."""
     if event["ResourceType"] == DELETION:
         settings = FunctionSettings.from_environment()
-        store = SsmRecordStore(ssm=boto3.client("ssm", config=_RETRYING_CONFIG), prefix=settings.parameter_prefix)
+        ssm = shared_session().client("ssm", config=_RETRYING_CONFIG)
+        store = SsmRecordStore(ssm=ssm, prefix=settings.parameter_prefix)
         allow_deletion(event, store)
         return
 
@@ -92,7 +92,7 @@ def check(
 def _problems(event: Mapping[str, Any], proposed: Deployment, deployed: Deployment) -> Iterator[str]:
     """Yield the reasons to refuse an update. The checks run lazily, so those after the first problem read nothing."""
     settings = FunctionSettings.from_environment()
-    session = boto3.session.Session()
+    session = shared_session()
     cluster = connect(settings, session, Telemetry(settings.cluster_name))
 
     def read_versions(endpoint: str) -> Versions:
@@ -145,7 +145,7 @@ def _problems(event: Mapping[str, Any], proposed: Deployment, deployed: Deployme
 
 
 def _group(name: str) -> AutoScalingInstanceGroup:
-    session = boto3.session.Session()
+    session = shared_session()
     return AutoScalingInstanceGroup(
         autoscaling=session.client("autoscaling", config=_RETRYING_CONFIG),
         ec2=session.client("ec2", config=_RETRYING_CONFIG),
