@@ -16,6 +16,7 @@ from unittest.mock import Mock
 
 from etcd_aws_cluster.certificates.ca import CaGeneration, Subject, pem, requested_key
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberId, Result, Transition
+from etcd_aws_cluster.deployment import rehearsal
 from etcd_aws_cluster.etcd.protobuf import encode
 from etcd_aws_cluster.etcd.wire import parse_versions
 from etcd_aws_cluster.runtime.connect import shared_session
@@ -33,6 +34,7 @@ from tests.fakes.fake_store import FakeStore
 MIB = 1024**2
 NAME = "orders"
 STACK_ID = "arn:aws:cloudformation:eu-west-1:111122223333:stack/etcd-orders/1"
+PREFLIGHT_FUNCTION = "etcd-preflight"
 _PAGE_BYTES = 512
 
 
@@ -129,7 +131,7 @@ class FakeEtcdClient(FakeEtcd):
 
 
 class FakeSigner:
-    """boto3's client for Lambda, behind which a signer issues a certificate to any caller.
+    """A signer that issues a certificate to any caller. ``invoke`` is the call of boto3's client for Lambda.
 
     Attributes:
         crashes: How many of the next requests fail.
@@ -195,14 +197,17 @@ class Deployed:
             "autoscaling": self.group.api,
             "cloudformation": SimpleNamespace(describe_stacks=self._describe_stacks),
             "ec2": self.group.instances,
+            "lambda": SimpleNamespace(invoke=self._invoke),
             "s3": self.s3,
             "ssm": self.store.ssm,
         }
+        self._signer = None
         self.client_configs = []
         self.etcd_options = {}
         self._settings = {
             "cluster_name": NAME,
             "parameter_prefix": "",
+            "preflight_function": PREFLIGHT_FUNCTION,
             "launch_hook_name": HOOKS[Transition.LAUNCHING],
             "terminate_hook_name": HOOKS[Transition.TERMINATING],
             "policy": {"client_scheme": scheme},
@@ -221,11 +226,10 @@ class Deployed:
 
     def add_signer(self):
         """Give the stack its own CA, and return the signer."""
-        signer = FakeSigner(self.clock)
+        self._signer = FakeSigner(self.clock)
         self.configure(signer="etcd-signer")
-        self.clients["lambda"] = signer
         self.clients["sts"] = Mock(generate_presigned_url=Mock(return_value="?proof"))
-        return signer
+        return self._signer
 
     def change_record(self, **fields):
         record = replace(self.store.record, previous_version=None, **fields)
@@ -315,6 +319,15 @@ class Deployed:
         for instance in self.group.held(transition):
             self.group.complete(instance, transition, Result.CONTINUE)
         self.group.advance()
+
+    def _invoke(self, **invocation):
+        if invocation["FunctionName"] != self._settings["preflight_function"]:
+            return self._signer.invoke(**invocation)
+        response = self._run_preflight_function(json.loads(invocation["Payload"]))
+        return {"Payload": io.BytesIO(json.dumps(response).encode())}
+
+    def _run_preflight_function(self, event):
+        return rehearsal.handle(event, self.context)
 
     def _describe_stacks(self, **request):
         assert request == {"StackName": STACK_ID}

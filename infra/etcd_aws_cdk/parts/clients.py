@@ -384,12 +384,6 @@ class Clients(Construct):
             self._allow_reading_clients(function)
         reason = "The controller sets each user's password in etcd."
         allow_wildcard(self._controller, ["secretsmanager:GetSecretValue"], self._secret_arn("*"), reason)
-
-        if self._guard:  # the check of authentication changes reads the stack's status, to recognize a rollback
-            stack_id = Stack.of(self).stack_id
-            self._guard.function.add_to_role_policy(
-                iam.PolicyStatement(actions=["cloudformation:DescribeStacks"], resources=[stack_id])
-            )
         self._warn_of_etcd_release()
 
     def _user_secret(self, user: str) -> secretsmanager.Secret:

@@ -3,6 +3,7 @@
 from typing import cast
 
 from aws_cdk import CustomResource, Duration, Stack
+from aws_cdk import aws_iam as iam
 from aws_cdk import aws_lambda as lambda_
 from constructs import Construct
 
@@ -26,7 +27,14 @@ class Guard(Construct):
     """
 
     def __init__(
-        self, scope: Construct, construct_id: str, *, settings: Settings, members: Members, functions: Functions
+        self,
+        scope: Construct,
+        construct_id: str,
+        *,
+        settings: Settings,
+        members: Members,
+        functions: Functions,
+        preflight_function: lambda_.Function,
     ) -> None:
         super().__init__(scope, construct_id)
         self.function = functions.add_etcd_client(
@@ -47,6 +55,7 @@ class Guard(Construct):
         allow_parameters(self.function, ["ssm:GetParameters"], settings.cluster_name)
         # When the stack is deleted, the guard writes this parameter so that instances need not wait for a snapshot.
         allow_writing_parameter(self.function, Parameter.DISCARD.of(settings.cluster_name))
+        self._allow_recognizing_rollbacks(preflight_function)
 
         self.resource = CustomResource(
             self,
@@ -56,6 +65,18 @@ class Guard(Construct):
             resource_type=GUARD,
             properties=self._properties(settings, members, functions),
         )
+
+    def _allow_recognizing_rollbacks(self, preflight_function: lambda_.Function) -> None:
+        """Let the guard read the stack's status, through the preflight function or else directly.
+
+        No setting may affect these grants, because a rollback restores the earlier policy before it calls the guard.
+        """
+        self.function.add_environment("PREFLIGHT_FUNCTION", preflight_function.function_name)
+        invocation = iam.PolicyStatement(actions=["lambda:InvokeFunction"], resources=[preflight_function.function_arn])
+        self.function.add_to_role_policy(invocation)
+
+        lookup = iam.PolicyStatement(actions=["cloudformation:DescribeStacks"], resources=[Stack.of(self).stack_id])
+        self.function.add_to_role_policy(lookup)
 
     def _properties(self, settings: Settings, members: Members, functions: Functions) -> dict[str, object]:
         """Return the custom resource's properties. CloudFormation calls the guard whenever one of them changes."""

@@ -4,13 +4,19 @@ from collections.abc import Mapping
 from typing import Any
 
 from ..aws.custom_resource import respond_to
+from ..runtime.connect import shared_session
 from . import preflight
 from .client_secrets import fill_secrets
+from .rollback import ROLLBACK_QUERY, is_rolling_back
 
 
-def handle(event: Mapping[str, Any], context: object) -> None:
-    """Handle a request from CloudFormation. The resources differ in their properties."""
+def handle(event: Mapping[str, Any], context: object) -> bool | None:
+    """Handle a query from the guard, or a request from CloudFormation. The resources differ in their properties."""
+    if ROLLBACK_QUERY in event:
+        return is_rolling_back(shared_session(), event[ROLLBACK_QUERY])
+
     if "Signer" in event["ResourceProperties"]:
         respond_to(event, lambda: fill_secrets(event))
     else:
         preflight.handle(event, context)
+    return None

@@ -31,6 +31,7 @@ _VARIABLES = (
     "STACK_ID",
     "SIZE",
     "ETCD_COPY",
+    "PREFLIGHT_FUNCTION",
 )
 """Settings that only some functions get, each in its own environment variable."""
 
@@ -48,6 +49,7 @@ class FunctionSettings:
         ca_generations: Never read. Changing it restarts the function, which then trusts the new CA.
         tls_source: With your own CA: ARN of a secret, or ``ssm:/name``, with the controller's ca, cert and key.
         backup_function: Name of the function that takes snapshots; empty if there is none.
+        preflight_function: Name of the function that tells the guard whether the stack is rolling back.
         hosts_can_restore: Whether new instances may read the snapshots.
         etcd_user_secret: ARN of the secret with username and password; empty if the operator has set none.
         own_user_secret: ARN of the secret of the stack's own user; empty if the controller manages no users.
@@ -85,6 +87,7 @@ class FunctionSettings:
     ca_generations: Sequence[int] = ()
     tls_source: str = ""
     backup_function: str = ""
+    preflight_function: str = ""
     hosts_can_restore: bool = True
     etcd_user_secret: str = ""
     own_user_secret: str = ""

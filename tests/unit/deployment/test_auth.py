@@ -12,8 +12,8 @@ DISABLED = Users(is_enabled=False, users={"shop": frozenset()}, roles={})
 ENABLED = DISABLED._replace(is_enabled=True)
 
 
-def refusal(deployed, asked, found, *, changes_more=False, is_rollback=False):
-    facts = {"changes_more": changes_more, "read_users": lambda: found, "is_rollback": lambda: is_rollback}
+def refusal(deployed, asked, found, *, changes_more=False, may_be_rollback=False):
+    facts = {"changes_more": changes_more, "read_users": lambda: found, "may_be_rollback": may_be_rollback}
     return " ".join(auth_problems(asked, deployed, **facts))
 
 
@@ -44,17 +44,16 @@ def test_the_auth_setting_must_be_false_before_it_is_removed():
     assert not refusal(OFF, NOTHING, None)
 
 
-@pytest.mark.parametrize("is_rollback", [False, None])
+@pytest.mark.parametrize("may_be_rollback", [False, True])
 @pytest.mark.parametrize("deployed", [ON, OFF, DECLARED])
-def test_the_functions_keep_a_user_while_authentication_is_enabled(deployed, is_rollback):
-    assert "would remove the etcd user" in refusal(deployed, NOTHING, ENABLED, is_rollback=is_rollback)
+def test_the_functions_keep_a_user_while_authentication_is_enabled(deployed, may_be_rollback):
+    assert "would remove the etcd user" in refusal(deployed, NOTHING, ENABLED, may_be_rollback=may_be_rollback)
 
 
 def test_the_operators_own_user_is_enough_for_the_functions():
     assert not refusal(DECLARED, UserSettings(has_operator_secret=True), ENABLED)
 
 
-@pytest.mark.parametrize("is_rollback", [True, None], ids=["known", "CloudFormation cannot be reached"])
 @pytest.mark.parametrize(
     ("before", "failed", "found"),
     [
@@ -65,9 +64,14 @@ def test_the_operators_own_user_is_enough_for_the_functions():
         (NOTHING, OFF, None),
     ],
 )
-def test_the_rollback_of_each_allowed_step_passes(before, failed, found, is_rollback):
+def test_the_rollback_of_each_allowed_step_passes_if_the_stacks_status_is_unknown(before, failed, found):
     assert not refusal(before, failed, found)
-    assert not refusal(failed, before, found, is_rollback=is_rollback)
+    assert not refusal(failed, before, found, may_be_rollback=True)
+
+
+def test_the_rollback_of_a_refused_enabling_passes_if_the_stacks_status_is_unknown():
+    assert refusal(NOTHING, ON, DISABLED)
+    assert not refusal(ON, NOTHING, DISABLED, may_be_rollback=True)
 
 
 def test_the_guard_parses_the_stacks_user_settings():

@@ -75,7 +75,7 @@ def auth_problems(
     *,
     changes_more: bool,
     read_users: Callable[[], Users | None],
-    is_rollback: Callable[[], bool | None],
+    may_be_rollback: bool,
 ) -> Iterator[str]:
     """Check a deployment that enables authentication, unsets etcd:auth, or removes the Lambda functions' etcd user.
 
@@ -84,7 +84,7 @@ def auth_problems(
     Args:
         changes_more: Whether the deployment also changes the instances, their number or the release.
         read_users: Returns etcd's users, or None if there is no running cluster or it does not respond.
-        is_rollback: Returns whether the deployment is a rollback, or None if that is unknown.
+        may_be_rollback: Whether the stack's status is unknown. A known rollback does not get here.
     """
     enables_auth = proposed.auth == "true" and deployed.auth != "true"
     unsets_auth = deployed.auth == "true" and not proposed.auth
@@ -92,19 +92,15 @@ def auth_problems(
     if not (enables_auth or unsets_auth or removes_functions_user):
         return
 
-    rolls_back = is_rollback()
-    if rolls_back:
-        return
-    may_be_rollback = rolls_back is None
-
     etcd_users = read_users()
     is_enabled = etcd_users is not None and etcd_users.is_enabled
+    is_disabled = etcd_users is not None and not etcd_users.is_enabled
     if enables_auth and not is_enabled:
         yield from _enabling_problems(proposed, deployed, etcd_users, changes_more=changes_more)
 
-    # The rollback of a deployment that added etcd:auth=true unsets the setting too, and must pass. Such a rollback
-    # keeps the functions' user, because an earlier deployment created that user.
-    may_roll_back_enabling = may_be_rollback and not removes_functions_user
+    # The rollback of a deployment that added etcd:auth=true unsets the setting too, and must pass. If that deployment
+    # enabled authentication, the rollback keeps the functions' user, because an earlier deployment created that user.
+    may_roll_back_enabling = may_be_rollback and (is_disabled or not removes_functions_user)
     if unsets_auth and not may_roll_back_enabling:
         yield (
             "etcd:auth is true, and removing the setting would leave authentication enabled. Keep the setting, or "

@@ -110,6 +110,38 @@ def problems(
         yield from _member_problems(proposed, deployed, group, members, read_versions)
 
 
+def rollback_problems(
+    proposed: Deployment, failed: Deployment, autoscaling: AutoScalingInstanceGroup, store: RecordStore
+) -> Iterator[str]:
+    """Yield the reasons to refuse a rollback: its instances could not read the data, or could never join the members.
+
+    Nothing is read unless the settings allow for one of these reasons, so that a failed call stops no other rollback.
+    """
+    obstacles = list(connection_problems(proposed.settings, failed.settings))
+    if not obstacles and not is_older_minor(proposed.settings.etcd_version, failed.settings.etcd_version):
+        return
+
+    stored = store.read()
+    try:
+        group = add_recorded_addresses(autoscaling.read(()), stored.record)
+    except GroupGoneError:
+        return
+
+    yield from _data_version_problems(group, stored, proposed, failed, autoscaling)
+    if _members_run_failed_template(group, stored, proposed, failed):
+        yield from obstacles
+
+
+def _members_run_failed_template(group: Group, stored: Stored, proposed: Deployment, failed: Deployment) -> bool:
+    """Whether there are members of the deployment that has failed, and none of the one that the stack returns to."""
+    members = _members(group, stored).values()
+    if not members:
+        return _changes_template_of_leaving_members(group, stored, proposed, failed)
+    if any(_has_proposed_template(member, proposed, failed) for member in members):
+        return False
+    return any(_template_id(member.launch_template) == _template_id(failed.launch_template) for member in members)
+
+
 def _members(group: Group, stored: Stored) -> dict[InstanceId, Instance]:
     """Return the instances that are in service or on standby, except those whose cluster a restore has ended.
 
@@ -207,9 +239,18 @@ def _problems_for_leaving_members(
     These members have yet to save their data, or new members are about to join them, so the new settings must be
     compatible. Their health and the group's size are not checked, because the deployment may be meant to fix those.
     """
+    if _changes_template_of_leaving_members(group, stored, proposed, deployed):
+        yield from connection_problems(proposed.settings, deployed.settings)
+        yield from volume_problems(proposed.settings, deployed.settings)
+
+
+def _changes_template_of_leaving_members(
+    group: Group, stored: Stored, proposed: Deployment, deployed: Deployment
+) -> bool:
+    """Whether members that wait to terminate run the deployed launch template, and none runs the proposed one."""
     record = stored.record
     if not has_cluster(record):
-        return  # the record shows no existing cluster, so there are no old members to be compatible with
+        return False  # the record shows no existing cluster, so there are no old members to be compatible with
 
     running_templates = set()
     for member in record.members:
@@ -217,13 +258,7 @@ def _problems_for_leaving_members(
         if instance and not group.ec2_state(instance.instance_id).is_ending:
             running_templates.add(instance.launch_template)
 
-    # False in a rollback, because no member runs the template of the deployment that failed.
-    changes_template = (
-        deployed.launch_template in running_templates and proposed.launch_template not in running_templates
-    )
-    if changes_template:
-        yield from connection_problems(proposed.settings, deployed.settings)
-        yield from volume_problems(proposed.settings, deployed.settings)
+    return deployed.launch_template in running_templates and proposed.launch_template not in running_templates
 
 
 def _data_version_problems(

@@ -6,7 +6,6 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
-import boto3.session
 from botocore.exceptions import BotoCoreError, ClientError
 
 from ...api.restore import Phase
@@ -20,7 +19,6 @@ from ...core.stage import has_cluster
 from ...core.users import Users
 from ...etcd.client import EtcdClient
 from ...etcd.users import UserApi
-from ...runtime.connect import CLIENT_CONFIG
 from ...runtime.members import best_member, read_members, retry_while, voter_endpoints
 from ...runtime.settings import FunctionSettings
 
@@ -29,15 +27,6 @@ def read_etcd_users(etcd: EtcdClient, voters: Sequence[MemberStatus]) -> Users |
     """Return etcd's users and roles, or None if they cannot be read."""
     with suppress(EtcdError):
         return UserApi(etcd, best_member(voters).endpoint).read()
-    return None
-
-
-def is_rolling_back(session: boto3.session.Session, stack_id: str) -> bool | None:
-    """Whether the stack is rolling back, or None if the call fails: the VPC may have no route to CloudFormation."""
-    with suppress(BotoCoreError, ClientError):
-        cloudformation = session.client("cloudformation", config=CLIENT_CONFIG)
-        (stack,) = cloudformation.describe_stacks(StackName=stack_id)["Stacks"]
-        return "ROLLBACK" in stack["StackStatus"]
     return None
 
 

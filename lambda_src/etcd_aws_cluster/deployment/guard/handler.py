@@ -18,13 +18,13 @@ from ...runtime.connect import connect, shared_session
 from ...runtime.keep_active import ignore_keep_active
 from ...runtime.settings import FunctionSettings
 from ...runtime.telemetry import Telemetry, logger
+from ..rollback import is_rolling_back_from_vpc
 from .auth import auth_problems, token_problems
-from .checks import problems, refuse_taken_name
+from .checks import problems, refuse_taken_name, rollback_problems
 from .deletion import DELETION, allow_deletion
 from .facts import (
     check_member,
     has_stuck_restore,
-    is_rolling_back,
     persistent_signer_error,
     read_etcd_users,
     read_voters,
@@ -108,8 +108,13 @@ def _problems(event: Mapping[str, Any], proposed: Deployment, deployed: Deployme
 
     with cluster.etcd:
         group = _group(settings.cluster_name)
-        # A change of the key, the quota or the token type creates a new launch template. So if the proposed template is
-        # older than the deployed one, this is a rollback.
+        is_rolling_back = is_rolling_back_from_vpc(session, event["StackId"], settings.preflight_function)
+        if is_rolling_back:
+            yield from rollback_problems(proposed, deployed, group, cluster.store)
+            return
+
+        # The stack's status may be unknown, and an operator can also go back with an ordinary deployment. A change of
+        # the key, the quota or the token type creates a new launch template, so an older template shows the way back.
         is_rollback = functools.partial(group.is_older_template, proposed.launch_template, deployed.launch_template)
         yield from key_problems(proposed.settings, deployed.settings, is_rollback)
         yield from problems(proposed, deployed, group, cluster.store, read_versions, signer_error=signer_error)
@@ -139,8 +144,8 @@ def _problems(event: Mapping[str, Any], proposed: Deployment, deployed: Deployme
             deployed.users,
             changes_more=proposed != deployed,  # this comparison ignores the settings for authentication
             read_users=read_users,
-            # Authentication can change without a new launch template, so ask CloudFormation about a rollback.
-            is_rollback=lambda: is_rolling_back(session, event["StackId"]),
+            # Authentication can change without a new launch template, so the templates' ages say nothing here.
+            may_be_rollback=is_rolling_back is None,
         )
 
 
