@@ -147,6 +147,8 @@ class Backups(Construct):
         if self._changes_bucket:
             self._set_up_continuous_backup(has_nat=has_nat)
             triggers["continuous_backup"] = "true"
+        if settings.backup_bucket:  # another bucket has no snapshot yet, and neither has the stack's own new one
+            triggers["backup_bucket"] = settings.backup_bucket
         if settings.backup_copy:
             self._set_up_backup_copy()
             triggers["backup_copy"] = settings.backup_copy  # S3 replicates only new objects, so take a new snapshot

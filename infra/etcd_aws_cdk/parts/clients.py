@@ -456,6 +456,8 @@ class Clients(Construct):
         # The functions log in to etcd as a user that the stack manages, or as the user in the operator's secret.
         properties["Managed"] = str(self._manages_users).lower()
         properties["Secret"] = "true" if settings.etcd_user_secret_arn else "false"
+        if settings.etcd_user_secret_arn:
+            properties["SecretArn"] = settings.etcd_user_secret_arn
         properties["Clients"] = client_keys
         properties["Users"] = [f"{client.role}:{client.user}" for client in self._clients.values()]
         properties["TokenType"] = _token_type(settings)

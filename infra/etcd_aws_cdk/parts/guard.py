@@ -22,6 +22,9 @@ DELETION = "Custom::EtcdDeletion"
 class Guard(Construct):
     """A function that CloudFormation calls before it changes the launch template or the size.
 
+    Args:
+        backup_bucket: The name of the bucket for snapshots. Empty without backups.
+
     Attributes:
         resource: The custom resource that calls the function. Everything that affects members depends on it.
     """
@@ -35,6 +38,7 @@ class Guard(Construct):
         members: Members,
         functions: Functions,
         preflight_function: lambda_.Function,
+        backup_bucket: str,
     ) -> None:
         super().__init__(scope, construct_id)
         self.function = functions.add_etcd_client(
@@ -63,7 +67,7 @@ class Guard(Construct):
             service_token=self.function.function_arn,
             service_timeout=Duration.minutes(15),  # Lambda may have to reactivate an idle function
             resource_type=GUARD,
-            properties=self._properties(settings, members, functions),
+            properties=self._properties(settings, members, functions, backup_bucket),
         )
 
     def _allow_recognizing_rollbacks(self, preflight_function: lambda_.Function) -> None:
@@ -78,7 +82,9 @@ class Guard(Construct):
         lookup = iam.PolicyStatement(actions=["cloudformation:DescribeStacks"], resources=[Stack.of(self).stack_id])
         self.function.add_to_role_policy(lookup)
 
-    def _properties(self, settings: Settings, members: Members, functions: Functions) -> dict[str, object]:
+    def _properties(
+        self, settings: Settings, members: Members, functions: Functions, backup_bucket: str
+    ) -> dict[str, object]:
         """Return the custom resource's properties. CloudFormation calls the guard whenever one of them changes."""
         code = cast("lambda_.CfnFunction", self.function.node.default_child).code
         properties: dict[str, object] = {
@@ -88,6 +94,7 @@ class Guard(Construct):
             # subnets. If those have no egress, the deployment fails before the controller has moved to them.
             "Subnets": [subnet.subnet_id for subnet in functions.subnets],
             "Size": settings.size,
+            "Bucket": backup_bucket,  # a stopped cluster starts from a snapshot in this bucket
             "LaunchTemplate": members.template_version,
         }
         if settings.maintenance_window:

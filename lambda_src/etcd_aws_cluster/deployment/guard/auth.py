@@ -13,6 +13,7 @@ class UserSettings(NamedTuple):
         auth: "true", "false", or empty if it is not set.
         manages_users: Whether the functions log in as a user that the stack manages.
         has_operator_secret: Whether the functions log in as a user from the operator's secret.
+        operator_secret_arn: That secret. Empty if there is none, and in deployments up to 0.6.0.
         clients_fingerprint: Changes whenever a declared client does.
         client_users: The IAM role and the etcd user of each client.
         token_type: "simple" or "jwt". None in deployments up to 0.4.0, and if the functions have no user.
@@ -21,6 +22,7 @@ class UserSettings(NamedTuple):
     auth: str = ""
     manages_users: bool = False
     has_operator_secret: bool = False
+    operator_secret_arn: str = ""
     clients_fingerprint: str = ""
     client_users: tuple[tuple[str, str], ...] = ()
     token_type: str | None = None
@@ -39,10 +41,19 @@ class UserSettings(NamedTuple):
             auth=values.get("Auth", ""),
             manages_users=values.get("Managed") == "true",
             has_operator_secret=values.get("Secret") == "true",
+            operator_secret_arn=values.get("SecretArn", ""),
             clients_fingerprint=values.get("Clients", ""),
             client_users=tuple(client_users),
             token_type=values.get("TokenType"),
         )
+
+    def drops_login_of(self, earlier: "UserSettings") -> bool:
+        """Whether the functions can no longer log in as a user that they had with the earlier settings."""
+        if earlier.manages_users and not self.manages_users:
+            return True
+        if self.operator_secret_arn and earlier.operator_secret_arn:
+            return self.operator_secret_arn != earlier.operator_secret_arn
+        return earlier.has_operator_secret and not self.has_operator_secret
 
 
 def token_problems(
@@ -113,6 +124,26 @@ def auth_problems(
         yield (
             "This deployment would remove the etcd user of the Lambda functions, although authentication may still be "
             "enabled. Set etcd:auth=true to keep the user, or first deploy etcd:auth=false."
+        )
+
+
+def lockout_problems(
+    proposed: UserSettings, deployed: UserSettings, is_locked_out: Callable[[], bool]
+) -> Iterator[str]:
+    """Refuse to remove the only user as which the Lambda functions can log in to a running cluster.
+
+    Args:
+        is_locked_out: Returns whether the cluster runs, and the proposed settings may not let the functions log in.
+    """
+    keeps_managed_user = deployed.manages_users and proposed.manages_users
+    if proposed.has_operator_secret or keeps_managed_user or not proposed.drops_login_of(deployed):
+        return
+
+    if is_locked_out():
+        setting = "etcd:etcd_user_secret_arn" if deployed.has_operator_secret else "etcd:auth"
+        yield (
+            "This deployment would remove the only etcd user of the Lambda functions, and without it they cannot read "
+            f"the cluster. Keep {setting} until the cluster is healthy and authentication is disabled (docs/users.md)."
         )
 
 

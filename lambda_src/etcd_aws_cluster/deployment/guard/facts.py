@@ -5,37 +5,87 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import cached_property
 
 from botocore.exceptions import BotoCoreError, ClientError
 
 from ...api.restore import Phase
+from ...aws.autoscaling import AutoScalingInstanceGroup
 from ...aws.parameter_store import SsmRecordStore
-from ...core.errors import ClusterError, EtcdError
+from ...core.errors import ClusterError, EtcdError, GroupGoneError
 from ...core.etcd_alarms import is_corruption
 from ...core.model import MemberStatus
 from ...core.ports import Clock, EtcdApi
 from ...core.record import Stored
+from ...core.releases import is_older_minor
 from ...core.stage import has_cluster
 from ...core.users import Users
-from ...etcd.client import EtcdClient
 from ...etcd.users import UserApi
+from ...etcd.wire import Versions
+from ...runtime.connect import Connections
 from ...runtime.members import best_member, read_members, retry_while, voter_endpoints
 from ...runtime.settings import FunctionSettings
+from .next_start import has_data_awaiting_start
 
 
-def read_etcd_users(etcd: EtcdClient, voters: Sequence[MemberStatus]) -> Users | None:
-    """Return etcd's users and roles, or None if they cannot be read."""
-    with suppress(EtcdError):
-        return UserApi(etcd, best_member(voters).endpoint).read()
-    return None
+class Facts:
+    """What the checks of one request can ask about the cluster. Nothing is read until a check needs it."""
 
+    def __init__(self, settings: FunctionSettings, cluster: Connections, group: AutoScalingInstanceGroup) -> None:
+        self._settings = settings
+        self._cluster = cluster
+        self._group = group
 
-def read_voters(etcd: EtcdApi, stored: Stored, settings: FunctionSettings) -> Sequence[MemberStatus]:
-    """Return the status of each recorded voter. There are none unless the record shows an existing cluster."""
-    record = stored.record
-    if not has_cluster(record):
-        return ()
-    return read_members(etcd, voter_endpoints(record, settings.policy))
+    @cached_property
+    def stored(self) -> Stored:
+        """The record and the operators' requests."""
+        return self._cluster.store.read()
+
+    @cached_property
+    def voters(self) -> Sequence[MemberStatus]:
+        """The status of each recorded voter. There are none unless the record shows an existing cluster."""
+        record = self.stored.record
+        if not has_cluster(record):
+            return ()
+        return read_members(self._cluster.etcd, voter_endpoints(record, self._settings.policy))
+
+    def versions(self, endpoint: str) -> Versions:
+        """Return a member's versions, or raise an EtcdError if it is not healthy."""
+        check_member(self._cluster.etcd, endpoint)
+        return self._cluster.etcd.versions(endpoint)
+
+    def signer_error(self) -> str | None:
+        """Test the signer, if the cluster has one, by requesting this function's own client certificate."""
+        get_certificate = self._cluster.tls
+        if self._settings.signer and get_certificate:
+            return persistent_signer_error(get_certificate)
+        return None
+
+    def users(self) -> Users | None:
+        """Return etcd's users and roles, or None if they cannot be read."""
+        with suppress(EtcdError):
+            return UserApi(self._cluster.etcd, best_member(self.voters).endpoint).read()
+        return None
+
+    def may_be_locked_out(self) -> bool:
+        """Whether there is a cluster, and it does not confirm that the functions would keep their access.
+
+        CloudFormation updates this function before it calls it, so it has only the users of the proposed deployment.
+        """
+        if not self.voters or self._settings.can_recover_login:
+            return False
+        # etcd 3.4 cannot report whether authentication is enabled, but its members prove a quorum by reading a key.
+        if any(voter.is_linearizable and is_older_minor(voter.version, "3.5") for voter in self.voters):
+            return False
+        return self.users() is None
+
+    def awaits_start(self) -> bool:
+        """Whether the cluster is stopped with its data, and no start has been tried since."""
+        try:
+            group = self._group.read(())
+        except GroupGoneError:
+            return False
+        return has_data_awaiting_start(group, self.stored, time.time())
 
 
 def has_stuck_restore(stored: Stored) -> bool:

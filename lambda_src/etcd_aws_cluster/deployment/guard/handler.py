@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from botocore.config import Config
@@ -11,25 +11,16 @@ from botocore.config import Config
 from ...aws.autoscaling import AutoScalingInstanceGroup
 from ...aws.custom_resource import respond_to
 from ...aws.parameter_store import SsmRecordStore
-from ...core.model import MemberStatus
-from ...core.users import Users
-from ...etcd.wire import Versions
 from ...runtime.connect import connect, shared_session
 from ...runtime.keep_active import ignore_keep_active
 from ...runtime.settings import FunctionSettings
 from ...runtime.telemetry import Telemetry, logger
 from ..rollback import is_rolling_back_from_vpc
-from .auth import auth_problems, token_problems
+from .auth import auth_problems, lockout_problems, token_problems
 from .checks import problems, refuse_taken_name, rollback_problems
 from .deletion import DELETION, allow_deletion
-from .facts import (
-    check_member,
-    has_stuck_restore,
-    persistent_signer_error,
-    read_etcd_users,
-    read_voters,
-    saved_snapshot_bytes,
-)
+from .facts import Facts, has_stuck_restore, saved_snapshot_bytes
+from .next_start import next_start_problems
 from .properties import Deployment
 from .quota import quota_problems
 from .rules import key_problems, release_problems
@@ -94,59 +85,47 @@ def _problems(event: Mapping[str, Any], proposed: Deployment, deployed: Deployme
     settings = FunctionSettings.from_environment()
     session = shared_session()
     cluster = connect(settings, session, Telemetry(settings.cluster_name))
+    group = _group(settings.cluster_name)
 
-    def read_versions(endpoint: str) -> Versions:
-        check_member(cluster.etcd, endpoint)
-        return cluster.etcd.versions(endpoint)
+    is_rolling_back = is_rolling_back_from_vpc(session, event["StackId"], settings.preflight_function)
+    if is_rolling_back:
+        yield from rollback_problems(proposed, deployed, group, cluster.store)
+        return
 
-    def signer_error() -> str | None:
-        """Test the signer, if the cluster has one, by requesting this function's own client certificate."""
-        get_certificate = cluster.tls
-        if settings.signer and get_certificate:
-            return persistent_signer_error(get_certificate)
-        return None
+    facts = Facts(settings, cluster, group)
+    # The stack's status may be unknown, and an operator can also go back with an ordinary deployment. A change of the
+    # key, the quota or the token type creates a new launch template, so an older template shows the way back.
+    is_rollback = functools.partial(group.is_older_template, proposed.launch_template, deployed.launch_template)
+    # The bucket and the users are checked without that test, because it is also true if the template stays the same.
+    may_be_rollback = is_rolling_back is None
 
     with cluster.etcd:
-        group = _group(settings.cluster_name)
-        is_rolling_back = is_rolling_back_from_vpc(session, event["StackId"], settings.preflight_function)
-        if is_rolling_back:
-            yield from rollback_problems(proposed, deployed, group, cluster.store)
-            return
-
-        # The stack's status may be unknown, and an operator can also go back with an ordinary deployment. A change of
-        # the key, the quota or the token type creates a new launch template, so an older template shows the way back.
-        is_rollback = functools.partial(group.is_older_template, proposed.launch_template, deployed.launch_template)
         yield from key_problems(proposed.settings, deployed.settings, is_rollback)
-        yield from problems(proposed, deployed, group, cluster.store, read_versions, signer_error=signer_error)
-
-        read_stored = functools.cache(cluster.store.read)
-
-        @functools.cache
-        def voters() -> Sequence[MemberStatus]:
-            return read_voters(cluster.etcd, read_stored(), settings)
-
-        def read_users() -> Users | None:
-            return read_etcd_users(cluster.etcd, voters())
+        yield from problems(proposed, deployed, group, cluster.store, facts.versions, signer_error=facts.signer_error)
 
         changes_only_image = is_image_update(event["ResourceProperties"], event["OldResourceProperties"])
-        if changes_only_image and not has_stuck_restore(read_stored()):  # another image may repair that restore
-            yield from window_problems(proposed.size, voters(), is_rollback)
+        if changes_only_image and not has_stuck_restore(facts.stored):  # another image may repair that restore
+            yield from window_problems(proposed.size, facts.voters, is_rollback)
         yield from quota_problems(
             proposed.quota_mib,
             deployed.quota_mib,
-            members=voters,
-            saved_bytes=lambda: saved_snapshot_bytes(cluster.store, read_stored()),
+            members=lambda: facts.voters,
+            saved_bytes=lambda: saved_snapshot_bytes(cluster.store, facts.stored),
             is_rollback=is_rollback,
         )
-        yield from token_problems(proposed.users, deployed.users, read_users=read_users, is_rollback=is_rollback)
+        yield from token_problems(proposed.users, deployed.users, read_users=facts.users, is_rollback=is_rollback)
+
+        if not may_be_rollback:
+            yield from next_start_problems(proposed, deployed, facts.awaits_start)
         yield from auth_problems(
             proposed.users,
             deployed.users,
             changes_more=proposed != deployed,  # this comparison ignores the settings for authentication
-            read_users=read_users,
-            # Authentication can change without a new launch template, so the templates' ages say nothing here.
-            may_be_rollback=is_rolling_back is None,
+            read_users=facts.users,
+            may_be_rollback=may_be_rollback,
         )
+        if not may_be_rollback:
+            yield from lockout_problems(proposed.users, deployed.users, facts.may_be_locked_out)
 
 
 def _group(name: str) -> AutoScalingInstanceGroup:

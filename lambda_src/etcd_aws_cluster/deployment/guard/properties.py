@@ -21,6 +21,7 @@ class Deployment:
         code: Changes with the code of the functions. Templates up to 0.2.0 do not include it.
         quota_mib: etcd's quota, or None if the template does not include it. Comparisons ignore this field.
         users: The settings for authentication. Comparisons ignore this field too.
+        bucket: The bucket for snapshots; empty without backups. Templates up to 0.6.0 do not include it.
     """
 
     cluster: str = ""
@@ -30,6 +31,7 @@ class Deployment:
     code: str = ""
     quota_mib: int | None = field(default=None, compare=False)
     users: UserSettings = field(default=UserSettings(), compare=False)
+    bucket: str = ""
 
     @classmethod
     def from_properties(cls, properties: Mapping[str, Any], other: Mapping[str, Any]) -> Deployment:
@@ -49,4 +51,5 @@ class Deployment:
             code=properties.get("Code", ""),
             quota_mib=own_quota_mib or None,
             users=UserSettings.from_properties(properties),
+            bucket=properties.get("Bucket", other.get("Bucket", "")),
         )
