@@ -15,7 +15,9 @@ from types import SimpleNamespace
 from unittest.mock import Mock
 
 from etcd_aws_cluster.certificates.ca import CaGeneration, Subject, pem, requested_key
+from etcd_aws_cluster.core.errors import NO_USER
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberId, Result, Transition
+from etcd_aws_cluster.core.record import RecordState, Restore
 from etcd_aws_cluster.deployment import rehearsal
 from etcd_aws_cluster.etcd.protobuf import encode
 from etcd_aws_cluster.etcd.wire import parse_versions
@@ -28,7 +30,7 @@ from tests.fakes.fake_auth import FakeAuth
 from tests.fakes.fake_buckets import FakeBuckets
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_group import HOOKS, FakeGroup
-from tests.fakes.fake_membership import FakeEtcd
+from tests.fakes.fake_membership import FakeEtcd, refusal
 from tests.fakes.fake_store import FakeStore
 
 MIB = 1024**2
@@ -78,6 +80,7 @@ class FakeEtcdClient(FakeEtcd):
     Attributes:
         database_bytes: The size that each member reports.
         damaged_disks: The instances whose snapshots have a damaged page.
+        has_login: Whether the function has a user that etcd knows. With authentication, it needs one to read users.
         is_open: Whether a function has connections that it has not closed.
         on_snapshot: Called when a member begins to send a snapshot.
     """
@@ -89,6 +92,7 @@ class FakeEtcdClient(FakeEtcd):
         self.auth = FakeAuth()
         self.database_bytes = MIB
         self.damaged_disks = set()
+        self.has_login = True
         self.is_open = False
         self.on_snapshot = lambda: None
 
@@ -118,6 +122,8 @@ class FakeEtcdClient(FakeEtcd):
         _, cluster = self._reach(endpoint)
         if path == "/kv/range":
             return {"header": {"revision": str(1 + len(cluster.data))}}
+        if self.auth.is_enabled and not self.has_login:
+            raise refusal(NO_USER)
         return self.auth.call(path, body)
 
     @contextmanager
@@ -252,12 +258,20 @@ class Deployed:
         self._complete_hooks(Transition.TERMINATING)
         self.kill(0, 1, 2)
 
+    def stop(self):
+        """Stop the cluster with a final snapshot of 100 MiB, on which the next cluster starts."""
+        self.terminate_all()
+        snapshot = Restore(key="last.db", version="final", requested_at=1)
+        self.change_record(state=RecordState.RETIRED, next_snapshot=snapshot)
+        self.store.write_last_backup({"time": "", "key": "last.db", "version": "final", "bytes": 100 * MIB})
+
     def send_request(self, handler, request_type, properties, old_properties=None, resource_type="Custom::Any"):
         """Send a request of CloudFormation to a handler. Return the response's ``problem`` and attributes."""
         event = {
             "RequestType": request_type,
             "ResourceType": resource_type,
             "ResourceProperties": properties,
+            "ResponseURL": "https://responses.invalid/",
             "StackId": STACK_ID,
             "LogicalResourceId": "Resource",
         }
@@ -323,11 +337,8 @@ class Deployed:
     def _invoke(self, **invocation):
         if invocation["FunctionName"] != self._settings["preflight_function"]:
             return self._signer.invoke(**invocation)
-        response = self._run_preflight_function(json.loads(invocation["Payload"]))
+        response = rehearsal.handle(json.loads(invocation["Payload"]), self.context)
         return {"Payload": io.BytesIO(json.dumps(response).encode())}
-
-    def _run_preflight_function(self, event):
-        return rehearsal.handle(event, self.context)
 
     def _describe_stacks(self, **request):
         assert request == {"StackName": STACK_ID}

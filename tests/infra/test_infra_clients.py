@@ -16,7 +16,6 @@ from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.api.settings import from_known
 from etcd_aws_cluster.api.settings import read_settings as read_environment
 from etcd_aws_cluster.certificates.signer import SignerSettings
-from etcd_aws_cluster.deployment.guard.auth import UserSettings
 from tests.infra.permissions import ACCOUNT, REGION, Call, Policies
 from tests.infra.stacks import (
     APPS,
@@ -27,7 +26,6 @@ from tests.infra.stacks import (
     lint,
     make_stack,
     of_type,
-    only,
     text,
 )
 
@@ -180,12 +178,6 @@ def test_an_ordinary_client_gets_no_warning(clients, settings):
 def test_a_prefix_with_a_warning_is_not_changed():
     (client,) = read_settings({"etcd:clients": [SHOP | {"write": [" /a/", "/b/,/c/"]}]}).clients
     assert client.write == (" /a/", "/b/,/c/")
-
-
-@pytest.mark.parametrize(("flags", "token_type"), [(None, "simple"), (JWT, "jwt")])
-def test_the_guard_gets_the_token_type(flags, token_type):
-    guard = only(template_of(SHOP, etcd_flags=flags), "Custom::EtcdGuard")
-    assert UserSettings.from_properties(guard).token_type == token_type
 
 
 def test_a_role_is_given_by_name_path_or_arn():

@@ -1,10 +1,12 @@
 """The guard through its handler: each rule refuses a deployment, and gets its facts from the cluster and from AWS.
 
-The other files in this folder test the details of each rule.
+The other files in this folder test the details of each rule. tests/infra/setting_changes.py has a change of each
+setting, with the stack's real templates.
 """
 
+import io
 import json
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from datetime import UTC, datetime
 from unittest.mock import Mock
 
@@ -14,6 +16,8 @@ from botocore.exceptions import ClientError, EndpointConnectionError
 
 from etcd_aws_cluster.api.parameters import timed_request
 from etcd_aws_cluster.api.restore import STUCK_AFTER, Phase, RestoreProgress
+from etcd_aws_cluster.core import stage
+from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberId
 from etcd_aws_cluster.core.record import RecordState, Restore
 from etcd_aws_cluster.deployment import guard
@@ -56,14 +60,6 @@ def refusal(deployed, asked, previous=None):
 @pytest.fixture
 def deployed(monkeypatch):
     return Deployed(monkeypatch)
-
-
-def stop(deployed):
-    """Stop the cluster with a final snapshot of 100 MiB, on which the next cluster starts."""
-    deployed.terminate_all()
-    restore = Restore(key="last.db", version="final", requested_at=1)
-    deployed.change_record(state=RecordState.RETIRED, next_snapshot=restore)
-    deployed.store.write_last_backup({"time": "", "key": "last.db", "version": "final", "bytes": 100 * MIB})
 
 
 def request_for_a_minute(deployed, parameter):
@@ -115,10 +111,6 @@ def test_a_deletion_continues_if_parameter_store_fails(deployed):
 # Settings
 
 
-def test_a_healthy_cluster_accepts_an_upgrade(deployed):
-    assert refusal(deployed, new(etcd_version="3.5.33")) == ACCEPTED
-
-
 @pytest.mark.parametrize(
     ("before", "after", "expected"),
     [
@@ -131,7 +123,9 @@ def test_a_healthy_cluster_accepts_an_upgrade(deployed):
     ],
     ids=["KMS key", "port", "scheme", "volumes", "skipped version", "downgrade"],
 )
-def test_a_harmful_change_of_settings_is_refused_and_its_rollback_is_accepted(deployed, before, after, expected):
+def test_a_harmful_change_of_settings_is_refused_and_an_ordinary_deployment_may_undo_it(
+    deployed, before, after, expected
+):
     assert expected in refusal(deployed, new(**after), current(**before))
     assert refusal(deployed, current(**before), new(**after)) == ACCEPTED
 
@@ -139,11 +133,6 @@ def test_a_harmful_change_of_settings_is_refused_and_its_rollback_is_accepted(de
 def test_the_version_that_members_report_counts_and_not_the_version_in_the_template(deployed):
     deployed.etcd.version = "3.4.40"
     assert "The cluster runs etcd 3.4" in refusal(deployed, new(etcd_version="3.6.17"))
-
-
-def test_a_cluster_cannot_be_renamed(deployed):
-    deployed.configure(cluster_name="users")
-    assert "cannot change from orders to users" in refusal(deployed, new(top={"Cluster": "users"}))
 
 
 def test_a_template_without_the_cluster_name_is_no_rename(deployed):
@@ -229,11 +218,6 @@ def test_ports_can_change_when_the_hosts_of_all_members_have_died(deployed):
     assert refusal(deployed, new(etcd_peer_port="7001")) == ACCEPTED
 
 
-def test_a_stopped_cluster_refuses_an_etcd_that_cannot_read_its_data(deployed):
-    stop(deployed)
-    assert "in the format of etcd 3.5, and 3.4.40 cannot read it" in refusal(deployed, new(etcd_version="3.4.40"))
-
-
 def test_an_update_is_refused_if_the_record_cannot_be_read(deployed):
     deployed.store.fail_next("read")
     assert refusal(deployed, new()).startswith("The cluster could not be checked, so nothing is changed. AwsError")
@@ -296,7 +280,7 @@ def test_the_window_updates_the_image_only_of_a_cluster_without_alarms(deployed)
 
 
 def test_the_window_does_not_update_a_stopped_cluster(deployed):
-    stop(deployed)
+    deployed.stop()
     problem = refusal(deployed, with_image(NEW_TEMPLATE, "ami-2"), with_image(CURRENT_TEMPLATE, "ami-1"))
     assert "the cluster is stopped" in problem
 
@@ -335,7 +319,7 @@ def test_another_image_may_repair_a_stuck_restore(deployed):
 def test_an_upgrade_on_which_a_restored_cluster_has_formed_is_not_rolled_back_but_finished(deployed, is_stopped):
     before_upgrade = properties("lt-0:1", etcd_version="3.4.40")
     if is_stopped:
-        stop(deployed)
+        deployed.stop()
 
     problem = refusal(deployed, before_upgrade, current())
 
@@ -366,7 +350,7 @@ def test_a_rollback_is_accepted_although_all_members_run_the_template_that_faile
     assert refusal(deployed, properties("lt-0:1")) == ACCEPTED
 
 
-def test_a_rollback_whose_instances_could_never_join_is_refused(deployed):
+def test_an_older_template_whose_instances_could_never_join_is_refused(deployed):
     assert "would not reach the old ones" in refusal(deployed, properties("lt-0:1", etcd_peer_port="7001"))
 
 
@@ -398,7 +382,7 @@ def test_a_template_without_a_quota_is_accepted(deployed):
 
 
 def test_a_quota_below_the_final_snapshot_is_refused_unless_the_data_is_discarded(deployed):
-    stop(deployed)
+    deployed.stop()
     assert "The database has 100 MiB" in refusal(deployed, new(quota_mib="64"))
 
     request_for_a_minute(deployed, "discard")
@@ -406,7 +390,7 @@ def test_a_quota_below_the_final_snapshot_is_refused_unless_the_data_is_discarde
 
 
 def test_the_size_of_a_snapshot_that_will_not_be_restored_does_not_count(deployed):
-    stop(deployed)
+    deployed.stop()
     deployed.change_record(next_snapshot=Restore(key="daily.db", version="smaller", requested_at=1))
     assert refusal(deployed, new(quota_mib="64")) == ACCEPTED
 
@@ -432,11 +416,6 @@ def test_authentication_is_enabled_only_when_etcd_has_each_clients_user(deployed
 def test_enabling_authentication_together_with_another_change_is_refused(deployed, asked):
     deployed.etcd.auth.users["shop"] = StoredUser(password=None)
     assert "takes a deployment of its own" in refusal(deployed, asked, with_auth("false"))
-
-
-def test_a_stopped_cluster_accepts_authentication(deployed):
-    stop(deployed)
-    assert refusal(deployed, with_auth("true"), with_auth("false")) == ACCEPTED
 
 
 def test_the_functions_keep_their_user_while_etcd_has_authentication_enabled(deployed):
@@ -472,7 +451,7 @@ def test_etcd_and_not_the_setting_decides_whether_the_token_type_may_change(depl
 
 @pytest.mark.parametrize(("auth", "is_refused"), [("true", True), ("", True), ("false", False)])
 def test_the_setting_decides_about_the_token_type_if_etcd_cannot_be_read(deployed, auth, is_refused):
-    stop(deployed)
+    deployed.stop()
     problem = refusal(deployed, with_tokens("jwt", NEW_TEMPLATE, auth), with_tokens("simple", CURRENT_TEMPLATE, auth))
     assert ("cannot change from simple to jwt" in problem) is is_refused
 
@@ -482,23 +461,186 @@ def test_an_upgrade_from_a_release_that_reports_no_token_type_is_accepted(deploy
     assert refusal(deployed, with_tokens("jwt", NEW_TEMPLATE), with_auth("true")) == ACCEPTED
 
 
-def test_only_a_rollback_may_remove_the_setting_auth(deployed):
+def test_the_functions_keep_their_user_if_etcd_demands_a_login_despite_the_setting(deployed):
     deployed.etcd.auth.is_enabled = True
-    assert "would leave authentication enabled" in refusal(deployed, with_auth(""), with_auth("true"))
+    deployed.etcd.has_login = False
+    assert "the only etcd user" in refusal(deployed, current(), with_auth("false"))
 
+
+WITH_SECRET = current(top={"Users": {"Managed": "false", "Secret": "true", "SecretArn": "arn:secret"}})
+
+
+@pytest.mark.parametrize("version", ["3.4.40", "3.5.30"])
+def test_the_operators_secret_can_be_removed_only_if_etcd_confirms_that_it_needs_no_login(deployed, version):
+    deployed.etcd.version = version
+    if version == "3.4.40":  # it has no call for the status of authentication
+        deployed.etcd.auth.call = Mock(side_effect=EtcdError("404 Not Found"))
+    assert refusal(deployed, current(), WITH_SECRET) == ACCEPTED
+
+    deployed.kill(0, 1)
+    assert "Keep etcd:etcd_user_secret_arn" in refusal(deployed, current(), WITH_SECRET)
+
+
+@pytest.mark.parametrize(("scheme", "is_refused"), [("http", True), ("https", False)])
+def test_the_stacks_user_replaces_the_operators_at_once_only_if_root_can_create_it(monkeypatch, scheme, is_refused):
+    deployed = Deployed(monkeypatch, scheme=scheme)
+    deployed.add_signer()
+    deployed.configure(own_user_secret="arn:own")
+    deployed.etcd.auth.is_enabled = True
+    deployed.etcd.has_login = False
+
+    assert ("the only etcd user" in refusal(deployed, with_auth("false"), WITH_SECRET)) is is_refused
+
+
+# What a stopped cluster needs for its next start
+
+
+def with_bucket(name, template=CURRENT_TEMPLATE):
+    return properties(template, top={"Bucket": name})
+
+
+TAKES_AWAY = {
+    "bucket": (with_bucket("central", NEW_TEMPLATE), with_bucket("own")),
+    "the stack's user": (current(), with_auth("false")),
+    "the operator's user": (current(), WITH_SECRET),
+}
+
+
+def begin_start(deployed):
+    """Write the record with which the controller begins to form a cluster from the final snapshot."""
+    record = deployed.store.record
+    forming = stage.form(record, group_arn=record.group_arn, now=int(deployed.clock.now()))
+    deployed.store.parameters["record"] = replace(
+        forming, members=record.members, next_snapshot=record.next_snapshot
+    ).to_json()
+
+
+def give_up_start(deployed):
+    begin_start(deployed)
+    deployed.change_record(state=RecordState.RETIRED)
+
+
+def begin_rollback(deployed):
     deployed.stack_status = "UPDATE_ROLLBACK_IN_PROGRESS"
-    assert refusal(deployed, with_auth(""), with_auth("true")) == ACCEPTED
+
+
+def hide_stack_status(deployed):
+    deployed.clients["cloudformation"] = Mock(describe_stacks=Mock(side_effect=ClientError({}, "DescribeStacks")))
+
+
+@pytest.mark.parametrize("update", TAKES_AWAY.values(), ids=TAKES_AWAY)
+@pytest.mark.parametrize(
+    "lift",
+    [
+        lambda deployed: setattr(deployed.group, "desired", 3),
+        begin_start,
+        give_up_start,
+        lambda deployed: request_for_a_minute(deployed, "discard"),
+        lambda deployed: deployed.change_record(next_snapshot=None),
+        lambda deployed: deployed.change_record(group_arn="an earlier group"),
+        lambda deployed: deployed.group.api.delete_auto_scaling_group(AutoScalingGroupName="orders"),
+        begin_rollback,
+        hide_stack_status,
+    ],
+    ids=["scaled up", "forming", "failed", "discard", "no data", "old record", "no group", "rollback", "unknown"],
+)
+def test_a_stopped_cluster_keeps_what_it_needs_only_while_its_data_awaits_a_start(deployed, update, lift):
+    deployed.stop()
+    assert "start the cluster first: `etcd-aws start orders`" in refusal(deployed, *update)
+
+    lift(deployed)
+    assert refusal(deployed, *update) == ACCEPTED
+
+
+@pytest.mark.parametrize("update", TAKES_AWAY.values(), ids=TAKES_AWAY)
+def test_a_cluster_that_is_still_stopping_keeps_what_it_needs(deployed, update):
+    deployed.group.desired = 0
+    deployed.group.advance()
+    assert "start the cluster first" in refusal(deployed, *update)
+
+
+def test_a_stopped_cluster_accepts_its_first_bucket_and_a_release_that_names_none(deployed):
+    deployed.stop()
+    assert refusal(deployed, with_bucket("central", NEW_TEMPLATE), with_bucket("")) == ACCEPTED
+    assert refusal(deployed, with_bucket("own", NEW_TEMPLATE), current()) == ACCEPTED
+    assert refusal(deployed, new(), with_bucket("own")) == ACCEPTED
+
+
+def test_a_stopped_cluster_accepts_a_release_that_does_not_name_the_operators_secret(deployed):
+    deployed.stop()
+    unnamed = current(top={"Users": {"Managed": "false", "Secret": "true"}})
+    assert refusal(deployed, WITH_SECRET, unnamed) == ACCEPTED
+    assert refusal(deployed, unnamed, WITH_SECRET) == ACCEPTED
+
+
+def test_another_kms_key_is_refused_even_after_a_failed_start(deployed):
+    deployed.stop()
+    give_up_start(deployed)
+    assert "cannot be changed" in refusal(deployed, new(kms_key="second"), current(kms_key="first"))
+
+
+# Recognizing a rollback
 
 
 @pytest.mark.parametrize(
-    "error",
-    [EndpointConnectionError(endpoint_url="CloudFormation"), ClientError({}, "DescribeStacks")],
-    ids=["unreachable", "refused"],
+    ("status", "is_rollback"),
+    [("UPDATE_ROLLBACK_IN_PROGRESS", True), ("UPDATE_ROLLBACK_COMPLETE", False), ("UPDATE_IN_PROGRESS", False)],
 )
-def test_a_possible_rollback_is_accepted_if_cloudformation_does_not_respond(deployed, error):
+@pytest.mark.parametrize(
+    "invoke",
+    [
+        None,
+        Mock(side_effect=ClientError({"Error": {"Code": "AccessDeniedException"}}, "Invoke")),
+        Mock(side_effect=EndpointConnectionError(endpoint_url="Lambda")),
+        lambda **_: {"Payload": io.BytesIO(b'{"errorType": "KeyError"}'), "FunctionError": "Unhandled"},
+    ],
+    ids=["preflight function", "denied", "unreachable", "earlier release"],
+)
+def test_the_stacks_status_shows_a_rollback_even_without_the_preflight_function(deployed, invoke, status, is_rollback):
+    if invoke:
+        deployed.clients["lambda"].invoke = invoke
+    deployed.stack_status = status
     deployed.etcd.auth.is_enabled = True
-    deployed.clients["cloudformation"] = Mock(describe_stacks=Mock(side_effect=error))
+
+    assert (refusal(deployed, current(), with_auth("true")) == ACCEPTED) is is_rollback
+
+
+def test_a_possible_rollback_is_accepted_if_the_stacks_status_is_unknown(deployed):
+    hide_stack_status(deployed)
+    deployed.etcd.auth.is_enabled = True
     assert refusal(deployed, with_auth(""), with_auth("true")) == ACCEPTED
+
+    deployed.etcd.has_login = False
+    assert refusal(deployed, current(), WITH_SECRET) == ACCEPTED
+
+
+def test_a_rollback_passes_although_the_record_cannot_be_read(deployed):
+    begin_rollback(deployed)
+    deployed.store.fail_next("read")
+    assert refusal(deployed, current(), new()) == ACCEPTED
+
+
+def test_a_rollback_passes_if_the_members_run_neither_template(deployed):
+    earlier, failed = properties("lt-2:1"), properties("lt-3:1", etcd_peer_port="7001")
+    assert "do not use the last deployed launch template" in refusal(deployed, failed, earlier)
+
+    begin_rollback(deployed)
+    assert refusal(deployed, earlier, failed) == ACCEPTED
+
+
+@pytest.mark.parametrize("are_leaving", [False, True], ids=["in service", "leaving"])
+def test_a_rollback_is_refused_only_if_its_instances_could_never_join(deployed, are_leaving):
+    if are_leaving:
+        deployed.group.desired = 0
+        deployed.group.advance()
+    begin_rollback(deployed)
+
+    assert "would not reach the old ones" in refusal(deployed, properties("lt-0:1", etcd_peer_port="7001"))
+    restoring = properties("lt-0:1", restore_lost_cluster="true")
+    assert refusal(deployed, restoring, current(data_volume_on_termination="keep")) == ACCEPTED
+
+
+# The function
 
 
 def test_a_warm_function_creates_no_further_session(deployed, monkeypatch):

@@ -1,0 +1,231 @@
+"""The table of all settings: another value for each, and what a running and a stopped cluster answer to that change.
+
+A synthesis takes a second. So add a harmless setting to one of the first two rows, and give only others their own.
+"""
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from tests.infra.stacks import HTTPS, SOMEWHERE
+
+ACCEPTED = ""
+START_FIRST = "start the cluster first"
+
+
+class Change(NamedTuple):
+    """One deployment. Each answer is ``ACCEPTED``, or a part of the refusal.
+
+    Attributes:
+        values: The settings that change, without their prefix. None removes a setting.
+        given: What is deployed already, in addition to ``BASE``.
+        late_rollback: The answer to the rollback once all members are replaced. Every other rollback must pass.
+    """
+
+    values: Mapping[str, object]
+    given: Mapping[str, object] = {}
+    running: str = ACCEPTED
+    stopped: str = ACCEPTED
+    late_rollback: str = ACCEPTED
+
+    @property
+    def before(self):
+        return _context(self.given)
+
+    @property
+    def after(self):
+        return _context({**self.given, **self.values})
+
+
+def _context(settings):
+    context = BASE | {f"etcd:{name}": value for name, value in settings.items()}
+    return {key: value for key, value in context.items() if value is not None}
+
+
+def _arn(service, resource):
+    return f"arn:aws:{service}:{SOMEWHERE.region}:{SOMEWHERE.account}:{resource}"
+
+
+BASE = HTTPS | {"etcd:cluster_name": "orders", "etcd:etcd_version": "3.6", "etcd:dns_zone_name": "etcd.internal"}
+VPC_ID = "vpc-0123456789abcdef0"
+SUBNET_IDS = [f"subnet-0123456789abcdef{number}" for number in range(6)]
+KEY = _arn("kms", "key/11111111-1111-1111-1111-111111111111")
+OTHER_KEY = _arn("kms", "key/22222222-2222-2222-2222-222222222222")
+
+ENDPOINTS = {"egress": "endpoints"}
+"""The guard then has no route to CloudFormation."""
+AUTH_ON = ENDPOINTS | {"auth": True}
+AUTH_OFF = ENDPOINTS | {"auth": False}
+USERS_BY_HAND = {"etcd_user_secret_arn": _arn("secretsmanager", "secret:etcd-AbCdEf")}
+"""The owner of such a cluster has enabled authentication by hand."""
+SHOP = {"clients": [{"role": "shop", "user": "shop", "write": ["/shop/"]}]}
+HTTP = {"etcd_client_scheme": "http", "etcd_peer_scheme": "http"}
+TRANSITION = {"tls_transition": True}
+CENTRAL_BUCKET = {"backup_bucket": "central"}
+NO_BACKUPS = {"backup_interval_min": 0}
+KEPT_VOLUMES = {"data_volume_on_termination": "keep"}
+OWN_PKI = {"pki": "own", "controller_tls_source": "ssm:/pki/controller"}
+ATTACHED = {
+    "attach": True,
+    "etcd_version": None,
+    "vpc_id": VPC_ID,
+    "members_security_group_id": "sg-0123456789abcdef0",
+    "members_role_name": "hosts",
+}
+OWN_DEPLOYMENT = "takes a deployment of its own"
+
+CHANGES = {
+    "harmless for the functions and the group": Change(
+        {
+            "size": 5,
+            "working_hours": "Mon-Fri 7:00-19:00 Europe/Berlin",
+            "client_certificate_hours": 48,
+            "client_roles": "legacy",
+            "certificate_hours": 24,
+            "nat_gateways": 3,
+            "backup_interval_min": 30,
+            "continuous_backup": True,
+            "restore_lost_cluster": True,
+            "backup_operator_role": "operator",
+            "backup_copy": "copies",
+            "deletion_protection": True,
+            "function_memory_mib": 512,
+            "function_architecture": "x86_64",
+            "function_runtime": "python3.13",
+            "log_level": "DEBUG",
+            "log_retention_days": 30,
+            "alarm_email": "alarms@example.com",
+            "image_alarm_days": 0,
+            "etcd_alarm_days": 120,
+            "dashboard": False,
+            "ec2_events": False,
+            "gather_window_s": 200,
+            "formation_timeout_s": 500,
+            "replacement_wait_s": 900,
+            "unresponsive_grace_s": 300,
+            "launch_hook_timeout_s": 3600,
+            "terminate_hook_timeout_s": 7200,
+            "function_timeout_s": 120,
+        }
+    ),
+    "harmless for new members": Change(
+        {
+            "instance_type": "m7a.large",
+            "operating_system": "ubuntu",
+            "maintenance_window": "Sun 03:00",
+            "root_device_name": "/dev/sda1",
+            "volume_gib": 30,
+            "volume_kms_key": KEY,
+            "session_manager": True,
+            "member_logs": True,
+            "imds_hop_limit": 2,
+            "data_volume": "ebs",
+            "data_volume_gib": 40,
+            "data_volume_iops": 4000,
+            "data_volume_mib_s": 250,
+            "data_volume_on_termination": "keep",
+            "etcd_url": "s3://archives/etcd.tar.gz",
+            "etcd_sha256": "1" * 64,
+            "metrics_port": 2381,
+            "quota_mib": 4096,
+            "compaction_retention_hours": 2,
+            "etcd_flags": "--heartbeat-interval=200 --election-timeout=2000",
+            "peer_cn_check": False,
+            "ca_trusted": "1,2",
+            "dns_zone_name": "example.internal",
+            "dns_zone_id": "Z0123456789ABCDEFGHIJ",
+            "tags": "team=orders",
+            "alarm_topic_arn": _arn("sns", "alarms"),
+            "join_timeout_s": 1200,
+        }
+    ),
+    "an own image, without checks and alarms": Change(
+        {
+            "operating_system": "flatcar",
+            "ami_id": "ami-0123456789abcdef0",
+            "agent_image": "s3://images/agent.tar@sha256:" + "0" * 64,
+            "monitoring": False,
+            "preflight": False,
+        }
+    ),
+    "another name": Change({"cluster_name": "other"}, running="name cannot change", stopped="name cannot change"),
+    # etcd
+    "an upgrade": Change({"etcd_version": "3.7"}, late_rollback="cannot roll back to etcd 3.6"),
+    "a downgrade": Change({"etcd_version": "3.5"}, running="older minor version cannot join", stopped="cannot read it"),
+    "a quota below the data": Change({"quota_mib": 64}, running="accept no writes", stopped="accept no writes"),
+    "another client port": Change({"etcd_client_port": 4001}, running="etcd_client_port cannot change"),
+    "another peer port": Change({"etcd_peer_port": 7001}, running="etcd_peer_port cannot change"),
+    # Certificates
+    "http at once": Change(HTTP, running="Deploy etcd:tls_transition=true first"),
+    "a transition": Change(TRANSITION),
+    "http in a transition": Change(HTTP, given=TRANSITION),
+    "an untrusted CA": Change({"ca_signing": 2}, running="would not trust each other"),
+    "an own PKI": Change(OWN_PKI | {"host_tls_source": "ssm:/pki/hosts"}, running="etcd:pki cannot change"),
+    # Users
+    "authentication at once": Change({"auth": True}, running=OWN_DEPLOYMENT, stopped=OWN_DEPLOYMENT),
+    "authentication at once, with endpoints": Change(
+        {"auth": True}, given=ENDPOINTS, running=OWN_DEPLOYMENT, stopped=OWN_DEPLOYMENT
+    ),
+    "authentication with an upgrade that is refused": Change(
+        {"auth": True, "etcd_version": "3.7"},
+        given={"etcd_version": "3.5"},
+        running="one minor version at a time",
+        stopped=OWN_DEPLOYMENT,
+    ),
+    "the first users": Change({"auth": False} | SHOP, given=ENDPOINTS),
+    "enabling authentication": Change({"auth": True}, given=AUTH_OFF),
+    "disabling authentication with new members": Change({"auth": False, "volume_gib": 30}, given=AUTH_ON),
+    "removing auth=true": Change({"auth": None}, given=AUTH_ON, running="etcd:auth is true", stopped=START_FIRST),
+    "removing auth=false": Change({"auth": None}, given=AUTH_OFF, stopped=START_FIRST),
+    "another token type": Change(
+        {"etcd_flags": "--auth-token=jwt,pub-key=/etc/jwt.pub,priv-key=/etc/jwt.key,sign-method=RS256"},
+        given=AUTH_ON,
+        running="cannot change from simple to jwt",
+        stopped="cannot change from simple to jwt",
+    ),
+    "a user made by hand": Change(USERS_BY_HAND),
+    "another user made by hand": Change(
+        {"etcd_user_secret_arn": _arn("secretsmanager", "secret:other-AbCdEf")},
+        given=USERS_BY_HAND,
+        stopped=START_FIRST,
+    ),
+    "removing the user made by hand": Change(
+        {"etcd_user_secret_arn": None}, given=USERS_BY_HAND, running="the only etcd user", stopped=START_FIRST
+    ),
+    # Backups and encryption
+    "an existing bucket": Change(CENTRAL_BUCKET, stopped=START_FIRST),
+    "a new bucket": Change({"backup_bucket": None}, given=CENTRAL_BUCKET, stopped=START_FIRST),
+    "disabling backups": Change(NO_BACKUPS, stopped=START_FIRST),
+    "automatic restores while volumes are kept": Change(
+        {"restore_lost_cluster": True, "data_volume_on_termination": None},
+        given=KEPT_VOLUMES,
+        running="termination=delete first",
+    ),
+    "a KMS key": Change({"kms_key": KEY, "backup_copy": "copies", "backup_copy_kms_key": OTHER_KEY}),
+    "removing the KMS key": Change(
+        {"kms_key": None, "backup_copy": None, "backup_copy_kms_key": None},
+        given={"kms_key": KEY, "backup_copy": "copies", "backup_copy_kms_key": OTHER_KEY},
+        running="cannot be changed or removed",
+        stopped="cannot be changed or removed",
+    ),
+    # No handler refuses a change of the network. docs/change-a-setting.md says which of them AWS cannot carry out.
+    "another range and fewer zones": Change({"vpc_cidr": "10.1.0.0/16", "az_count": 2}),
+    "other zones": Change({"zones": "eu-west-1a,eu-west-1b,eu-west-1d"}),
+    "an existing VPC with endpoints": Change(
+        {"vpc_id": VPC_ID, "subnet_ids": ",".join(SUBNET_IDS[3:]), "create_vpc_endpoints": "all"} | ENDPOINTS
+    ),
+    # An attached group has no guard.
+    "an attached group's settings": Change(
+        {
+            "members_security_group_id": "sg-0fedcba9876543210",
+            "members_role_name": "other-hosts",
+            "create_client_security_group": True,
+        },
+        given=ATTACHED,
+    ),
+    "taking over an attached group": Change(
+        {"attach": None, "members_security_group_id": None, "members_role_name": None},
+        given=ATTACHED,
+        running="group of this name already",
+        stopped="group of this name already",
+    ),
+}
