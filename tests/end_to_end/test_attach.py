@@ -53,6 +53,7 @@ class Attachment:
             "etcd:cluster_name": NAME,
             "etcd:vpc_id": self.group.vpc.vpc_id,
             "etcd:members_security_group_id": self.group.security_group_id,
+            "etcd:create_client_security_group": "true",
             "etcd:etcd_client_scheme": "http",
             "etcd:etcd_peer_scheme": "http",
         }

@@ -10,6 +10,7 @@ import pytest
 
 from lab import Lab
 from lab.clients import Clients
+from lab.deployment import ACCOUNT, REGION, ZONES
 from lab.kv import Kv
 from lab.paths import LabError
 from tests.end_to_end.conftest import SETTINGS, SETTLE_S, Deployed
@@ -21,12 +22,36 @@ pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout
 STACK = "etcd-aws-cluster-etcd"
 OLDER = "3.5.99"  # the listed releases of 3.5 would be refused earlier, because of etcd:auth
 BROKEN = {"etcd_version": "3.7.99", "etcd_sha256": "0" * 64}
+RARELY_SET = {
+    "etcd:working_hours": "Mon-Fri 7:00-19:00 Europe/Berlin",  # the lab runs no recurring action
+    "etcd:root_device_name": "/dev/xvda",
+    "etcd:volume_gib": "30",
+    "etcd:volume_kms_key": f"arn:aws:kms:{REGION}:{ACCOUNT}:key/11111111-1111-1111-1111-111111111111",
+    "etcd:imds_hop_limit": "2",
+    "etcd:data_volume": "ebs",
+    "etcd:data_volume_iops": "4000",
+    "etcd:data_volume_mib_s": "250",
+    "etcd:data_volume_on_termination": "keep",
+    "etcd:compaction_retention_hours": "2",
+    "etcd:client_certificate_hours": "48",
+    "etcd:peer_cn_check": "false",
+    "etcd:zones": ",".join(reversed(ZONES)),
+    "etcd:nat_gateways": "2",
+    "etcd:log_level": "DEBUG",
+    "etcd:log_retention_days": "30",
+    "etcd:image_alarm_days": "0",
+    "etcd:alarm_topic_arn": f"arn:aws:sns:{REGION}:{ACCOUNT}:alarms",
+    "etcd:dashboard": "false",
+    "etcd:ec2_events": "false",
+    "etcd:terminate_hook_timeout_s": "7200",
+}
+"""No other lab deploys these settings. The tests here do not depend on them."""
 
 
 def deploy(lab: Lab, **changes: str) -> None:
     """Deploy the usual settings with these changes."""
     # A member that is slow on a busy machine stays.
-    always = {**SETTINGS, "etcd:join_timeout_s": "40", "etcd:unresponsive_grace_s": "60"}
+    always = {**SETTINGS, **RARELY_SET, "etcd:join_timeout_s": "40", "etcd:unresponsive_grace_s": "60"}
     always["etcd:etcd_version"] = "3.6"  # so that there is a newer version to upgrade to
     lab.deploy({**always, **{f"etcd:{name}": value for name, value in changes.items()}})
 
@@ -109,7 +134,7 @@ def test_a_quota_below_the_size_of_the_database_is_refused(lab: Lab) -> None:
 def test_the_guards_role_used_all_its_permissions_and_needed_no_others(lab: Lab) -> None:
     roles = DeployedRoles(lab)
     assert not_granted(roles.grants(), roles.calls()) == []
-    # It reads the stack's status only when etcd:auth changes: test_authentication.py.
+    # It reads the stack's status itself only if it cannot ask the preflight function.
     assert [each.action for each in unused(roles.grants("Guard"), roles.calls())] == ["cloudformation:DescribeStacks"]
 
 

@@ -27,6 +27,10 @@ def lab(tmp_path_factory):
             "etcd:quota_mib": "16",
             "etcd:metrics_port": str(METRICS_PORT),
             "etcd:etcd_flags": "--compact-hash-check-time=1s",  # in place of each 10 minutes
+            # No other lab deploys these three.
+            "etcd:az_count": "2",
+            "etcd:etcd_client_port": "4001",
+            "etcd:preflight": "false",
         }
         lab.deploy(SETTINGS | settings)
         lab.wait_in_service(3, SETTLE_S)
@@ -144,7 +148,7 @@ def test_the_status_shows_the_endpoint_and_what_the_controller_has_measured(lab,
 
     lab.wait_for(is_measured, SETTLE_S, "two readings of the metrics")
     found = status(capsys)
-    assert found["endpoint"] == "https://etcd.etcd.internal:2379"
+    assert found["endpoint"] == "https://etcd.etcd.internal:4001"
     assert found["backup"]["oldest"] <= found["backup"]["time"]
     assert found["plan"]["decision"] == "Settled"
     assert "metrics failed" not in lab.etcd_aws("log")

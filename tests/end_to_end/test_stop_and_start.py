@@ -6,14 +6,16 @@ import json
 import os
 import shlex
 import time
-from collections.abc import Iterator
 from functools import partial
 
 import pytest
 
 from lab import Lab
 from lab.clients import Clients
+from lab.deployment import REGION
+from lab.existing_vpc import create_vpc
 from lab.history import lost_writes
+from lab.paths import LabError
 from tests.end_to_end.conftest import SETTINGS, SETTLE_S, Deployed
 from tests.real_etcd import change_byte
 
@@ -21,12 +23,38 @@ pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout
 
 
 @pytest.fixture(scope="module")
-def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    """A deployed cluster, for tests that run in the order written."""
+def empty_lab(tmp_path_factory):
     with Lab(tmp_path_factory.mktemp("zero")) as lab:
-        lab.deploy({**SETTINGS, "etcd:restore_lost_cluster": "true"})
-        lab.wait_in_service(3, SETTLE_S)
         yield lab
+
+
+@pytest.fixture(scope="module")
+def settings(empty_lab):
+    """The network is the user's own, with endpoints, because no other lab deploys these settings."""
+    vpc = create_vpc(empty_lab.client("ec2"), empty_lab.state.cidr)
+    zone = empty_lab.client("route53").create_hosted_zone(
+        Name="example.internal",
+        CallerReference="test",
+        HostedZoneConfig={"PrivateZone": True},
+        VPC={"VPCRegion": REGION, "VPCId": vpc.vpc_id},
+    )
+    return SETTINGS | {
+        "etcd:restore_lost_cluster": "true",
+        "etcd:vpc_id": vpc.vpc_id,
+        "etcd:subnet_ids": ",".join(vpc.subnet_ids),
+        "etcd:egress": "endpoints",
+        "etcd:create_vpc_endpoints": "all",
+        "etcd:dns_zone_name": "example.internal",
+        "etcd:dns_zone_id": zone["HostedZone"]["Id"],
+    }
+
+
+@pytest.fixture(scope="module")
+def lab(empty_lab, settings):
+    """A deployed cluster, for tests that run in the order written."""
+    empty_lab.deploy(settings)
+    empty_lab.wait_in_service(3, SETTLE_S)
+    return empty_lab
 
 
 def wait_until_empty(lab: Lab) -> None:
@@ -120,6 +148,15 @@ def test_corruption_on_one_members_disk_is_not_in_the_final_snapshot(lab: Lab) -
     lab.wait_in_service(3, SETTLE_S)
 
     assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "the right value"
+
+
+def test_a_stopped_cluster_keeps_the_bucket_with_its_snapshot(lab, settings):
+    lab.scale(0)
+    wait_until_empty(lab)
+    lab.client("s3").create_bucket(Bucket="central")
+
+    with pytest.raises(LabError, match=r"(?s)UPDATE_ROLLBACK_COMPLETE.*start the cluster first"):
+        lab.deploy(settings | {"etcd:backup_bucket": "central"})
 
 
 def test_after_a_discard_the_next_cluster_is_empty(lab: Lab) -> None:
