@@ -13,7 +13,6 @@ from fnmatch import fnmatchcase
 from typing import NamedTuple
 from unittest.mock import Mock, patch
 
-from aws_cdk import assertions
 from botocore.exceptions import ClientError, EndpointConnectionError
 
 from etcd_aws_cdk.parts.guard import GUARD
@@ -28,7 +27,7 @@ from etcd_aws_cluster.runtime.settings import FunctionSettings
 from tests.deployed import MIB, STACK_ID, Deployed
 from tests.fakes.fake_auth import StoredUser
 from tests.infra.setting_changes import SUBNET_IDS, VPC_ID
-from tests.infra.stacks import LAUNCH_TEMPLATE, PSEUDO, SOMEWHERE, make_stack, needed_by, of_type
+from tests.infra.stacks import LAUNCH_TEMPLATE, PSEUDO, SOMEWHERE, needed_by, of_type, synthesize
 from tests.permissions import grants_of
 
 _HANDLERS = {
@@ -72,12 +71,6 @@ def _lookups():
     }
 
 
-@functools.cache
-def _synthesize(context):
-    stack = make_stack(json.loads(context) | _lookups(), env=SOMEWHERE)
-    return assertions.Template.from_stack(stack).to_json()
-
-
 class Template:
     """The template of some settings. A resource's physical ID is its logical ID.
 
@@ -87,7 +80,7 @@ class Template:
 
     def __init__(self, context):
         self.settings = read_settings(context)
-        self.body = _synthesize(json.dumps(context, sort_keys=True))
+        self.body = synthesize(context | _lookups(), env=SOMEWHERE)
         self.launch_template_id = "lt-1"
         self.launch_templates = set(of_type(self.body, LAUNCH_TEMPLATE))
         self.functions = self._resources("AWS::Lambda::Function")
