@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import gzip
 import re
 import shlex
 from itertools import pairwise
@@ -73,7 +74,13 @@ def written_files(text: str) -> dict[str, str]:
     if not text.startswith(_FIRST_LINE):
         return dict(_HEREDOC.findall(text))
     config: dict[str, Any] = yaml.safe_load(text) or {}
-    return {str(file["path"]): str(file["content"]) for file in config.get("write_files", [])}
+    return {str(file["path"]): _content(file) for file in config.get("write_files", [])}
+
+
+def _content(file: dict[str, Any]) -> str:
+    if file.get("encoding") == "gz+b64":
+        return gzip.decompress(base64.b64decode(file["content"])).decode()
+    return str(file["content"])
 
 
 def old_container_environment(user_data: str) -> dict[str, str] | None:

@@ -14,6 +14,7 @@ import yaml
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cdk.user_data import DeployTimeValues, HostFile
+from lab.hosts.user_data import written_files
 
 SYSTEMS: dict[str, dict[str, str]] = {
     "amazon-linux-2023": {},
@@ -34,6 +35,13 @@ SCHEMES: dict[str, dict[str, str]] = {
     "https": {},
 }
 KINDS = list(itertools.product(SYSTEMS, VOLUMES, SCHEMES))
+KILOBYTE_OF_FLAGS = (
+    "--heartbeat-interval=200 --election-timeout=2000 --max-request-bytes=10485760 --max-txn-ops=1024 --max-wals=5 "
+    "--max-snapshots=5 --max-concurrent-streams=1000 --grpc-keepalive-min-time=5s --grpc-keepalive-interval=2h "
+    "--grpc-keepalive-timeout=20s --backend-batch-interval=100ms --backend-batch-limit=10000 --bcrypt-cost=10 "
+    "--auth-token-ttl=300 --log-level=info --metrics=extensive --pre-vote=true --strict-reconfig-check=true "
+    "--host-whitelist="
+).ljust(1024, "a")
 UNKNOWN = DeployTimeValues(
     region="ap-southeast-1",
     url_suffix="amazonaws.com.cn",
@@ -50,16 +58,18 @@ def settings_of(system: str, volume: str, scheme: str) -> Settings:
 def read_files(user_data: str) -> dict[str, HostFile]:
     """What user data would write, by path, as cloud-init or Ignition read it."""
     if user_data.startswith("#cloud-config\n"):
-        return _read_cloud_config(yaml.safe_load(user_data))
+        return _read_cloud_config(user_data)
     return _read_ignition(json.loads(user_data))
 
 
-def _read_cloud_config(config: dict[str, Any]) -> dict[str, HostFile]:
+def _read_cloud_config(user_data: str) -> dict[str, HostFile]:
+    config = yaml.safe_load(user_data)
+    contents = written_files(user_data)
     started = next(command[4:] for command in config["runcmd"] if command[1] == "enable")
     return {
         file["path"]: HostFile(
             path=file["path"],
-            text=file["content"],
+            text=contents[file["path"]],
             is_program=file["permissions"] == "0755",
             is_started=file["path"].rpartition("/")[2] in started,
         )

@@ -18,9 +18,10 @@ from etcd_aws_cdk.settings.etcd_flags import with_hash_check
 from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cdk.user_data import MAX_BYTES, host_files, render_user_data
+from etcd_aws_cdk.user_data.cloud_config import render_cloud_config
 from etcd_aws_cluster.core.policy import Policy
 from lab.paths import ROOT
-from tests.infra.hosts import KINDS, SCHEMES, UNKNOWN, VOLUMES, read_files, settings_of
+from tests.infra.hosts import KILOBYTE_OF_FLAGS, KINDS, SCHEMES, SYSTEMS, UNKNOWN, VOLUMES, read_files, settings_of
 from tests.infra.stacks import TOOLS
 from tests.unit.agent.fake_aws import ADDRESS, INSTANCE
 from tests.unit.agent.records import a_record, an_entry
@@ -56,8 +57,26 @@ def test_the_user_data_fits_and_contains_every_file(system: str, volume: str, sc
         assert (found.is_program, found.is_started) == (file.is_program, file.is_started)
 
 
+@pytest.mark.parametrize(("system", "volume", "scheme"), KINDS)
+def test_a_kilobyte_of_flags_fits_beside_everything_else(system, volume, scheme):
+    largest = {
+        "etcd:cluster_name": "n" * 40,
+        "etcd:member_logs": system != "flatcar",
+        "etcd:etcd_flags": KILOBYTE_OF_FLAGS,
+    }
+    settings = read_settings(SYSTEMS[system] | VOLUMES[volume] | SCHEMES[scheme] | largest)
+
+    text = render_user_data(settings, architecture="arm64", unknown=UNKNOWN)
+
+    assert len(text.encode()) <= MAX_BYTES
+    expected = {file.path: UNKNOWN.fill_in(file.text) for file in host_files(settings, architecture="arm64")}
+    assert {path: file.text for path, file in read_files(text).items()} == expected
+
+
 def test_flags_that_are_one_byte_too_long_in_the_deployed_user_data_are_refused() -> None:
-    room = MAX_BYTES - len(rendered("ubuntu")) - len("    ETCD_LOG_OUTPUTS=\n")
+    files = host_files(settings_of("ubuntu", "root", "http"), architecture="arm64")
+    compressed = UNKNOWN.fill_in(render_cloud_config(files, compress_programs=True))
+    room = MAX_BYTES - len(compressed) - len("    ETCD_LOG_OUTPUTS=\n")
     flags = f"--log-outputs={'a' * (room + 1)}"
     with pytest.raises(SettingsError, match=r"etcd:etcd_flags: got '--log-outputs.*…', expected shorter flags"):
         variables("", "agent", **{"etcd:etcd_flags": flags})

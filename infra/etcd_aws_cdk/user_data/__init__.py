@@ -33,11 +33,21 @@ def render_user_data(settings: Settings, *, architecture: str, unknown: DeployTi
             setting without a length limit.
     """
     files = host_files(settings, architecture=architecture)
-    text = render_ignition(files) if settings.operating_system == "flatcar" else render_cloud_config(files)
+    if settings.operating_system == "flatcar":
+        text = render_ignition(files)
+    else:
+        text = render_cloud_config(files)
+        # Plain text is preferred: people can read it, and it does not depend on the zlib that renders it.
+        if _max_size(text) > MAX_BYTES:
+            text = render_cloud_config(files, compress_programs=True)
 
-    # A CDK token's final length is not known yet, so measure the user data with the longest possible values.
-    size = len(_MAX_LENGTH_VALUES.fill_in(text).encode())
+    size = _max_size(text)
     if size > MAX_BYTES:
         expected = f"shorter flags, because the user data has {size} bytes, and EC2 allows only 16 KiB"
         raise SettingsError(problem("etcd_flags", f"{settings.etcd_flags[:60]}…", expected))
     return unknown.fill_in(text)
+
+
+def _max_size(text: str) -> int:
+    """Return the size with the longest possible values, because a CDK token's final length is not known yet."""
+    return len(_MAX_LENGTH_VALUES.fill_in(text).encode())

@@ -4,6 +4,9 @@ cloud-init applies it once, at the first boot. The systemd units do what every b
 https://cloudinit.readthedocs.io/en/latest/reference/modules.html
 """
 
+import base64
+import gzip
+import io
 import json
 from collections.abc import Sequence
 from textwrap import indent
@@ -11,8 +14,11 @@ from textwrap import indent
 from .host_files import HostFile
 
 
-def render_cloud_config(files: Sequence[HostFile]) -> str:
-    """Return a cloud-config that writes the files and starts the units."""
+def render_cloud_config(files: Sequence[HostFile], *, compress_programs: bool = False) -> str:
+    """Return a cloud-config that writes the files and starts the units.
+
+    Only programs can be compressed, because the deployment must be able to replace the placeholders in other files.
+    """
     started_units = [file.unit for file in files if file.is_started]
     commands = [
         ["systemctl", "daemon-reload"],
@@ -20,13 +26,24 @@ def render_cloud_config(files: Sequence[HostFile]) -> str:
         ["systemctl", "enable", "--now", "--no-block", *started_units],
     ]
 
-    file_entries = "".join(_file_entry(file) for file in files)
+    file_entries = "".join(_file_entry(file, compress=compress_programs and file.is_program) for file in files)
     command_entries = "".join(f"- {json.dumps(command)}\n" for command in commands)
     return f"#cloud-config\nwrite_files:\n{file_entries}runcmd:\n{command_entries}"
 
 
-def _file_entry(file: HostFile) -> str:
+def _file_entry(file: HostFile, *, compress: bool) -> str:
     """Return the YAML list item for a file in ``write_files``."""
     permissions = "0755" if file.is_program else "0644"
+    header = f"- path: {file.path}\n  permissions: '{permissions}'\n"
+    if compress:
+        return f"{header}  encoding: gz+b64\n  content: {_compressed(file.text)}\n"
     content = indent(file.text, "    ")
-    return f"- path: {file.path}\n  permissions: '{permissions}'\n  content: |\n{content}"
+    return f"{header}  content: |\n{content}"
+
+
+def _compressed(text: str) -> str:
+    # The header that gzip.compress writes depends on Python's version, and other user data would replace the members.
+    compressed = io.BytesIO()
+    with gzip.GzipFile(fileobj=compressed, mode="wb", mtime=0) as file:
+        file.write(text.encode())
+    return base64.b64encode(compressed.getvalue()).decode()
