@@ -14,7 +14,7 @@ rm -r "$tools"
 # For apt in it; the machine that is booted from it has a network of its own, with nobody in it.
 cp /etc/resolv.conf "$root/etc/resolv.conf"
 DEBIAN_FRONTEND=noninteractive chroot "$root" apt-get install -qq -y --no-install-recommends \
-  systemd-sysv dbus cloud-init python3 curl ca-certificates openssl e2fsprogs iproute2 nftables tini ignition
+  systemd-sysv dbus cloud-init python3 curl ca-certificates openssl e2fsprogs iproute2 nftables tini ignition gpg gpg-agent
 chroot "$root" apt-get clean
 rm -rf "$final" "$root/etc/machine-id" "$root/var/lib/dbus/machine-id"
 touch "$root/etc/machine-id"

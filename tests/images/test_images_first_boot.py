@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-import subprocess
 import threading
 from pathlib import Path
 
@@ -183,25 +181,3 @@ def test_etcd_gets_your_flags_and_serves_without_the_cloudwatch_agent(instance: 
     # There is no way to AWS's packages from here.
     eventually(lambda: "Could not resolve host" in machine.journal("etcd-logs.service"), "a failed download")
     assert machine.unit_is("etcd.service", "active")
-
-
-def test_the_cloudwatch_agent_is_started_and_may_read_etcds_log(instance: Instance) -> None:
-    machine = instance.machine
-    agent = machine.root / "opt/aws/amazon-cloudwatch-agent/bin/amazon-cloudwatch-agent-ctl"
-    agent.parent.mkdir(parents=True)
-    agent.write_text('#!/bin/sh\necho "$@" >/opt/called\n')
-    agent.chmod(0o755)
-    subprocess.run(["chroot", machine.root, "useradd", "--system", "cwagent"], check=True)
-    instance.has_user_data(member_logs="true")
-
-    machine.power_on()
-
-    etcd_serves(machine)
-    called = machine.root / "opt/called"
-    eventually(called.exists, "a start of the agent", lambda: machine.journal("etcd-logs.service"))
-    settings = json.loads((machine.root / called.read_text().partition("file:/")[2].split()[0]).read_text())
-    (journal,) = settings["logs"]["logs_collected"]["journald"]["collect_list"]
-    # The agent's receiver runs this command.
-    read = ["journalctl", "--output=json", *(f"--unit={unit}" for unit in journal["units"])]
-    found = machine.run("runuser", "--user", settings["agent"]["run_as_user"], "--", *read)
-    assert "ready to serve client requests" in found.stdout, found.stderr

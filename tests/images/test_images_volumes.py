@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
@@ -11,39 +10,24 @@ import pytest
 
 from tests.images.conftest import STARTED, Instance, etcd_serves, member_id
 from tests.images.machine import Machine, eventually
+from tests.infra.disks import GIB, USES, formatted, label_of, new_disk
 
 pytestmark = pytest.mark.debian_root
 
 EBS = "Amazon Elastic Block Store"
 LOCAL = "Amazon EC2 NVMe Instance Storage"
-GIB = 1024**3
 _SCRIPT = "/usr/local/lib/etcd-aws-cluster/data-volume"
 
 
 def a_disk(folder: Path, name: str, size: int = GIB) -> Path:
-    """An empty disk."""
-    image = folder / f"{name}.image"
-    with image.open("wb") as file:
-        file.truncate(size)
-    return image
-
-
-def formatted(image: Path, label: str) -> Path:
-    """Make a file system on a disk."""
-    subprocess.run(["mkfs.ext4", "-q", "-F", "-L", label, str(image)], check=True)
-    return image
+    """A new disk, which holds random bytes."""
+    return new_disk(folder / f"{name}.image", size)
 
 
 def contents(image: Path) -> str:
     """What is on a disk."""
     with image.open("rb") as file:
         return hashlib.file_digest(file, "sha256").hexdigest()
-
-
-def label_of(image: Path) -> str:
-    """The label of a disk's file system, or nothing."""
-    command = ["blkid", "--probe", "--output", "value", "--match-tag", "LABEL", str(image)]
-    return subprocess.run(command, capture_output=True, text=True, check=False).stdout.strip()
 
 
 @pytest.fixture
@@ -96,34 +80,11 @@ def test_our_disk_is_found_under_any_name_and_of_any_size(bare: Machine, tmp_pat
     assert not label_of(empty)
 
 
-def a_file_system(folder: Path) -> Path:
-    """Somebody's file system."""
-    return formatted(a_disk(folder, "somebodys"), "photos")
-
-
-def raw_bytes(folder: Path) -> Path:
-    """Bytes that no probe knows."""
-    disk = a_disk(folder, "raw")
-    with disk.open("r+b") as file:
-        file.seek(4096)
-        file.write(b"a database on a raw disk")
-    return disk
-
-
-def a_partition_table(folder: Path) -> Path:
-    """A table of four partitions, none of them used."""
-    disk = a_disk(folder, "partitioned")
-    with disk.open("r+b") as file:
-        file.seek(510)
-        file.write(b"\x55\xaa")
-    return disk
-
-
-@pytest.mark.parametrize("make", [a_file_system, raw_bytes, a_partition_table])
-def test_a_disk_with_anything_on_it_is_left_as_it_is(
-    bare: Machine, tmp_path: Path, make: Callable[[Path], Path]
-) -> None:
-    disk = make(tmp_path)
+# tests/infra tries all uses, on files.
+@pytest.mark.parametrize("use", ["another file system", "a few raw bytes", "etcd's, with a random first MiB"])
+def test_a_disk_with_anything_on_it_is_left_as_it_is(bare: Machine, tmp_path: Path, use: str) -> None:
+    disk = a_disk(tmp_path, "used")
+    USES[use](disk)
     before = contents(disk)
     bare.disks = {"nvme1n1": (disk, EBS)}
     bare.power_on()
@@ -212,6 +173,20 @@ def test_etcd_lives_on_the_data_volume_and_a_reboot_keeps_it(
     etcd_serves(machine)
     assert member_id(machine) == before
     assert machine.run("etcdctl", "get", "precious", "--print-value-only").stdout == "value\n"
+
+
+def test_user_data_that_fits_only_when_compressed_starts_etcd(instance: Instance, tmp_path: Path) -> None:
+    machine = instance.machine
+    disk = a_disk(tmp_path, "data")
+    machine.disks = {"nvme1n1": (disk, EBS)}
+    volume = {"data_volume": "ebs", "data_volume_gib": "1", "quota_mib": "256"}
+    flags = f"--host-whitelist={'a' * 2000},127.0.0.1"
+    assert "encoding: gz+b64" in instance.has_user_data(member_logs="true", etcd_flags=flags, **volume)
+
+    machine.power_on()
+
+    etcd_serves(machine)
+    assert label_of(disk) == "etcd-data"
 
 
 def test_a_wiped_local_disk_is_formatted_again_and_the_agent_refuses_to_start_without_data(

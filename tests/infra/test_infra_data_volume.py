@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.infra.disks import MIB, NEW_CONTENTS, USES, new_disk, random_bytes
+
 SCRIPT = Path(__file__).parents[2] / "infra/etcd_aws_cdk/user_data/files/data-volume.sh"
 LOCAL = "Amazon EC2 NVMe Instance Storage"
 BLKID = """
@@ -38,7 +40,7 @@ class Host:
         (shown / "size").write_text("2097152\n")
         if content is not None:
             (self.folder / "dev").mkdir(exist_ok=True)
-            (self.folder / "dev" / name).write_bytes(content.ljust(1024**2, b"\0"))
+            (self.folder / "dev" / name).write_bytes(content + random_bytes(MIB))
 
     def run(self, tries: int) -> subprocess.CompletedProcess[str]:
         """Run the script, which sees this folder's disks."""
@@ -65,6 +67,38 @@ def host(tmp_path: Path) -> Host:
     host.has_program("e2fsck", "exit 0")
     host.has_program("sleep", "exit 0")
     return host
+
+
+@pytest.fixture
+def disk(host):
+    """The path of the host's only disk, which the real blkid examines."""
+    if not shutil.which("blkid") or not shutil.which("mkfs.ext4"):
+        pytest.skip("not run: it needs blkid and mkfs.ext4")
+    (host.folder / "bin/blkid").unlink()
+    host.has_disk("nvme1n1", b"")
+    path = host.folder / "dev/nvme1n1"
+    yield path
+    path.unlink()
+
+
+@pytest.mark.parametrize("content", NEW_CONTENTS)
+def test_a_new_disk_is_formatted(host, disk, content):
+    new_disk(disk, content=content)
+
+    done = host.run(tries=1)
+
+    assert done.stdout == "formatted dev/nvme1n1\n", done.stderr
+
+
+@pytest.mark.parametrize("content", ["zeros", "random"])
+@pytest.mark.parametrize("use", USES)
+def test_a_used_disk_is_never_formatted(host, disk, content, use):
+    USES[use](new_disk(disk, content=content))
+
+    done = host.run(tries=1)
+
+    assert (done.returncode, done.stdout) == (1, "")
+    assert "dev/nvme1n1 is not empty: not used" in done.stderr
 
 
 def test_a_disk_that_cannot_be_read_does_not_count_as_empty(host: Host) -> None:

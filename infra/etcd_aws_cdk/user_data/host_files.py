@@ -19,6 +19,9 @@ _FILES = Path(__file__).with_name("files")
 _SETTINGS_DIR = "/etc/etcd-aws-cluster"
 _UNITS_DIR = "/etc/systemd/system/"
 _PKI_DIR = "/etc/etcd/pki"
+_LOGGED_UNITS = ("etcd.service", "etcd-certificates.service", "etcd-data-volume.service")
+_BOOT_LOG = "/var/log/etcd-boot.log"
+"""What these units have logged before the CloudWatch agent follows the journal."""
 _COMMENT = re.compile(r"(^| +)# (?!shellcheck).*")
 _AGENT_DEADLINE_S = 300
 """How long the agent waits before it exits and systemd starts it again.
@@ -114,6 +117,8 @@ def host_files(settings: Settings, *, architecture: str) -> tuple[HostFile, ...]
         "start_timeout_s": _RESTORE_TIMEOUT_S + max(settings.formation_timeout_s, settings.join_timeout_s),
         "kind": settings.data_volume,  # "kind" and "gib" tell data-volume.sh which disk to look for
         "gib": data_volume_gib,
+        "boot_log": _BOOT_LOG,
+        "logged_units": " ".join(f"-u {name}" for name in _LOGGED_UNITS),
     }
 
     def unit(name: str, *, is_started: bool = False) -> HostFile:
@@ -234,12 +239,10 @@ def _cloudwatch_agent_settings(settings: Settings) -> str:
 
     Its schema: https://github.com/aws/amazon-cloudwatch-agent/blob/main/translator/config/schema.json
     """
-    journal = {
-        "units": ["etcd.service", "etcd-certificates.service", "etcd-data-volume.service"],
-        "log_group_name": member_log_group(settings.cluster_name),
-        "log_stream_name": "{instance_id}",
-    }
-    logs = {"logs_collected": {"journald": {"collect_list": [journal]}}}
+    log_group = member_log_group(settings.cluster_name)
+    journal = {"units": _LOGGED_UNITS, "log_group_name": log_group, "log_stream_name": "{instance_id}"}
+    boot_log = {"file_path": _BOOT_LOG, "log_group_name": log_group, "log_stream_name": "{instance_id}-boot"}
+    logs = {"logs_collected": {"journald": {"collect_list": [journal]}, "files": {"collect_list": [boot_log]}}}
     return json.dumps({"agent": {"run_as_user": "cwagent"}, "logs": logs}) + "\n"
 
 

@@ -28,8 +28,27 @@ case "$kind" in
     ;;
 esac
 
+# A new disk reads as zeros, as random bytes, or as both:
+# https://docs.aws.amazon.com/ebs/latest/userguide/ebs-volumes.html, "Data security"
+# This checks each sector of the first MiB that is not zero. 512 random bytes have about 221 different values, and fewer
+# than 180 less than once in 10^17. Text and a file system's tables have far fewer. Random sectors also never repeat.
+looks_new() { # disk
+  od -An -v -tx1 -w512 -N1048576 "$1" 2>/dev/null | awk '/[1-9a-f]/ {
+    split("", seen)
+    values = 0
+    for (i = 1; i <= NF; i++) if (!seen[$i]++) values++
+    if (values < 180 || sectors[$0]++) exit 1
+  }'
+}
+
+# ext4 has a copy of its superblock at 128 MiB, which outlasts damage to all of the first MiB. blkid expects a
+# superblock 1 KiB after the offset.
+has_backup_superblock() { # disk
+  [ "$(blkid --probe --offset 131071K --output value --match-tag LABEL "$1")" = "$label" ]
+}
+
 find_disks() { # sets ours and empty
-  local block name disk model sectors code found data
+  local block name disk model sectors code found
   ours=() empty=()
   for block in /sys/block/nvme*; do
     [ -r "$block/device/model" ] || continue
@@ -49,10 +68,10 @@ find_disks() { # sets ours and empty
     read -r sectors <"$block/size" || continue
     if [ "$gib" != 0 ] && [ "$sectors" != $((gib * 1024 * 1024 * 2)) ]; then
       say "$disk has another size: not used"
-    elif ! data=$(head --bytes=1048576 "$disk" 2>/dev/null | tr --delete '\0' | wc --bytes); then
+    elif ! head --bytes=1048576 "$disk" &>/dev/null; then
       say "$disk cannot be read: not used"
-    # 2 means that blkid found nothing. Data that it does not know, such as a database on a raw disk, is not zero.
-    elif [ "$code $data" = '2 0' ]; then
+    # 2 means that blkid found nothing. But it does not know all data, such as a database on a raw disk.
+    elif [ "$code" = 2 ] && looks_new "$disk" && ! has_backup_superblock "$disk"; then
       empty+=("$disk")
     else
       say "$disk is not empty: not used"

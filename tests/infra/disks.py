@@ -1,0 +1,78 @@
+"""Files with the contents of disks: new ones as AWS may deliver them, and used ones."""
+
+import random
+import subprocess
+
+GIB = 1024**3
+MIB = 1024**2
+SECTOR = 512
+
+
+def write(disk, offset, data):
+    with disk.open("r+b") as file:
+        file.seek(offset)
+        file.write(data)
+
+
+def random_bytes(count):
+    return random.Random(count).randbytes(count)  # noqa: S311 - the same bytes in each run
+
+
+def alternating(run_bytes):
+    """Return a MiB in which runs of random bytes and of zeros alternate."""
+    data = bytearray(random_bytes(MIB))
+    for offset in range(0, MIB, 2 * run_bytes):
+        data[offset : offset + run_bytes] = bytes(run_bytes)
+    return bytes(data)
+
+
+# AWS promises no more than zeros or pseudorandom data: https://docs.aws.amazon.com/ebs/latest/userguide/ebs-volumes.html
+NEW_CONTENTS = {
+    "random": random_bytes(MIB),
+    "zeros": b"",
+    "one random sector": random_bytes(SECTOR),
+    "alternating sectors": alternating(SECTOR),
+    "zeros, then random": alternating(MIB // 2),
+}
+
+
+def new_disk(path, size=GIB, content="random"):
+    """Create a new disk. Only the first and the last MiB are written, where ``blkid`` looks for signatures."""
+    with path.open("wb") as file:
+        file.truncate(size)
+    for offset in (0, size - MIB):
+        write(path, offset, NEW_CONTENTS[content])
+    return path
+
+
+def formatted(disk, label):
+    subprocess.run(["mkfs.ext4", "-q", "-F", "-L", label, disk], check=True)
+    return disk
+
+
+def label_of(disk):
+    """Return the label of a disk's file system, or an empty string."""
+    command = ["blkid", "--probe", "--output", "value", "--match-tag", "LABEL", disk]
+    return subprocess.run(command, capture_output=True, text=True, check=False).stdout.strip()
+
+
+def _raw(offset, data):
+    return lambda disk: write(disk, offset, data)
+
+
+def _damaged(offset, data):
+    return lambda disk: write(formatted(disk, "etcd-data"), offset, data)
+
+
+USES = {
+    "another file system": lambda disk: formatted(disk, "photos"),
+    "a partition table": _raw(0, bytes(510) + b"\x55\xaa"),
+    "a few raw bytes": _raw(4096, b"a database on a raw disk".ljust(SECTOR, b"\0")),
+    "text in the last sector": _raw(MIB - SECTOR, random_bytes(SECTOR // 2).hex().encode()),
+    "a repeated sector": _raw(4096, bytes(range(256)) * 4),
+    "etcd's, with a superblock of zeros": _damaged(1024, bytes(1024)),
+    "etcd's, with a random superblock": _damaged(1024, random_bytes(1024)),
+    "etcd's, with a first MiB of zeros": _damaged(0, bytes(MIB)),
+    "etcd's, with a random first MiB": _damaged(0, random_bytes(MIB)),
+}
+"""Functions that put something on a disk, after which it must never be formatted."""
