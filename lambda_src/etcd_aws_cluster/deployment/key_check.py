@@ -11,10 +11,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import Any, NamedTuple
 
-import boto3.session
 from botocore.exceptions import BotoCoreError, ClientError
 
 from ..aws.custom_resource import respond_to
+from ..runtime.connect import shared_session
 from ..runtime.telemetry import logger
 
 
@@ -51,7 +51,7 @@ def _refusal(event: Mapping[str, Any]) -> str | None:
     if event["RequestType"] == "Delete":
         return None
 
-    session = boto3.session.Session()
+    session = shared_session()
     try:
         key_problems = list(problems(session.client("kms"), event["ResourceProperties"]))
         stacks = session.client("cloudformation").describe_stacks(StackName=event["StackId"])["Stacks"]

@@ -22,7 +22,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from ..api.findings import Finding, Severity
 from ..aws.account import Account
 from ..aws.custom_resource import respond_to
-from ..runtime.connect import CLIENT_CONFIG
+from ..runtime.connect import CLIENT_CONFIG, shared_session
 from ..runtime.telemetry import logger
 from .archives import S3_CONFIG, copy_archives, empty_bucket
 from .function_checks import ONE_LONG_CALL, as_sentence, invoke_function, may_be_transient, retry_check, with_remedies
@@ -120,7 +120,7 @@ def _check_account(event: Mapping[str, Any]) -> Sequence[Finding]:
     if it changes the launch template of a stopped cluster. Problems are reduced to warnings where the deployment must
     not fail: if it may be a rollback, or if it may only add this custom resource to an existing cluster.
     """
-    session = boto3.session.Session()
+    session = shared_session()
     new = event["ResourceProperties"]
     is_creation = event["RequestType"] == "Create"
     account = Account(partial(session.client, config=CLIENT_CONFIG), new, launches_now=is_creation)
@@ -160,7 +160,7 @@ def _manage_archives(event: Mapping[str, Any]) -> Sequence[Finding]:
 
     Return the findings of the copy. If the update may be a rollback, they are only warnings.
     """
-    session = boto3.session.Session()
+    session = shared_session()
     s3 = session.client("s3", config=S3_CONFIG)
     properties = event["ResourceProperties"]
     if event["RequestType"] == "Delete":
@@ -226,7 +226,7 @@ def _require_role(event: Mapping[str, Any]) -> str | None:
     """
     if event["RequestType"] != "Create":
         return None
-    (stack,) = boto3.client("cloudformation").describe_stacks(StackName=event["StackId"])["Stacks"]
+    (stack,) = shared_session().client("cloudformation").describe_stacks(StackName=event["StackId"])["Stacks"]
     if stack.get("RoleARN"):
         return None
     return (
@@ -258,7 +258,7 @@ def _check_functions_on_creation(event: Mapping[str, Any]) -> Sequence[Finding]:
 
     This also creates Auto Scaling's service-linked role if the account has none, and waits until launches can use it.
     """
-    session = boto3.session.Session()
+    session = shared_session()
     started_at = time.monotonic()
     properties = event["ResourceProperties"]
     autoscaling = session.client("autoscaling")
@@ -288,7 +288,7 @@ def _check_functions_on_update(event: Mapping[str, Any]) -> Sequence[Finding]:
     """
     new = event["ResourceProperties"]
     old = event["OldResourceProperties"]
-    session = boto3.session.Session()
+    session = shared_session()
     if not _changes_stopped_cluster(session, event):
         return ()
 

@@ -61,7 +61,7 @@ def test_a_grant_counts_and_a_disabled_key_does_not():
 def test_a_rollback_and_a_deletion_never_fail(kind, status, is_refused, monkeypatch):
     client, answers = kms(without("Alarms")), []
     client.describe_stacks.return_value = {"Stacks": [{"StackStatus": status}]}
-    monkeypatch.setattr("boto3.session.Session.client", lambda *_: client)
+    monkeypatch.setattr(key_check, "shared_session", lambda: MagicMock(client=lambda *_, **__: client))
     monkeypatch.setattr(key_check, "respond_to", lambda _event, work: answers.append(work()))
     key_check.handle({"RequestType": kind, "StackId": "stack", "ResourceProperties": PROPERTIES}, None)
     assert [bool(each) for each in answers] == [is_refused]

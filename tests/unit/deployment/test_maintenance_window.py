@@ -39,7 +39,8 @@ def test_a_deployment_that_changes_more_than_the_image_is_not_a_window_update():
 
 @pytest.mark.parametrize(("stack", "is_refused"), [({}, True), ({"RoleARN": "arn"}, False)])
 def test_a_window_needs_a_service_role(monkeypatch, stack, is_refused):
-    monkeypatch.setattr("boto3.client", lambda _: Mock(describe_stacks=lambda **_: {"Stacks": [stack]}))
+    cloudformation = Mock(describe_stacks=lambda **_: {"Stacks": [stack]})
+    monkeypatch.setattr(preflight, "shared_session", lambda: Mock(client=lambda _: cloudformation))
     monkeypatch.setattr("etcd_aws_cluster.aws.custom_resource.respond", respond := Mock())
     event = {
         "RequestType": "Create",

@@ -79,7 +79,7 @@ def test_only_the_first_deployment_of_a_cluster_can_fail(
 ) -> None:
     answers: list[str] = []
     hooks = iter(is_running)
-    monkeypatch.setattr("boto3.session.Session", lambda: SESSION)
+    monkeypatch.setattr(preflight, "shared_session", lambda: SESSION)
     monkeypatch.setattr(preflight, "has_hook", lambda *_: next(hooks))
     monkeypatch.setattr(preflight, "create_auto_scaling_role", lambda _: False)
     monkeypatch.setattr(preflight, "invoke_function", lambda _, name: problems(f"{name} is broken"))
@@ -98,7 +98,7 @@ def answer(monkeypatch: pytest.MonkeyPatch) -> Any:
 
     def handle(found: list[Finding], request: str = "Create", *, is_stopped: bool = False, **changes: str) -> Any:
         answers: dict[str, str] = {}
-        monkeypatch.setattr("boto3.session.Session", lambda: SESSION)
+        monkeypatch.setattr(preflight, "shared_session", lambda: SESSION)
         monkeypatch.setattr("etcd_aws_cluster.aws.custom_resource.respond", lambda _, **given: answers.update(given))
         fixed = {
             "has_hook": False,
@@ -232,7 +232,7 @@ def step(monkeypatch):
             role_findings=lambda arns: [Finding(f"No {arn}") for arn in arns], findings=lambda: problems("No quota")
         )
         account.added_gateway_findings = lambda count: problems(f"No {count} addresses")
-        monkeypatch.setattr("boto3.session.Session.client", lambda *_, **__: aws)
+        monkeypatch.setattr(preflight, "shared_session", lambda: Mock(client=lambda *_, **__: aws))
         monkeypatch.setattr(preflight, "Account", Mock(return_value=account))
         monkeypatch.setattr(preflight, "copy_archives", lambda *_: problems("No copy"))
         monkeypatch.setattr("etcd_aws_cluster.aws.custom_resource.respond", lambda _, **given: response.update(given))
