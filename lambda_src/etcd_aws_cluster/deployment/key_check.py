@@ -16,6 +16,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from ..aws.custom_resource import respond_to
 from ..runtime.connect import shared_session
 from ..runtime.telemetry import logger
+from .rollback import is_rolling_back
 
 
 class _Use(NamedTuple):
@@ -54,12 +55,13 @@ def _refusal(event: Mapping[str, Any]) -> str | None:
     session = shared_session()
     try:
         key_problems = list(problems(session.client("kms"), event["ResourceProperties"]))
-        stacks = session.client("cloudformation").describe_stacks(StackName=event["StackId"])["Stacks"]
     except (BotoCoreError, ClientError) as error:  # for example, another account's key policy cannot be read
         logger.warning("the KMS key could not be checked", extra={"error": str(error)})
         return None
 
-    if not key_problems or "ROLLBACK" in stacks[0]["StackStatus"]:
+    if not key_problems:
+        return None
+    if is_rolling_back(session, event["StackId"]) is not False:  # an unknown status may be a rollback too
         return None
     return f"etcd:kms_key cannot be used: {'; '.join(key_problems)}. See docs/encryption.md#the-keys-policy"
 

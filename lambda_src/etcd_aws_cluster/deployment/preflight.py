@@ -26,6 +26,7 @@ from ..runtime.connect import CLIENT_CONFIG, shared_session
 from ..runtime.telemetry import logger
 from .archives import S3_CONFIG, copy_archives, empty_bucket
 from .function_checks import ONE_LONG_CALL, as_sentence, invoke_function, may_be_transient, retry_check, with_remedies
+from .rollback import is_rolling_back
 
 if TYPE_CHECKING:
     from mypy_boto3_autoscaling.client import AutoScalingClient
@@ -191,7 +192,7 @@ def _stack_status(session: boto3.session.Session, event: Mapping[str, Any]) -> s
 
 def _is_forward_update(session: boto3.session.Session, event: Mapping[str, Any]) -> bool:
     """Whether it is certain that this update is not a rollback. A rollback must never fail."""
-    return _stack_status(session, event) == "UPDATE_IN_PROGRESS"
+    return is_rolling_back(session, event["StackId"]) is False
 
 
 def _is_new_cluster(session: boto3.session.Session, event: Mapping[str, Any]) -> bool:
@@ -311,12 +312,11 @@ def _check_functions_on_update(event: Mapping[str, Any]) -> Sequence[Finding]:
 def is_forward_update_while_stopped(session: boto3.session.Session, group_name: str, stack_id: str) -> bool:
     """Whether the stack's update is not a rollback, and the group's size is 0. False if either cannot be read."""
     try:
-        (stack,) = session.client("cloudformation").describe_stacks(StackName=stack_id)["Stacks"]
         response = session.client("autoscaling").describe_auto_scaling_groups(AutoScalingGroupNames=[group_name])
     except (ClientError, BotoCoreError):
         return False
     sizes = [group["DesiredCapacity"] for group in response["AutoScalingGroups"]]
-    return stack["StackStatus"] == "UPDATE_IN_PROGRESS" and sizes == [0]
+    return sizes == [0] and is_rolling_back(session, stack_id) is False
 
 
 def _findings_of_functions(event: Mapping[str, Any], session: boto3.session.Session) -> Iterator[Finding]:

@@ -142,9 +142,9 @@ def test_other_updates_are_not_checked(answer: Any) -> None:
 def test_a_rollback_and_an_unknown_state_do_not_count_as_stopped(status: str, size: int, *, expected: bool) -> None:
     client = Mock(**{"describe_stacks.return_value": {"Stacks": [{"StackStatus": status}]}})
     client.describe_auto_scaling_groups.return_value = asg(DesiredCapacity=size)
-    assert preflight.is_forward_update_while_stopped(Mock(client=lambda _: client), "etcd", "stack") is expected
+    assert preflight.is_forward_update_while_stopped(Mock(client=lambda *_, **__: client), "etcd", "stack") is expected
     client.describe_stacks.side_effect = ClientError({}, "DescribeStacks")
-    assert not preflight.is_forward_update_while_stopped(Mock(client=lambda _: client), "etcd", "stack")
+    assert not preflight.is_forward_update_while_stopped(Mock(client=lambda *_, **__: client), "etcd", "stack")
 
 
 @pytest.mark.parametrize(
