@@ -50,8 +50,11 @@ def test_the_preflight_check_downloads_the_same_archive_as_the_instances(templat
     assert f"ETCD_SHA256={tried['ETCD_SHA256']}\n" in user_data
 
 
-def test_the_download_is_not_checked_for_a_custom_image() -> None:
-    template = synthesize({"etcd:ami_id": "ami-01234567"})
+def test_a_custom_image_is_checked_against_the_root_volume_and_its_download_is_not() -> None:
+    template = synthesize({"etcd:ami_id": "ami-01234567", "etcd:operating_system": "ubuntu", "etcd:volume_gib": 30})
+    check = only(template, ACCOUNT_CHECK)
+    (root,) = only(template, "AWS::EC2::LaunchTemplate")["LaunchTemplateData"]["BlockDeviceMappings"]
+    assert (check["RootDevice"], check["RootVolumeGib"]) == (root["DeviceName"], root["Ebs"]["VolumeSize"])
     assert function(template, Handler.EGRESS_CHECK)["Environment"]["Variables"]["ETCD_URL"] == ""
 
 

@@ -20,6 +20,13 @@ _IMAGE_PARAMETERS = {
     "ubuntu": "/aws/service/canonical/ubuntu/server/24.04/stable/current/{ubuntu}/hvm/ebs-gp3/ami-id",
     "ubuntu-26.04": "/aws/service/canonical/ubuntu/server/26.04/stable/current/{ubuntu}/hvm/ebs-gp3/ami-id",
 }
+_ROOT_DEVICES = {
+    "amazon-linux-2023": "/dev/xvda",
+    "amazon-linux-2023-latest-kernel": "/dev/xvda",
+    "ubuntu": "/dev/sda1",
+    "ubuntu-26.04": "/dev/sda1",
+    "flatcar": "/dev/xvda",
+}
 _PROCESSORS = {
     ec2.InstanceArchitecture.X86_64: ("amd64", "x86_64"),
     ec2.InstanceArchitecture.ARM_64: ("arm64", "arm64"),
@@ -77,6 +84,11 @@ def processor_names(settings: Settings) -> tuple[str, str]:
     etcd and Ubuntu use the first spelling, and Amazon Linux uses the second.
     """
     return _PROCESSORS[ec2.InstanceType(settings.instance_type).architecture]
+
+
+def root_device(settings: Settings) -> str:
+    """Return the device under which the launch template describes the root volume."""
+    return settings.root_device_name or _ROOT_DEVICES[settings.operating_system]
 
 
 def newest_image_parameter(settings: Settings) -> str:

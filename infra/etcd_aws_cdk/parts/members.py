@@ -22,7 +22,7 @@ from ..support.encryption import allow_key, allow_key_for_logs
 from ..support.functions import make_log_group
 from ..support.nag import acknowledge, acknowledge_wildcard
 from ..user_data import DeployTimeValues, etcd_sha256, etcd_url, render_user_data
-from .image import Image, processor_names
+from .image import Image, processor_names, root_device
 from .network import Network
 
 _DATA_DEVICE = "/dev/sdf"
@@ -33,13 +33,6 @@ _SESSION_MANAGER_ACTIONS = [
     "ssmmessages:OpenControlChannel",
     "ssmmessages:OpenDataChannel",
 ]
-_ROOT_DEVICES = {
-    "amazon-linux-2023": "/dev/xvda",
-    "amazon-linux-2023-latest-kernel": "/dev/xvda",
-    "ubuntu": "/dev/sda1",
-    "ubuntu-26.04": "/dev/sda1",
-    "flatcar": "/dev/xvda",
-}
 
 
 class Members(Construct):
@@ -268,8 +261,7 @@ class Members(Construct):
             kms_key=key,
             delete_on_termination=not keeps_root_volume,
         )
-        root_device = settings.root_device_name or _ROOT_DEVICES[settings.operating_system]
-        volumes = [ec2.BlockDevice(device_name=root_device, volume=root_volume)]
+        volumes = [ec2.BlockDevice(device_name=root_device(settings), volume=root_volume)]
 
         if settings.data_volume == "ebs":
             data_volume = ec2.BlockDeviceVolume.ebs(

@@ -13,6 +13,7 @@ from etcd_aws_cluster.api.names import LAUNCH_HOOK, signer_name
 
 from ..settings.model import Settings
 from ..support.functions import Functions, allow_wildcard, invoke_statement, role_arn
+from .image import root_device
 
 PREFLIGHT = "Custom::EtcdRehearsal"
 ACCOUNT_CHECK = "Custom::EtcdAccountCheck"
@@ -184,6 +185,8 @@ class Preflight(Construct):
             checks |= {"InstanceType": settings.instance_type, "Size": settings.size}
             if settings.ami_id:
                 checks["Image"] = settings.ami_id
+                checks["RootDevice"] = root_device(settings)
+                checks["RootVolumeGib"] = settings.volume_gib
             if not (settings.volume_kms_key or settings.kms_key):
                 checks["DefaultKey"] = True  # the volumes will use the account's default key for EBS
         return checks

@@ -1,6 +1,7 @@
 """Inspects the account and the VPC, for the preflight check and for ``etcd-aws init``.
 
-A finding stops the deployment only if the cluster cannot work. All other findings are warnings.
+A finding stops the deployment only if the cluster cannot work, or its volume would silently ignore the settings. All
+other findings are warnings.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from enum import StrEnum
 from functools import partial
+from types import MappingProxyType
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -66,6 +68,7 @@ class Account:
         client: Creates boto3's client for a service.
         properties: The custom resource's properties, which name what to check.
         launches_now: Whether the cluster launches instances now, so that running ones count against the vCPU quota.
+        deployed: In an update, the properties before it.
         retry_s: For how long denied calls are retried, for all checks together.
     """
 
@@ -75,11 +78,13 @@ class Account:
         properties: Mapping[str, Any],
         *,
         launches_now: bool,
+        deployed: Mapping[str, Any] = MappingProxyType({}),
         retry_s: float = _DENIAL_RETRY_S,
     ) -> None:
         self._client = client
         self._properties = properties
         self._launches_now = launches_now
+        self._deployed = deployed
         self._ec2 = client("ec2")
         self._instance_type = properties.get("InstanceType", "")
         self._retry_until = time.monotonic() + retry_s
@@ -105,6 +110,11 @@ class Account:
     def added_gateway_findings(self, count: int) -> Iterator[Finding]:
         """Yield what keeps an existing cluster from getting this many more NAT gateways."""
         yield from self._run_or_warn(Check.ADDRESSES, lambda: self._check_address_quota(count, self._addresses()))
+
+    def image_findings(self) -> Iterator[Finding]:
+        """Yield what is wrong with the custom image, if there is one. ``findings`` includes this."""
+        if "Image" in self._properties:
+            yield from self._run_or_warn(Check.IMAGE, self._check_image)
 
     def _checks(self) -> dict[Check, _CheckFunction]:
         """Return the checks that apply. A property is set only if its checks do."""
@@ -277,22 +287,42 @@ class Account:
         )
 
     def _check_image(self) -> Iterator[Finding]:
-        """Check that the custom image exists, and that it is for the instance type's processor."""
+        """Check that the custom image exists, and that it fits the instance type's processor and the root volume."""
         image_id = self._properties["Image"]
         supported_architectures = self._describe_instance_type()["ProcessorInfo"]["SupportedArchitectures"]
 
-        by_id = [{"Name": "image-id", "Values": [image_id]}]
-        images = self._ec2.describe_images(Filters=by_id, IncludeDeprecated=True)["Images"]
-        if not images:  # only a warning, because a new image may not be listed yet
+        image = self._describe_image(image_id)
+        if image is None:  # only a warning, because a new image may not be listed yet
             yield Finding(f"EC2 does not list the image {image_id} in this region. Check etcd:ami_id", Severity.WARNING)
             return
 
-        architecture = images[0]["Architecture"]
+        architecture = image["Architecture"]
         if architecture not in supported_architectures:
             yield Finding(
                 f"The image {image_id} is for {architecture}, but {self._instance_type} has another processor "
                 "architecture. Check etcd:ami_id"
             )
+
+        if mismatches := list(_root_volume_mismatches(image, self._properties)):
+            # A cluster that has a mismatch already must still be able to get other updates, and newer images.
+            severity = Severity.WARNING if self._may_have_mismatch_already() else Severity.PROBLEM
+            for mismatch in mismatches:
+                yield Finding(mismatch, severity)
+
+    def _may_have_mismatch_already(self) -> bool:
+        """Whether the deployed image does not fit the deployed root volume, or that cannot be found out."""
+        if not self._deployed:
+            return False
+        if "InstanceType" not in self._deployed:  # etcd:preflight was false, so the properties name no image
+            return True
+        if "Image" not in self._deployed:  # the operating system's official image
+            return False
+
+        image = self._describe_image(self._deployed["Image"])
+        if image is None:  # it has been deregistered, so the cluster urgently needs another image
+            return True
+        # The properties of earlier releases do not describe the root volume. Assume that it has not changed.
+        return any(_root_volume_mismatches(image, {**self._properties, **self._deployed}))
 
     def _check_default_key(self) -> Iterator[Finding]:
         """Check that Auto Scaling may use the account's default KMS key for EBS volumes."""
@@ -363,6 +393,11 @@ class Account:
     def _describe_subnets(self) -> Any:  # noqa: ANN401 - boto3's response
         return self._ec2.describe_subnets(SubnetIds=self._properties["Subnets"])["Subnets"]
 
+    def _describe_image(self, image_id: str) -> Mapping[str, Any] | None:
+        by_id = [{"Name": "image-id", "Values": [image_id]}]
+        images = self._ec2.describe_images(Filters=by_id, IncludeDeprecated=True)["Images"]
+        return images[0] if images else None
+
     def _describe_instance_type(self) -> Any:  # noqa: ANN401 - boto3's response
         return self._ec2.describe_instance_types(InstanceTypes=[self._instance_type])["InstanceTypes"][0]
 
@@ -373,6 +408,30 @@ def offered_zones(ec2: Any, instance_type: str) -> set[str]:  # noqa: ANN401 - b
         LocationType="availability-zone", Filters=[{"Name": "instance-type", "Values": [instance_type]}]
     )
     return set(pages.search("InstanceTypeOfferings[].Location"))
+
+
+def _root_volume_mismatches(image: Mapping[str, Any], properties: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a message for each way in which the launch template's root volume does not fit an image."""
+    if "RootDevice" not in properties:  # a rollback to an earlier release
+        return
+    image_id = properties["Image"]
+    device = image["RootDeviceName"]
+
+    # EC2 accepts another device. It adds an empty volume there, and creates the root volume as the image defines it.
+    if device != properties["RootDevice"]:
+        yield (
+            f"The image {image_id} has the root device {device}, not {properties['RootDevice']}. So the root volume "
+            f"ignores the settings for its size and its deletion, and may be unencrypted. Set etcd:root_device_name to "
+            f"{device}"
+        )
+
+    volumes = {mapping["DeviceName"]: mapping.get("Ebs", {}) for mapping in image.get("BlockDeviceMappings", ())}
+    image_gib = volumes.get(device, {}).get("VolumeSize", 0)
+    if image_gib > int(properties["RootVolumeGib"]):
+        yield (
+            f"The image {image_id} needs a root volume of {image_gib} GiB, but etcd:volume_gib is "
+            f"{properties['RootVolumeGib']}. Set it to at least {image_gib}"
+        )
 
 
 def _may_allow_auto_scaling(kms: Any, key: str) -> bool:  # noqa: ANN401 - boto3's client

@@ -117,14 +117,16 @@ def _findings(event: Mapping[str, Any]) -> Sequence[Finding]:
 def _check_account(event: Mapping[str, Any]) -> Sequence[Finding]:
     """Check the AWS account, and return the problems and warnings.
 
-    A creation runs all checks. An update checks the added IAM roles and NAT gateways, and runs the other checks only
-    if it changes the launch template of a stopped cluster. Problems are reduced to warnings where the deployment must
-    not fail: if it may be a rollback, or if it may only add this custom resource to an existing cluster.
+    A creation runs all checks. An update checks the custom image and the added IAM roles and NAT gateways, and runs
+    the other checks only if it changes the launch template of a stopped cluster. Problems are reduced to warnings where
+    the deployment must not fail: if it may be a rollback, or if it may only add this custom resource to an existing
+    cluster.
     """
     session = shared_session()
     new = event["ResourceProperties"]
     is_creation = event["RequestType"] == "Create"
-    account = Account(partial(session.client, config=CLIENT_CONFIG), new, launches_now=is_creation)
+    old = {} if is_creation else event["OldResourceProperties"]
+    account = Account(partial(session.client, config=CLIENT_CONFIG), new, launches_now=is_creation, deployed=old)
 
     if is_creation:
         findings = [*account.role_findings(new.get("Roles", ())), *account.findings()]
@@ -135,13 +137,14 @@ def _check_account(event: Mapping[str, Any]) -> Sequence[Finding]:
             return findings
         return _as_warnings(findings)
 
-    old = event["OldResourceProperties"]
     added_roles = [arn for arn in new.get("Roles", ()) if arn not in old.get("Roles", ())]
     findings = list(account.role_findings(added_roles))
     if added_gateways := _count_added_gateways(old, new):
         findings += account.added_gateway_findings(added_gateways)
     if _changes_stopped_cluster(session, event):
         findings += account.findings()
+    else:
+        findings += account.image_findings()
     if not findings:
         return []
     if _is_forward_update(session, event):

@@ -231,6 +231,7 @@ def step(monkeypatch):
         account = Mock(
             role_findings=lambda arns: [Finding(f"No {arn}") for arn in arns], findings=lambda: problems("No quota")
         )
+        account.image_findings = list
         account.added_gateway_findings = lambda count: problems(f"No {count} addresses")
         monkeypatch.setattr(preflight, "shared_session", lambda: Mock(client=lambda *_, **__: aws))
         monkeypatch.setattr(preflight, "Account", Mock(return_value=account))
