@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 import boto3.session
 
 from acceptance.clean_up import delete_each
-from acceptance.constants import FIXED, FOLDER, PATIENCE_S
+from acceptance.constants import FIXED, FOLDER, PATIENCE_S, SEPARATE_VOLUME
 from acceptance.driver import Driver, status_problem
 from acceptance.names import PLAIN
 from acceptance.stacks import creation_failure
@@ -27,10 +27,10 @@ class Boot(Driver):
         super().__init__(session, overrides, FOLDER / "boot")
 
     def boot(self) -> Iterator[str]:
-        """Does an instance boot the real user data, and form a cluster?"""
+        """Does an instance boot the real user data, format a separate volume, and form a cluster?"""
         yield "expected: yes"
         overrides = {key: value for key, value in self._overrides.items() if key not in FIXED}
-        settings = {**as_context(), **_NEW_ACCOUNT, **overrides, "etcd:size": "1"}
+        settings = {**as_context(), **_NEW_ACCOUNT, **SEPARATE_VOLUME, **overrides, "etcd:size": "1"}
         self._folder.mkdir(parents=True, exist_ok=True)
         (self._folder / "etcd.json").write_text(json.dumps(settings), encoding="utf-8")
         self._run("etcd-aws", "template", PLAIN)

@@ -15,6 +15,10 @@ CLONE = FOLDER / "clone"
 SIZE, LARGER = 3, 5
 BROKEN = {"etcd:etcd_version": f"{RECOMMENDED}.99", "etcd:etcd_sha256": "0" * 64}
 """A release that does not exist."""
+SEPARATE_VOLUME = {"etcd:data_volume": "ebs"}
+"""Only AWS can show what a new encrypted volume holds, and whether a host takes it for empty."""
+FIRST_LOG_LINE = "downloading s3://"
+"""What a new host logs when it fetches the agent, before etcd starts."""
 IMAGE = f"{parameter_prefix(NAME)}/image"
 """It stands in for AWS's parameter with the newest image, which nobody else can change."""
 FIXED = {

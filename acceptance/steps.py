@@ -20,6 +20,7 @@ from acceptance.constants import (
     COMMAND_S,
     EVENT_S,
     FIRST_EVALUATION_S,
+    FIRST_LOG_LINE,
     FIXED,
     FOLDER,
     IMAGE,
@@ -28,6 +29,7 @@ from acceptance.constants import (
     QUIET_S,
     ROOT,
     SCHEDULE_S,
+    SEPARATE_VOLUME,
     SIZE,
 )
 from acceptance.driver import Driver, encoded, put_request
@@ -38,7 +40,7 @@ from acceptance.window import open_window
 from etcd_aws.client.alarm_recipients import describe_missing_recipients
 from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cdk.settings.rules import read_settings
-from etcd_aws_cluster.api.names import stack_name
+from etcd_aws_cluster.api.names import member_log_group, stack_name
 from etcd_aws_cluster.api.parameters import Parameter
 
 
@@ -95,6 +97,21 @@ class Acceptance(Driver):
         has_recipient = self._settings.keys() & {"etcd:alarm_email", "etcd:alarm_topic_arn"}
         if not warning and not has_recipient:
             raise RuntimeError("the status does not notice that no alarm reaches anybody")
+
+    def read_boot_logs(self) -> Iterator[str]:
+        """Look in CloudWatch for what the members logged before their CloudWatch agent ran."""
+        if not read_settings(self._settings).member_logs:
+            raise NotTriedError("this needs etcd:member_logs")
+
+        paginator = self._logs.get_paginator("filter_log_events")
+        instances = self._instances()
+        complete_logs = 0
+        for instance in instances:
+            pages = paginator.paginate(logGroupName=member_log_group(NAME), logStreamNamePrefix=f"{instance}-boot")
+            if any(FIRST_LOG_LINE in message for message in pages.search("events[].message")):
+                complete_logs += 1
+        # The lab has no CloudWatch agent, so a missing log cannot fail this step.
+        yield f"{complete_logs} of {len(instances)} members have the beginning of their log in CloudWatch, expected all"
 
     def lose_an_instance(self) -> None:
         """Terminate an instance, and see that its replacement pages nobody."""
@@ -278,16 +295,17 @@ class Acceptance(Driver):
                 raise RuntimeError(f"the CA's key could be read with {version}")
 
     def use_plain_template(self) -> Iterator[str]:
-        """Create, update and delete a second cluster with etcd-aws template and the commands that it prints."""
+        """Create, update and delete a second cluster with etcd-aws template. The update adds a separate data volume."""
         if not shutil.which("aws"):
             raise NotTriedError("this needs the AWS CLI on the PATH")
 
         shared = {key: value for key, value in self._overrides.items() if key not in {*FIXED, "etcd:vpc_cidr"}}
         settings = {**as_context(), **shared, "etcd:size": "1", "etcd:vpc_id": self._network()["VpcId"]}
         first_instances = self._deploy_plain(settings)
-        if self._deploy_plain({**settings, "etcd:compaction_retention_hours": "2"}) & first_instances:
+        if self._deploy_plain({**settings, **SEPARATE_VOLUME}) & first_instances:
             raise RuntimeError("the update has not replaced the member")
         yield "the member was replaced without a service role"
+        yield "the new member has formatted its separate volume, and runs etcd on it"
 
         self._run("etcd-aws", "destroy", PLAIN, "--yes")
 

@@ -82,6 +82,21 @@ def test_it_says_beforehand_how_long_the_credentials_must_last(run, capsys):
     assert "must last 5 hours" in before_first_step
 
 
+def test_a_boot_log_counts_only_if_it_has_the_hosts_first_line():
+    streams = {"i-1-boot": ["setup[7]: downloading s3://assets/agent.pyz"], "i-2-boot": ["etcd[9]: ready"]}
+    session = MagicMock()
+    session.client().get_paginator().paginate = lambda **request: MagicMock(
+        search=lambda _: streams.get(request["logStreamNamePrefix"], [])
+    )
+    steps = acceptance.Acceptance(session, {})
+    steps._settings = {"etcd:member_logs": True}
+    steps._instances = lambda: ["i-1", "i-2", "i-3"]
+
+    (line,) = steps.read_boot_logs()
+
+    assert line.startswith("1 of 3 members")
+
+
 def test_it_waits_for_members_and_never_for_an_alarm():
     status = {
         "plan": {"decision": "Settled"},
