@@ -46,7 +46,7 @@ def new_disk(path, size=GIB, content="random"):
 
 
 def formatted(disk, label):
-    subprocess.run(["mkfs.ext4", "-q", "-F", "-L", label, disk], check=True)
+    subprocess.run(["mkfs.ext4", "-q", "-F", "-E", "lazy_journal_init=1", "-L", label, disk], check=True)
     return disk
 
 
@@ -67,6 +67,7 @@ def _damaged(offset, data):
 USES = {
     "another file system": lambda disk: formatted(disk, "photos"),
     "a partition table": _raw(0, bytes(510) + b"\x55\xaa"),
+    "a RAID superblock at the end": _raw(GIB - 64 * 1024, 0xA92B4EFC.to_bytes(4096, "little")),
     "a few raw bytes": _raw(4096, b"a database on a raw disk".ljust(SECTOR, b"\0")),
     "text in the last sector": _raw(MIB - SECTOR, random_bytes(SECTOR // 2).hex().encode()),
     "a repeated sector": _raw(4096, bytes(range(256)) * 4),
