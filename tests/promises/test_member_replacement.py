@@ -18,8 +18,8 @@ CHECKSUMS = {
     "http": "19152651c455f22d",
     "own_pki": "ef56d55d1cf0718c",
     "flatcar": "7fc5c5e28aeee3a2",
-    "data_volume": "91b4a435afe237fb",
-    "member_logs": "fa34469f390a59c9",
+    "data_volume": "2e2c97fb21356546",
+    "member_logs": "cf1ea2e06d4c1102",
 }
 """The first digits of the SHA-256 of the agent's file, and of the user data of each variant."""
 
