@@ -19,7 +19,7 @@ CHECKSUMS = {
     "own_pki": "ef56d55d1cf0718c",
     "flatcar": "7fc5c5e28aeee3a2",
     "data_volume": "2e2c97fb21356546",
-    "member_logs": "cf1ea2e06d4c1102",
+    "member_logs": "0e2eafd4ed3365f8",
 }
 """The first digits of the SHA-256 of the agent's file, and of the user data of each variant."""
 

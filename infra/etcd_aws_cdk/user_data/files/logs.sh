@@ -7,10 +7,11 @@ home=/opt/aws/amazon-cloudwatch-agent
 agent=$home/bin/amazon-cloudwatch-agent-ctl
 settings=/etc/etcd-aws-cluster/etcd-logs.json
 package=amazon-cloudwatch-agent.deb
+key=amazon-cloudwatch-agent.gpg
 
 # https://docs.aws.amazon.com/AmazonCloudWatch/latest/monitoring/verify-CloudWatch-Agent-Package-Signature.html
 is_signed() {
-  gpg --batch --import ./*.gpg &&
+  gpg --batch --import "$key" &&
     gpg --batch --status-fd 1 --verify "$package.sig" "$package" |
     grep '^\[GNUPG:\] VALIDSIG 937616F3450B7D806CBD9725D58167303B789C72'
 }
@@ -20,7 +21,7 @@ download() {
   url=$bucket/ubuntu/$(dpkg --print-architecture)/latest/$package
   # The large file comes last, so that it is not downloaded while a small one is missing.
   curl --fail --fail-early --silent --show-error --proto =https --remote-name-all \
-    "$bucket/assets/amazon-cloudwatch-agent.gpg" "$url.sig" "$url"
+    "$bucket/assets/$key" "$url.sig" "$url"
 }
 
 # Ubuntu has no package, but AWS does. It has about 70 MB, which a NAT gateway charges for, so it is kept between attempts.
