@@ -71,6 +71,13 @@ def _add_warnings(cluster: Construct, settings: Settings) -> None:
             f"For a new cluster, set it to {RECOMMENDED}.",
         )
 
+    for key in settings.null_tags:
+        annotations.add_info_v2(
+            f"etcd-aws-cluster:null_tag:{key}",
+            f'{KEY_PREFIX}tags: the value of {key} is null, so the tag gets the string "null". For a tag without a '
+            'value, write "". For no tag, remove the key. Either change replaces the members.',
+        )
+
     if large_log := log_warning(settings):
         annotations.add_warning_v2("etcd-aws-cluster:snapshot_count", large_log)
     if small_volume := volume_warning(settings):

@@ -28,6 +28,9 @@ from .settings.clients import ClientError, read_client
 from .settings.model import KEY_PREFIX, Settings, SettingsError
 from .support.functions import Functions
 
+_REFUSE_EMPTY_TAGS = ["AWS::CloudWatch::Dashboard", "AWS::Scheduler::ScheduleGroup"]
+"""CloudFormation's schemas of these resource types require a tag's value to have at least one character."""
+
 
 @jsii.implements(ec2.IConnectable)
 class EtcdCluster(Construct):
@@ -264,7 +267,8 @@ class EtcdClusterStack(Stack):
 
 def _add_tags_and_protection(cluster: EtcdCluster, settings: Settings) -> None:
     for key, value in settings.tag_values.items():
-        Tags.of(cluster).add(key, value)
+        excluded_types = None if value else _REFUSE_EMPTY_TAGS
+        Tags.of(cluster).add(key, value, exclude_resource_types=excluded_types)
 
     if settings.deletion_protection:
         Stack.of(cluster).termination_protection = True

@@ -99,10 +99,16 @@ def _to_release(raw: object) -> object:
     return newest(version) or version
 
 
+def parse_json_object(raw: object) -> object:
+    """Parse a JSON object that the command line has passed as a string. Return any other value unchanged."""
+    if isinstance(raw, str) and raw.startswith("{"):
+        return json.loads(raw)
+    return raw
+
+
 def _to_tag_list(raw: object) -> object:
     """Convert a JSON object to ``key=value,key=value``, unless its keys or values contain these separators."""
-    if isinstance(raw, str) and raw.startswith("{"):
-        raw = json.loads(raw)
+    raw = parse_json_object(raw)
     if not isinstance(raw, Mapping):
         return raw
     if any("=" in key or "," in f"{key}{value}" for key, value in raw.items()):
@@ -481,6 +487,12 @@ class Settings(
     """All settings of one cluster."""
 
     _role_accounts: dict[str, set[str]] = PrivateAttr(default_factory=dict)
+    _null_tags: list[str] = PrivateAttr(default_factory=list)
+
+    @property
+    def null_tags(self) -> list[str]:
+        """The keys of the tags whose value was JSON's null, which has become the string "null"."""
+        return self._null_tags
 
     @property
     def role_accounts(self) -> dict[str, set[str]]:

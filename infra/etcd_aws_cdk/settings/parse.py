@@ -12,7 +12,7 @@ from .forms import ROLE_ARN, normalize
 from .hours import HoursError
 from .lookalikes import closest_setting, lookalikes
 from .markers import Role
-from .model import KEY_PREFIX, Settings, SettingsError, expected, marked, problem
+from .model import KEY_PREFIX, Settings, SettingsError, expected, marked, parse_json_object, problem
 from .text import printable
 
 _MAX_CHARACTERS = 500_000
@@ -51,6 +51,10 @@ def parse_settings(context: Mapping[str, Any]) -> Settings:
         accounts = set(ROLE_ARN.findall(str(raw_values.get(key))))
         if accounts:
             settings.role_accounts[key] = accounts
+
+    tags = parse_json_object(values.get("tags"))
+    if isinstance(tags, Mapping):
+        settings.null_tags.extend(key.strip() for key, value in tags.items() if value is None)
     return settings
 
 
