@@ -124,6 +124,30 @@ def test_tags_are_applied_to_all_taggable_resources_and_to_instances_and_volumes
     assert {each["ResourceType"] for each in specified if tag in each["Tags"]} == {"instance", "volume"}
 
 
+def test_a_tag_without_a_value_is_left_off_the_types_that_refuse_it_and_null_gets_a_notice(tmp_path):
+    stack = make_stack({"etcd:tags": {"stage": "", "team": None}, "etcd:maintenance_window": "Sun 3:00"})
+    template = Template.from_stack(stack).to_json()
+
+    def types_with(key, value):
+        tag = json.dumps({"Key": key, "Value": value})
+        return {resource["Type"] for resource in template["Resources"].values() if tag in json.dumps(resource)}
+
+    lint(template, tmp_path)
+    refusing_types = {"AWS::CloudWatch::Dashboard", "AWS::Scheduler::ScheduleGroup"}
+    assert types_with("team", "null") - types_with("stage", "") == refusing_types
+    annotations = Annotations.from_stack(stack)
+    annotations.has_info("*", Match.string_like_regexp("the value of team is null"))
+    annotations.has_no_warning("*", Match.string_like_regexp("null"))
+
+
+@pytest.mark.parametrize("tags", [{"a": None, "b": "null"}, ' {"a": null, "b": "null"}'])
+def test_null_becomes_a_string_and_is_told_apart_from_that_string(tags):
+    settings = read_settings({"etcd:tags": tags})
+
+    assert settings.tag_values == {"a": "null", "b": "null"}
+    assert settings.null_tags == ["a"]
+
+
 @pytest.mark.parametrize(
     "tags", ["a=1, b=x=y", ["a=1", "b=x=y"], {"a": 1, "b": "x=y"}, '{"a": 1, "b": "x=y"}', "a = 1,b=x=y"]
 )
@@ -160,6 +184,9 @@ def test_encrypted_snapshots_are_replicated_and_nobody_can_delete_a_snapshot(tem
     bucket, deletions = policies.arn(name), ("s3:DeleteObject", "s3:DeleteObjectVersion", "s3:UpdateObjectEncryption")
     calls = [
         Call("BackupsBucketCopy", "s3:GetObjectVersionForReplication", f"{bucket}/daily.db"),
+        Call("BackupsBucketCopy", "s3:GetObjectRetention", f"{bucket}/daily.db"),
+        Call("BackupsBucketCopy", "s3:GetObjectLegalHold", f"{bucket}/daily.db"),
+        Call("BackupsBucketCopy", "kms:GenerateDataKey", KEY, context={"kms:ViaService": f"s3.{REGION}.amazonaws.com"}),
         Call("BackupsBucketCopy", "s3:ReplicateObject", "arn:aws:s3:::the-copy/daily.db"),
         Call("BackupsBucketCopy", "s3:ReplicateDelete", "arn:aws:s3:::the-copy/daily.db", allowed=False),
         *(Call("Operator", action, f"{bucket}/daily.db") for action in ("s3:GetObjectVersion", "s3:PutObject")),

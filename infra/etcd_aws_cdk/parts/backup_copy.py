@@ -54,11 +54,15 @@ class BackupCopy(Construct):
         replicas = f"{destination_arn}/*"
         allow(["s3:GetReplicationConfiguration", "s3:ListBucket"], source.bucket_arn)
         allow(["s3:GetObjectVersionForReplication", "s3:GetObjectVersionAcl", "s3:GetObjectVersionTagging"], snapshots)
+        # https://docs.aws.amazon.com/AmazonS3/latest/userguide/object-lock-managing.html#object-lock-managing-replication
+        allow(["s3:GetObjectRetention", "s3:GetObjectLegalHold"], snapshots)
         allow(["s3:ReplicateObject", "s3:ReplicateTags"], replicas)
         if settings.backup_copy_kms_key:
             allow(["kms:Encrypt", "kms:GenerateDataKey", "kms:Decrypt"], settings.backup_copy_kms_key)
 
         for objects in (snapshots, replicas):
             acknowledge_wildcard(role, objects, "All snapshots of this one cluster.")
-        allow_key(role, settings)
+        # S3 may need kms:GenerateDataKey on the source's key too:
+        # https://docs.aws.amazon.com/AmazonS3/latest/userguide/replication-troubleshoot.html
+        allow_key(role, settings, writes=True)
         return role
