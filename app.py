@@ -3,6 +3,7 @@
 import json
 import os
 import sys
+from collections import Counter
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -15,17 +16,19 @@ if not _HAS_OWN_ENVIRONMENT and (_VENV / ".installed").exists() and Path(sys.pre
 
 import aws_cdk as cdk
 import cdk_nag
+from aws_cdk import aws_ec2 as ec2
 from boto3.session import Session
 
 import infra  # noqa: F401 - puts the packages of this clone on the path
 
 # isort: split
+from etcd_aws.messages.first_deployment import lacks_clients, no_client_notice
 from etcd_aws_cdk.attach.at_synth import check_group
 from etcd_aws_cdk.settings.clusters import clusters_from_context
 from etcd_aws_cdk.settings.lookalikes import lookalikes
 from etcd_aws_cdk.settings.model import KEY_PREFIX, Settings, SettingsError, problem
 from etcd_aws_cdk.stack import EtcdClusterStack
-from etcd_aws_cdk.support.failed_creation import memory_limit_notice, protected_failed_creation
+from etcd_aws_cdk.support.failed_creation import is_first_deployment, memory_limit_notice, protected_failed_creation
 from etcd_aws_cluster.api.names import stack_name
 
 
@@ -66,21 +69,36 @@ def _make_stacks(app: cdk.App) -> None:
 
 
 def _advise_on_first_deployment(stack: cdk.Stack, settings: Settings, account: str, region: str) -> None:
-    """Add advice for a stack's first deployment. Both checks return None once the stack has been created successfully.
+    """Add advice for a stack's first deployment, and nothing once the stack has been created successfully.
 
-    A notice warns of Lambda's memory limit. An error says what to do if the stack's creation has failed, and deletion
-    protection keeps CDK from deleting the stack to try again.
+    Notices report that no client is declared, and warn of Lambda's memory limit. As CDK warnings, they would fail
+    ``cdk deploy --strict``. An error says what to do if the stack's creation has failed, and deletion protection keeps
+    CDK from deleting the stack to try again.
     """
     session = Session(region_name=region)
+    if not is_first_deployment(session, stack.stack_name):
+        return
+
+    if lacks_clients(settings):
+        cdk.Annotations.of(stack).add_info(no_client_notice(settings, _count_resources(stack)))
     if not settings.function_memory_mib:  # the notice is needless once the setting that it recommends is set
-        notice = memory_limit_notice(session, stack.stack_name)
-        if notice:
-            cdk.Annotations.of(stack).add_info(notice)
+        cdk.Annotations.of(stack).add_info(memory_limit_notice(stack.stack_name))
 
     if settings.deletion_protection:
         remedy = protected_failed_creation(session, stack.stack_name, account)
         if remedy:
             cdk.Annotations.of(stack).add_error(remedy)
+
+
+def _count_resources(stack: cdk.Stack) -> Counter[str]:
+    """Return the number of resources by their type. A VPC endpoint counts once for each of its network interfaces."""
+    counts: Counter[str] = Counter()
+    for construct in stack.node.find_all():
+        if isinstance(construct, ec2.CfnVPCEndpoint):
+            counts[construct.cfn_resource_type] += len(construct.subnet_ids or ())
+        elif isinstance(construct, cdk.CfnResource):
+            counts[construct.cfn_resource_type] += 1
+    return counts
 
 
 def _ignored_setting_warnings() -> list[str]:

@@ -335,6 +335,14 @@ def test_a_vpc_without_suitable_subnets_is_refused(context: dict[str, str], kind
     assert "etcd:subnet_ids" in line
 
 
+def test_a_vpc_with_only_public_subnets_is_not_advised_to_list_its_subnets() -> None:
+    ((key, vpc),) = without("Private").items()
+    public_groups = [group for group in vpc["subnetGroups"] if group["type"] == "Public"]
+    with pytest.raises(SettingsError, match="Public subnets do not work") as refusal:
+        make_stack({key: vpc | {"subnetGroups": public_groups}, **GIVEN}, env=ACCOUNT)
+    assert "etcd:subnet_ids" not in str(refusal.value)
+
+
 def test_named_subnets_may_be_private_or_isolated() -> None:
     # The way out may be a transit gateway or a proxy, which a route to no NAT gateway is.
     context = {**without("Private"), **GIVEN, "etcd:subnet_ids": "subnet-cccc0001,subnet-cccc0002"}

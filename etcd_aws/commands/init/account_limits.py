@@ -11,6 +11,7 @@ from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
 from etcd_aws_cdk.settings.recommended import LOW_MEMORY
+from etcd_aws_cdk.support.subnets import find_egress, read_subnets
 from etcd_aws_cluster.api.findings import Finding
 from etcd_aws_cluster.aws.account import Account, Check, offered_zones
 
@@ -155,6 +156,7 @@ class _Advisor:
             self._messages.append(_describe(missing))
             return {}
 
+        self._messages += map(_describe, _check_egress(ec2, vpc_id))
         account_id = self._client("sts").get_caller_identity()["Account"]
         return {"Subnets": [subnet["SubnetId"] for subnet in subnets], "Zone": "new", "AccountId": account_id}
 
@@ -239,6 +241,34 @@ class _Advisor:
                 "memory quota, or set function_memory_mib to 512 (docs/backups.md#memory)."
             )
         return True
+
+
+def _check_egress(ec2: Any, vpc_id: str) -> Iterator[Finding]:  # noqa: ANN401 - boto3's client
+    """Yield a problem if the stack would find no subnets with egress in a VPC. Yield nothing if that is unknown."""
+    try:
+        egress = find_egress(read_subnets(ec2, vpc_id))
+    except (BotoCoreError, ClientError):
+        return
+    if egress.suits_defaults:
+        return
+
+    remedy = "Add private subnets with a route to a NAT gateway"
+    if egress.routed:
+        subnet_ids = ",".join(subnet.subnet_id for subnet in egress.routed)
+        yield Finding(
+            f"The stack cannot choose subnets of {vpc_id} that all have a NAT gateway. To use those that have a "
+            f"default route, set subnet_ids to {subnet_ids}"
+        )
+    elif egress.not_public:
+        yield Finding(
+            f"The subnets of {vpc_id} are public or have no egress. {remedy}, or use VPC endpoints "
+            "(docs/network.md#without-internet-access)"
+        )
+    else:
+        yield Finding(
+            f"{vpc_id} has only public subnets, from which Lambda functions cannot call AWS. {remedy}. Or, for a new "
+            "VPC, run this command again with --force and without --vpc-id"
+        )
 
 
 def _available_zones(ec2: Any) -> list[str]:  # noqa: ANN401 - boto3's client

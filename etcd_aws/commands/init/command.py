@@ -28,6 +28,8 @@ from ...console import ask, say
 from ...errors import CommandError, with_remedy
 from ...subcommand import CLUSTER, Option, command, option, switch
 from .account_limits import SHORT_TIMEOUTS, Advice, Members, Request, advise
+from .existing_stack import find_stack
+from .next_steps import Route, next_steps
 from .questions import ANSWERS, PREFIX, ask_for_settings, ask_yes, validate, with_prefix
 from .unattended import ask_for_production, ask_for_recipients, recommendations
 
@@ -81,13 +83,14 @@ def _purpose_option(purpose: Purpose, help_text: str) -> Option:
     needs_region=False,
 )
 def init(session: Session, options: Namespace) -> None:
-    """Write the settings to a file, and print the next step.
+    """Write the settings to a file, and print the next steps.
 
     In a clone of this project, they go into the context of cdk.json, for ``cdk deploy``. Elsewhere they go into
     etcd.json, for ``etcd-aws template``.
     """
     in_clone = is_clone()
-    path = Path("cdk.json" if in_clone else "etcd.json")
+    route = Route(in_clone, options.profile, options.region)
+    path = Path(route.file)
     is_interactive = not options.yes and sys.stdin.isatty()
 
     try:
@@ -110,14 +113,12 @@ def init(session: Session, options: Namespace) -> None:
 
     lines = [f"  {name}: {json.dumps(value)}" for name, value in settings.items()]
     say("\n".join([f"Wrote {path}:", *lines]))
-    guesses = () if advice.knows_limits else _hints_at_limits(settings)
-    say("\n".join([*_warnings(settings), *guesses, cost, *advice.messages]))
 
-    profile = f" --profile {options.profile}" if options.profile else ""
-    if in_clone:
-        say(f"Next: npx cdk bootstrap{profile} && npx cdk deploy{profile}")
-    else:
-        say(f"Next: etcd-aws template {settings['cluster_name']}{profile}")
+    stack = find_stack(session, settings["cluster_name"])
+    is_deployed = stack is not None and stack.cluster_name == settings["cluster_name"]
+    guesses = () if advice.knows_limits else _hints_at_limits(settings)
+    say("\n".join([*_warnings(settings, is_deployed=is_deployed), *guesses, cost, *advice.messages]))
+    say("\n".join(next_steps(settings, stack, route)))
 
 
 def _agree_to_replace(path: Path, cluster: str, *, is_interactive: bool) -> None:
@@ -245,7 +246,7 @@ def _ask_purpose() -> Purpose:
         say("Answer y, n or trial.")
 
 
-def _warnings(settings: Mapping[str, Any]) -> Iterator[str]:
+def _warnings(settings: Mapping[str, Any], *, is_deployed: bool) -> Iterator[str]:
     """Yield the consequences of what the settings leave out."""
     has_administrator = "clients" in settings
     if not has_administrator:
@@ -253,7 +254,7 @@ def _warnings(settings: Mapping[str, Any]) -> Iterator[str]:
             "There is no administrator, so nobody can read or write keys, or export a backup. "
             "Run this command again with --force --admin-role ROLE, or declare a client (docs/users.md)."
         )
-    if "vpc_id" not in settings:
+    if "vpc_id" not in settings and not is_deployed:
         yield (
             "The cluster gets a new VPC, which applications in other VPCs cannot reach (docs/network.md). "
             "To use their VPC, set vpc_id before you deploy: it cannot change later."

@@ -8,12 +8,13 @@ from typing import Any
 import boto3.session
 from botocore.exceptions import ClientError
 
+from etcd_aws_cluster.api.names import UPDATABLE_STATES
+
 from ...client.retries import is_transient, reread, retry
 from ...clock import Clock
 from ...errors import CommandError, InconclusiveError
 from .content import Template, existing_subnets, of_type
 
-_UPDATABLE = {"CREATE_COMPLETE", "UPDATE_COMPLETE", "UPDATE_ROLLBACK_COMPLETE", "IMPORT_COMPLETE"}
 _NEVER_CREATED = {"REVIEW_IN_PROGRESS", "ROLLBACK_COMPLETE", "DELETE_COMPLETE"}
 _NO_CHANGES = ("didn't contain changes", "No updates are to be performed")
 _CHANGE_SET_TIMEOUT_S = 360
@@ -66,7 +67,7 @@ class Deployed:
     @property
     def can_be_updated(self) -> bool:
         """Whether CloudFormation accepts an update in the stack's current status."""
-        return self.status in _UPDATABLE
+        return self.status in UPDATABLE_STATES
 
     @property
     def creation_has_failed(self) -> bool:

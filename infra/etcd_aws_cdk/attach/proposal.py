@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from ..settings.model import KEY_PREFIX, Settings, SettingsError
 from ..settings.recommended import MEMBERSHIP_ONLY
 from ..settings.rules import needed_endpoints, read_settings
-from ..support.subnets import Subnet, read_subnets
+from ..support.subnets import Subnet, find_egress, read_subnets
 from .check import ExistingGroup
 
 _ANY_SECURITY_GROUP = "sg-00000000"
@@ -73,12 +73,8 @@ def _egress_settings(group: ExistingGroup, settings: Settings) -> dict[str, str]
 
     parts/network.py selects the subnets with these settings, and the preflight check then tests the calls.
     """
-    # A Lambda function gets no public address, so it has no egress in a public subnet.
-    subnets = [subnet for subnet in read_subnets(group.ec2, group.vpc_id) if subnet.cdk_type != "Public"]
-    private = [subnet for subnet in subnets if subnet.cdk_type == "Private"]
-    routed = [subnet for subnet in subnets if subnet.has_default_route]
-
-    if private and all(subnet.has_default_route for subnet in private):
+    subnets, routed, suits_defaults = find_egress(read_subnets(group.ec2, group.vpc_id))
+    if suits_defaults:
         return {}  # the stack selects these by default
     if routed:
         return {"subnet_ids": _ids(routed)}

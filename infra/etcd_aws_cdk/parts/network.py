@@ -163,10 +163,11 @@ class Network(Construct):
             kind = "isolated subnets"
 
         if not subnets:
-            expectation = (
-                f"a VPC with {kind}, because {KEY_PREFIX}egress is {egress}. "
-                f"To use other subnets, list them in {KEY_PREFIX}subnet_ids"
-            )
+            if self.vpc.private_subnets or self.vpc.isolated_subnets:
+                remedy = f"To use other subnets, list them in {KEY_PREFIX}subnet_ids"
+            else:
+                remedy = f"Public subnets do not work. Add such subnets, or remove {KEY_PREFIX}vpc_id to get a new VPC"
+            expectation = f"a VPC with {kind}, because {KEY_PREFIX}egress is {egress}. {remedy}"
             raise SettingsError(problem("vpc_id", self._settings.vpc_id, expectation))
         return subnets
 

@@ -4,25 +4,28 @@ from boto3.session import Session
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
+from etcd_aws_cluster.api.names import NOT_YET_CREATED_STATES
+
 _FAILED_CREATION = {"ROLLBACK_COMPLETE", "ROLLBACK_FAILED"}
 _SHORT_TIMEOUTS = Config(connect_timeout=2, read_timeout=5, retries={"total_max_attempts": 1})
 
 
-def memory_limit_notice(session: Session, stack_name: str) -> str | None:
-    """Return advice on Lambda's memory limit if this is the stack's first deployment, or a retry of it.
+def is_first_deployment(session: Session, stack_name: str) -> bool:
+    """Whether the next deployment creates the stack, perhaps after a failed attempt. False if that is unknown."""
+    try:
+        cloudformation = session.client("cloudformation", config=_SHORT_TIMEOUTS)
+        (stack,) = cloudformation.describe_stacks(StackName=stack_name)["Stacks"]
+    except (BotoCoreError, ClientError) as error:
+        return "does not exist" in str(error)
+    return stack["StackStatus"] in NOT_YET_CREATED_STATES
+
+
+def memory_limit_notice(stack_name: str) -> str:
+    """Return advice on Lambda's memory limit, for a stack's first deployment.
 
     The advice is given in advance, because no API returns an account's limit, and Lambda's error does not name the
     setting to change.
     """
-    try:
-        cloudformation = session.client("cloudformation", config=_SHORT_TIMEOUTS)
-        (stack,) = cloudformation.describe_stacks(StackName=stack_name)["Stacks"]
-        is_first_deployment = stack["StackStatus"] in _FAILED_CREATION
-    except (BotoCoreError, ClientError) as error:
-        is_first_deployment = "does not exist" in str(error)  # after any other error, give no advice
-
-    if not is_first_deployment:
-        return None
     return (
         f"If the first deployment of {stack_name} fails because of MemorySize, as it can in a new account, "
         "set etcd:function_memory_mib to the limit that the error names."

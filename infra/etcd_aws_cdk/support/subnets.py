@@ -1,6 +1,6 @@
 """Reads the subnets of an existing VPC and classifies them as the CDK CLI does, without importing CDK."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from operator import itemgetter
 from typing import Any, NamedTuple
 
@@ -18,6 +18,31 @@ class Subnet(NamedTuple):
     route_table_id: str
     cdk_type: str
     has_default_route: bool
+
+
+class Egress(NamedTuple):
+    """The subnets of a VPC in which the functions could run.
+
+    Attributes:
+        routed: The subnets of ``not_public`` that have a default route.
+        suits_defaults: Whether the subnets that the stack selects by default exist, and all have a default route.
+    """
+
+    not_public: list[Subnet]
+    routed: list[Subnet]
+    suits_defaults: bool
+
+
+def find_egress(subnets: Iterable[Subnet]) -> Egress:
+    """Return which of a VPC's subnets let the functions call AWS."""
+    # A Lambda function gets no public address, so it has no egress in a public subnet.
+    not_public = [subnet for subnet in subnets if subnet.cdk_type != "Public"]
+    private = [subnet for subnet in not_public if subnet.cdk_type == "Private"]
+    return Egress(
+        not_public=not_public,
+        routed=[subnet for subnet in not_public if subnet.has_default_route],
+        suits_defaults=bool(private) and all(subnet.has_default_route for subnet in private),
+    )
 
 
 def read_subnets(ec2: Any, vpc_id: str) -> list[Subnet]:  # noqa: ANN401 - a boto3 client

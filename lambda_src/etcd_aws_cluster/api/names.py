@@ -12,6 +12,10 @@ LAUNCH_AND_TERMINATE = ("Launch", "Terminate")
 """The scaling processes without which a group cannot replace an instance."""
 ACTIVE_REFRESH_STATES = frozenset({"Pending", "InProgress", "Cancelling", "RollbackInProgress", "Baking"})
 """The states of an instance refresh that has not ended."""
+NOT_YET_CREATED_STATES = frozenset({"REVIEW_IN_PROGRESS", "ROLLBACK_COMPLETE", "ROLLBACK_FAILED"})
+"""The states of a stack whose creation was not approved, or has failed."""
+UPDATABLE_STATES = frozenset({"CREATE_COMPLETE", "UPDATE_COMPLETE", "UPDATE_ROLLBACK_COMPLETE", "IMPORT_COMPLETE"})
+"""The states in which a stack accepts an update."""
 
 
 def stack_name(cluster_name: str) -> str:

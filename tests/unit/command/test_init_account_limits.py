@@ -2,6 +2,7 @@
 
 import io
 import json
+import re
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -18,6 +19,7 @@ AWS_KEY = f"arn:aws:kms:eu-west-1:{ACCOUNT}:key/22222222-2222-2222-2222-22222222
 ZONES = [f"eu-west-1{letter}" for letter in "abcde"]
 VCPUS = {"m7g.medium": 1, "t4g.small": 2, "t3.small": 2}
 NEW_ACCOUNT = {"plan": "FREE", "vcpus": 5, "concurrency": 10}
+NAT_ROUTE = {"DestinationCidrBlock": "0.0.0.0/0", "NatGatewayId": "nat-1"}
 QUESTION = "Is the AWS account new"
 
 
@@ -33,11 +35,14 @@ class FakeAccount:
     default_key: str = "alias/aws/ebs"
     missing_types: dict = field(default_factory=dict)
     has_dns_hostnames: bool = True
+    routes: tuple = (NAT_ROUTE,)
     denied: tuple = ()
 
     def respond(self, model, request):
         if model.name in self.denied:
             raise aws_error("AccessDeniedException", 403)
+        if model.name == "DescribeStacks":
+            raise aws_error("ValidationError", 400, f"Stack with id {request['StackName']} does not exist")
         return self._response(model.name, request)
 
     def _response(self, operation, request):
@@ -65,6 +70,9 @@ class FakeAccount:
             "DescribeAddresses": {"Addresses": [{"PublicIpv4Pool": "amazon"}] * self.used_addresses},
             "DescribeAvailabilityZones": {"AvailabilityZones": zones[: self.zone_count]},
             "DescribeInstances": {"Reservations": []},
+            "DescribeRouteTables": {
+                "RouteTables": [{"Associations": [{"Main": True}], "Routes": list(self.routes)}],
+            },
             "DescribeVpcAttribute": {
                 "EnableDnsSupport": {"Value": True},
                 "EnableDnsHostnames": {"Value": self.has_dns_hostnames},
@@ -219,6 +227,31 @@ def test_a_problem_of_the_users_vpc_is_reported(init, vpc, problem):
 
     assert settings == {}
     assert f"Fix this before you deploy: {problem}" in output
+
+
+@pytest.mark.parametrize(
+    ("routes", "remedy"),
+    [
+        ([{"DestinationCidrBlock": "0.0.0.0/0", "GatewayId": "igw-1"}], "only public subnets.*without --vpc-id"),
+        ([{"DestinationCidrBlock": "0.0.0.0/0", "InstanceId": "i-1"}], "set subnet_ids to subnet-1"),
+        ([NAT_ROUTE | {"State": "blackhole"}], "no egress.*VPC endpoints"),
+        ([], "no egress.*VPC endpoints"),
+    ],
+    ids=["default VPC", "NAT instance", "deleted NAT gateway", "isolated"],
+)
+def test_a_vpc_without_suitable_subnets_is_reported_with_its_remedy(init, routes, remedy):
+    settings, output = init("--test", "--vpc-id=vpc-0123abcd", routes=routes)
+
+    assert settings == {}
+    assert re.search(f"Fix this before you deploy: .*{remedy}", output)
+
+
+@pytest.mark.parametrize("account", [{}, {"routes": [], "denied": ("DescribeRouteTables",)}], ids=["NAT", "unknown"])
+def test_subnets_that_may_be_suitable_are_not_reported_and_the_other_checks_run(init, account):
+    settings, output = init("--test", "--vpc-id=vpc-0123abcd", concurrency=10, **account)
+
+    assert settings == {"function_memory_mib": 512}
+    assert "Fix this" not in output
 
 
 @pytest.mark.parametrize(

@@ -240,6 +240,19 @@ def test_in_a_clone_init_writes_into_cdk_json_and_keeps_its_other_keys(capsys):
     assert json.loads(Path("cdk.json").read_text()) == before | {"context": ours | before["context"]}
 
 
+@pytest.mark.usefixtures("aws")
+def test_the_next_commands_have_the_profile_and_the_region(capsys):
+    command = ["init", "orders", "--yes", "--profile=my work", "--region=eu-west-1"]
+    flags = "--profile 'my work' --region eu-west-1"
+
+    assert main(command) == 0
+    assert capsys.readouterr().out.endswith(f"Next: etcd-aws template orders {flags}\n")
+
+    make_clone()
+    assert main(command) == 0
+    assert capsys.readouterr().out.endswith(f"Next: npx cdk bootstrap {flags} && npx cdk deploy {flags}\n")
+
+
 def test_init_does_not_advise_adding_a_cluster_that_the_file_already_has(capsys):
     config = make_clone()
     config["context"]["etcd:clusters"] = [{"cluster_name": "orders"}, {"cluster_name": "staging"}]

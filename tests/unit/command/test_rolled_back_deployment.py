@@ -9,7 +9,9 @@ from botocore.exceptions import NoCredentialsError
 from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
 from etcd_aws.errors import NotFoundError
-from etcd_aws_cdk.support.failed_creation import memory_limit_notice, protected_failed_creation
+from etcd_aws.messages.first_deployment import lacks_clients
+from etcd_aws_cdk.settings.parse import parse_settings
+from etcd_aws_cdk.support.failed_creation import is_first_deployment, protected_failed_creation
 from tests.fakes.fake_session import PLACE, ScriptedSession
 from tests.unit.aws.stubs import asg
 from tests.unit.command.statuses import status
@@ -130,18 +132,33 @@ def test_the_app_advises_to_unprotect_only_a_stack_that_was_never_created(
     assert bool(protected_failed_creation(aws, STACK, account)) is has_remedy
 
 
-@pytest.mark.parametrize(("state", "has_notice"), [("ROLLBACK_COMPLETE", True), ("CREATE_COMPLETE", False)])
-def test_the_app_names_the_remedy_for_the_memory_limit_until_the_stack_is_created(aws, state, has_notice):
+@pytest.mark.parametrize(
+    ("state", "is_first"), [("REVIEW_IN_PROGRESS", True), ("ROLLBACK_COMPLETE", True), ("CREATE_COMPLETE", False)]
+)
+def test_a_deployment_counts_as_the_first_until_the_stack_is_created(aws, state, is_first):
     has_stack(aws, state)
-    assert bool(memory_limit_notice(aws, STACK)) is has_notice
+    assert is_first_deployment(aws, STACK) is is_first
+
+
+@pytest.mark.parametrize(("message", "is_first"), [(f"Stack with id {STACK} does not exist", True), ("Denied", False)])
+def test_a_deployment_counts_as_the_first_for_a_missing_stack_but_not_for_an_unreadable_one(aws, message, is_first):
+    aws["cloudformation"].add_client_error("describe_stacks", "ValidationError", message)
+    assert is_first_deployment(aws, STACK) is is_first
 
 
 @pytest.mark.parametrize(
-    ("message", "has_notice"), [(f"Stack with id {STACK} does not exist", True), ("Denied", False)]
+    ("context", "has_notice"),
+    [
+        ({}, True),
+        ({"etcd:client_roles": "shop"}, False),
+        ({"etcd:clients": [{"role": "shop", "user": "shop", "admin": True}]}, False),
+        ({"etcd:etcd_client_scheme": "http"}, False),
+        ({"etcd:pki": "own", "etcd:controller_tls_source": "ssm:/tls"}, False),
+        ({"etcd:attach": True}, False),
+    ],
 )
-def test_the_app_names_that_remedy_for_a_missing_stack_but_not_for_an_unreadable_one(aws, message, has_notice):
-    aws["cloudformation"].add_client_error("describe_stacks", "ValidationError", message)
-    assert bool(memory_limit_notice(aws, STACK)) is has_notice
+def test_the_app_reports_missing_clients_only_if_nobody_could_connect(context, has_notice):
+    assert lacks_clients(parse_settings(context)) is has_notice
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,120 @@
+"""Finds a stack that is deployed already, and reads what new settings have to respect."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from boto3.session import Session
+from botocore.exceptions import BotoCoreError, ClientError
+
+from etcd_aws_cluster.api.names import NOT_YET_CREATED_STATES, stack_name
+
+from .account_limits import SHORT_TIMEOUTS
+from .questions import validate
+
+
+class DeployedCluster(NamedTuple):
+    """What a stack's template says about its cluster.
+
+    Attributes:
+        network: The settings that keep the cluster's VPC and subnets. None stands for a setting that must not be set.
+        auth: The deployed setting, or None if it is not set.
+        has_login: Whether the functions have an etcd user. Without one, authentication cannot be enabled.
+    """
+
+    size: int
+    etcd_version: str
+    network: Mapping[str, str | None]
+    auth: bool | None
+    has_login: bool
+
+
+class ExistingStack(NamedTuple):
+    """A cluster's stack.
+
+    Attributes:
+        cluster: None if the template cannot be read, or if the stack creates no members.
+    """
+
+    cluster_name: str
+    status: str
+    cluster: DeployedCluster | None
+
+
+def find_stack(session: Session, cluster_name: str) -> ExistingStack | None:
+    """Return this cluster's stack, or else the one that ``cdk deploy`` creates without settings.
+
+    Return None if neither exists, or if that is unknown.
+    """
+    default_name = validate({}).cluster_name
+    with suppress(BotoCoreError, ClientError):
+        cloudformation = session.client("cloudformation", config=SHORT_TIMEOUTS)
+        for name in dict.fromkeys([cluster_name, default_name]):
+            if stack := _read_stack(cloudformation, name):
+                return stack
+    return None
+
+
+def _read_stack(cloudformation: Any, cluster_name: str) -> ExistingStack | None:  # noqa: ANN401 - boto3's client
+    try:
+        (stack,) = cloudformation.describe_stacks(StackName=stack_name(cluster_name))["Stacks"]
+    except ClientError as error:
+        if "does not exist" in str(error):
+            return None
+        raise
+    if stack["StackStatus"] in NOT_YET_CREATED_STATES:
+        return None
+
+    try:
+        template = cloudformation.get_template(StackName=stack_name(cluster_name))["TemplateBody"]
+    except (BotoCoreError, ClientError):
+        template = None
+    is_json = isinstance(template, Mapping)  # boto3 parses JSON, and this project writes nothing else
+    cluster = _read_cluster(template) if is_json else None
+    return ExistingStack(cluster_name, stack["StackStatus"], cluster)
+
+
+def _read_cluster(template: Mapping[str, Any]) -> DeployedCluster | None:
+    guards = _properties_of(template, "Custom::EtcdGuard")
+    if not guards:  # the stack of an attached group has none
+        return None
+
+    guard = guards[0]
+    users = guard.get("Users", {})
+    return DeployedCluster(
+        size=int(guard["Size"]),
+        etcd_version=guard["Settings"]["etcd_version"],
+        network=_network_settings(template),
+        auth={"true": True, "false": False}.get(users.get("Auth")),
+        has_login=bool(users),
+    )
+
+
+def _network_settings(template: Mapping[str, Any]) -> dict[str, str | None]:
+    (group,) = _properties_of(template, "AWS::AutoScaling::AutoScalingGroup")
+    subnets = group["VPCZoneIdentifier"]
+
+    own_vpcs = _properties_of(template, "AWS::EC2::VPC")
+    if own_vpcs:
+        zones = [template["Resources"][subnet["Ref"]]["Properties"]["AvailabilityZone"] for subnet in subnets]
+        # In a template that was synthesized without credentials, CloudFormation chooses the zones.
+        has_named_zones = all(isinstance(zone, str) for zone in zones)
+        return {
+            "vpc_id": None,
+            "vpc_cidr": own_vpcs[0]["CidrBlock"],
+            "zones": ",".join(zones) if has_named_zones else None,
+            "egress": "nat" if _properties_of(template, "AWS::EC2::NatGateway") else "endpoints",
+        }
+
+    without_own_vpc = {"zones": None, "nat_gateways": None}
+    if "VpcId" in template.get("Parameters", {}):
+        return {"vpc_id": "parameter", **without_own_vpc}
+    security_group = _properties_of(template, "AWS::EC2::SecurityGroup")[0]
+    return {"vpc_id": security_group["VpcId"], "subnet_ids": ",".join(subnets), **without_own_vpc}
+
+
+def _properties_of(template: Mapping[str, Any], resource_type: str) -> list[Any]:
+    resources = template.get("Resources", {}).values()
+    return [resource["Properties"] for resource in resources if resource["Type"] == resource_type]

@@ -1,0 +1,165 @@
+"""Says how to deploy the new settings. A cluster that exists already needs several deployments to reach them."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from etcd_aws_cdk.settings.etcd_versions import TESTED
+from etcd_aws_cluster.api.names import UPDATABLE_STATES, stack_name
+from etcd_aws_cluster.core.releases import MIN_PATCH, format_minor, is_newer, next_minor, parse_release
+
+from .existing_stack import DeployedCluster, ExistingStack
+from .questions import PREFIX, validate
+
+_MANUAL = "docs/first-deployment.md#if-you-deployed-without-init"
+
+
+class Route(NamedTuple):
+    """How the user deploys: with CDK in a clone, and elsewhere with the plain template."""
+
+    in_clone: bool
+    profile: str | None
+    region: str | None
+
+    @property
+    def file(self) -> str:
+        """The file that has the settings."""
+        return "cdk.json" if self.in_clone else "etcd.json"
+
+    def key(self, setting: str) -> str:
+        """Return a setting's key in that file, with its quotes."""
+        return json.dumps(PREFIX + setting if self.in_clone else setting)
+
+    def first_deployment(self, cluster_name: str) -> str:
+        """Return the command line that creates a cluster."""
+        if self.in_clone:
+            return f"{self._command('npx cdk bootstrap')} && {self._command('npx cdk deploy')}"
+        return self._command(f"etcd-aws template {cluster_name}")
+
+    def update(self, cluster_name: str) -> str:
+        """Return what the user runs to update a cluster."""
+        if self.in_clone:
+            return self._command("npx cdk deploy")
+        return f"{self._command(f'etcd-aws template {cluster_name}')}, and the commands that it prints"
+
+    def _command(self, command: str) -> str:
+        if self.profile:
+            command += f" --profile {shlex.quote(self.profile)}"
+        if self.region:
+            command += f" --region {shlex.quote(self.region)}"
+        return command
+
+
+class _Step(NamedTuple):
+    """An instruction, with the settings to edit. None stands for a setting to delete."""
+
+    text: str
+    edits: Mapping[str, Any]
+    deploys: bool = False
+
+
+def next_steps(settings: Mapping[str, Any], stack: ExistingStack | None, route: Route) -> Iterator[str]:
+    """Yield the lines that say how to deploy the settings that ``init`` has written."""
+    cluster_name = settings["cluster_name"]
+    first_deployment = f"Next: {route.first_deployment(cluster_name)}"
+    if stack is None:
+        yield first_deployment
+    elif stack.cluster_name == cluster_name:
+        yield f"\nThe stack {stack_name(cluster_name)} already exists. Do not deploy these settings as they are."
+        yield from _update_instructions(settings, stack, route)
+    else:
+        yield (
+            f"\nThe stack {stack_name(stack.cluster_name)} already exists, with the default cluster "
+            f"{stack.cluster_name}. These settings create a second cluster, and you pay for both."
+        )
+        yield from _update_instructions(settings, stack, route)
+        yield f"\nOr create {cluster_name} as a second cluster (docs/delete.md says how to delete the first)."
+        yield first_deployment
+
+
+def _update_instructions(settings: Mapping[str, Any], stack: ExistingStack, route: Route) -> Iterator[str]:
+    name = stack.cluster_name
+    if stack.status not in UPDATABLE_STATES:  # the template may be that of a deployment that is being rolled back
+        yield (
+            f"It is {stack.status}, and cannot be updated now. Wait for it, or repair it "
+            f"(docs/runbook.md#a-deployment-failed). To keep {name}, then repeat this command with --force."
+        )
+        return
+
+    versions = _versions_on_the_way(stack.cluster.etcd_version, settings) if stack.cluster else None
+    if stack.cluster is None or versions is None:
+        yield f"init cannot work out the steps for this stack. To keep {name} and its data, see {_MANUAL}."
+        return
+
+    yield f"To keep {name} and its data, edit {route.file} and deploy in these steps:"
+    for number, step in enumerate(_steps(settings, name, stack.cluster, versions), 1):
+        yield f"{number}. {step.text}"
+        for setting, value in step.edits.items():
+            if value is None:
+                yield f"     Delete {route.key(setting)}"
+            else:
+                yield f"     Set {route.key(setting)}: {json.dumps(value)}"
+        if step.deploys:
+            yield f"     Run {route.update(name)}"
+
+
+def _steps(
+    settings: Mapping[str, Any], cluster_name: str, cluster: DeployedCluster, versions: Sequence[str]
+) -> Iterator[_Step]:
+    """Yield the steps that the deployment guard accepts, from the deployed cluster to the new settings."""
+    in_file = dict(settings)
+    defaults = validate({}).model_dump()
+
+    def edit(**values: Any) -> dict[str, Any]:
+        """Apply the values to the file's settings, and return those that change anything."""
+        changes = {}
+        for name, value in values.items():
+            is_default = name not in in_file and value in (None, defaults[name])
+            if not is_default and in_file.get(name) != value:
+                changes[name] = value
+        in_file.update(changes)
+        return changes
+
+    yield _Step(
+        "Keep the cluster's name, VPC and size. If you gave it other settings, such as kms_key or "
+        "etcd_user_secret_arn, add them again.",
+        edit(cluster_name=cluster_name, size=cluster.size, **cluster.network),
+    )
+    yield _Step("Declare each application in clients, or it gets no access (docs/users.md#declare-a-client).", {})
+
+    # A cluster whose functions can log in may have had its authentication enabled by hand. auth=false would disable it.
+    auth_until_last_step = cluster.auth if cluster.has_login else False
+    deployed_minor = parse_release(cluster.etcd_version).minor
+    for version in versions:
+        if parse_release(version).minor == deployed_minor:
+            text = f"Deploy with etcd {version}."
+        else:
+            text = f"Upgrade etcd to {version}. This replaces the members, one by one."
+        yield _Step(text, edit(etcd_version=version, auth=auth_until_last_step), deploys=True)
+
+    if not cluster.auth:
+        text = "Wait a minute for the controller to create the users. Then enable authentication, and only that."
+        yield _Step(text, edit(auth=True), deploys=True)
+
+
+def _versions_on_the_way(deployed_version: str, settings: Mapping[str, Any]) -> list[str] | None:
+    """Return ``etcd_version`` for each deployment, or None if no upgrade leads to the settings' version."""
+    target_version = validate(settings).etcd_version
+    if is_newer(deployed_version, target_version):
+        return [deployed_version]
+
+    minor, patch = parse_release(deployed_version)
+    target_minor = parse_release(target_version).minor
+    min_patch, _ = MIN_PATCH.get(minor, (0, ""))
+    versions = []
+    if minor == target_minor or patch < min_patch:
+        versions.append(format_minor(minor))
+    while minor < target_minor:
+        minor = next_minor(minor)
+        if format_minor(minor) not in TESTED:
+            return None
+        versions.append(format_minor(minor))
+    return versions

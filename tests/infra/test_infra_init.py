@@ -1,0 +1,201 @@
+"""``etcd-aws init`` in an account that has a stack already. It reads real templates, and its steps are followed."""
+
+import json
+from copy import deepcopy
+from itertools import pairwise
+from pathlib import Path
+
+import pytest
+from aws_cdk.assertions import Template
+
+from etcd_aws.__main__ import main
+from etcd_aws_cdk.parts.guard import GUARD
+from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED, TESTED
+from etcd_aws_cdk.settings.rules import read_settings
+from etcd_aws_cluster.api.names import stack_name
+from etcd_aws_cluster.core.releases import minor_change_obstacle, minor_of
+from tests.fakes.fake_session import FakeSession, aws_error
+from tests.infra.stacks import ATTACHED, ENDPOINTS, HTTPS, SOMEWHERE, make_stack, of_type, only, synthesize
+from tests.printed_steps import follow_steps
+
+VPC_ID = ATTACHED["etcd:vpc_id"]
+VPC_LOOKUP = {key: value for key, value in ATTACHED.items() if key.startswith("vpc-provider:")}
+FIRST_DEPLOYMENT = "Next: npx cdk bootstrap && npx cdk deploy\n"
+
+
+@pytest.fixture
+def init(tmp_path, monkeypatch, capsys):
+    """Run init in a clone. ``stacks`` has each cluster's template. Return the output and the written settings."""
+    monkeypatch.chdir(tmp_path)
+    Path("infra/etcd_aws_cdk").mkdir(parents=True)
+
+    def run(cluster, stacks, *options, status="CREATE_COMPLETE", denied=()):
+        templates = {stack_name(name): template for name, template in stacks.items()}
+
+        def respond(operation, request):
+            name = request.get("StackName")
+            if name is None or (operation.name, name) in denied:
+                raise aws_error("AccessDenied", 403)
+            if name not in templates:
+                raise aws_error("ValidationError", 400, f"Stack with id {name} does not exist")
+            if operation.name == "GetTemplate":
+                return {"TemplateBody": json.dumps(templates[name])}
+            return {"Stacks": [{"StackStatus": status}]}
+
+        monkeypatch.setattr("boto3.session.Session", lambda **_: FakeSession(respond))
+        Path("cdk.json").write_text("{}")
+        assert main(["init", cluster, "--yes", "--admin-role=arn:aws:iam::111122223333:role/Admin", *options]) == 0
+        return capsys.readouterr().out, json.loads(Path("cdk.json").read_text())["context"]
+
+    return run
+
+
+def deployments(output, written):
+    """Return the validated settings of each deployment in the printed steps."""
+    return [read_settings(settings) for _, settings in follow_steps(output, written)]
+
+
+def with_version(template, version):
+    changed = deepcopy(template)
+    only(changed, GUARD)["Settings"]["etcd_version"] = version
+    return changed
+
+
+def test_a_stack_with_the_defaults_is_upgraded_in_steps_and_gets_authentication_last(init, template):
+    output, written = init("etcd", {"etcd": template})
+
+    assert "The stack etcd-aws-cluster-etcd already exists" in output
+    assert "Next:" not in output
+    assert "gets a new VPC" not in output
+    assert "Declare each application" in output.partition("Run npx cdk deploy")[0]
+    steps = deployments(output, written)
+    assert [(step.etcd_version, step.auth) for step in steps] == [
+        (TESTED["3.6"], False),
+        (TESTED["3.7"], False),
+        (TESTED["3.7"], True),
+    ]
+    assert steps[-1] == read_settings(written)
+
+
+@pytest.mark.parametrize(
+    ("deployed", "first_minor"),
+    [("3.4.45", "3.5"), ("3.5.25", "3.5"), ("3.5.26", "3.6"), ("3.6.10", "3.6"), ("3.6.11", "3.7"), ("3.7.1", "3.7")],
+)
+def test_no_step_skips_a_minor_version_or_a_required_patch_release(init, template, deployed, first_minor):
+    output, written = init("etcd", {"etcd": with_version(template, deployed)})
+
+    versions = [step.etcd_version for step in deployments(output, written)]
+    assert versions[0] == TESTED[first_minor]
+    assert versions[-1] == TESTED[RECOMMENDED]
+    for before, after in pairwise([deployed, *versions]):
+        assert minor_change_obstacle(minor_of(before), minor_of(after)) is None
+
+
+def test_a_newer_release_is_not_downgraded(init, template):
+    output, written = init("etcd", {"etcd": with_version(template, "3.7.99")})
+    assert {settings["etcd:etcd_version"] for _, settings in follow_steps(output, written)} == {"3.7.99"}
+
+
+@pytest.mark.parametrize(
+    ("deployed", "expected"),
+    [
+        ({"etcd:auth": True}, [True]),
+        ({"etcd:auth": False}, [False, True]),
+        # The operator may have enabled authentication by hand.
+        ({"etcd:etcd_user_secret_arn": "arn:aws:secretsmanager:eu-west-1:111122223333:secret:root"}, [None, True]),
+    ],
+    ids=["enabled", "disabled", "by hand"],
+)
+def test_no_step_disables_authentication(init, deployed, expected):
+    output, written = init("etcd", {"etcd": synthesize({"etcd:etcd_version": "3.6", **deployed})})
+    assert [step.auth for step in deployments(output, written)] == expected
+
+
+def network_of(context):
+    """Return a template, and what it says about the members' number and network."""
+    template = Template.from_stack(make_stack(HTTPS | VPC_LOOKUP | context, env=SOMEWHERE)).to_json()
+    group = only(template, "AWS::AutoScaling::AutoScalingGroup")
+    ranges = {
+        name: (resource["Properties"]["CidrBlock"], resource["Properties"].get("AvailabilityZone"))
+        for name, resource in (of_type(template, "AWS::EC2::VPC") | of_type(template, "AWS::EC2::Subnet")).items()
+    }
+    return template, (ranges, group["VPCZoneIdentifier"], group["DesiredCapacity"])
+
+
+@pytest.mark.parametrize(
+    ("deployed", "options"),
+    [
+        ({"etcd:vpc_cidr": "10.9.0.0/16", "etcd:zones": "eu-west-1c,eu-west-1a"}, [f"--vpc-id={VPC_ID}", "--trial"]),
+        ({**ENDPOINTS, "etcd:zones": "eu-west-1b", "etcd:size": 5}, []),
+        ({"etcd:vpc_id": VPC_ID}, []),
+    ],
+    ids=["new VPC", "endpoints", "existing VPC"],
+)
+def test_the_steps_keep_the_deployed_network_and_size(init, deployed, options):
+    template, network = network_of(deployed)
+
+    output, written = init("etcd", {"etcd": template}, *options)
+
+    _, first_deployment = next(follow_steps(output, written))
+    assert network_of(first_deployment)[1] == network
+
+
+def test_with_another_name_the_user_chooses_between_the_default_stack_and_a_second_cluster(init, template):
+    output, written = init("orders", {"etcd": template})
+
+    assert "etcd-aws-cluster-etcd already exists" in output
+    assert "second cluster" in output
+    assert output.endswith(FIRST_DEPLOYMENT)
+    assert written["etcd:cluster_name"] == "orders"
+    assert {step.cluster_name for step in deployments(output, written)} == {"etcd"}
+
+
+def test_the_clusters_own_stack_comes_before_the_default_stack(init, template):
+    output, _ = init("orders", {"etcd": template, "orders": template})
+
+    assert "etcd-aws-cluster-orders already exists" in output
+    assert "second cluster" not in output
+
+
+def test_a_stack_changes_none_of_the_written_settings(init, template):
+    assert init("etcd", {"etcd": template})[1] == init("etcd", {})[1]
+
+
+@pytest.mark.parametrize("status", ["REVIEW_IN_PROGRESS", "ROLLBACK_COMPLETE", "ROLLBACK_FAILED"])
+def test_a_stack_that_was_never_created_does_not_count(init, template, status):
+    assert init("etcd", {"etcd": template}, status=status) == init("etcd", {})
+
+
+@pytest.mark.parametrize("cluster", ["orders", "etcd"])
+def test_a_failed_lookup_changes_nothing(init, template, cluster):
+    result = init("orders", {"etcd": template}, denied=[("DescribeStacks", stack_name(cluster))])
+
+    assert result == init("orders", {})
+    assert result[0].endswith(FIRST_DEPLOYMENT)
+
+
+@pytest.mark.parametrize("status", ["CREATE_IN_PROGRESS", "UPDATE_ROLLBACK_FAILED"])
+def test_a_stack_that_cannot_be_updated_gets_no_steps_yet(init, template, status):
+    output, written = init("etcd", {"etcd": template}, status=status)
+
+    assert f"It is {status}" in output
+    assert deployments(output, written) == []
+
+
+def test_a_stack_without_a_known_way_is_reported_without_steps(init, template):
+    results = [
+        init("etcd", {"etcd": template}, denied=[("GetTemplate", stack_name("etcd"))]),
+        init("etcd", {"etcd": {"Resources": {}}}),
+        init("etcd", {"etcd": with_version(template, "2.3.8")}),
+    ]
+    for output, written in results:
+        assert "already exists" in output
+        assert "cannot work out the steps" in output
+        assert deployments(output, written) == []
+
+
+def test_each_step_has_the_profile_and_the_region(init, template):
+    output, written = init("etcd", {"etcd": template}, "--profile=work", "--region=eu-west-1")
+
+    commands = {command for command, _ in follow_steps(output, written)}
+    assert commands == {"npx cdk deploy --profile work --region eu-west-1"}
