@@ -11,11 +11,10 @@ from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.api.names import stack_name
 from tests.infra.permissions import ACCOUNT, REGION, Policies
 from tests.infra.protected import PAGE, PROTECTED
-from tests.infra.stacks import ROOT, of_type, only, synthesize
+from tests.infra.stacks import ENDPOINTS, ROOT, of_type, only, synthesize
 from tests.permissions import grants_of
 
-OWN_DOWNLOADS = {
-    "etcd:etcd_url": "s3://own-etcd/etcd.tar.gz",
+FLATCAR = {
     "etcd:operating_system": "flatcar",
     "etcd:ami_id": "ami-0123456789abcdef0",
     "etcd:agent_image": f"s3://own-agent/agent.tar@sha256:{'0' * 64}",
@@ -25,7 +24,7 @@ ROW_OF_BUCKET = {
     "ArchivesBucket.{8}": "…-archivesbucket…",
     "BackupsBucket.{8}": "…-backupsbucket…",
     "BackupsBucketOfChanges.{8}": "…-backupsbucketofchanges…",
-    "own-etcd": "etcd:etcd_url",
+    "archives": "etcd:etcd_url",
     "own-agent": "etcd:agent_image",
 }
 """For a pattern of each bucket's name in the template: the first name in its row of the manual's table."""
@@ -67,7 +66,7 @@ def row_of(arn):
 
 def test_the_table_for_the_s3_endpoint_has_what_the_roles_in_the_vpc_may_do():
     granted = defaultdict(set)
-    for context in (PROTECTED, OWN_DOWNLOADS):
+    for context in (PROTECTED, ENDPOINTS, FLATCAR):
         for grant in s3_grants_in_vpc(synthesize(context)):
             granted[row_of(grant.resource)].add(grant.action)
 

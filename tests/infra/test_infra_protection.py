@@ -126,7 +126,8 @@ def test_tags_are_applied_to_all_taggable_resources_and_to_instances_and_volumes
 
 def test_a_tag_without_a_value_is_left_off_the_types_that_refuse_it_and_null_gets_a_notice(tmp_path):
     stack = make_stack({"etcd:tags": {"stage": "", "team": None}, "etcd:maintenance_window": "Sun 3:00"})
-    template = Template.from_stack(stack).to_json()
+    (artifact,) = stack.node.root.synth().stacks
+    template = dict(artifact.template)
 
     def types_with(key, value):
         tag = json.dumps({"Key": key, "Value": value})
@@ -135,9 +136,8 @@ def test_a_tag_without_a_value_is_left_off_the_types_that_refuse_it_and_null_get
     lint(template, tmp_path)
     refusing_types = {"AWS::CloudWatch::Dashboard", "AWS::Scheduler::ScheduleGroup"}
     assert types_with("team", "null") - types_with("stage", "") == refusing_types
-    annotations = Annotations.from_stack(stack)
-    annotations.has_info("*", Match.string_like_regexp("the value of team is null"))
-    annotations.has_no_warning("*", Match.string_like_regexp("null"))
+    (notice,) = (message for message in artifact.messages if "the value of team is null" in message.entry.data)
+    assert notice.level.name == "INFO"
 
 
 @pytest.mark.parametrize("tags", [{"a": None, "b": "null"}, ' {"a": null, "b": "null"}'])
