@@ -3,7 +3,6 @@
 import json
 import os
 import sys
-from collections import Counter
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -16,7 +15,6 @@ if not _HAS_OWN_ENVIRONMENT and (_VENV / ".installed").exists() and Path(sys.pre
 
 import aws_cdk as cdk
 import cdk_nag
-from aws_cdk import aws_ec2 as ec2
 from boto3.session import Session
 
 import infra  # noqa: F401 - puts the packages of this clone on the path
@@ -29,6 +27,7 @@ from etcd_aws_cdk.settings.lookalikes import lookalikes
 from etcd_aws_cdk.settings.model import KEY_PREFIX, Settings, SettingsError, problem
 from etcd_aws_cdk.stack import EtcdClusterStack
 from etcd_aws_cdk.support.failed_creation import is_first_deployment, memory_limit_notice, protected_failed_creation
+from etcd_aws_cdk.support.resource_counts import count_stack_resources
 from etcd_aws_cluster.api.names import stack_name
 
 
@@ -80,7 +79,7 @@ def _advise_on_first_deployment(stack: cdk.Stack, settings: Settings, account: s
         return
 
     if lacks_clients(settings):
-        cdk.Annotations.of(stack).add_info(no_client_notice(settings, _count_resources(stack)))
+        cdk.Annotations.of(stack).add_info(no_client_notice(settings, count_stack_resources(stack)))
     if not settings.function_memory_mib:  # the notice is needless once the setting that it recommends is set
         cdk.Annotations.of(stack).add_info(memory_limit_notice(stack.stack_name))
 
@@ -88,17 +87,6 @@ def _advise_on_first_deployment(stack: cdk.Stack, settings: Settings, account: s
         remedy = protected_failed_creation(session, stack.stack_name, account)
         if remedy:
             cdk.Annotations.of(stack).add_error(remedy)
-
-
-def _count_resources(stack: cdk.Stack) -> Counter[str]:
-    """Return the number of resources by their type. A VPC endpoint counts once for each of its network interfaces."""
-    counts: Counter[str] = Counter()
-    for construct in stack.node.find_all():
-        if isinstance(construct, ec2.CfnVPCEndpoint):
-            counts[construct.cfn_resource_type] += len(construct.subnet_ids or ())
-        elif isinstance(construct, cdk.CfnResource):
-            counts[construct.cfn_resource_type] += 1
-    return counts
 
 
 def _ignored_setting_warnings() -> list[str]:

@@ -25,11 +25,11 @@ FIRST_DEPLOYMENT = "Next: npx cdk bootstrap && npx cdk deploy\n"
 
 @pytest.fixture
 def init(tmp_path, monkeypatch, capsys):
-    """Run init in a clone. ``stacks`` has each cluster's template. Return the output and the written settings."""
+    """Run init. ``stacks`` has each cluster's template. Return the output and the written settings."""
     monkeypatch.chdir(tmp_path)
     Path("infra/etcd_aws_cdk").mkdir(parents=True)
 
-    def run(cluster, stacks, *options, status="CREATE_COMPLETE", denied=()):
+    def run(cluster, stacks, *options, status="CREATE_COMPLETE", denied=(), in_clone=True):
         templates = {stack_name(name): template for name, template in stacks.items()}
 
         def respond(operation, request):
@@ -43,9 +43,13 @@ def init(tmp_path, monkeypatch, capsys):
             return {"Stacks": [{"StackStatus": status}]}
 
         monkeypatch.setattr("boto3.session.Session", lambda **_: FakeSession(respond))
-        Path("cdk.json").write_text("{}")
+        if in_clone:
+            Path("cdk.json").write_text("{}")
         assert main(["init", cluster, "--yes", "--admin-role=arn:aws:iam::111122223333:role/Admin", *options]) == 0
-        return capsys.readouterr().out, json.loads(Path("cdk.json").read_text())["context"]
+
+        if in_clone:
+            return capsys.readouterr().out, json.loads(Path("cdk.json").read_text())["context"]
+        return capsys.readouterr().out, json.loads(Path("etcd.json").read_text())
 
     return run
 
@@ -185,7 +189,8 @@ def test_a_stack_that_cannot_be_updated_gets_no_steps_yet(init, template, status
 def test_a_stack_without_a_known_way_is_reported_without_steps(init, template):
     results = [
         init("etcd", {"etcd": template}, denied=[("GetTemplate", stack_name("etcd"))]),
-        init("etcd", {"etcd": {"Resources": {}}}),
+        init("etcd", {"etcd": template | {"Description": "a stack with the construct"}}),
+        init("etcd", {"etcd": template | {"Resources": {}}}),
         init("etcd", {"etcd": with_version(template, "2.3.8")}),
     ]
     for output, written in results:
@@ -199,3 +204,14 @@ def test_each_step_has_the_profile_and_the_region(init, template):
 
     commands = {command for command, _ in follow_steps(output, written)}
     assert commands == {"npx cdk deploy --profile work --region eu-west-1"}
+
+
+def test_outside_a_clone_the_steps_use_the_plain_template_and_keep_its_parameter_for_the_vpc(init, template):
+    resources = {name: resource for name, resource in template["Resources"].items() if "::VPC" not in resource["Type"]}
+    with_parameter = template | {"Resources": resources, "Parameters": {"VpcId": {}}}
+
+    output, written = init("etcd", {"etcd": with_parameter}, in_clone=False)
+
+    *_, (command, settings) = follow_steps(output, written)
+    assert command.startswith("etcd-aws template etcd")
+    assert settings == written | {"vpc_id": "parameter"}

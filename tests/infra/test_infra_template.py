@@ -11,9 +11,10 @@ from etcd_aws.commands.template.lookups import Lookups
 from etcd_aws.commands.template.settings_file import SOME_SUBNET, SOME_VPC, SettingsFile
 from etcd_aws.commands.template.synth import FLAGS, synthesize
 from etcd_aws_cdk.settings.model import Settings
+from etcd_aws_cdk.support.resource_counts import count_stack_resources
 from tests.fakes.fake_session import PLACE, ScriptedSession
 from tests.infra.endpoints import ranges_admitted_to_endpoints
-from tests.infra.stacks import ROOT, UNBUNDLED, lint, only
+from tests.infra.stacks import ENDPOINTS, ROOT, UNBUNDLED, lint, make_stack, only
 
 
 def test_the_plain_template_uses_the_same_feature_flags_and_cdk_version_as_a_clone() -> None:
@@ -62,3 +63,7 @@ def test_endpoints_admit_all_ranges_of_a_named_vpc(tmp_path: Path) -> None:
 
     assert ranges_admitted_to_endpoints(synthesized.template) == ["10.1.0.0/16", "100.64.0.0/16"]
     assert not any("ranges are unknown" in warning for warning in synthesized.warnings)
+
+
+def test_a_stack_has_the_same_resource_counts_as_its_template(template_with_endpoints):
+    assert count_stack_resources(make_stack(ENDPOINTS)) == count_resources(template_with_endpoints)

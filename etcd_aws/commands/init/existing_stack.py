@@ -35,7 +35,7 @@ class ExistingStack(NamedTuple):
     """A cluster's stack.
 
     Attributes:
-        cluster: None if the template cannot be read, or if the stack creates no members.
+        cluster: None if the template cannot be read, is the user's own, or creates no members.
     """
 
     cluster_name: str
@@ -71,8 +71,9 @@ def _read_stack(cloudformation: Any, cluster_name: str) -> ExistingStack | None:
         template = cloudformation.get_template(StackName=stack_name(cluster_name))["TemplateBody"]
     except (BotoCoreError, ClientError):
         template = None
-    is_json = isinstance(template, Mapping)  # boto3 parses JSON, and this project writes nothing else
-    cluster = _read_cluster(template) if is_json else None
+    # This project's templates are JSON, which boto3 parses, and their descriptions end with its name.
+    is_dedicated = isinstance(template, Mapping) and template.get("Description", "").endswith("(etcd-aws-cluster)")
+    cluster = _read_cluster(template) if is_dedicated else None
     return ExistingStack(cluster_name, stack["StackStatus"], cluster)
 
 
