@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import sys
 from argparse import BooleanOptionalAction, Namespace
@@ -89,7 +90,9 @@ def init(session: Session, options: Namespace) -> None:
     etcd.json, for ``etcd-aws template``.
     """
     in_clone = is_clone()
-    route = Route(in_clone, options.profile, options.region)
+    # The option's default is AWS_REGION, which the next commands read themselves.
+    region = None if options.region == os.environ.get("AWS_REGION") else options.region
+    route = Route(in_clone, options.profile, region)
     path = Path(route.file)
     is_interactive = not options.yes and sys.stdin.isatty()
 

@@ -94,7 +94,7 @@ def _update_instructions(settings: Mapping[str, Any], stack: ExistingStack, rout
         yield f"init cannot work out the steps for this stack. To keep {name} and its data, see {_MANUAL}."
         return
 
-    yield f"To keep {name} and its data, edit {route.file} and deploy in these steps:"
+    yield f"To keep the cluster {name} and its data, edit {route.file} and deploy in these steps:"
     for number, step in enumerate(_steps(settings, name, stack.cluster, versions), 1):
         yield f"{number}. {step.text}"
         for setting, value in step.edits.items():

@@ -241,7 +241,8 @@ def test_in_a_clone_init_writes_into_cdk_json_and_keeps_its_other_keys(capsys):
 
 
 @pytest.mark.usefixtures("aws")
-def test_the_next_commands_have_the_profile_and_the_region(capsys):
+def test_the_next_commands_have_the_profile_and_a_region_that_the_shell_lacks(monkeypatch, capsys):
+    monkeypatch.setenv("AWS_REGION", "us-east-1")
     command = ["init", "orders", "--yes", "--profile=my work", "--region=eu-west-1"]
     flags = "--profile 'my work' --region eu-west-1"
 
@@ -251,6 +252,9 @@ def test_the_next_commands_have_the_profile_and_the_region(capsys):
     make_clone()
     assert main(command) == 0
     assert capsys.readouterr().out.endswith(f"Next: npx cdk bootstrap {flags} && npx cdk deploy {flags}\n")
+
+    assert main(["init", "orders", "--yes", "--force"]) == 0
+    assert capsys.readouterr().out.endswith("Next: npx cdk bootstrap && npx cdk deploy\n")
 
 
 def test_init_does_not_advise_adding_a_cluster_that_the_file_already_has(capsys):
