@@ -27,6 +27,7 @@ FIRST_DEPLOYMENT = "Next: npx cdk bootstrap && npx cdk deploy\n"
 def init(tmp_path, monkeypatch, capsys):
     """Run init. ``stacks`` has each cluster's template. Return the output and the written settings."""
     monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("AWS_REGION", raising=False)
     Path("infra/etcd_aws_cdk").mkdir(parents=True)
 
     def run(cluster, stacks, *options, status="CREATE_COMPLETE", denied=(), in_clone=True):
