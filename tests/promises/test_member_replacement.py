@@ -3,6 +3,7 @@
 After a deliberate change, update its line in ``CHECKSUMS``. ``collect.py`` covers the rest of the launch template.
 """
 
+import gzip
 import hashlib
 
 import pytest
@@ -17,8 +18,8 @@ CHECKSUMS = {
     "production": "da6c9f122659f0c1",
     "http": "19152651c455f22d",
     "own_pki": "ef56d55d1cf0718c",
-    "flatcar": "7fc5c5e28aeee3a2",
-    "data_volume": "2e2c97fb21356546",
+    "flatcar": "5da2e5547bd4b05b",
+    "data_volume": "aa4b1bff5ec7a555",
     "member_logs": "0e2eafd4ed3365f8",
 }
 """The first digits of the SHA-256 of the agent's file, and of the user data of each variant."""
@@ -65,13 +66,20 @@ def assert_unchanged(name, content, clusters):
         )
 
 
+def digest_of_arguments(*arguments, **options):
+    return hashlib.sha256(repr((arguments, options)).encode()).digest()
+
+
 def test_the_agent_is_unchanged(tmp_path):
     bundle = build(tmp_path / "agent.pyz")
     assert_unchanged("agent", bundle.read_bytes(), "all clusters, because the agent has changed")
 
 
 @pytest.mark.parametrize("variant", VARIANTS)
-def test_the_user_data_is_unchanged(variant):
+def test_the_user_data_is_unchanged(variant, monkeypatch):
+    # Flatcar's files are compressed, and the result depends on the versions of Python and zlib. So pin the input.
+    monkeypatch.setattr(gzip, "compress", digest_of_arguments)
+
     content = ""
     for values in VARIANTS[variant]:
         settings = read_settings({f"etcd:{name}": value for name, value in (PINNED_ETCD | values).items()})
