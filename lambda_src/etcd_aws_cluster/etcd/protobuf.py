@@ -57,6 +57,11 @@ def decode(message: bytes) -> Iterator[tuple[int, int | memoryview]]:
             yield field_number, value_or_length
 
 
+def as_signed(number: int) -> int:
+    """Return the value of a decoded ``int64``. A client can choose a negative ID for its lease."""
+    return number - 2**64 if number >= 2**63 else number
+
+
 def read_number(message: bytes, offset: int) -> tuple[int, int]:
     """Return the varint at an offset, and the offset that follows it."""
     number = 0

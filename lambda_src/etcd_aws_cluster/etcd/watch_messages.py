@@ -9,7 +9,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from .protobuf import decode, encode
+from .protobuf import as_signed, decode, encode
 
 # The field numbers of WatchResponse.
 _HEADER = 1
@@ -75,6 +75,4 @@ def _event(message: bytes) -> Mapping[str, Any]:
 def _json_value(value: int | memoryview) -> str:
     if isinstance(value, memoryview):
         return b64encode(value).decode()
-    # Numbers are signed, because a client can choose a negative ID for its lease.
-    signed = value - 2**64 if value >= 2**63 else value
-    return str(signed)
+    return str(as_signed(value))
