@@ -54,7 +54,7 @@ def main(job: str, endpoint: str, s3_url: str, prefix: str, lines: str) -> None:
     with EtcdClient(connect_timeout=_PATIENT, read_timeout=_PATIENT) as etcd:
         try:
             if job == "backup":
-                no_snapshots = Mock(newest=dict, take=Mock(return_value={}))
+                no_snapshots = Mock(newest=Mock(return_value={}), take=Mock(return_value={}))
                 capture(etcd, [endpoint], (), no_snapshots, changes, has_nat=False)
                 cluster = f"{etcd.read(endpoint).cluster_id or 0:x}"
                 has_found = not changes.segments(cluster, 0)[0].is_start

@@ -121,7 +121,7 @@ class FakeEtcdClient(FakeEtcd):
     def call(self, endpoint, path, body, _read_timeout):
         _, cluster = self._reach(endpoint)
         if path == "/kv/range":
-            return {"header": {"revision": str(1 + len(cluster.data))}}
+            return {"header": {"cluster_id": str(cluster.cluster_id), "revision": str(1 + len(cluster.data))}}
         if self.auth.is_enabled and not self.has_login:
             raise refusal(NO_USER)
         return self.auth.call(path, body)

@@ -13,11 +13,11 @@ from etcd_aws_cluster.api.payloads import KeyNames, RepairSteps
 from ..clock import SYSTEM_CLOCK, Clock
 from ..console import Consent, say
 from ..errors import CommandError
-from .backups import BackupClient
+from .backups import BackupClient, Snapshot
 from .functions import Function
 
 _FULL_PERCENT = 100
-_READING_STEPS = frozenset({"look", "usage", "changes", "lost", "record"})
+_READING_STEPS = frozenset({"look", "usage", "history_usage", "changes", "lost", "record"})
 
 
 class CompactedError(CommandError):
@@ -88,14 +88,14 @@ class RepairClient:
         """The first words of the command's plan. The caller continues with a verb, such as "writes 5 keys"."""
         return "This stores a snapshot, and then" if self._stores_snapshot else "Without storing a snapshot, this"
 
-    def store_snapshot(self) -> None:
-        """Store a snapshot with which the repair can be undone, unless the operator has opted out.
+    def store_snapshot(self) -> Snapshot | None:
+        """Store and return a snapshot with which the repair can be undone, unless the operator has opted out.
 
         Raises:
             CommandError: The snapshot failed.
         """
         if not self._stores_snapshot:
-            return
+            return None
         try:
             taken = BackupClient(self.session, self.cluster, self.clock).take()
         except CommandError as error:
@@ -104,6 +104,7 @@ class RepairClient:
                 "To continue without one, add --without-snapshot"
             ) from error
         say(f"Stored a snapshot. To go back to it: etcd-aws restore {self.cluster} {taken.name}")
+        return taken
 
 
 def names(keys: KeyNames) -> str:

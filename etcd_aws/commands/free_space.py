@@ -8,16 +8,19 @@ from contextlib import contextmanager
 from urllib.parse import urlsplit
 
 from boto3.session import Session
+from botocore.exceptions import BotoCoreError, ClientError
 from rich.filesize import decimal
 
 from etcd_aws_cluster.api.alarms import DATABASE_ALARM_PERCENT
-from etcd_aws_cluster.api.payloads import SpaceReport, Usage
+from etcd_aws_cluster.api.payloads import Defragmented, SpaceReport, Usage
 
+from ..client.backups import Snapshot
 from ..client.pause import current_pause, expected_pause, pause, resume
 from ..client.progress import unfinished
 from ..client.repair import RepairClient
 from ..client.retries import retry
 from ..console import say
+from ..errors import CommandError
 from ..subcommand import CLUSTER, WITHOUT_SNAPSHOT, YES, command, switch
 
 _OWN_PAUSE_REASON = "etcd-aws free-space"
@@ -41,9 +44,10 @@ def free_space(session: Session, options: Namespace) -> int:
     database = repair.steps.look()
     _announce(repair, database)
     repair.consent.agree()
-    repair.store_snapshot()
+    snapshot = repair.store_snapshot()
 
     defragmented_ids: Sequence[str] = []
+    defragmented: list[Defragmented] = []
     with _paused(repair):
         while True:
             step = repair.steps.free_space(revision=database["revision"], done=defragmented_ids, force=options.force)
@@ -51,6 +55,7 @@ def free_space(session: Session, options: Namespace) -> int:
                 break
             defragmented_ids = step["done"]
             if member := step.get("defragmented"):
+                defragmented.append(member)
                 host = urlsplit(member["endpoint"]).hostname
                 say(f"{host} is defragmented: {decimal(member['before'])} before, {decimal(member['after'])} now")
 
@@ -60,7 +65,11 @@ def free_space(session: Session, options: Namespace) -> int:
         say("etcd still accepts no writes: the database is larger than its quota.")
     elif database["is_full"]:  # the database was full when the command began
         say("etcd accepts writes again.")
+    if defragmented:
+        _show_freed_space(defragmented[0])  # the other members' sizes were read after the compaction
     _show_usage(usage)
+    if snapshot:
+        _show_history(repair, snapshot)
     return 0 if accepts_writes else 1
 
 
@@ -83,6 +92,20 @@ def _announce(repair: RepairClient, database: SpaceReport) -> None:
         say("With fewer than three members, etcd is unavailable while a member is defragmented.")
 
 
+def _show_freed_space(member: Defragmented) -> None:
+    """Print how much of a member's file was history."""
+    file_bytes = member["before"]
+    if not file_bytes or not member["after"]:  # the member has not reported its size
+        return
+
+    # The stacks of releases up to 0.6.0 do not report how much of the file was in use.
+    used_bytes = member.get("used_before")
+    kind = "History" if used_bytes else "History and free space"
+    freed_bytes = max(0, (used_bytes or file_bytes) - member["after"])
+    percent = 100 * freed_bytes / file_bytes
+    say(f"{kind} took about {decimal(freed_bytes)} of the {decimal(file_bytes)} ({percent:.0f} %).")
+
+
 def _show_usage(usage: Usage) -> None:
     if usage["percent"] >= DATABASE_ALARM_PERCENT:
         say(
@@ -91,9 +114,27 @@ def _show_usage(usage: Usage) -> None:
         )
 
     caveat = "" if usage["is_whole"] else " (there was not enough time to read all keys)"
-    say(f"The largest key prefixes{caveat}:")
+    say(f"The prefixes with the most live data{caveat}:")
     for prefix in usage["prefixes"]:
         say(f"{decimal(prefix['bytes']):>12}  {prefix['keys']:>9} keys  {prefix['prefix'] or '(no prefix)'}")
+
+
+def _show_history(repair: RepairClient, snapshot: Snapshot) -> None:
+    """Print the prefixes that had the most history. The repair is complete, so a failure is only reported."""
+    say("Counting the history in the snapshot. For a large database, this takes minutes.")
+    try:
+        history = repair.steps.history_usage(snapshot=snapshot.as_payload())
+    except (CommandError, BotoCoreError, ClientError) as error:
+        say(f"The history was not counted, which does not affect etcd: {error}")
+        return
+
+    caveat = "" if history["is_whole"] else " (there was not enough time to read the whole snapshot)"
+    if not history["prefixes"]:
+        say(f"No history was found{caveat}.")
+        return
+    say(f"The prefixes that had the most history{caveat}:")
+    for prefix in history["prefixes"]:
+        say(f"{decimal(prefix['bytes']):>12}  {prefix['changes']:>9} changes  {prefix['prefix'] or '(no prefix)'}")
 
 
 @contextmanager

@@ -45,7 +45,7 @@ from ..clock import Clock
 from ..console import say
 from ..errors import CommandError, NotFoundError
 from ..messages.backup_limits import describe_backup_limits
-from ..messages.member_warnings import describe_member_warnings, describe_remedies
+from ..messages.member_warnings import describe_member_warnings, describe_remedies, describe_slow_watchers
 from ..messages.patching import describe_patching
 from ..messages.restart_notice import restart_notice
 from ..subcommand import CLUSTER, OUTPUT, command, switch
@@ -252,6 +252,7 @@ def _notes(status: Status) -> Iterator[Text]:
     yield from _recent_restart(status)
     yield from _etcd_alarms(status)
     yield from _database(status)
+    yield from describe_slow_watchers(status)
     yield from _last_backup(status)
     yield from _continuous_backup(status)
     yield from _restore_range(status)
@@ -379,7 +380,7 @@ def _restore_range(status: Status) -> Iterator[Text]:
     # If nothing was written after the last snapshot, that snapshot also has the data of the time "unchanged_until".
     covered_times = [backup["time"], backup["unchanged_until"]]
     if continuous_backup := status.continuous_backup:
-        covered_times.append(continuous_backup["stored_at"])
+        covered_times.append(continuous_backup.get("gap_after") or continuous_backup["stored_at"])
     newest = max(filter(None, covered_times))
     yield Text(f"Restore points: from {to_minute(oldest)} to {to_minute(newest)}")
 
@@ -393,9 +394,15 @@ def _continuous_backup(status: Status) -> Iterator[Text]:
         yield Text(f"Continuous backup: unknown. {changes['error']}", style="yellow")
         return
 
-    stored = to_minute(changes["stored_at"]) if changes["stored_at"] else "none yet"
+    gap_after = changes.get("gap_after")
+    none_stored = "none since the last snapshot" if gap_after else "none yet"
+    stored = to_minute(changes["stored_at"]) if changes["stored_at"] else none_stored
     verified = to_minute(changes["proven_until"]) if changes["proven_until"] else "none yet"
     yield Text(f"Continuous backup: last changes stored: {stored}. Last snapshot verified: {verified}")
+    if gap_after:
+        gap = f"The continuous backup has a gap: changes after {to_minute(gap_after)} cannot be restored"
+        yield Text(gap, style="yellow")
+        yield Text(f"  To make later changes restorable, take a snapshot: etcd-aws backup {status.cluster}")
 
     failed_verifications = changes["doubts"]
     for failure in failed_verifications[-3:]:

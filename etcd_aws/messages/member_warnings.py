@@ -64,6 +64,16 @@ def describe_member_warnings(status: Status) -> Iterator[Text]:
         yield Text(downgrade_warning(version), style="yellow")
 
 
+def describe_slow_watchers(status: Status) -> Iterator[Text]:
+    """Yield the number of slow watchers on each member that has any. One reading proves no fault, so nothing warns."""
+    members = [member for member in status.members or () if member.get("slow_watchers")]
+    if not members:
+        return
+    counts = ", ".join(f"{member['slow_watchers']} on {_name(member)}" for member in members)
+    yield Text(f"Slow watchers: {counts}. One may be the continuous backup's own, for some seconds in each minute")
+    yield Text("  If writes are slow too: etcd-aws explain docs/runbook.md#a-watch-is-slow")
+
+
 def _restarts(status: Status) -> Iterator[Text]:
     for member in status.restarting:
         yield Text(f"{member['instance']} keeps restarting: it {TOO_MANY_STARTS}", style="red")

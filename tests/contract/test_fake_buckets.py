@@ -54,6 +54,19 @@ def test_segments_are_listed_by_cluster_and_the_newest_first(s3):
     assert list(changes.events([first], {})) == [event]
 
 
+def test_a_segment_was_read_no_later_than_it_was_stored(s3):
+    changes = ChangeBucket(s3, "changes")
+    in_the_past, in_the_future = Segment("c", 1000, 1, 2), Segment("c", 9 * 10**12, 2, 3)
+    for segment in (in_the_past, in_the_future):
+        changes.add(segment, [])
+
+    assert changes.read_at(in_the_past) == 1
+    assert (
+        changes.read_at(in_the_future)
+        == s3.head_object(Bucket="changes", Key=in_the_future.key)["LastModified"].timestamp()
+    )
+
+
 def test_a_state_is_empty_until_it_is_written(s3):
     changes = ChangeBucket(s3, "changes")
     assert changes.read_state("proof") == {}

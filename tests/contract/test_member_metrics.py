@@ -11,6 +11,7 @@ import requests
 
 from etcd_aws_cluster.controller.tasks.performance import percentile
 from etcd_aws_cluster.etcd.client import EtcdClient
+from etcd_aws_cluster.etcd.protobuf import encode
 from etcd_aws_cluster.repair.function import RefusedError, Repair
 from lab.kv import Kv
 from tests.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
@@ -54,6 +55,24 @@ def test_load_latency_and_memory_are_counted(member):
     assert 10**6 < after.memory_bytes < 10**9
     assert 10**6 < after.heap_goal_bytes < 10**9
     assert not after.is_sending_snapshot, "a watch is a stream too"
+
+
+@pytest.mark.parametrize("version", V3)
+def test_a_watch_that_falls_behind_is_counted_as_slow(version, tmp_path):
+    hosts = RealEtcd(find_binary(version), tmp_path)
+    with closing(hosts), EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as etcd:
+        hosts.form(["a"])
+        endpoint = hosts.endpoint("a")
+        eventually(lambda: etcd.read(endpoint).is_linearizable)
+
+        def is_slow_after_more_writes():
+            list(etcd.grpc_calls(endpoint, "KV/Put", [encode(b"key", bytes(10_000))] * 200))
+            return etcd.read_metrics(endpoint).slow_watchers == 1
+
+        with etcd.stream(endpoint, "/watch", {"create_request": {"key": "a2V5"}}) as watch:
+            next(watch)  # the watch's creation. The client reads nothing after it
+            assert etcd.read_metrics(endpoint).slow_watchers == 0
+            eventually(is_slow_after_more_writes)
 
 
 @pytest.mark.parametrize("version", V3)

@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import itertools
+import math
 from collections.abc import Iterator
 from contextlib import closing
 
 import pytest
 import requests
 
+from etcd_aws_cluster.buckets.metadata import Owner
+from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login
-from etcd_aws_cluster.repair.function import RefusedError
+from etcd_aws_cluster.repair.function import RefusedError, Repair
 from tests.contract.small_database import PATIENT, ROOT, Database, text
+from tests.fakes.fake_buckets import FakeBuckets
+from tests.fakes.fake_clock import FakeClock
 from tests.real_etcd import V3, RealEtcd, eventually, find_binary
 
 pytestmark = [pytest.mark.real_etcd, pytest.mark.usefixtures("no_repair_time_limits")]
@@ -88,6 +93,30 @@ def test_one_key_is_restored_without_the_keys_that_begin_with_it(database):
     assert database.values("/users/") == {"/users/1": "ann", "/users/10": "newer"}
 
 
+def test_the_history_in_a_snapshot_is_counted_by_prefix_also_after_a_compaction(database):
+    database.put("/shop/catalog/1", "x" * 50_000)
+    for _ in range(4):
+        database.put("/worker/state/1", "x" * 985)
+    database.put("/jobs/1", "x" * 93)
+    revision = database.delete("/jobs/", "/jobs0")
+    etcd = database.repair._etcd
+    backups = SnapshotBucket(FakeBuckets(FakeClock()), "snapshots", Owner("orders"))
+    snapshot = backups.take(etcd, etcd.read(database.endpoint), "manual.db")
+    database.post("/v3/kv/compaction", {"revision": revision, "physical": True})
+
+    def count(deadline):
+        return Repair(etcd, [database.endpoint], deadline, buckets=(backups, None)).history_usage(snapshot)
+
+    assert count(math.inf) == {
+        "prefixes": [
+            {"prefix": "/worker/state/", "bytes": 3000, "changes": 3},
+            {"prefix": "/jobs/", "bytes": 107, "changes": 2},
+        ],
+        "is_whole": True,
+    }
+    assert count(-math.inf) == {"prefixes": [], "is_whole": False}
+
+
 def test_a_database_that_one_keys_history_has_filled_accepts_writes_again(database: Database) -> None:
     puts = (database.put("/counters/one", f"{number}" * 50_000) for number in itertools.count())
     with pytest.raises(requests.HTTPError):
@@ -109,6 +138,7 @@ def test_a_database_that_one_keys_history_has_filled_accepts_writes_again(databa
     assert [next(iter(step)) for step in steps] == ["defragmented", "disarmed"]
     sizes = steps[0]["defragmented"]
     assert sizes["after"] < sizes["before"] / 2
+    assert sizes["after"] < sizes["used_before"] <= sizes["before"]
     database.put("/counters/one", "1")
     database.fill("/a/b/c/", 200)
     usage = database.repair.usage()

@@ -134,6 +134,8 @@ def test_free_space_does_not_wait_for_a_compaction(lab: Lab, capsys: pytest.Capt
     out = capsys.readouterr().out
     assert out.count(" is defragmented: ") == 3
     assert "etcd accepts writes again" in out
+    assert "History took about " in out
+    assert "The prefixes that had the most history:" in out
     lab.etcdctl.run("put", "/apple", "right")
     assert main(["resume", "etcd"]) == 0
     assert "etcd is not paused" in capsys.readouterr().out

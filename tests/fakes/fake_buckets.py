@@ -107,8 +107,10 @@ class FakeBuckets:
         return {"Versions": versions[: request.get("MaxKeys")]}
 
     def list_objects_v2(self, **request):
-        keys = {stored.key for stored in self._matching(request)}
-        return {"Contents": [{"Key": key} for key in sorted(keys)]}
+        newest_by_key = {stored.key: stored for stored in reversed(self._matching(request))}
+        return {
+            "Contents": [{"Key": key, "LastModified": newest_by_key[key].stored_at} for key in sorted(newest_by_key)]
+        }
 
     def get_paginator(self, call):
         return SimpleNamespace(paginate=lambda **request: [getattr(self, call)(**request)])

@@ -208,6 +208,7 @@ class MemberRow(TypedDict):
     started_at: NotRequired[str | None]
     open_files_percent: NotRequired[float | None]
     older_cluster_version: NotRequired[str | None]
+    slow_watchers: NotRequired[int | None]
 
 
 class RestartingRow(TypedDict):
@@ -282,9 +283,14 @@ class FailedVerification(TypedDict):
 
 
 class ContinuousBackupReport(TypedDict):
-    """When changes were last stored, and what their verification has found."""
+    """When changes were last stored, and what their verification has found.
+
+    Attributes:
+        gap_after: The time at which a restore would end because of a gap. None if it would reach ``stored_at``.
+    """
 
     stored_at: str | None
+    gap_after: NotRequired[str | None]
     proven_until: str | None
     doubts: Sequence[FailedVerification]
     error: str
@@ -453,10 +459,15 @@ class SpaceReport(TypedDict):
 
 
 class Defragmented(TypedDict):
-    """The size in bytes of a member's database file before and after its defragmentation."""
+    """The size in bytes of a member's database file before and after its defragmentation.
+
+    Attributes:
+        used_before: The part of ``before`` that held data. In the first step, that includes the compacted history.
+    """
 
     endpoint: str
     before: int
+    used_before: NotRequired[int | None]
     after: int
 
 
@@ -484,6 +495,21 @@ class Usage(TypedDict):
     is_whole: bool
     percent: int
     accepts_writes: NotRequired[bool]
+
+
+class PrefixHistory(TypedDict):
+    """The overwritten values and the deletions under one prefix: their size, and their number."""
+
+    prefix: str
+    bytes: int
+    changes: int
+
+
+class HistoryUsage(TypedDict):
+    """The prefixes with the most history in a snapshot. ``is_whole`` is false if there was no time to read it all."""
+
+    prefixes: Sequence[PrefixHistory]
+    is_whole: bool
 
 
 class HistoryRow(TypedDict):
@@ -590,6 +616,7 @@ class EtcdRepairSteps(Protocol):
     def look(self) -> SpaceReport: ...
     def free_space(self, *, revision: int, done: Sequence[str], force: bool = False) -> SpaceStep: ...
     def usage(self) -> Usage: ...
+    def history_usage(self, *, snapshot: Snapshot) -> HistoryUsage: ...
     def changes(self, *, prefix: str, most: int, at: Selection | None = None) -> History: ...
     def lost(self, **selection: Unpack[KeySelection]) -> LostKeys: ...
     def bring_back(

@@ -223,9 +223,23 @@ class SsmRecordStore:
         document = json.loads(parameter["Value"])
         return document["since"], document["until"]
 
-    def write_last_backup(self, snapshot: Snapshot) -> None:
+    def write_last_backup(self, snapshot: Snapshot, metadata: Mapping[str, str] | None = None) -> None:
         """Store which snapshot is the newest, for the Lambda functions that have no permission to read snapshots."""
-        self._overwrite(Parameter.LAST_BACKUP, json.dumps(snapshot))
+        self._overwrite(Parameter.LAST_BACKUP, json.dumps({**snapshot, "metadata": metadata}))
+
+    def last_backup_metadata(self, version: str) -> Mapping[str, str] | None:
+        """Return the metadata that ``write_last_backup`` stored last, if it belongs to this version of a snapshot.
+
+        Releases up to 0.6.0 store none.
+        """
+        (parameter,) = self._read(Parameter.LAST_BACKUP)
+        if parameter is None:
+            return None
+        with suppress(ValueError, TypeError, KeyError, AttributeError, RecursionError):
+            document = json.loads(parameter["Value"])
+            if document["version"] == version:
+                return {name: str(value) for name, value in document["metadata"].items()}
+        return None
 
     def last_backup(self) -> Snapshot | None:
         """Return the snapshot that ``write_last_backup`` stored last. Releases up to 0.3.0 store none."""

@@ -12,12 +12,12 @@ import boto3.session
 
 from ..api import backup_operations as operations
 from ..api.metrics import Metric
-from ..api.payloads import Snapshot, TakenSnapshot
+from ..api.payloads import TakenSnapshot
 from ..api.snapshots import MANUAL
 from ..api.stage import Purpose
 from ..aws.clients import read_clients
 from ..buckets.changes import ChangeBucket
-from ..buckets.metadata import Owner, owner_name
+from ..buckets.metadata import Owner, SnapshotInfo, owner_name
 from ..buckets.snapshots import SnapshotBucket
 from ..core.errors import AwsError, ClusterError
 from ..core.record import FinalSnapshot
@@ -155,10 +155,10 @@ def _build(
 ) -> tuple[Restores, ChangeBucket | None]:
     """Build the objects that access the backups. They hold a deadline and a cached record, so are never reused."""
 
-    def note_backup(snapshot: Snapshot) -> None:
+    def note_backup(info: SnapshotInfo) -> None:
         """Store which snapshot is the newest, so that ``etcd-aws status`` can show it."""
         try:
-            cluster.store.write_last_backup(snapshot)
+            cluster.store.write_last_backup(info.snapshot, info.position)
         except AwsError as error:  # the snapshot is stored all the same
             logger.warning("the snapshot is stored, but etcd-aws status will not show it", extra={"error": str(error)})
 

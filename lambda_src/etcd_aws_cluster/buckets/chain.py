@@ -62,13 +62,26 @@ def chain_of(base: SnapshotInfo, segments: Iterable[Segment]) -> list[Segment]:
     chain: list[Segment] = []
     segments_of_cluster = [segment for segment in segments if segment.cluster == base.cluster]
     for segment in sorted(segments_of_cluster):
-        if segment.is_start and segment.read_ms // 1000 > base.taken_at:
+        if _is_start_after(base, segment):
             break  # a fresh start after the snapshot: the later segments do not continue the snapshot
         if segment.is_start:
             chain.clear()  # a fresh start before the snapshot: the earlier segments do not belong to the snapshot
         elif segment.after <= end_of(base, chain) < segment.until:  # it leaves no gap, and adds revisions
             chain.append(segment)
     return chain
+
+
+def has_gap(base: SnapshotInfo, segments: Sequence[Segment]) -> bool:
+    """Whether a restore that begins with the snapshot cannot reach the newest of the segments, which is the first."""
+    if not segments:
+        return False
+    if segments[0].cluster != base.cluster or any(_is_start_after(base, segment) for segment in segments):
+        return True
+    return end_of(base, chain_of(base, segments)) < segments[0].until
+
+
+def _is_start_after(base: SnapshotInfo, segment: Segment) -> bool:
+    return segment.is_start and segment.read_ms // 1000 > base.taken_at
 
 
 def end_of(base: SnapshotInfo, chain: Sequence[Segment]) -> int:

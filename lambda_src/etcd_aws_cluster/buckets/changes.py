@@ -87,6 +87,16 @@ class ChangeBucket:
             segments = [Segment.of(entry["Key"]) for page in pages for entry in page.get("Contents", ())]
         return sorted(filter(None, segments), key=lambda segment: segment.read_ms, reverse=True)
 
+    def read_at(self, segment: Segment) -> float:
+        """Return when a segment's changes were read, in epoch seconds, but no time after S3 has received them.
+
+        The time in the segment's key is too late if the clock of that run, or of an earlier run, was ahead.
+        """
+        with aws_call("ListObjectsV2", self._bucket):
+            entries = self._s3.list_objects_v2(Bucket=self._bucket, Prefix=segment.key).get("Contents", ())
+        stored_times = [entry["LastModified"].timestamp() for entry in entries]
+        return min([segment.read_ms / 1000, *stored_times])
+
     def add(self, segment: Segment, content: Iterable[Mapping[str, Any]]) -> None:
         """Store a file of changes as gzipped JSON lines. Nothing is stored if iterating over ``content`` raises."""
         with tempfile.TemporaryFile() as file:

@@ -42,6 +42,11 @@ class SnapshotInfo(NamedTuple):
         return int(revision) if revision.isdecimal() else 0
 
     @property
+    def position(self) -> Mapping[str, str]:
+        """The metadata that decides which stored changes continue the snapshot."""
+        return {"cluster-id": self.cluster, "revision": f"{self.revision}"}
+
+    @property
     def content(self) -> Mapping[str, str]:
         """The metadata that describes the data: what ``metadata_of`` returned before the snapshot was taken."""
         return {name: value for name, value in self.metadata.items() if name not in {OWNER, MEMBER, UPLOAD, COMPLETE}}

@@ -56,7 +56,7 @@ class SnapshotBucket:
         owner: Owner,
         *,
         deadline: float = math.inf,
-        on_backup: Callable[[Snapshot], None] = lambda _: None,
+        on_backup: Callable[[SnapshotInfo], None] = lambda _: None,
     ) -> None:
         self.s3 = s3
         self.name = bucket
@@ -134,7 +134,7 @@ class SnapshotBucket:
 
         snapshot = self._upload(file, key, full_metadata)
         if key != REPLACED:
-            self._on_backup(snapshot)
+            self._on_backup(SnapshotInfo(snapshot, full_metadata))
         return cast("TakenSnapshot", {**snapshot, "member": member.endpoint})
 
     def _upload(self, file: IO[bytes], key: str, metadata: Mapping[str, str]) -> Snapshot:

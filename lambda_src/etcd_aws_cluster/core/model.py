@@ -264,6 +264,7 @@ class MemberMetrics:
         reads: The number of range reads that this member has served.
         writes: The number of puts and deletes. Each member applies the writes of the whole cluster.
         written_bytes: The size of the keys and values of these puts.
+        slow_watchers: The watches that are behind: they began at an old revision, or their client reads slowly.
         memory_bytes: etcd's memory use. It excludes the cached database file, which the kernel can drop.
         heap_goal_bytes: The size to which Go lets the heap grow before it collects garbage: twice the live objects.
         is_sending_snapshot: Whether a snapshot is streaming to any client. It stops when the client disconnects.
@@ -291,6 +292,7 @@ class MemberMetrics:
     written_bytes: float = 0
     failed_proposals: float = 0
     watchers: float = 0
+    slow_watchers: int = 0
     memory_bytes: float = 0
     heap_goal_bytes: float = 0
     quota_bytes: int = 0

@@ -57,6 +57,7 @@ def parse_metrics(text: str) -> MemberMetrics:
         written_bytes=totals["etcd_debugging_mvcc_total_put_size_in_bytes"],
         failed_proposals=totals["etcd_server_proposals_failed_total"],
         watchers=totals["etcd_debugging_mvcc_watcher_total"],
+        slow_watchers=max(0, int(totals["etcd_debugging_mvcc_slow_watcher_total"])),
         memory_bytes=totals["go_memstats_sys_bytes"] - totals["go_memstats_heap_released_bytes"],
         heap_goal_bytes=totals["go_memstats_next_gc_bytes"],
         quota_bytes=int(totals["etcd_server_quota_backend_bytes"]),

@@ -7,11 +7,11 @@ requests one from the backup function first. docs/command.md describes the comma
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
-from typing import TYPE_CHECKING, Any, Unpack
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack
 
 import boto3.session
 
@@ -19,11 +19,14 @@ from ..api.key_names import show
 from ..api.payloads import (
     EtcdRepairSteps,
     History,
+    HistoryUsage,
     KeySelection,
     LostKeys,
+    PrefixHistory,
     PrefixUsage,
     RestoredKeys,
     Selection,
+    Snapshot,
     SpaceReport,
     SpaceStep,
     Usage,
@@ -45,9 +48,10 @@ from ..runtime.keep_active import ignore_keep_active
 from ..runtime.members import best_member, read_members, retry_while, voter_endpoints
 from ..runtime.settings import FunctionSettings
 from ..runtime.telemetry import Telemetry, logger
+from ..snapshot.mvcc import Database
 from . import record
 from .restore_keys import KeyRestore, PlanCache
-from .space import DefragmentStep, DisarmStep, defragmentation_problem, largest, next_step
+from .space import DefragmentStep, DisarmStep, defragmentation_problem, history_sizes, largest, next_step
 
 if TYPE_CHECKING:
     from aws_lambda_powertools.utilities.typing import LambdaContext
@@ -55,6 +59,7 @@ if TYPE_CHECKING:
     from ..core.model import MemberStatus
     from ..etcd.client import EtcdClient
 
+_T = TypeVar("_T")
 _MAX_PREFIXES = 5
 _MARGIN_S = 120
 """A call starts no new work when less than this is left until the function times out."""
@@ -179,6 +184,22 @@ def _endpoints(cluster: Connections, settings: FunctionSettings) -> Sequence[str
     return list(voter_endpoints(stored.record, settings.policy))
 
 
+class _UntilDeadline(Generic[_T]):
+    """Iterates over items until a monotonic time. ``is_whole`` becomes false if that time ends the iteration."""
+
+    def __init__(self, items: Iterable[_T], deadline: float) -> None:
+        self._items = items
+        self._deadline = deadline
+        self.is_whole = True
+
+    def __iter__(self) -> Iterator[_T]:
+        for item in self._items:
+            yield item
+            if time.monotonic() > self._deadline:
+                self.is_whole = False
+                return
+
+
 class Repair:
     """The repair steps that use etcd. Each public method is one step.
 
@@ -239,10 +260,13 @@ class Repair:
                     with suppress(EtcdError):  # if this fails, etcd elects a new leader while this one is busy
                         self._etcd.move_leadership(member.endpoint, successor)
                 keys.defragment()
-                bytes_before = member.database_bytes or 0
-                bytes_after = self._etcd.read(member.endpoint).database_bytes or 0
                 return {
-                    "defragmented": {"endpoint": member.endpoint, "before": bytes_before, "after": bytes_after},
+                    "defragmented": {
+                        "endpoint": member.endpoint,
+                        "before": member.database_bytes or 0,
+                        "used_before": member.used_bytes,
+                        "after": self._etcd.read(member.endpoint).database_bytes or 0,
+                    },
                     "done": [*done, f"{member.member_id or 0:x}"],
                 }
             case DisarmStep(alarms):
@@ -259,26 +283,31 @@ class Repair:
         statuses = read_members(self._etcd, self._endpoints)
         percent = max(self._percent_full(status) for status in statuses)
         keys = Keys(self._etcd, best_member(statuses).endpoint)
-        is_whole = True
-
-        def sizes_until_deadline() -> Iterable[tuple[bytes, int]]:
-            nonlocal is_whole
-            for key_and_size in keys.sizes(keys.revision()):
-                yield key_and_size
-                if time.monotonic() > self._deadline:
-                    is_whole = False
-                    return
-
-        largest_prefixes = largest(sizes_until_deadline(), _MAX_PREFIXES)
+        sizes = _UntilDeadline(keys.sizes(keys.revision()), self._deadline)
+        largest_prefixes = largest(sizes, _MAX_PREFIXES)
         prefixes = [
             PrefixUsage(prefix=show(prefix), bytes=size, keys=count) for prefix, size, count in largest_prefixes
         ]
         return {
             "prefixes": prefixes,
-            "is_whole": is_whole,
+            "is_whole": sizes.is_whole,
             "percent": round(percent),
             "accepts_writes": keys.accepts_writes(),
         }
+
+    def history_usage(self, snapshot: Snapshot) -> HistoryUsage:
+        """Return the prefixes with the most history in a snapshot. After ``free_space``, etcd no longer knows them."""
+        backups, _ = self._buckets
+        if backups is None:
+            raise RefusedError("the cluster has no backups")
+
+        with backups.open(snapshot) as file:
+            versions = _UntilDeadline(Database(file).versions(lambda _key: True), self._deadline)
+            largest_prefixes = largest(history_sizes((key, value) for key, value, _, _ in versions), _MAX_PREFIXES)
+        prefixes = [
+            PrefixHistory(prefix=show(prefix), bytes=size, changes=count) for prefix, size, count in largest_prefixes
+        ]
+        return {"prefixes": prefixes, "is_whole": versions.is_whole}
 
     def changes(self, prefix: str, most: int, at: Selection | None = None) -> History:
         """Return up to ``most`` rows of changes under a prefix, newest first, going back from ``at`` or from now."""

@@ -103,8 +103,26 @@ def prefix_of(key: bytes) -> bytes:
     return root + b"".join(folder + b"/" for folder in folders[:_PREFIX_PARTS])
 
 
+def history_sizes(versions: Iterable[tuple[bytes, bytes | None]]) -> Iterator[tuple[bytes, int]]:
+    """Yield the key and the size of each version that a compaction drops: all but the last of each existing key.
+
+    Args:
+        versions: Each key and its value, the oldest first. The value of a deletion is None.
+    """
+    live_sizes: dict[int, int] = {}  # by the key's hash, which takes less memory than the key
+    for key, value in versions:
+        replaced_size = live_sizes.pop(hash(key), None)
+        if replaced_size is not None:
+            yield key, replaced_size
+
+        if value is None:
+            yield key, len(key)
+        else:
+            live_sizes[hash(key)] = len(key) + len(value)
+
+
 def largest(sizes: Iterable[tuple[bytes, int]], count: int) -> Sequence[tuple[bytes, int, int]]:
-    """Return the ``count`` largest prefixes, each as (prefix, bytes, number of keys)."""
+    """Return the ``count`` largest prefixes, each as (prefix, bytes, number of sizes)."""
     bytes_by_prefix: Counter[bytes] = Counter()
     keys_by_prefix: Counter[bytes] = Counter()
     for key, size in sizes:

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from ..api.payloads import BackupReport, ContinuousBackupReport, FailedVerification, Snapshot
 from ..api.snapshots import IMPORTED, REPLACED, seconds_of
+from ..buckets.chain import Segment, chain_of, has_gap
 from ..buckets.changes import VERIFICATION, ChangeBucket, persists
+from ..buckets.metadata import SnapshotInfo
 from ..buckets.snapshots import as_time, list_snapshots
 from ..core.errors import AwsError
 
@@ -18,6 +21,25 @@ if TYPE_CHECKING:
     from ..aws.parameter_store import SsmRecordStore
     from ..core.record import ClusterRecord
     from ..runtime.settings import FunctionSettings
+
+
+def report_backups(
+    s3: S3Client,
+    store: SsmRecordStore,
+    record: ClusterRecord | None,
+    settings: FunctionSettings,
+    unchanged: tuple[float, float],
+) -> tuple[BackupReport, ContinuousBackupReport | None]:
+    """Report the snapshots, and the continuous backup if it is enabled. ``unchanged`` is as for ``last_backup``."""
+    find_snapshots = cache(partial(oldest_and_newest, s3, store, record, settings))
+    backup = last_backup(find_snapshots, unchanged)
+    if not settings.changes_bucket:
+        return backup, None
+
+    newest = None
+    if not backup["error"]:
+        _, newest = find_snapshots()
+    return backup, report_changes(ChangeBucket(s3, settings.changes_bucket), store, record, newest)
 
 
 def oldest_and_newest(
@@ -84,23 +106,25 @@ def _no_backup(error: str = "") -> BackupReport:
     return {"time": None, "bytes": None, "unchanged_until": None, "oldest": None, "error": error}
 
 
-def report_changes(changes: ChangeBucket, record: ClusterRecord | None) -> ContinuousBackupReport:
-    """Report when the continuous backup last stored changes, and the results of its verification.
+def report_changes(
+    changes: ChangeBucket, store: SsmRecordStore, record: ClusterRecord | None, snapshot: Snapshot | None
+) -> ContinuousBackupReport:
+    """Report when changes were last stored, whether a restore would reach them, and how they were verified.
 
     In the report, ``proven_until`` is how far the changes are verified, and ``doubts`` are the failed verifications.
+
+    Args:
+        snapshot: The newest snapshot, with which a restore would begin; None if none is known.
     """
+    # A segment is one file of stored changes. Listing from the time ``math.inf`` returns only the newest one.
+    since = seconds_of(snapshot) if snapshot else math.inf
     try:
-        # A segment is one file of stored changes. Listing from the time ``math.inf`` returns only the newest one.
-        segments = changes.segments(f"{record.cluster_id or 0:x}", math.inf) if record else ()
+        segments = changes.segments(f"{record.cluster_id or 0:x}", since) if record else ()
+        gap_after = _gap_after(changes, store, snapshot, segments) if snapshot and segments else None
+        stored_at = _stored_at(changes, segments)
         verification = changes.read_state(VERIFICATION)
     except AwsError as error:
-        return {"stored_at": None, "proven_until": None, "doubts": [], "error": str(error)}
-
-    stored_at = None
-    newest_segment = segments[0] if segments else None
-    # A start segment is empty: it only marks a new beginning after changes could not be stored.
-    if newest_segment is not None and not newest_segment.is_start:
-        stored_at = as_time(newest_segment.read_ms / 1000)
+        return {"stored_at": None, "gap_after": None, "proven_until": None, "doubts": [], "error": str(error)}
 
     failures = [
         FailedVerification(
@@ -111,4 +135,37 @@ def report_changes(changes: ChangeBucket, record: ClusterRecord | None) -> Conti
         )
         for failure in verification.get("doubts", ())
     ]
-    return {"stored_at": stored_at, "proven_until": verification.get("proven_until"), "doubts": failures, "error": ""}
+    return {
+        "stored_at": stored_at,
+        "gap_after": gap_after,
+        "proven_until": verification.get("proven_until"),
+        "doubts": failures,
+        "error": "",
+    }
+
+
+def _stored_at(changes: ChangeBucket, segments: Sequence[Segment]) -> str | None:
+    # A start segment is empty: it only marks a new beginning after changes could not be stored.
+    newest = next((segment for segment in segments if not segment.is_start), None)
+    return as_time(changes.read_at(newest)) if newest else None
+
+
+def _gap_after(
+    changes: ChangeBucket, store: SsmRecordStore, snapshot: Snapshot, segments: Sequence[Segment]
+) -> str | None:
+    """Return the time at which a restore of the snapshot and its changes would end, or None if there is no gap."""
+    metadata = store.last_backup_metadata(snapshot["version"]) or _estimated_metadata(snapshot, segments)
+    base = SnapshotInfo(snapshot, metadata)
+    if not has_gap(base, segments):
+        return None
+
+    chain = chain_of(base, segments)
+    changes_read_at = changes.read_at(chain[-1]) if chain else 0
+    return as_time(max(base.taken_at, changes_read_at))
+
+
+def _estimated_metadata(snapshot: Snapshot, segments: Sequence[Segment]) -> dict[str, str]:
+    """Assume that a snapshot whose metadata was not reported has the changes that were read before it was stored."""
+    earlier_revisions = (segment.until for segment in segments if segment.read_ms // 1000 <= seconds_of(snapshot))
+    revision = next(earlier_revisions, segments[-1].after)
+    return {"cluster-id": segments[0].cluster, "revision": f"{revision}"}

@@ -21,6 +21,7 @@ from ..api.alarms import ALARMS
 from ..api.metrics import MEMBER_SYNC_PREFIX, Metric
 from ..api.payloads import (
     BackupReport,
+    ContinuousBackupReport,
     EtcdAlarmRow,
     InstanceRow,
     LeaderMoveReport,
@@ -38,7 +39,6 @@ from ..aws.alarms import firing_alarms
 from ..aws.autoscaling import AutoScalingInstanceGroup
 from ..aws.clients import read_clients
 from ..aws.images import oldest_image
-from ..buckets.changes import ChangeBucket
 from ..buckets.snapshots import as_time
 from ..core.actions import Act, Decision, PublishRecord, Reason
 from ..core.errors import LOCKED_OUT, NO_USER, AwsError, EtcdError
@@ -61,7 +61,7 @@ from ..runtime.members import may_be_electing, retry_while
 from ..runtime.observe import Observer
 from ..runtime.settings import FunctionSettings
 from ..runtime.telemetry import Telemetry, logger
-from .backups import last_backup, oldest_and_newest, report_changes
+from .backups import report_backups
 from .lifecycle import (
     accepts_writes,
     obstacle_to_final_snapshot,
@@ -108,8 +108,7 @@ def handle(_event: object, _context: LambdaContext) -> Status:
         is_auth_enabled = has_authentication(cluster.etcd, view)
 
     s3 = session.client("s3", config=CLIENT_CONFIG)
-    changes = ChangeBucket(s3, settings.changes_bucket) if settings.changes_bucket else None
-    backup = _report_backup(s3, cluster.store, view, settings)
+    backup, changes = _report_backups(s3, cluster.store, view, settings)
     last_run = _read(cluster.store.last_run)
     last_failure = _read(cluster.store.last_failure)
 
@@ -144,7 +143,7 @@ def handle(_event: object, _context: LambdaContext) -> Status:
         "size_zero": STOP_OBSTACLES[stop_obstacle] if stop_obstacle else "",
         "size_zero_code": stop_obstacle,
         "backup": backup,
-        "changes": report_changes(changes, view.stored.record) if changes else None,
+        "changes": changes,
         "stack_version": VERSION,
         "endpoint": settings.endpoint,
         "size": int(settings.size) if settings.size else None,
@@ -156,13 +155,14 @@ def handle(_event: object, _context: LambdaContext) -> Status:
     }
 
 
-def _report_backup(s3: S3Client, store: SsmRecordStore, view: View, settings: FunctionSettings) -> BackupReport | None:
-    """Report the newest snapshot, or return None if the cluster has no backups."""
+def _report_backups(
+    s3: S3Client, store: SsmRecordStore, view: View, settings: FunctionSettings
+) -> tuple[BackupReport | None, ContinuousBackupReport | None]:
+    """Report the newest snapshot and the continuous backup. Each is None if it is disabled."""
     if not settings.backup_bucket:
-        return None
-    find_snapshots = partial(oldest_and_newest, s3, store, view.stored.record, settings)
+        return None, None
     unchanged_period = _read(store.unchanged) or (0, 0)  # the start and end of the last period without writes
-    return last_backup(find_snapshots, unchanged_period)
+    return report_backups(s3, store, view.stored.record, settings, unchanged_period)
 
 
 def _read_setup(store: SsmRecordStore, view: View) -> SetupReport | None:
@@ -510,6 +510,7 @@ def _members(view: View) -> Sequence[MemberRow] | None:
             "started_at": _time(response.started_at),
             "open_files_percent": _open_files_percent(response),
             "older_cluster_version": response.older_cluster_version,
+            "slow_watchers": response.metrics.slow_watchers if response.metrics else None,
         }
         rows.append(row)
     return rows

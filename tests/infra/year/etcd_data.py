@@ -25,7 +25,8 @@ class EtcdData:
         yield iter([content[:-DIGEST_BYTES], content[-DIGEST_BYTES:]])
 
     def call(self, endpoint, *_request):
-        return {"header": {"revision": self._status(endpoint).revision}}
+        status = self._status(endpoint)
+        return {"header": {"cluster_id": status.cluster_id, "revision": status.revision}}
 
     def watch(self, _client, endpoint, request):
         status = self._status(endpoint)

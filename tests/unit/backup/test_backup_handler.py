@@ -10,6 +10,7 @@ from unittest.mock import Mock
 
 import pytest
 from aws_lambda_powertools.utilities.metadata import LambdaMetadata
+from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.backup_operations import UnknownOperationError
 from etcd_aws_cluster.api.restore import Phase, RestoreProgress, RestoreRequest
@@ -194,6 +195,9 @@ def test_the_last_backup_is_recorded_for_the_status_unless_it_has_replaced_data(
     manual = backup.invoke({"take": "manual"})
     backup.invoke({"take": "replaced"})
     assert backup.store.last_backup()["version"] == manual["version"]
+    position = {"cluster-id": f"{backup.cluster.cluster_id:x}", "revision": f"{1 + len(backup.cluster.data)}"}
+    assert backup.store.last_backup_metadata(manual["version"]) == position
+    assert backup.store.last_backup_metadata("another version") is None
 
 
 def test_a_snapshot_succeeds_even_if_it_cannot_be_recorded_for_the_status(backup):
@@ -415,6 +419,21 @@ def test_an_outage_is_published_as_missing_changes_and_a_stop_is_not(backup):
     assert backup.metrics == {"ChangesStored": 0}
 
     backup.change_record(state=RecordState.RETIRED)
+    assert backup.invoke(STORE_CHANGES) == {"stored": 1}
+
+
+def test_an_unreadable_manual_snapshot_does_not_stop_the_continuous_backup(backup, monkeypatch):
+    head_object = backup.s3.head_object
+
+    def deny_manual(**request):
+        if request["Key"] == "manual.db":
+            raise ClientError({"Error": {"Code": "403", "Message": "Forbidden"}}, "HeadObject")
+        return head_object(**request)
+
+    backup.configure(changes_bucket="changes")
+    backup.invoke(STORE_CHANGES)
+    monkeypatch.setattr(backup.s3, "head_object", deny_manual)
+
     assert backup.invoke(STORE_CHANGES) == {"stored": 1}
 
 

@@ -177,6 +177,7 @@ class Operated:
             "look": {"members": [], "is_full": False, "revision": 1},
             "free_space": {"finished": True},
             "usage": {"percent": 1, "is_whole": True, "prefixes": []},
+            "history_usage": {"is_whole": True, "prefixes": []},
         }[step]
 
     # boto3

@@ -1,4 +1,4 @@
-"""Which pauses ``etcd-aws free-space`` ends. The rest is tested in the lab and with real etcd."""
+"""What ``etcd-aws free-space`` reports, and which pauses it ends. The rest is tested in the lab and with real etcd."""
 
 from __future__ import annotations
 
@@ -8,9 +8,11 @@ from typing import Any
 from unittest.mock import MagicMock
 
 import pytest
+from botocore.exceptions import NoCredentialsError
 
 from etcd_aws.__main__ import main
-from etcd_aws.client.functions import Function
+from etcd_aws.client.backups import BackupClient, Snapshot
+from etcd_aws.client.functions import Function, FunctionFailedError
 from etcd_aws.client.pause import Pause
 from etcd_aws.client.repair import RepairClient
 from etcd_aws.commands import free_space
@@ -18,6 +20,7 @@ from tests.unit.aws.stubs import SESSION
 
 UNTIL = datetime(2026, 12, 17, 4, tzinfo=UTC)
 OURS = "etcd-aws free-space"
+SNAPSHOT = Snapshot(time=UNTIL.isoformat(), key="manual.db", version="v1", bytes=1)
 
 
 @pytest.mark.parametrize(
@@ -48,24 +51,37 @@ def test_free_space_ends_only_its_own_pause(
     assert made == calls
 
 
-def run_free_space(monkeypatch, *flags, look=(), usage=()):
-    """Run the command with a function that adds these keys to its reports. Return the exit code and the events."""
+def run_free_space(monkeypatch, *flags, look=(), usage=(), defragmented=(), history=None):
+    """Run the command with a function that adds these keys to its reports. Return the exit code and the events.
+
+    Args:
+        defragmented: The sizes of each member.
+        history: The response or the error of the step ``history_usage``. Without it, no snapshot is stored.
+    """
+    steps = [{"defragmented": {"endpoint": "https://10.0.0.1:2379", **sizes}, "done": []} for sizes in defragmented]
     responses = {
-        "look": {"members": [], "is_full": True, "revision": 1, **dict(look)},
-        "free_space": {"finished": True},
-        "usage": {"percent": 99, "is_whole": True, "prefixes": [], **dict(usage)},
+        "look": [{"members": [], "is_full": True, "revision": 1, **dict(look)}],
+        "free_space": [*steps, {"finished": True}],
+        "usage": [{"percent": 99, "is_whole": True, "prefixes": [], **dict(usage)}],
+        "history_usage": [history],
     }
     events = {}
 
     def invoke(_function, **event):
         events.update(event)
         (step,) = event
-        return responses[step]
+        response = responses[step].pop(0)
+        if isinstance(response, Exception):
+            raise response
+        return response
 
     monkeypatch.setattr("boto3.session.Session", lambda **_: MagicMock())
     monkeypatch.setattr(Function, "invoke", invoke)
+    monkeypatch.setattr(BackupClient, "take", lambda _client: SNAPSHOT)
     monkeypatch.setattr(free_space, "_paused", nullcontext)
-    return main(["free-space", "orders", "--yes", "--without-snapshot", "--region", "eu-west-1", *flags]), events
+    if history is None:
+        flags = (*flags, "--without-snapshot")
+    return main(["free-space", "orders", "--yes", "--region", "eu-west-1", *flags]), events
 
 
 @pytest.mark.parametrize(
@@ -87,3 +103,45 @@ def test_success_is_reported_only_if_etcd_accepts_writes(monkeypatch, capsys, us
 def test_force_is_sent_only_to_a_function_that_accepts_it(monkeypatch, flags, report, sent):
     _, events = run_free_space(monkeypatch, *flags, look=report)
     assert events["free_space"] == {"revision": 1, "done": [], **sent}
+
+
+@pytest.mark.parametrize(
+    ("sizes", "line"),
+    [
+        ({"used_before": 16_000_000}, "History took about 15.0 MB of the 20.0 MB (75 %)."),
+        ({"used_before": 900_000}, "History took about 0 bytes of the 20.0 MB (0 %)."),
+        ({}, "History and free space took about 19.0 MB of the 20.0 MB (95 %)."),
+    ],
+    ids=["much history", "only live data", "a stack of 0.6.0"],
+)
+def test_the_share_of_the_history_is_that_of_the_first_member(monkeypatch, capsys, sizes, line):
+    file = {"before": 20_000_000, "after": 1_000_000}
+    _, events = run_free_space(monkeypatch, defragmented=[file | sizes, file | {"used_before": 1_000_000}])
+    assert {line, "The prefixes with the most live data:"} <= set(capsys.readouterr().out.splitlines())
+    assert "history_usage" not in events
+
+
+def test_the_history_is_counted_last_and_in_the_stored_snapshot(monkeypatch, capsys):
+    history = {"is_whole": True, "prefixes": [{"prefix": "/worker/state/", "bytes": 15_000_000, "changes": 300}]}
+    _, events = run_free_space(monkeypatch, history=history)
+
+    assert list(events.items())[-1] == ("history_usage", {"snapshot": SNAPSHOT.as_payload()})
+    assert capsys.readouterr().out.splitlines()[-2:] == [
+        "The prefixes that had the most history:",
+        "     15.0 MB        300 changes  /worker/state/",
+    ]
+
+
+@pytest.mark.parametrize(
+    "failure",
+    [
+        {"problem": "the stack's release does not support the repair step 'history_usage'"},
+        FunctionFailedError("etcd-repair-orders failed", "Runtime.OutOfMemory"),
+        NoCredentialsError(),
+    ],
+    ids=["a stack of 0.6.0", "the function fails", "the credentials have expired"],
+)
+def test_a_failed_count_of_the_history_does_not_fail_the_command(monkeypatch, capsys, failure):
+    exit_code, _ = run_free_space(monkeypatch, history=failure)
+    assert exit_code == 0
+    assert "The history was not counted" in capsys.readouterr().out

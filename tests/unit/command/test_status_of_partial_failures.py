@@ -202,3 +202,13 @@ def test_a_member_that_the_controller_has_added_is_not_called_added_by_hand(caps
 
     assert "unhealthy learner" in output
     assert "by hand" not in output
+
+
+def test_slow_watchers_are_shown_without_a_warning(capsys):
+    found = status(reporting(metrics={"slow_watchers": 2}))
+    (line,) = [line for line in printed(capsys, found).splitlines() if line.startswith("Slow watchers: ")]
+
+    assert all(f"2 on {member['instance']}" in line for member in found["members"])
+    assert "continuous backup" in line
+    assert found["well"]
+    assert "watchers" not in printed(capsys, status(formed()))

@@ -4,21 +4,23 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Generator, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ...buckets.chain import Segment, chain_of, end_of
+from ...api.snapshots import FINAL, MANUAL
+from ...buckets.chain import Segment, has_gap
 from ...buckets.metadata import SnapshotInfo, auth_revision_of, metadata_of
-from ...core.errors import ClusterError, EtcdError
+from ...core.errors import AwsError, ClusterError, EtcdError
 from ...core.releases import can_lose_deletions
 from ...etcd.watch import watch
 from ...runtime.members import best_member, read_members
 from ...runtime.telemetry import logger
 from ..divergence import data_differs
-from ..interval import interval_s, newest, price
+from ..interval import interval_s, price
+from .lease_ttls import LEASE_TTLS
 from .limits import MAX_BYTES, WriteCounters, Written, has_survived
 
 if TYPE_CHECKING:
@@ -45,6 +47,14 @@ class GapError(Exception):
     """The changes since the last segment cannot be stored, neither now nor by a later run."""
 
 
+class _Source(NamedTuple):
+    """Where a run reads: the events from ``member``, and the leases' TTLs from the leader, if it is known."""
+
+    etcd: EtcdClient
+    member: MemberStatus
+    leader_endpoint: str | None
+
+
 def capture(
     etcd: EtcdClient,
     endpoints: Collection[str],
@@ -68,26 +78,27 @@ def capture(
     if data_differs(statuses):  # etcd accepts no writes, and it may be unknown which member has the correct data
         return False
 
-    # A status can be stale. After this linearizable read, the member has applied every acknowledged write.
-    response = etcd.call(member.endpoint, "/kv/range", _ANY_KEY, _CALL_TIMEOUT)
-    revision = int(response["header"]["revision"])
-    read_ms = math.ceil(time.time() * 1000)
-    member = replace(member, revision=revision)
+    cluster_id = f"{member.cluster_id or 0:x}"
+    LEASE_TTLS.begin_run(cluster_id)
 
-    metadata = metadata_of(etcd, member)
-    newest_snapshot = newest(backups.newest())
+    # The backups are listed before the revision is read, so none of them is ahead of it, even of a concurrent run.
+    newest_snapshot = _snapshot_to_restore(backups)
     since = newest_snapshot.taken_at if newest_snapshot else time.time()
-    segments = list(changes.segments(metadata["cluster-id"], since))  # the newest first
-    if segments and segments[0].read_ms >= read_ms:  # a concurrent run has already stored these changes
-        return True
+    segments = list(changes.segments(cluster_id, since))  # the newest first
+
+    # A status can be stale, but this revision includes every acknowledged write.
+    revision = _current_revision(etcd, member.endpoint, cluster_id)
+    read_ms = _time_after(newest_snapshot, segments)
+    member = replace(member, revision=revision)
+    metadata = metadata_of(etcd, member)
 
     is_revision_stored = bool(segments) and segments[0].until == revision
     if not is_revision_stored:
         # The first run, or a run that cannot read the changes, stores this empty segment as a starting point.
-        empty_segment = Segment(metadata["cluster-id"], read_ms, after=revision, until=revision)
+        empty_segment = Segment(cluster_id, read_ms, after=revision, until=revision)
         counters = WriteCounters(etcd, statuses, changes)
-        written = counters.since_last_segment()
-        segment = _store_segment(etcd, member, changes, empty_segment, segments, written=written)
+        source = _Source(etcd, member, _leader_endpoint(statuses))
+        segment = _store_segment(source, changes, empty_segment, segments, written=counters.since_last_segment())
         segments.insert(0, segment)
         counters.store()
 
@@ -112,10 +123,7 @@ def why_snapshot(base: SnapshotInfo | None, segments: Sequence[Segment], auth_re
     if base is None or base.cluster != segments[0].cluster:
         return "this cluster has no snapshot yet"
 
-    # A run that cannot store its changes stores an empty segment (``is_start``), from which the backup starts again.
-    has_restarted = any(segment.is_start and segment.read_ms // 1000 > base.taken_at for segment in segments)
-    restorable_revision = end_of(base, chain_of(base, segments))
-    if has_restarted or restorable_revision < segments[0].until:
+    if has_gap(base, segments):
         return "the changes since the last snapshot have a gap"
 
     if auth_revision and auth_revision != auth_revision_of(base.metadata):
@@ -123,9 +131,45 @@ def why_snapshot(base: SnapshotInfo | None, segments: Sequence[Segment], auth_re
     return None
 
 
+def _snapshot_to_restore(backups: SnapshotBucket) -> SnapshotInfo | None:
+    """Return the snapshot with which a restore would begin. Within one second, a restore prefers the first S3 key."""
+    newest_by_key = dict(backups.newest())
+    try:
+        newest_by_key.update(backups.newest((FINAL, MANUAL)))
+    except AwsError as error:  # in a shared bucket, another writer's object must not stop the backup
+        logger.warning("only the scheduled snapshots are considered", extra={"error": str(error)})
+
+    snapshots = [newest_by_key[key] for key in sorted(newest_by_key)]
+    return max(snapshots, key=lambda info: info.taken_at, default=None)
+
+
+def _current_revision(etcd: EtcdClient, endpoint: str, cluster_id: str) -> int:
+    """Return the revision of a linearizable read. After that read, the member has applied every acknowledged write."""
+    response = etcd.call(endpoint, "/kv/range", _ANY_KEY, _CALL_TIMEOUT)
+    _check_cluster(response, endpoint, cluster_id)
+    return int(response["header"]["revision"])
+
+
+def _time_after(snapshot: SnapshotInfo | None, segments: Sequence[Segment]) -> int:
+    """Return the time in epoch milliseconds. If a clock has jumped, return one that still follows the stored backups.
+
+    A restore finds the segments, and their order, by their times.
+    """
+    times_ms = [math.ceil(time.time() * 1000)]
+    if snapshot:
+        times_ms.append(snapshot.taken_at * 1000)
+    if segments:
+        times_ms.append(segments[0].read_ms + 1)
+    return max(times_ms)
+
+
+def _leader_endpoint(statuses: Sequence[MemberStatus]) -> str | None:
+    healthy = (status for status in statuses if status.is_linearizable)
+    return next((status.endpoint for status in healthy if status.member_id == status.leader_id), None)
+
+
 def _store_segment(
-    etcd: EtcdClient,
-    member: MemberStatus,
+    source: _Source,
     changes: ChangeBucket,
     empty_segment: Segment,
     earlier_segments: Sequence[Segment],
@@ -142,9 +186,9 @@ def _store_segment(
     """
     if earlier_segments:
         segment = empty_segment._replace(after=earlier_segments[0].until)
-        lines = _read_lines(etcd, member, segment, in_fragments=written.needs_fragments)
         try:
-            changes.add(segment, _within_limits(etcd, member.endpoint, written.max_bytes, lines))
+            with closing(_read_lines(source, segment, in_fragments=written.needs_fragments)) as lines:
+                changes.add(segment, _within_limits(source.etcd, source.member.endpoint, written.max_bytes, lines))
         except GapError as error:
             logger.warning("the changes have a gap", extra={"reason": str(error)})
         else:
@@ -155,13 +199,12 @@ def _store_segment(
     return empty_segment
 
 
-def _read_lines(
-    etcd: EtcdClient, member: MemberStatus, segment: Segment, *, in_fragments: bool
-) -> Iterator[Mapping[str, Any]]:
+def _read_lines(source: _Source, segment: Segment, *, in_fragments: bool) -> Generator[Mapping[str, Any]]:
     """Read the changes in a segment's range of revisions from etcd, and yield them as the JSON lines to store.
 
-    The events come first, and then the TTLs of the leases in those events.
+    Each segment has the TTLs of all leases in its events, because a restore can begin at any snapshot.
     """
+    etcd, member, leader_endpoint = source
     if not 0 < segment.until - segment.after <= MAX_REVISIONS:
         raise GapError(
             f"the revision went from {segment.after} to {segment.until} since the last backup of changes, but "
@@ -173,7 +216,7 @@ def _read_lines(
     start_revision = segment.after if can_lose_deletions(member.version) else segment.after + 1
     request = {**_ALL_KEYS, "start_revision": str(start_revision), "fragment": in_fragments}
 
-    leases: set[str] = set()
+    leases: set[int] = set()
     with closing(watch(etcd, member.endpoint, request)) as responses:
         for response in responses:
             _check_watch_response(response, member.endpoint, segment.cluster)
@@ -182,8 +225,12 @@ def _read_lines(
                 continue
 
             events = [event for event in received if segment.after < int(event["kv"]["mod_revision"]) <= segment.until]
-            leases.update(event["kv"]["lease"] for event in events if "lease" in event["kv"])
             yield {"events": events}
+
+            new_leases = {int(event["kv"]["lease"]) for event in events if "lease" in event["kv"]} - leases
+            leases |= new_leases
+            if ttls := LEASE_TTLS.recall(new_leases):
+                yield {"leases": ttls}
 
             # Every revision has an event, and only a fragment can end in the middle of a revision.
             complete_revision = int(received[-1]["kv"]["mod_revision"])
@@ -192,12 +239,30 @@ def _read_lines(
             if complete_revision >= segment.until:
                 break
 
-    for lease in sorted(leases):
-        ttl = etcd.call(member.endpoint, "/lease/timetolive", {"ID": lease}, _CALL_TIMEOUT).get("grantedTTL")
-        if ttl:
-            yield {"leases": {lease: int(ttl)}}
-        else:  # the lease has expired or was revoked. The caller checks its time limit at each line, so yield one
-            yield {"leases": {}}
+    # A follower would forward each request to the leader, in an HTTP request of its own.
+    if leader_endpoint and leader_endpoint != member.endpoint:
+        try:
+            yield from _request_ttls(etcd, leader_endpoint, segment.cluster, leases)
+        except EtcdError as error:
+            logger.warning("the leader has not reported all TTLs", extra={"error": str(error)})
+        else:
+            return
+    yield from _request_ttls(etcd, member.endpoint, segment.cluster, leases)
+
+
+def _request_ttls(
+    etcd: EtcdClient, endpoint: str, cluster_id: str, leases: Collection[int]
+) -> Iterator[Mapping[str, Any]]:
+    """Yield a line for each lease whose TTL is unknown, even if the lease has ended, so that the time limit applies."""
+    unknown = LEASE_TTLS.unknown(leases)
+    if not unknown:
+        return
+
+    # A member that lags behind, or belongs to another cluster, would report that a live lease has ended.
+    _current_revision(etcd, endpoint, cluster_id)
+    with closing(LEASE_TTLS.request(etcd, endpoint, unknown)) as responses:
+        for ttls in responses:
+            yield {"leases": ttls}
 
 
 def _check_watch_response(response: Mapping[str, Any], endpoint: str, cluster_id: str) -> None:
@@ -206,6 +271,10 @@ def _check_watch_response(response: Mapping[str, Any], endpoint: str, cluster_id
         raise GapError(f"etcd has compacted its history before revision {response['compact_revision']}")
     if response.get("canceled"):
         raise EtcdError(f"{endpoint} has canceled the watch: {response.get('cancel_reason')}")
+    _check_cluster(response, endpoint, cluster_id)
+
+
+def _check_cluster(response: Mapping[str, Any], endpoint: str, cluster_id: str) -> None:
     if f"{int(response['header']['cluster_id']):x}" != cluster_id:
         raise EtcdError(f"{endpoint} now belongs to another cluster")
 

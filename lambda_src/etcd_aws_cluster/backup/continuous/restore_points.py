@@ -11,7 +11,7 @@ from typing import IO, TYPE_CHECKING, NamedTuple
 from ...api.backup_limits import MAX_REPLAYED_BYTES, REPLAY_LIMIT
 from ...api.payloads import RestorePointReport, Selection, Snapshot
 from ...api.snapshots import REPLACED, choose, name_of
-from ...buckets.chain import Segment, chain_of, end_of
+from ...buckets.chain import Segment, chain_of, end_of, has_gap
 from ...buckets.metadata import SnapshotInfo
 from ...buckets.snapshots import as_time
 from ...core.errors import AwsError, SnapshotError
@@ -114,9 +114,7 @@ class RestorePoints:
         """Return the latest restore point that a snapshot and its changes reach, up to a time in epoch seconds."""
         segments = [segment for segment in self._segments(base) if segment.read_ms / 1000 <= until]
         chain = chain_of(base, segments)  # the stored changes that continue the snapshot without a gap
-        end_revision = end_of(base, chain)
-        has_gap = bool(segments) and segments[0].until > end_revision  # segments[0] is the newest
-        return RestorePoint(base, chain, end_revision, has_gap=has_gap)
+        return RestorePoint(base, chain, end_of(base, chain), has_gap=has_gap(base, segments))
 
     def up_to(self, base: SnapshotInfo, revision: int, *, is_exact: bool = True) -> RestorePoint:
         """Return the restore point that consists of a snapshot and the changes needed to reach a revision.
