@@ -1,7 +1,9 @@
 """Measures the slowest write and the peak memory during each of the functions' jobs, one job at a time.
 
 The cluster has 1 GB and a Kubernetes-like load. Its data is in memory, so that no write waits for a disk that
-the members share. ``python -m benchmarks.load`` takes about six minutes, and needs 12 GB of memory.
+the members share. That takes about six minutes, and needs 12 GB of memory.
+
+Before that, another cluster serves a registry with a lease for each key. ``--only registry`` runs just this part.
 """
 
 from __future__ import annotations
@@ -20,6 +22,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from benchmarks.by_hand import ByHand
 from benchmarks.load_probe import Recording, recorded
+from benchmarks.load_registry import measure_registry
 from benchmarks.results import Results
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cdk.settings.sizing import snapshot_count
@@ -242,34 +245,41 @@ def tabulate(periods: Sequence[Period], recording: Recording) -> str:
     return results.table()
 
 
+def measure_jobs(hand: ByHand, folder: Path, scale: float) -> str:
+    """Run the jobs under the Kubernetes-like load, and return the report."""
+    leader = hand.leader_url()
+    follower, spare = (url for url in hand.urls() if url != leader)
+    loaded = [leader, follower]
+    fill(hand, loaded, scale)
+    size = hand.metric(follower, "etcd_mvcc_db_total_size_in_bytes")
+
+    with under_load(hand, loaded, scale), recorded(hand, loaded) as recording:
+        os.nice(19)  # on AWS, the functions do not compete with the clients for a processor
+        with Lab(folder) as lab:
+            jobs = Jobs(lab.client("s3"), hand, loaded, spare)
+            run_jobs(jobs, scale)
+    return f"{size / 10**9:.2g} GB\n\n{tabulate(jobs.periods, recording)}"
+
+
 def main() -> None:
     """Measure and print."""
+    parts = {"registry": measure_registry, "jobs": measure_jobs}  # the jobs are last, because they lower the priority
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--scale", type=float, default=1, help="for a trial: 0.05 shrinks the data and the waits")
-    scale = parser.parse_args().scale
+    parser.add_argument("--only", choices=parts, help="run only this part")
+    options = parser.parse_args()
     logger.setLevel("WARNING")
     flags = [f"--quota-backend-bytes={4 * 1024**3}", f"--snapshot-count={snapshot_count(read_settings({}))}"]
 
-    with (
-        tempfile.TemporaryDirectory(prefix="bench-") as on_disk,
-        tempfile.TemporaryDirectory(prefix="bench-", dir="/dev/shm") as in_memory,
-        ByHand(Path(in_memory), etcd_folder() / "etcd", flags) as hand,
-    ):
-        hand.form()
-        leader = hand.leader_url()
-        follower, spare = (url for url in hand.urls() if url != leader)
-        loaded = [leader, follower]
-        fill(hand, loaded, scale)
-        size = hand.metric(follower, "etcd_mvcc_db_total_size_in_bytes")
-
-        with under_load(hand, loaded, scale), recorded(hand, loaded) as recording:
-            os.nice(19)  # on AWS, the functions do not compete with the clients for a processor
-            with Lab(Path(on_disk)) as lab:
-                jobs = Jobs(lab.client("s3"), hand, loaded, spare)
-                run_jobs(jobs, scale)
-
-    table = tabulate(jobs.periods, recording)
-    print(f"{time.strftime('%Y-%m-%d')}, {os.cpu_count()} processors, {size / 10**9:.2g} GB\n\n{table}")
+    print(f"{time.strftime('%Y-%m-%d')}, {os.cpu_count()} processors")
+    for part in [options.only] if options.only else parts:
+        with (
+            tempfile.TemporaryDirectory(prefix="bench-") as on_disk,
+            tempfile.TemporaryDirectory(prefix="bench-", dir="/dev/shm") as in_memory,
+            ByHand(Path(in_memory), etcd_folder() / "etcd", flags) as hand,
+        ):
+            hand.form()
+            print(f"\n{parts[part](hand, Path(on_disk), options.scale)}", flush=True)
 
 
 if __name__ == "__main__":

@@ -22,6 +22,7 @@ from lab import processes
 from lab.kv import FAILURES, Kv
 
 _WRITE_PAUSE_S, _MEMORY_PAUSE_S, _LEASE_PAUSE_S = 0.05, 0.02, 0.2
+_LIGHT_WRITE_PAUSE_S = 0.2
 _TIMEOUTS_S = (120, 120)
 
 
@@ -57,10 +58,11 @@ class Recording:
 
 
 @contextmanager
-def recorded(hand: ByHand, urls: Sequence[str]) -> Iterator[Recording]:
-    """Write to each of these members, grant leases, and sample the memory of all members."""
+def recorded(hand: ByHand, urls: Sequence[str], *, only_writes: bool = False) -> Iterator[Recording]:
+    """Write to each of these members. Unless ``only_writes``, also grant leases, and sample all members' memory."""
     ours, theirs = multiprocessing.Pipe()
-    process = multiprocessing.get_context("fork").Process(target=_record, args=(hand, urls, theirs), daemon=True)
+    record = partial(_record, hand, urls, theirs, only_writes=only_writes)
+    process = multiprocessing.get_context("fork").Process(target=record, daemon=True)
     process.start()
     theirs.close()
 
@@ -74,7 +76,7 @@ def recorded(hand: ByHand, urls: Sequence[str]) -> Iterator[Recording]:
         process.join()
 
 
-def _record(hand: ByHand, urls: Sequence[str], parent: Connection) -> None:
+def _record(hand: ByHand, urls: Sequence[str], parent: Connection, *, only_writes: bool) -> None:
     processes.dies_with_parent()
     recording, stop = Recording(), Event()
 
@@ -98,11 +100,13 @@ def _record(hand: ByHand, urls: Sequence[str], parent: Connection) -> None:
     def sample_memory(_kv: Kv) -> None:
         recording.memory.append(MemorySample(time.monotonic(), max(_anonymous_bytes(hand.pids()))))
 
-    steps = [(partial(write, url), _WRITE_PAUSE_S) for url in urls]
-    with ThreadPoolExecutor(len(urls) + 2) as pool:
+    # With all three members, the usual pause would make the probe a load of its own.
+    write_pause_s = _LIGHT_WRITE_PAUSE_S if only_writes else _WRITE_PAUSE_S
+    steps: list[tuple[Callable[[Kv], object], float]] = [(partial(write, url), write_pause_s) for url in urls]
+    if not only_writes:
+        steps += [(write_with_lease, _LEASE_PAUSE_S), (sample_memory, _MEMORY_PAUSE_S)]
+    with ThreadPoolExecutor(len(steps)) as pool:
         running = [pool.submit(repeat, *step) for step in steps]
-        running.append(pool.submit(repeat, write_with_lease, _LEASE_PAUSE_S))
-        running.append(pool.submit(repeat, sample_memory, _MEMORY_PAUSE_S))
         parent.recv()
         stop.set()
     for future in running:
