@@ -61,10 +61,8 @@ def test_a_segment_was_read_no_later_than_it_was_stored(s3):
         changes.add(segment, [])
 
     assert changes.read_at(in_the_past) == 1
-    assert (
-        changes.read_at(in_the_future)
-        == s3.head_object(Bucket="changes", Key=in_the_future.key)["LastModified"].timestamp()
-    )
+    stored_at = s3.head_object(Bucket="changes", Key=in_the_future.key)["LastModified"]  # in whole seconds
+    assert int(changes.read_at(in_the_future)) == stored_at.timestamp()
 
 
 def test_a_state_is_empty_until_it_is_written(s3):
