@@ -228,3 +228,16 @@ def test_each_run_stores_its_changes_during_and_after_a_jump_of_the_clock(backup
         assert backups.run()
         assert backups.restored_revision() == backups.revision
         assert newest_point_in(backups.status()) <= backups.clock.now()
+
+
+def test_a_gap_while_the_clock_is_behind_does_not_lose_the_changes_before_it(backups):
+    backups.snapshot()
+    backups.skew_s = -7200
+    backups.write()
+    assert backups.run()
+    stored_revision = backups.revision
+
+    backups.compact()
+    assert not backups.run()
+
+    assert backups.restored_revision() == stored_revision

@@ -155,9 +155,11 @@ def _time_after(snapshot: SnapshotInfo | None, segments: Sequence[Segment]) -> i
 
     A restore finds the segments, and their order, by their times.
     """
-    times_ms = [math.ceil(time.time() * 1000)]
-    if snapshot:
-        times_ms.append(snapshot.taken_at * 1000)
+    now = time.time()
+    times_ms = [math.ceil(now * 1000)]
+    if snapshot and now < snapshot.taken_at:
+        # A fresh start in the snapshot's own second would count as earlier, and discard the segments before it.
+        times_ms.append((snapshot.taken_at + 1) * 1000)
     if segments:
         times_ms.append(segments[0].read_ms + 1)
     return max(times_ms)
