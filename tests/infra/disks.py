@@ -1,5 +1,7 @@
 """Files with the contents of disks: new ones as AWS may deliver them, and used ones."""
 
+import gzip
+import lzma
 import random
 import subprocess
 
@@ -71,6 +73,9 @@ USES = {
     "a few raw bytes": _raw(4096, b"a database on a raw disk".ljust(SECTOR, b"\0")),
     "text in the last sector": _raw(MIB - SECTOR, random_bytes(SECTOR // 2).hex().encode()),
     "a repeated sector": _raw(4096, bytes(range(256)) * 4),
+    "a gzip archive": _raw(0, gzip.compress(random_bytes(8 * SECTOR), mtime=0)[: 8 * SECTOR]),
+    "an xz archive": _raw(0, lzma.compress(random_bytes(8 * SECTOR), preset=0)[: 8 * SECTOR]),
+    "the output of openssl enc": _raw(0, b"Salted__" + random_bytes(8 * SECTOR - 8)),
     "etcd's, with a superblock of zeros": _damaged(1024, bytes(1024)),
     "etcd's, with a random superblock": _damaged(1024, random_bytes(1024)),
     "etcd's, with a first MiB of zeros": _damaged(0, bytes(MIB)),

@@ -19,7 +19,7 @@ CHECKSUMS = {
     "http": "19152651c455f22d",
     "own_pki": "ef56d55d1cf0718c",
     "flatcar": "5da2e5547bd4b05b",
-    "data_volume": "aa4b1bff5ec7a555",
+    "data_volume": "bde91cc57b4df04a",
     "member_logs": "0e2eafd4ed3365f8",
 }
 """The first digits of the SHA-256 of the agent's file, and of the user data of each variant."""

@@ -32,8 +32,10 @@ esac
 # https://docs.aws.amazon.com/ebs/latest/userguide/ebs-volumes.html, "Data security"
 # This checks each sector of the first MiB that is not zero. 512 random bytes have about 221 different values, and fewer
 # than 180 less than once in 10^17. Text and a file system's tables have far fewer. Random sectors also never repeat.
+# Compressed or encrypted data looks random, except for its signature: here gzip, bzip2, xz, zstd, zip and openssl enc.
 looks_new() { # disk
   od -An -v -tx1 -w512 -N1048576 "$1" 2>/dev/null | awk '/[1-9a-f]/ {
+    if (NR == 1 && /^ *(1f 8b 08|42 5a 68|fd 37 7a 58|28 b5 2f fd|50 4b 03 04|53 61 6c 74)/) exit 1
     split("", seen)
     values = 0
     for (i = 1; i <= NF; i++) if (!seen[$i]++) values++
