@@ -4,6 +4,7 @@ import json
 from copy import deepcopy
 from itertools import pairwise
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from aws_cdk.assertions import Template
@@ -30,7 +31,7 @@ def init(tmp_path, monkeypatch, capsys):
     monkeypatch.delenv("AWS_REGION", raising=False)
     Path("infra/etcd_aws_cdk").mkdir(parents=True)
 
-    def run(cluster, stacks, *options, status="CREATE_COMPLETE", denied=(), in_clone=True):
+    def run(cluster, stacks, *options, status="CREATE_COMPLETE", denied=(), in_clone=True, exit_code=0):
         templates = {stack_name(name): template for name, template in stacks.items()}
 
         def respond(operation, request):
@@ -46,10 +47,11 @@ def init(tmp_path, monkeypatch, capsys):
         monkeypatch.setattr("boto3.session.Session", lambda **_: FakeSession(respond))
         if in_clone:
             Path("cdk.json").write_text("{}")
-        assert main(["init", cluster, "--yes", "--admin-role=arn:aws:iam::111122223333:role/Admin", *options]) == 0
+        arguments = ["init", cluster, "--yes", "--admin-role=arn:aws:iam::111122223333:role/Admin", *options]
+        assert main(arguments) == exit_code
 
         if in_clone:
-            return capsys.readouterr().out, json.loads(Path("cdk.json").read_text())["context"]
+            return capsys.readouterr().out, json.loads(Path("cdk.json").read_text()).get("context")
         return capsys.readouterr().out, json.loads(Path("etcd.json").read_text())
 
     return run
@@ -114,6 +116,16 @@ def test_a_newer_release_is_not_downgraded(init, template):
 def test_no_step_disables_authentication(init, deployed, expected):
     output, written = init("etcd", {"etcd": synthesize({"etcd:etcd_version": "3.6", **deployed})})
     assert [step.auth for step in deployments(output, written)] == expected
+
+
+def test_no_step_disables_authentication_in_a_stack_whose_guard_does_not_know_the_user(init):
+    secret = "arn:aws:secretsmanager:eu-west-1:111122223333:secret:root"
+    template = deepcopy(synthesize({"etcd:etcd_version": "3.6", "etcd:etcd_user_secret_arn": secret}))
+    del only(template, GUARD)["Users"]  # as in releases up to 0.3.0
+
+    output, written = init("etcd", {"etcd": template})
+
+    assert [step.auth for step in deployments(output, written)] == [None, True]
 
 
 def network_of(context):
@@ -192,6 +204,7 @@ def test_a_stack_without_a_known_way_is_reported_without_steps(init, template):
         init("etcd", {"etcd": template}, denied=[("GetTemplate", stack_name("etcd"))]),
         init("etcd", {"etcd": template | {"Description": "a stack with the construct"}}),
         init("etcd", {"etcd": template | {"Resources": {}}}),
+        init("etcd", {"etcd": template | {"Resources": of_type(template, GUARD)}}),
         init("etcd", {"etcd": with_version(template, "2.3.8")}),
     ]
     for output, written in results:
@@ -205,6 +218,13 @@ def test_each_step_has_the_profile_and_the_region(init, template):
 
     commands = {command for command, _ in follow_steps(output, written)}
     assert commands == {"npx cdk deploy --profile work --region eu-west-1"}
+    assert "is stopped, start it first: etcd-aws start etcd --profile work --region eu-west-1\n" in output
+
+
+def test_an_interrupted_lookup_leaves_the_file_as_it_was(init, monkeypatch):
+    monkeypatch.setattr("etcd_aws.commands.init.command.find_stack", Mock(side_effect=KeyboardInterrupt))
+
+    assert init("etcd", {}, exit_code=130) == ("", None)
 
 
 def test_outside_a_clone_the_steps_use_the_plain_template_and_keep_its_parameter_for_the_vpc(init, template):

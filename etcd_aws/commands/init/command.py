@@ -105,6 +105,8 @@ def init(session: Session, options: Namespace) -> None:
 
         settings, advice = _choose_settings(session, options, is_interactive=is_interactive)
         cost = _estimate_cost(settings)
+        # Before the file is written, so that an interruption leaves no settings without the warning not to deploy them.
+        stack = find_stack(session, settings["cluster_name"])
 
         if in_clone:
             other_context = {key: value for key, value in context.items() if not key.startswith(PREFIX)}
@@ -117,7 +119,6 @@ def init(session: Session, options: Namespace) -> None:
     lines = [f"  {name}: {json.dumps(value)}" for name, value in settings.items()]
     say("\n".join([f"Wrote {path}:", *lines]))
 
-    stack = find_stack(session, settings["cluster_name"])
     is_deployed = stack is not None and stack.cluster_name == settings["cluster_name"]
     guesses = () if advice.knows_limits else _hints_at_limits(settings)
     say("\n".join([*_warnings(settings, is_deployed=is_deployed), *guesses, cost, *advice.messages]))

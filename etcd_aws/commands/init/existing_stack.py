@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, NamedTuple
@@ -73,7 +74,10 @@ def _read_stack(cloudformation: Any, cluster_name: str) -> ExistingStack | None:
         template = None
     # This project's templates are JSON, which boto3 parses, and their descriptions end with its name.
     is_dedicated = isinstance(template, Mapping) and template.get("Description", "").endswith("(etcd-aws-cluster)")
-    cluster = _read_cluster(template) if is_dedicated else None
+    cluster = None
+    if is_dedicated:
+        with suppress(LookupError, TypeError, ValueError):  # somebody has edited the template
+            cluster = _read_cluster(template)
     return ExistingStack(cluster_name, stack["StackStatus"], cluster)
 
 
@@ -89,8 +93,15 @@ def _read_cluster(template: Mapping[str, Any]) -> DeployedCluster | None:
         etcd_version=guard["Settings"]["etcd_version"],
         network=_network_settings(template),
         auth={"true": True, "false": False}.get(users.get("Auth")),
-        has_login=bool(users),
+        has_login=bool(users) or _has_user_secret(template, guard),
     )
+
+
+def _has_user_secret(template: Mapping[str, Any], guard: Mapping[str, Any]) -> bool:
+    """Whether ``etcd_user_secret_arn`` is set. Up to 0.3.0, only the functions' environment shows that."""
+    function_id, _ = guard["ServiceToken"]["Fn::GetAtt"]
+    variables = template["Resources"][function_id]["Properties"]["Environment"]["Variables"]
+    return bool(json.loads(variables["SETTINGS"])["etcd_user_secret"])
 
 
 def _network_settings(template: Mapping[str, Any]) -> dict[str, str | None]:

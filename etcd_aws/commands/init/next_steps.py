@@ -45,6 +45,10 @@ class Route(NamedTuple):
             return self._command("npx cdk deploy")
         return f"{self._command(f'etcd-aws template {cluster_name}')}, and the commands that it prints"
 
+    def start(self, cluster_name: str) -> str:
+        """Return the command line that starts a stopped cluster."""
+        return self._command(f"etcd-aws start {cluster_name}")
+
     def _command(self, command: str) -> str:
         if self.profile:
             command += f" --profile {shlex.quote(self.profile)}"
@@ -94,6 +98,8 @@ def _update_instructions(settings: Mapping[str, Any], stack: ExistingStack, rout
         yield f"init cannot work out the steps for this stack. To keep {name} and its data, see {_MANUAL}."
         return
 
+    # The guard can check an upgrade only against running members, and only they make a rollback possible.
+    yield f"If the cluster {name} is stopped, start it first: {route.start(name)}"
     yield f"To keep the cluster {name} and its data, edit {route.file} and deploy in these steps:"
     for number, step in enumerate(_steps(settings, name, stack.cluster, versions), 1):
         yield f"{number}. {step.text}"
