@@ -75,11 +75,14 @@ def _advise_on_first_deployment(stack: cdk.Stack, settings: Settings, account: s
     CDK from deleting the stack to try again.
     """
     session = Session(region_name=region)
-    if not is_first_deployment(session, stack.stack_name):
+    is_first = is_first_deployment(session, stack.stack_name)
+    # The CDK CLI does not pass its --profile to the app, which may then have no credentials to look for the stack.
+    may_be_first = is_first is not False
+    if may_be_first and lacks_clients(settings):
+        cdk.Annotations.of(stack).add_info(no_client_notice(settings, count_stack_resources(stack)))
+    if not is_first:
         return
 
-    if lacks_clients(settings):
-        cdk.Annotations.of(stack).add_info(no_client_notice(settings, count_stack_resources(stack)))
     if not settings.function_memory_mib:  # the notice is needless once the setting that it recommends is set
         cdk.Annotations.of(stack).add_info(memory_limit_notice(stack.stack_name))
 

@@ -20,6 +20,6 @@ def no_client_notice(settings: Settings, resource_counts: Mapping[str, int]) -> 
     return (
         f"No client is declared, so nobody can read or write the keys of the cluster {settings.cluster_name}.\n"
         f"{price}\n"
-        f"Before you deploy, run `etcd-aws init {settings.cluster_name}` for the recommended settings, or declare a "
-        "client (docs/users.md#declare-a-client)."
+        f"Before you deploy, run `etcd-aws init {settings.cluster_name}` for the recommended settings, with the same "
+        "--profile and --region as cdk. Or declare a client (docs/users.md#declare-a-client)."
     )

@@ -10,13 +10,13 @@ _FAILED_CREATION = {"ROLLBACK_COMPLETE", "ROLLBACK_FAILED"}
 _SHORT_TIMEOUTS = Config(connect_timeout=2, read_timeout=5, retries={"total_max_attempts": 1})
 
 
-def is_first_deployment(session: Session, stack_name: str) -> bool:
-    """Whether the next deployment creates the stack, perhaps after a failed attempt. False if that is unknown."""
+def is_first_deployment(session: Session, stack_name: str) -> bool | None:
+    """Whether the next deployment creates the stack, perhaps after a failed attempt. None if that is unknown."""
     try:
         cloudformation = session.client("cloudformation", config=_SHORT_TIMEOUTS)
         (stack,) = cloudformation.describe_stacks(StackName=stack_name)["Stacks"]
     except (BotoCoreError, ClientError) as error:
-        return "does not exist" in str(error)
+        return True if "does not exist" in str(error) else None
     return stack["StackStatus"] in NOT_YET_CREATED_STATES
 
 

@@ -140,8 +140,8 @@ def test_a_deployment_counts_as_the_first_until_the_stack_is_created(aws, state,
     assert is_first_deployment(aws, STACK) is is_first
 
 
-@pytest.mark.parametrize(("message", "is_first"), [(f"Stack with id {STACK} does not exist", True), ("Denied", False)])
-def test_a_deployment_counts_as_the_first_for_a_missing_stack_but_not_for_an_unreadable_one(aws, message, is_first):
+@pytest.mark.parametrize(("message", "is_first"), [(f"Stack with id {STACK} does not exist", True), ("Denied", None)])
+def test_a_deployment_is_the_first_for_a_missing_stack_and_unknown_for_an_unreadable_one(aws, message, is_first):
     aws["cloudformation"].add_client_error("describe_stacks", "ValidationError", message)
     assert is_first_deployment(aws, STACK) is is_first
 
