@@ -115,10 +115,9 @@ def make_parts(
         if archives:
             archives.allow_reading(members.role)
         preflight.repeat_on_change_of(members.template_logical_id)
-        guard = Guard(
-            scope, "Guard", members=members, preflight_function=preflight.function, backup_bucket=bucket_name, **shared
-        )
+        guard = Guard(scope, "Guard", members=members, preflight=preflight, backup_bucket=bucket_name, **shared)
         if backups:
+            preflight.report_rollbacks_to(backups.function)
             backups.take_before_new_image(members)
         # The image is a stack parameter only with a maintenance window.
         if image := members.image.parameter:

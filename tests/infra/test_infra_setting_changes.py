@@ -1,10 +1,13 @@
 """Each setting is changed and rolled back, in a running and in a stopped cluster. setting_changes.py has the table."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.api.handlers import Handler
+from etcd_aws_cluster.core.errors import EtcdError
 from tests.infra.setting_changes import ACCEPTED, CHANGES
 from tests.infra.updates import Cluster, Template, changed_checks
 
@@ -88,3 +91,15 @@ def check_replaced_members(change, monkeypatch):
     cluster.kill(0)
 
     assert_answer(cluster.roll_back(after, before, changed_checks(before, after)), change.late_rollback)
+
+
+def test_a_completed_downgrade_is_rolled_back_without_a_snapshot(monkeypatch):
+    """All members run the older etcd, so only the stack's status tells this rollback from an upgrade."""
+    before, after = templates_of(CHANGES["an older patch release"])
+    before.launch_template_id = "lt-0"
+    after.launch_template_id = "lt-1"
+    cluster = Cluster(monkeypatch, after)
+    cluster.etcd.on_snapshot = Mock(side_effect=EtcdError("the snapshot broke off"))
+
+    assert cluster.roll_back(after, before, changed_checks(before, after)) == ACCEPTED
+    cluster.etcd.on_snapshot.assert_called()

@@ -14,6 +14,7 @@ from ..settings.markers import Guarded
 from ..settings.model import Settings, marked
 from ..support.functions import Functions, allow_parameters, allow_wildcard, allow_writing_parameter
 from .members import Members, member_settings
+from .preflight import Preflight
 
 GUARD = "Custom::EtcdGuard"
 DELETION = "Custom::EtcdDeletion"
@@ -37,7 +38,7 @@ class Guard(Construct):
         settings: Settings,
         members: Members,
         functions: Functions,
-        preflight_function: lambda_.Function,
+        preflight: Preflight,
         backup_bucket: str,
     ) -> None:
         super().__init__(scope, construct_id)
@@ -59,7 +60,7 @@ class Guard(Construct):
         allow_parameters(self.function, ["ssm:GetParameters"], settings.cluster_name)
         # When the stack is deleted, the guard writes this parameter so that instances need not wait for a snapshot.
         allow_writing_parameter(self.function, Parameter.DISCARD.of(settings.cluster_name))
-        self._allow_recognizing_rollbacks(preflight_function)
+        self._allow_recognizing_rollbacks(preflight)
 
         self.resource = CustomResource(
             self,
@@ -70,15 +71,12 @@ class Guard(Construct):
             properties=self._properties(settings, members, functions, backup_bucket),
         )
 
-    def _allow_recognizing_rollbacks(self, preflight_function: lambda_.Function) -> None:
+    def _allow_recognizing_rollbacks(self, preflight: Preflight) -> None:
         """Let the guard read the stack's status, through the preflight function or else directly.
 
         No setting may affect these grants, because a rollback restores the earlier policy before it calls the guard.
         """
-        self.function.add_environment("PREFLIGHT_FUNCTION", preflight_function.function_name)
-        invocation = iam.PolicyStatement(actions=["lambda:InvokeFunction"], resources=[preflight_function.function_arn])
-        self.function.add_to_role_policy(invocation)
-
+        preflight.report_rollbacks_to(self.function)
         lookup = iam.PolicyStatement(actions=["cloudformation:DescribeStacks"], resources=[Stack.of(self).stack_id])
         self.function.add_to_role_policy(lookup)
 

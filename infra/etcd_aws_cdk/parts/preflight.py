@@ -261,6 +261,12 @@ class Preflight(Construct):
             principal=cast("iam.IRole", self.function.role).role_arn,
         )
 
+    def report_rollbacks_to(self, function: lambda_.Function) -> None:
+        """Let a function in the VPC, which may have no route to CloudFormation, ask whether the stack rolls back."""
+        function.add_environment("PREFLIGHT_FUNCTION", self.function.function_name)
+        invocation = iam.PolicyStatement(actions=["lambda:InvokeFunction"], resources=[self.function.function_arn])
+        function.add_to_role_policy(invocation)
+
     def fill_secrets(self, scope: Construct, signer: lambda_.Function) -> CustomResource:
         """Create a custom resource that makes the signer write certificates into the clients' secrets.
 

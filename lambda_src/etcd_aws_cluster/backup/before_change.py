@@ -32,6 +32,7 @@ class BeforeChange:
         versions: Returns the etcd versions of the members that respond.
         inspect: Starts etcd on a snapshot. CloudFormation has already given the function the new version.
         is_older_template: Whether the first launch template was created before the second.
+        is_rolling_back: Returns whether the stack is rolling back, or None if that is unknown.
         upgrade_test: The result of starting the new etcd on the snapshot, for the stack's output.
     """
 
@@ -40,6 +41,7 @@ class BeforeChange:
     take: Callable[[], TakenSnapshot]
     inspect: Callable[[Snapshot], Findings]
     is_older_template: Callable[[str, str], bool]
+    is_rolling_back: Callable[[], bool | None]
     upgrade_test: str = "none"
 
     def answer(self, event: Mapping[str, Any]) -> None:
@@ -63,9 +65,11 @@ class BeforeChange:
             return None
 
         # An attached group, which the stack did not create, installs its own etcd.
-        is_upgrade = not self.settings.group_is_attached and _raises_etcd_version(event)
+        raises_version = not self.settings.group_is_attached and _raises_etcd_version(event)
+        # The rollback of a downgrade raises the version too. If the stack's status is unknown, the members show that.
+        is_upgrade = raises_version and not self.is_rolling_back()
         try:
-            if is_upgrade:  # a higher version can also be the rollback of a downgrade
+            if is_upgrade:
                 is_upgrade = _all_run_older_etcd(self.versions(), properties["etcd_version"])
             snapshot = self.take()
         except Exception:

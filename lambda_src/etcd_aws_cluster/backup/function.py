@@ -22,8 +22,9 @@ from ..buckets.snapshots import SnapshotBucket
 from ..core.errors import AwsError, ClusterError
 from ..core.record import FinalSnapshot
 from ..core.stage import Saving, has_cluster, stage_of
-from ..runtime.connect import CLIENT_CONFIG, connect
+from ..runtime.connect import CLIENT_CONFIG, connect, shared_session
 from ..runtime.members import best_member, read_members, voter_endpoints
+from ..runtime.rollback import is_rolling_back_from_vpc
 from ..runtime.settings import FunctionSettings
 from ..runtime.telemetry import Telemetry, logger, metrics, publish
 from .before_change import BeforeChange
@@ -208,12 +209,16 @@ def _answer_cloudformation(
         publish(Metric.CHANGES_STORED, 1)
         publish(Metric.FAILED_VERIFICATIONS, 0)
 
+    def is_rolling_back() -> bool | None:
+        return is_rolling_back_from_vpc(shared_session(), event["StackId"], settings.preflight_function)
+
     BeforeChange(
         settings=settings,
         versions=lambda: _running_versions(cluster, settings),
         take=lambda: _take(existing_record(cluster.store), restores.backups, cluster, settings, MANUAL),
         inspect=restores.inspector.stored,
         is_older_template=cluster.group.is_older_template,
+        is_rolling_back=is_rolling_back,
     ).answer(event)
 
 

@@ -15,8 +15,8 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from ..aws.custom_resource import respond_to
 from ..runtime.connect import shared_session
+from ..runtime.rollback import is_rolling_back
 from ..runtime.telemetry import logger
-from .rollback import is_rolling_back
 
 
 class _Use(NamedTuple):

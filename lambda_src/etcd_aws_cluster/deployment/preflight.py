@@ -23,10 +23,10 @@ from ..api.findings import Finding, Severity
 from ..aws.account import Account
 from ..aws.custom_resource import respond_to
 from ..runtime.connect import CLIENT_CONFIG, shared_session
+from ..runtime.rollback import is_rolling_back
 from ..runtime.telemetry import logger
 from .archives import S3_CONFIG, copy_archives, empty_bucket
 from .function_checks import ONE_LONG_CALL, as_sentence, invoke_function, may_be_transient, retry_check, with_remedies
-from .rollback import is_rolling_back
 
 if TYPE_CHECKING:
     from mypy_boto3_autoscaling.client import AutoScalingClient

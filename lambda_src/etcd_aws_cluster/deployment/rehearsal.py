@@ -5,13 +5,13 @@ from typing import Any
 
 from ..aws.custom_resource import respond_to
 from ..runtime.connect import shared_session
+from ..runtime.rollback import ROLLBACK_QUERY, is_rolling_back
 from . import preflight
 from .client_secrets import fill_secrets
-from .rollback import ROLLBACK_QUERY, is_rolling_back
 
 
 def handle(event: Mapping[str, Any], context: object) -> bool | None:
-    """Handle a query from the guard, or a request from CloudFormation. The resources differ in their properties."""
+    """Handle another function's query, or a request from CloudFormation. The resources differ in their properties."""
     if ROLLBACK_QUERY in event:
         return is_rolling_back(shared_session(), event[ROLLBACK_QUERY])
 

@@ -49,7 +49,7 @@ class FunctionSettings:
         ca_generations: Never read. Changing it restarts the function, which then trusts the new CA.
         tls_source: With your own CA: ARN of a secret, or ``ssm:/name``, with the controller's ca, cert and key.
         backup_function: Name of the function that takes snapshots; empty if there is none.
-        preflight_function: Name of the function that tells the guard whether the stack is rolling back.
+        preflight_function: Name of the function that reports whether the stack is rolling back.
         hosts_can_restore: Whether new instances may read the snapshots.
         etcd_user_secret: ARN of the secret with username and password; empty if the operator has set none.
         own_user_secret: ARN of the secret of the stack's own user; empty if the controller manages no users.

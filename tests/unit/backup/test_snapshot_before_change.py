@@ -55,6 +55,7 @@ class Deployment:
         event["OldResourceProperties"] |= more[0]
         event["ResourceProperties"] |= more[1]
         calls = {"versions": self._versions, "take": self._take, "inspect": self._inspect}
+        calls["is_rolling_back"] = lambda: None  # the stack's status is unknown
         BeforeChange(settings=read(**settings), is_older_template=str.__lt__, **calls).answer(event)
         return self._problems.pop()
 

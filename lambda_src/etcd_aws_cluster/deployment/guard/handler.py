@@ -13,9 +13,9 @@ from ...aws.custom_resource import respond_to
 from ...aws.parameter_store import SsmRecordStore
 from ...runtime.connect import connect, shared_session
 from ...runtime.keep_active import ignore_keep_active
+from ...runtime.rollback import is_rolling_back_from_vpc
 from ...runtime.settings import FunctionSettings
 from ...runtime.telemetry import Telemetry, logger
-from ..rollback import is_rolling_back_from_vpc
 from .auth import auth_problems, lockout_problems, token_problems
 from .checks import problems, refuse_taken_name, rollback_problems
 from .deletion import DELETION, allow_deletion

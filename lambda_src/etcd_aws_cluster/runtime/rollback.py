@@ -8,8 +8,8 @@ import boto3.session
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
-from ..runtime.connect import CLIENT_CONFIG
-from ..runtime.telemetry import logger
+from .connect import CLIENT_CONFIG
+from .telemetry import logger
 
 _ROLLING_BACK = frozenset(
     {
