@@ -235,8 +235,9 @@ def _order_own_group(parts: Parts, group: Construct, guard: Guard, *network: Con
     deletion_permit = guard.allow_deletion_of(group, parts.certificates, *network)
 
     if backups := parts.backups:
-        # The snapshot before an upgrade comes after the guard has accepted the change, and before the group changes.
-        backups.before_upgrade.node.add_dependency(guard.resource)
+        # A final snapshot must not go to a bucket that the guard is about to refuse: the next start would not find it.
+        _resource(backups.function).node.add_dependency(guard.resource)
+        # The snapshot before an upgrade thus comes after the guard has accepted the change. The group waits for it.
         group.node.add_dependency(backups.before_upgrade)
         backups.take_before_deletion_of(deletion_permit, group, parts.controller, parts.certificates, *network)
 

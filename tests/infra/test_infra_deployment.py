@@ -28,15 +28,12 @@ def test_the_guard_gets_size_launch_template_and_members_settings(template: Temp
     assert (secure.settings.tls_transition, secure.settings.ca_trusted) == ("true", "1,2")
 
 
-def test_the_guard_runs_before_members_or_controller_change(template: Template) -> None:
+def test_the_guard_runs_before_members_controller_or_backup_function_change(template: Template) -> None:
     ((guard, _),) = of_type(template, GUARD).items()
     ((group, _),) = of_type(template, GROUP).items()
-    (controller,) = (
-        name
-        for name, f in of_type(template, "AWS::Lambda::Function").items()
-        if f["Properties"]["Handler"] == Handler.CONTROLLER
-    )
-    for changed in (group, controller):
+    functions = of_type(template, "AWS::Lambda::Function")
+    by_handler = {body["Properties"]["Handler"]: name for name, body in functions.items()}
+    for changed in (group, by_handler[Handler.CONTROLLER], by_handler[Handler.BACKUP]):
         assert guard in needed_by(template, changed)
 
 
