@@ -305,9 +305,17 @@ class Account:
 
         if mismatches := list(_root_volume_mismatches(image, self._properties)):
             # A cluster that has a mismatch already must still be able to get other updates, and newer images.
-            severity = Severity.WARNING if self._may_have_mismatch_already() else Severity.PROBLEM
+            # With the right device, the volume is too small. No instance launches, so no cluster runs with that.
+            prevents_launches = image["RootDeviceName"] == self._properties["RootDevice"]
+            is_new = (prevents_launches and self._changes_root_volume()) or not self._may_have_mismatch_already()
+            severity = Severity.PROBLEM if is_new else Severity.WARNING
             for mismatch in mismatches:
                 yield Finding(mismatch, severity)
+
+    def _changes_root_volume(self) -> bool:
+        """Whether it is certain that the update changes the image, the root device or the volume's size."""
+        names = self._deployed.keys() & {"Image", "RootDevice", "RootVolumeGib"}
+        return any(self._deployed[name] != self._properties[name] for name in names)
 
     def _may_have_mismatch_already(self) -> bool:
         """Whether the deployed image does not fit the deployed root volume, or that cannot be found out."""

@@ -93,11 +93,8 @@ FITTING = {
     "own size": own("ami-large", gib=21),
     "earlier release": of_earlier_release("ami-fits"),
 }
-MISMATCHED = {
-    "other device": own("ami-ubuntu"),
-    "newer image with other device": own("ami-newer-ubuntu"),
-    "too large": own("ami-large"),
-}
+OTHER_DEVICE = {"other device": own("ami-ubuntu"), "newer image with other device": own("ami-newer-ubuntu")}
+MISMATCHED = OTHER_DEVICE | {"too large": own("ami-large")}
 PERHAPS_MISMATCHED = {
     "other device in an earlier release": of_earlier_release("ami-ubuntu"),
     "deregistered": own("ami-gone"),
@@ -141,8 +138,16 @@ def test_an_update_that_introduces_a_mismatch_is_refused(deploy, size):
 
 @running_or_stopped
 def test_a_cluster_that_may_have_a_mismatch_already_gets_only_a_warning(deploy, size):
-    updates = outcomes(deploy, MISMATCHED | PERHAPS_MISMATCHED, MISMATCHED, size=size)
+    updates = outcomes(deploy, MISMATCHED | PERHAPS_MISMATCHED, OTHER_DEVICE, size=size)
     assert updates.keys() == {"warns"}, updates
+
+
+@running_or_stopped
+def test_a_volume_that_is_too_small_is_refused_unless_it_may_be_deployed_already(deploy, size):
+    """No instance could launch. A stopped cluster would show that only at its next start."""
+    updates = outcomes(deploy, CLUSTERS, ["too large"], size=size)
+    assert updates.keys() == {"refused", "warns"}
+    assert updates["warns"] == ["too large -> too large", "without preflight -> too large"]
 
 
 def test_an_upgrade_that_adds_the_check_only_warns(deploy):
