@@ -151,7 +151,7 @@ CHANGES = {
     # etcd
     "an upgrade": Change({"etcd_version": "3.7"}, late_rollback="cannot roll back to etcd 3.6"),
     "a downgrade": Change({"etcd_version": "3.5"}, running="older minor version cannot join", stopped="cannot read it"),
-    "an older patch release": Change({"etcd_version": "3.6.17"}, given=ENDPOINTS),
+    "an older patch release": Change({"etcd_version": "3.6.14"}, given=ENDPOINTS),
     "a quota below the data": Change({"quota_mib": 64}, running="accept no writes", stopped="accept no writes"),
     "another client port": Change({"etcd_client_port": 4001}, running="etcd_client_port cannot change"),
     "another peer port": Change({"etcd_peer_port": 7001}, running="etcd_peer_port cannot change"),
