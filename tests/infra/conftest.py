@@ -1,10 +1,14 @@
 """Templates, made once: with NAT gateways (the default), with endpoints, and with endpoints and names."""
 
+import os
 from typing import Any
 
 import pytest
 
 from tests.infra.stacks import ENDPOINTS, synthesize
+
+# The tests of the hosts' disks run blkid and mkfs.ext4 on files. Debian has them on root's PATH only.
+os.environ["PATH"] += f"{os.pathsep}/usr/sbin{os.pathsep}/sbin"
 
 
 @pytest.fixture(scope="session")
