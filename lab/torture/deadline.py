@@ -21,7 +21,7 @@ MAX_WAIT_S: Final = 600.0  # on a busy machine, each of five joins in a row can 
 class Deadline:
     """Passes when no instance has changed its lifecycle state for too long.
 
-    It also limits the whole wait, because a group that launches and abandons instances changes for ever.
+    It also limits the whole wait, because a group that launches and abandons instances never stops changing.
 
     Args:
         roster: the seed's instances.
