@@ -34,6 +34,12 @@ aws() {
 }
 
 etcd-aws() {
+  # It would run until Ctrl-C, so show the status once.
+  if [ "$1 ${*: -1}" = "status --watch" ]; then
+    command etcd-aws status --help | command grep -e --watch
+    set -- "${@:1:$#-1}"
+  fi
+
   case "$1" in
     # They ask. test_backups.py says yes to a restore.
     discard | free-space | stop | refresh) (! command etcd-aws "$@" 2>&1 <<<no) | tee answer && command grep -q "nothing was changed" answer ;;
