@@ -21,21 +21,19 @@ from etcd_aws_cluster.backup.final import OnUnverified, report_final
 from etcd_aws_cluster.backup.saving import Saver, Storage
 from etcd_aws_cluster.buckets.snapshots import as_time
 from etcd_aws_cluster.controller import reconcile
-from etcd_aws_cluster.controller.blindness import Blindness
 from etcd_aws_cluster.controller.reconcile import BackgroundTask, Reconciler, RunReport
 from etcd_aws_cluster.controller.tasks.hash_check import HashCheck
 from etcd_aws_cluster.controller.tasks.member_metrics import MetricsReader
 from etcd_aws_cluster.core.actions import Action
 from etcd_aws_cluster.core.errors import AwsError, SnapshotError
 from etcd_aws_cluster.core.health import CertificateEnds
-from etcd_aws_cluster.core.model import EtcdAlarm, InstanceId, MemberId, MemberStatus, Result, Transition
+from etcd_aws_cluster.core.model import EtcdAlarm, InstanceId, MemberId, MemberMetrics, MemberStatus, Result, Transition
 from etcd_aws_cluster.core.policy import Policy
 from etcd_aws_cluster.core.polling import PollIntervals
 from etcd_aws_cluster.core.record import ClusterRecord, FinalSnapshot, RecordedMember
 from etcd_aws_cluster.core.stage import has_cluster, is_forming, is_retired, stage_of
 from etcd_aws_cluster.core.view import View
-from etcd_aws_cluster.runtime.metrics_history import MetricsHistory
-from etcd_aws_cluster.runtime.recovery import QuorumRecovery
+from etcd_aws_cluster.runtime.process_memory import ProcessMemory
 from etcd_aws_cluster.runtime.telemetry import Telemetry
 from tests.fakes.etcd_hosts import Cluster, Process, endpoint_of
 from tests.fakes.fake_clock import FakeClock
@@ -207,16 +205,12 @@ class World:
         self.written: set[str] = set()
         self.boots: dict[InstanceId, bool] = {}
         self.flapping: dict[InstanceId, Flapping] = {}
-        self.hash_check = HashCheck(self.etcd)
+        self.process_memory = ProcessMemory()
         self.background_tasks: Sequence[BackgroundTask] = (
-            BackgroundTask("metrics", MetricsReader([self.hash_check.compare]).run),
+            BackgroundTask("metrics", MetricsReader([self.compare_hashes]).run),
         )
         self.is_setup_unfinished = lambda _: False
         self.certificates = CertificateEnds()
-        self.defragmented: dict[MemberId, float] = {}
-        self.metrics_history = MetricsHistory()
-        self.recovery = QuorumRecovery()
-        self.blindness = Blindness()
         self.clock.on_advance = self.let_hosts_act
         self.group.instances.on_new_volume = self.etcd.wipe
 
@@ -235,11 +229,7 @@ class World:
             background_tasks=self.background_tasks,
             is_setup_unfinished=self.is_setup_unfinished,
             certificates=lambda: self.certificates,
-            defragmented=self.defragmented,
-            matching_lineages=self.hash_check.matching_lineages,
-            metrics_history=self.metrics_history,
-            recovery=self.recovery,
-            blindness=self.blindness,
+            process_memory=self.process_memory,
         )
         try:
             with (
@@ -282,10 +272,11 @@ class World:
 
     def cold_start(self) -> None:
         """Have Lambda start a new process for the controller, which remembers nothing of earlier runs."""
-        self.metrics_history = MetricsHistory()
-        self.recovery = QuorumRecovery()
-        self.blindness = Blindness()
-        self.defragmented = {}
+        self.process_memory = ProcessMemory()
+
+    def compare_hashes(self, view: View, metrics: Mapping[str, MemberMetrics]) -> None:
+        """Run the hash check in the controller's current process."""
+        HashCheck(self.etcd, self.process_memory).compare(view, metrics)
 
     def damage(self, instance_id: InstanceId, *, is_found: bool = True) -> None:
         """Change a byte in the database of a member, which etcd finds at once or later."""

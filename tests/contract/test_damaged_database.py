@@ -16,6 +16,7 @@ from etcd_aws_cluster.core.corruption import corrupt_voter_ids
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberId, MemberStatus
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.runtime.observe import with_hash
+from etcd_aws_cluster.runtime.process_memory import ProcessMemory
 from lab.kv import Kv
 from tests.builders import a_view
 from tests.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
@@ -49,12 +50,13 @@ class Cluster:
             for _ in range(30):
                 kv.post(there, "/v3/kv/put", {"key": "a2V5", "value": "dmFsdWU="})
 
-    def compare(self, check: HashCheck) -> dict[MemberId, str]:
+    def compare(self, memory: ProcessMemory) -> dict[MemberId, str]:
         """Run the controller's data check once, and return the members whose data it has found to be the same."""
         members = {self.etcd.endpoint(name): status for name, status in self.read().items()}
         view = replace(a_view(), statuses=tuple(members.values()))
-        check.compare(view, {endpoint: self.client.read_metrics(endpoint) for endpoint in members})
-        return check.matching_lineages
+        metrics = {endpoint: self.client.read_metrics(endpoint) for endpoint in members}
+        HashCheck(self.client, memory).compare(view, metrics)
+        return dict(memory.matching_lineages)
 
     def count_checks(self) -> int:
         """Return how often a leader has found that the data of all members are the same."""
@@ -90,10 +92,10 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
 
 @pytest.mark.parametrize("is_leader", [False, True], ids=["follower", "leader"])
 def test_a_changed_byte_in_a_database_file_raises_an_alarm(cluster: Cluster, *, is_leader: bool) -> None:
-    check = HashCheck(cluster.client)
-    assert not cluster.compare(check)
+    memory = ProcessMemory()
+    assert not cluster.compare(memory)
     cluster.write_and_compact(VALUE)
-    matching_lineages = dict(eventually(lambda: cluster.compare(check)))
+    matching_lineages = dict(eventually(lambda: cluster.compare(memory)))
     eventually(cluster.count_checks)
     assert {status.alarms for status in cluster.read().values()} == {frozenset()}
 

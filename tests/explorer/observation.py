@@ -10,7 +10,7 @@ from etcd_aws_cluster.core.etcd_alarms import write_fence
 from etcd_aws_cluster.core.model import ClusterId, DataHash, EtcdAlarm, MemberId, MemberStatus, Transition
 from etcd_aws_cluster.core.record import FinalSnapshot, Pause, Stored
 from etcd_aws_cluster.core.view import View, add_recorded_addresses, endpoints_to_query
-from etcd_aws_cluster.runtime.observe import Memory
+from etcd_aws_cluster.runtime.observe import RunMemory
 from tests.explorer.convert import (
     NOW,
     POLICY,
@@ -203,7 +203,7 @@ def view_of(observation: Observation, names: Names) -> View:
             by_endpoint[reading.endpoint] = reading
     done = [(names.instance(i), f.done) for i, f in enumerate(facts) if f.done]
     plain = record.initial_cluster() if record and observation.is_plain else None
-    memory = Memory(
+    memory = RunMemory(
         completed={(i, Transition.LAUNCHING) for i, bits in done if bits & LAUNCH_DONE}
         | {(i, Transition.TERMINATING) for i, bits in done if bits & TERMINATION_DONE},
         abandoned={i for i, bits in done if bits & ABANDONED},

@@ -211,7 +211,7 @@ class Monitored(ExitStack):
         users = UserSync(etcd=etcd, clock=world.clock, telemetry=world.telemetry, auth=True, **unused)
         users._apply = lambda _api, _takes_over: True
         self.performance = Performance(world.telemetry, lambda _instance_type: 4 * 1024**3)
-        readers = [self.performance.measure, world.hash_check.compare, self.performance.measure_memory]
+        readers = [self.performance.measure, world.compare_hashes, self.performance.measure_memory]
         world.background_tasks = [
             BackgroundTask("metrics", MetricsReader(readers).run),
             BackgroundTask("users", users.run),

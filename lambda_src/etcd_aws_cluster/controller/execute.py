@@ -138,7 +138,7 @@ class ActionExecutor:
             # A member whose database is full is not defragmented again before its next compaction, so remember its
             # number of compactions. Do that before the call, so that a defragmentation that fails counts too.
             member_status = next(status for status in view.statuses if status.endpoint == endpoint)
-            memory.defragmented[action.member_id] = member_status.compactions
+            self.observer.process_memory.defragmented[action.member_id] = member_status.compactions
 
         try:
             self._call_etcd(endpoint, action)

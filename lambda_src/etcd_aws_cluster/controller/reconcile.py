@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -13,17 +13,16 @@ from ..core.actions import Act, Decision, MarkUnhealthy, Reason
 from ..core.errors import AwsError, GroupGoneError, RecordError
 from ..core.health import DEFAULT_QUOTA_BYTES, CertificateEnds, measure
 from ..core.invariants import check
-from ..core.model import MemberId, MemberStatus
+from ..core.model import MemberStatus
 from ..core.planner import plan
 from ..core.policy import Policy
 from ..core.polling import PollIntervals
 from ..core.ports import Clock, EtcdApi, InstanceGroup, RecordStore, SnapshotRequests
 from ..core.view import View
-from ..runtime.metrics_history import MetricsHistory
 from ..runtime.observe import Observer
-from ..runtime.recovery import QuorumRecovery
+from ..runtime.process_memory import ProcessMemory
 from ..runtime.telemetry import Telemetry
-from .blindness import Blindness
+from .blindness import is_tolerated
 from .execute import MAX_ATTEMPTS, ActionExecutor
 from .worst_health import WorstHealth
 
@@ -72,12 +71,8 @@ class Reconciler:
         is_setup_unfinished: Whether the background tasks need more time for a new cluster.
         quota_bytes: The quota of etcd's database, for members that do not report theirs.
         certificates: Returns when the controller's own certificates expire.
-        defragmented: Members whose defragmentation was started. Lambda keeps this in memory for some hours, so a
-            database that does not shrink is not defragmented again in every run.
-        matching_lineages: The result of the last comparison by ``tasks.hash_check``.
-        metrics_history: The members' metrics from earlier runs.
-        recovery: When the quorum last returned.
-        blindness: Remembers the last observation from one run to the next.
+        process_memory: What earlier runs of this process have observed.
+        read_last_run: Returns when a run last completed, according to Parameter Store.
     """
 
     members: EtcdApi
@@ -92,11 +87,8 @@ class Reconciler:
     is_setup_unfinished: Callable[[View], bool] = lambda _: False
     quota_bytes: int = DEFAULT_QUOTA_BYTES
     certificates: Callable[[], CertificateEnds] = CertificateEnds
-    defragmented: dict[MemberId, float] = field(default_factory=dict)
-    matching_lineages: Mapping[MemberId, str] = field(default_factory=dict)
-    metrics_history: MetricsHistory = field(default_factory=MetricsHistory)
-    recovery: QuorumRecovery = field(default_factory=QuorumRecovery)
-    blindness: Blindness = field(default_factory=Blindness)
+    process_memory: ProcessMemory = field(default_factory=ProcessMemory)
+    read_last_run: Callable[[], float | None] = lambda: None
 
     def run(self, time_left: Callable[[], float]) -> RunReport:
         """Work until nothing is left to do, or until ``time_left()`` (seconds) is down to the shutdown margin.
@@ -117,13 +109,8 @@ class Reconciler:
                 aws_max_age=self.poll_intervals.aws_cache_time,
                 executor=pool,
                 may_recount=True,  # it may make a member with a full database recount its free pages
-                metrics_history=self.metrics_history,
-                recovery=self.recovery,
+                process_memory=self.process_memory,
             )
-            # These two dictionaries outlive the run, so they are shared and not copied.
-            observer.memory.defragmented = self.defragmented
-            observer.memory.matching_lineages = self.matching_lineages
-
             executor = ActionExecutor(
                 members=self.members,
                 group=self.group,
@@ -272,7 +259,7 @@ class Reconciler:
     def _measure_blind_run(self, time_left: Callable[[], float]) -> None:
         """Hold back the alarm ControllerNotRunning while AWS's errors may still end without a person."""
         has_time = time_left() > self.poll_intervals.shutdown_margin.total_seconds()
-        if self.blindness.is_tolerated(self.clock.now(), may_call_aws=has_time):
+        if is_tolerated(self.process_memory, self.read_last_run, self.clock.now(), may_call_aws=has_time):
             self.telemetry.gauge(Metric.TOLERATED_BLIND_RUNS, 1)
 
     def _measure(self, view: View, decision: Decision, waited_s: float, worst: WorstHealth) -> None:
@@ -281,7 +268,7 @@ class Reconciler:
         Args:
             waited_s: The longest time that a launching instance or a learner had been waiting during this run.
         """
-        self.blindness.note_observation(self.clock.now())
+        self.process_memory.observed_at = self.clock.now()
         for error in view.group.errors:
             self.telemetry.warning(
                 "the EC2 state or status checks of some instances cannot be read", error, Metric.RECONCILE_ERRORS

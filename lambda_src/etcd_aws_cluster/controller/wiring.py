@@ -21,9 +21,9 @@ from ..core.health import CertificateEnds
 from ..core.polling import PollIntervals
 from ..core.view import View
 from ..runtime.connect import CLIENT_CONFIG, Connections, SystemClock, connect, read_user
+from ..runtime.process_memory import ProcessMemory
 from ..runtime.settings import FunctionSettings
 from ..runtime.telemetry import Telemetry
-from .blindness import Blindness
 from .events import EventFilter
 from .reconcile import BackgroundTask, Reconciler, RunReport
 from .tasks.dns import DnsSync
@@ -70,7 +70,8 @@ def build(settings: FunctionSettings, session: boto3.session.Session) -> Control
     ssm = functools.cache(lambda: session.client("ssm", config=_BACKGROUND_CONFIG))
     lambda_client = functools.cache(lambda: session.client("lambda", config=CLIENT_CONFIG))
 
-    hash_check = HashCheck(cluster.etcd)
+    process_memory = ProcessMemory()
+    hash_check = HashCheck(cluster.etcd, process_memory)
     host_memory = functools.cache(lambda instance_type: memory_of(ec2(), instance_type))
     performance = Performance(telemetry, host_memory)
     # measure_memory calls AWS. It comes last, so that a failed call does not skip the others.
@@ -103,8 +104,8 @@ def build(settings: FunctionSettings, session: boto3.session.Session) -> Control
         background_tasks=tasks,
         is_setup_unfinished=setup.is_unfinished,
         certificates=get_certificate_expiries,
-        matching_lineages=hash_check.matching_lineages,
-        blindness=Blindness(cluster.store.last_run),
+        process_memory=process_memory,
+        read_last_run=cluster.store.last_run,
     )
 
     def run(time_left: Callable[[], float]) -> RunReport:

@@ -19,7 +19,6 @@ from ..core.model import (
     Instance,
     InstanceId,
     LifecycleAction,
-    MemberId,
     MemberMetrics,
     MemberStatus,
     Transition,
@@ -31,13 +30,13 @@ from ..core.releases import can_recount_free_pages
 from ..core.restoring import may_end_cluster
 from ..core.view import View, add_recorded_addresses, alarms_of, endpoints_to_query, owner_of
 from .defragmentation import host_memory, needs_recount, with_metrics, with_recounted_size
-from .metrics_history import MIN_INTERVAL_S, MetricsHistory
+from .metrics_history import MIN_INTERVAL_S
 from .peer_traffic import PeerTraffic
-from .recovery import QuorumRecovery
+from .process_memory import ProcessMemory
 
 
 @dataclass(slots=True)
-class Memory:
+class RunMemory:
     """What this run has done. AWS may not show it yet.
 
     Attributes:
@@ -47,8 +46,6 @@ class Memory:
         refusals: How many changes have failed at each endpoint.
         longest_wait_s: The longest wait of a launching instance or a learner in this run.
         requested_attempt: The attempt for which this run has requested a final snapshot.
-        defragmented: Members that were defragmented, also by earlier runs, and have not become smaller.
-        matching_lineages: The new value for the record's ``matching_lineages``; empty if nothing new is known.
     """
 
     completed: set[LifecycleAction] = field(default_factory=set)
@@ -60,8 +57,6 @@ class Memory:
     transfer_failed: bool = False
     longest_wait_s: float = 0.0
     requested_attempt: int = 0
-    defragmented: dict[MemberId, float] = field(default_factory=dict)
-    matching_lineages: Mapping[MemberId, str] = field(default_factory=dict)
 
     def add_to(self, view: View) -> View:
         """Return the view, updated with what this run of the controller has done, which AWS may not show yet."""
@@ -74,9 +69,7 @@ class Memory:
             has_hooks_to_retry=bool(self.failed),
             abandoned=frozenset(self.abandoned),
             transfer_failed=self.transfer_failed,  # a transfer of leadership
-            defragmented=dict(self.defragmented),
             requested_attempt=self.requested_attempt,
-            matching_lineages=dict(self.matching_lineages),
         )
 
     def _with_marked_health(self, instance: Instance) -> Instance:
@@ -94,8 +87,7 @@ class Observer:
 
     Args:
         may_recount: Whether to make full members recount their free pages, which adds entries to the raft log.
-        metrics_history: The members' metrics from earlier runs.
-        recovery: When the quorum last returned, also in earlier runs.
+        process_memory: What earlier runs of this process have observed.
 
     Attributes:
         is_fresh: Whether the last observation has read AWS too.
@@ -112,10 +104,10 @@ class Observer:
         aws_max_age: timedelta,
         executor: Executor,
         may_recount: bool = False,
-        metrics_history: MetricsHistory | None = None,
-        recovery: QuorumRecovery | None = None,
+        process_memory: ProcessMemory | None = None,
     ) -> None:
-        self.memory = Memory()
+        self.memory = RunMemory()
+        self.process_memory = process_memory or ProcessMemory()
         self.is_fresh = False  # whether the last observation read AWS, instead of using the cache
         self._members = members
         self._group = group
@@ -126,8 +118,6 @@ class Observer:
         self._began = clock.monotonic()
         self._executor = executor
         self._may_recount = may_recount  # whether full members may be made to recount their free pages
-        self._metrics_history = metrics_history or MetricsHistory()
-        self._recovery = recovery or QuorumRecovery()
         self._metrics: dict[str, MemberMetrics | None] = {}  # by endpoint; None if they could not be read
         self._metrics_read_at = self._began
         self._peer_traffic = PeerTraffic(members, clock)
@@ -153,7 +143,7 @@ class Observer:
         group, stored = self._read_aws()
         view = self._read_members(group, stored)
         self._remember(view)
-        view = replace(view, quorum_age_s=self._recovery.age_s(view, self._clock.monotonic()))
+        view = replace(view, quorum_age_s=self.process_memory.recovery.age_s(view, self._clock.monotonic()))
         view = self._with_member_metrics(view)
         view = replace(view, out_of_reach=self._peer_traffic.working_out_of_reach(view))
 
@@ -196,7 +186,7 @@ class Observer:
         # Once a member's file is small again, forget its defragmentation, so that it can be defragmented again.
         for status in view.statuses:
             if status.member_id and status.is_linearizable and not may_need_defragmentation(status):
-                self.memory.defragmented.pop(status.member_id, None)
+                self.process_memory.defragmented.pop(status.member_id, None)
 
     def _with_member_metrics(self, view: View) -> View:
         """Return the view with the metrics of every member that runs, healthy or not.
@@ -210,16 +200,17 @@ class Observer:
         running = [status.endpoint for status in view.statuses if status.is_running]
         self._metrics = {endpoint: metrics for endpoint, metrics in self._metrics.items() if endpoint in running}
 
+        history = self.process_memory.metrics_history
         unread = [endpoint for endpoint in running if endpoint not in self._metrics]
         for endpoint, metrics in zip(unread, self._executor.map(self._read_metrics, unread), strict=True):
             self._metrics[endpoint] = metrics
             if metrics:
-                self._metrics_history.add(endpoint, metrics, view.observed_at)
-        self._metrics_history.keep_only({status.endpoint for status in view.statuses})
+                history.add(endpoint, metrics, view.observed_at)
+        history.keep_only({status.endpoint for status in view.statuses})
 
         def with_own_metrics(status: MemberStatus) -> MemberStatus:
             metrics = self._metrics.get(status.endpoint)
-            return self._metrics_history.describe(status, metrics) if metrics else status
+            return history.describe(status, metrics) if metrics else status
 
         return replace(view, statuses=tuple(map(with_own_metrics, view.statuses)))
 
@@ -285,6 +276,8 @@ class Observer:
             hosts_up=self._launching_hosts_up,
             failed_hosts=self._failed_hosts,
             dns_name=self._policy.dns_name,
+            defragmented=dict(self.process_memory.defragmented),
+            matching_lineages=self.process_memory.matching_lineages,
         )
         return self.memory.add_to(view)
 

@@ -6,6 +6,7 @@ from ...core.model import MemberId, MemberMetrics
 from ...core.ports import EtcdApi
 from ...core.releases import remembers_checksums
 from ...core.view import View
+from ...runtime.process_memory import ProcessMemory
 
 
 class HashCheck:
@@ -13,21 +14,14 @@ class HashCheck:
 
     A member's lineage changes when the member restarts, joins, or receives a copy of the leader's database. Each member
     remembers its checksum after a compaction, so a comparison costs only one request per member.
-
-    Attributes:
-        matching_lineages: The lineage of each voter, if the last comparison found the same data on all voters. The
-            planner copies this into the record.
     """
 
-    def __init__(self, etcd: EtcdApi) -> None:
-        self.matching_lineages: dict[MemberId, str] = {}
+    def __init__(self, etcd: EtcdApi, memory: ProcessMemory) -> None:
         self._etcd = etcd
-        # For each endpoint, the first metrics since the member last restarted or received a database copy.
-        self._first_metrics: dict[str, MemberMetrics] = {}
-        self._latest_metrics: Mapping[str, MemberMetrics] = {}
+        self._memory = memory
 
     def compare(self, view: View, metrics: Mapping[str, MemberMetrics]) -> None:
-        """Compare the voters' checksums. If they match, put each voter's lineage into ``self.matching_lineages``.
+        """Compare the voters' checksums. If they match, remember each voter's lineage, which the planner records.
 
         After a match, the checksums are compared again only when a lineage has changed.
         """
@@ -36,32 +30,32 @@ class HashCheck:
             for status in view.statuses
             if status.is_linearizable and status.endpoint in metrics
         }
-        previous = self._latest_metrics
-        self._latest_metrics = metrics
+        previous = self._memory.latest_metrics
+        self._memory.latest_metrics = metrics
         self._keep_first_metrics(metrics)
 
         lineages, voters = _lineages_and_voters(view, metrics)
         record = view.stored.record
         if record is None or record.matching_lineages == lineages:
-            self.matching_lineages.clear()  # there is nothing to add to the record
+            self._memory.matching_lineages = {}  # there is nothing to add to the record
             return
-        if self.matching_lineages and self.matching_lineages == lineages:
+        if self._memory.matching_lineages and self._memory.matching_lineages == lineages:
             return  # the result is waiting to be recorded
 
-        self.matching_lineages.clear()
+        self._memory.matching_lineages = {}
         has_all_voters = bool(voters) and lineages.keys() == voters
         if has_all_voters and self._checksums_match(metrics, previous):
-            self.matching_lineages.update(lineages)
+            self._memory.matching_lineages = lineages
 
     def _keep_first_metrics(self, metrics: Mapping[str, MemberMetrics]) -> None:
         """Keep, for each endpoint, the first reading since the member last restarted or received a database copy."""
         first_metrics = {}
         for endpoint, current in metrics.items():
-            first = self._first_metrics.get(endpoint)
+            first = self._memory.first_metrics.get(endpoint)
             if first is None or first.lineage != current.lineage:  # a restart or a copy changes the lineage
                 first = current
             first_metrics[endpoint] = first
-        self._first_metrics = first_metrics
+        self._memory.first_metrics = first_metrics
 
     def _checksums_match(self, metrics: Mapping[str, MemberMetrics], previous: Mapping[str, MemberMetrics]) -> bool:
         """Whether all members have a checksum for the same compaction, and these checksums are equal."""
@@ -82,7 +76,7 @@ class HashCheck:
         The member must have finished a compaction since it last restarted or received a database copy, and must not
         have begun another since the previous reading of its metrics.
         """
-        first = self._first_metrics[endpoint]  # the first reading since that restart or copy
+        first = self._memory.first_metrics[endpoint]  # the first reading since that restart or copy
         has_compacted = current.compact_revision > first.compact_revision and current.compactions > first.compactions
         is_settled = previous is not None and previous.compact_revision == current.compact_revision
         return has_compacted and is_settled
