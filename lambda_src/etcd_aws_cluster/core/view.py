@@ -226,6 +226,12 @@ class FormedCluster:
         return voters > 0 and survives(voters=voters, unresponsive=unresponsive)
 
 
+def view_without_group(stored: Stored, statuses: Iterable[MemberStatus], observed_at: float) -> View:
+    """Return a view for a diagnosis by a function that has not read the group. The instances' states are unknown."""
+    group = Group(arn="", desired=0, is_deleting=False, instances=(), elsewhere={})
+    return View(observed_at=observed_at, group=group, stored=stored, statuses=tuple(statuses))
+
+
 def add_recorded_addresses(group: Group, record: ClusterRecord | None) -> Group:
     """Fill in recorded addresses for instances that EC2 does not describe, for example in a disrupted zone.
 

@@ -1,0 +1,247 @@
+"""Decides whether the cluster works, and what is wrong with each member (docs/how-it-decides.md).
+
+Each function diagnoses its own fresh observation, because the controller may be the part that is broken. The facts are
+shared, but the burden of proof is not: what ``UNKNOWN`` permits is for each reader to decide.
+"""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+from urllib.parse import urlsplit
+
+from ..api.diagnosis import MemberState, Service
+from ..api.symptoms import Symptom
+from .etcd_alarms import is_write_fence
+from .model import Ec2State, EtcdAlarm, InstanceId, Member, MemberId, MemberStatus
+from .quorum import majority
+from .record import ClusterRecord, RecordedMember
+from .restarts import count_starts, restarting_instances
+from .stage import has_cluster, is_retired
+from .view import Membership, View, alarms_of, owner_of, recorded_membership
+
+_NO_RESPONSE = MemberStatus(endpoint="")
+_NOT_RUNNING = frozenset({Ec2State.PENDING, Ec2State.STOPPING, Ec2State.STOPPED})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MemberHealth:
+    """The diagnosis of one member.
+
+    Attributes:
+        member_id: None until the cluster has formed.
+        instance: None if it is unknown.
+        address: The host of the member's peer URL.
+        keeps_restarting: A flag instead of a state, because such a member alternates between states.
+        status: What the member reported, or why it did not. Empty if it was not asked, or another etcd responded.
+    """
+
+    member_id: MemberId | None
+    instance: InstanceId | None
+    address: str | None
+    is_voter: bool
+    state: MemberState
+    keeps_restarting: bool
+    status: MemberStatus
+
+    @property
+    def symptom(self) -> Symptom | None:
+        """How reading the member has failed; None if it has not, or with an error of another kind."""
+        return self.status.symptom
+
+    @property
+    def serves_reads(self) -> bool:
+        """Whether the member has served a quorum read. A slow member may have."""
+        return self.status.is_linearizable
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Diagnosis:
+    """The diagnosis of a cluster.
+
+    Attributes:
+        service: What clients get.
+        members: The members that a quorum read has listed, or else those in the record.
+        membership: The proof that a change of members needs: a majority has confirmed one member list just now.
+        alarms: The alarms that block writes, including a write fence. Only known with a quorum.
+        is_list_changing: Whether quorum reads returned different member lists, so that voters cannot be counted.
+    """
+
+    service: Service
+    members: Sequence[MemberHealth] = ()
+    membership: Membership | None = None
+    alarms: frozenset[EtcdAlarm] = frozenset()
+    is_list_changing: bool = False
+
+    @property
+    def voters(self) -> Sequence[MemberHealth]:
+        """The voting members, started or not."""
+        return [member for member in self.members if member.is_voter]
+
+    @property
+    def serving_voters(self) -> Sequence[MemberHealth]:
+        """The voters that have served a quorum read."""
+        return [voter for voter in self.voters if voter.serves_reads]
+
+    @property
+    def failure_tolerance(self) -> int:
+        """How many more voters can fail. It is negative unless a majority has served a quorum read."""
+        return len(self.serving_voters) - majority(len(self.voters))
+
+    @property
+    def has_leader(self) -> bool:
+        """Whether any member knows a leader."""
+        return any(member.status.leader_id is not None for member in self.members)
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether the cluster serves, all its voters are healthy, and no member keeps restarting."""
+        if self.service is not Service.SERVING or self.membership is None:
+            return False
+        are_voters_healthy = all(voter.state is MemberState.HEALTHY for voter in self.voters)
+        return are_voters_healthy and not any(member.keeps_restarting for member in self.members)
+
+    @property
+    def is_only_fenced(self) -> bool:
+        """Whether the cluster would accept writes without the write fence for its final snapshot."""
+        return self.service is Service.READ_ONLY and all(map(is_write_fence, self.alarms))
+
+    def of(self, instance_id: InstanceId) -> MemberHealth | None:
+        """Return the member on an instance."""
+        return next((member for member in self.members if member.instance == instance_id), None)
+
+
+def diagnose(view: View) -> Diagnosis:
+    """Return the state of the cluster that the record names, and of each of its members."""
+    record = view.stored.record
+    if record is None:
+        # The record may be invalid, or the controller may be about to adopt a running cluster.
+        may_have_cluster = view.stored.error or view.answering()
+        return Diagnosis(service=Service.UNKNOWN if may_have_cluster else Service.NO_CLUSTER)
+    if is_retired(record):
+        return Diagnosis(service=Service.NO_CLUSTER)
+
+    membership = recorded_membership(view)
+    if membership:
+        record = replace(record, starts=count_starts(view, record, membership))
+    restarting = restarting_instances(view, record)
+
+    member_lists = _confirmed_member_lists(view, record)
+    listed = member_lists[0] if len(member_lists) == 1 else record.members
+    members = [_diagnose_member(view, record, member, restarting) for member in listed]
+    if not has_cluster(record):
+        return Diagnosis(service=Service.NO_CLUSTER, members=members)
+
+    voters = [member for member in members if member.is_voter]
+    alarms = alarms_of(voter.status for voter in voters if voter.serves_reads)
+    return Diagnosis(
+        service=_service(voters, alarms),
+        members=members,
+        membership=membership,
+        alarms=alarms,
+        is_list_changing=len(member_lists) > 1,
+    )
+
+
+def is_majority_out(voter_states: Sequence[MemberState]) -> bool:
+    """Whether so many voters are known to be out of service that the others cannot have a quorum."""
+    return sum(state.may_serve for state in voter_states) < majority(len(voter_states))
+
+
+def _service(voters: Sequence[MemberHealth], alarms: Collection[EtcdAlarm]) -> Service:
+    serving = [voter for voter in voters if voter.serves_reads]
+    if not serving:
+        return Service.DOWN if is_majority_out([voter.state for voter in voters]) else Service.UNKNOWN
+
+    # Only the member that receives the writes notices a stall.
+    if any(voter.status.is_stalled for voter in serving):
+        return Service.STALLED
+    if alarms:
+        return Service.READ_ONLY
+    if any(voter.state is MemberState.SLOW for voter in voters):
+        return Service.SLOW
+    return Service.SERVING
+
+
+def _confirmed_member_lists(view: View, record: ClusterRecord) -> Sequence[Sequence[Member]]:
+    """Return the different member lists that quorum reads have returned. They are newer than the record's list."""
+    statuses = (status for status in view.answering() if status.cluster_id == record.cluster_id)
+    member_lists = {frozenset(status.members) for status in statuses if status.members is not None}
+    return [sorted(members, key=lambda member: member.member_id) for members in member_lists]
+
+
+def _diagnose_member(
+    view: View, record: ClusterRecord, member: Member | RecordedMember, restarting: Collection[InstanceId]
+) -> MemberHealth:
+    instance_id = owner_of(member, view) if isinstance(member, Member) else member.instance
+    address = urlsplit(member.peer_urls[0]).hostname if member.peer_urls else None
+    status = _response_of(view, record, member, instance_id)
+
+    is_other_etcd = _is_other_etcd(status, record, member)
+    if is_other_etcd:
+        status = _NO_RESPONSE
+
+    # The record may not show yet that a member has started, or has been promoted.
+    is_voter = not member.is_learner or status.is_linearizable
+    is_joining = not (is_voter and member.is_started) and not status.is_linearizable
+
+    ec2_state = view.group.ec2_state(instance_id) if instance_id else Ec2State.UNKNOWN
+    is_terminated = ec2_state.is_ending or instance_id in record.terminated_since
+    has_responded = status.is_running or status.cluster_id is not None
+
+    if is_terminated and not has_responded:
+        state = MemberState.GONE
+    elif is_joining or member.member_id is None:
+        state = MemberState.JOINING
+    elif has_responded:
+        state = _state_of_running(status)
+    elif instance_id in view.out_of_reach:
+        state = MemberState.OUT_OF_REACH
+    elif is_other_etcd or status.symptom is Symptom.REFUSED or ec2_state in _NOT_RUNNING:
+        state = MemberState.DOWN
+    else:
+        state = MemberState.UNKNOWN
+
+    return MemberHealth(
+        member_id=member.member_id,
+        instance=instance_id,
+        address=address,
+        is_voter=is_voter,
+        state=state,
+        keeps_restarting=instance_id in restarting,
+        status=status,
+    )
+
+
+def _state_of_running(status: MemberStatus) -> MemberState:
+    """Return the state of a voter whose etcd has responded, if only with its version."""
+    if status.symptom is Symptom.SLOW:
+        return MemberState.SLOW
+    if status.is_linearizable:
+        return MemberState.HEALTHY
+    if status.symptom is Symptom.NO_LEADER:
+        return MemberState.NO_LEADER
+    if status.symptom is Symptom.REFUSED:  # etcd has stopped between two requests
+        return MemberState.DOWN
+    return MemberState.UNKNOWN
+
+
+def _response_of(
+    view: View, record: ClusterRecord, member: Member | RecordedMember, instance_id: InstanceId | None
+) -> MemberStatus:
+    """Return the status with the member's ID, or else the result of the request to its address."""
+    for status in view.answering():
+        if status.cluster_id == record.cluster_id and status.member_id == member.member_id:
+            return status
+
+    # A peer URL can contain a DNS name, and then only the instance's address was asked.
+    hosts = {urlsplit(url).hostname for url in member.peer_urls}
+    instance = view.group.find(instance_id)
+    if instance and instance.private_ip:
+        hosts.add(instance.private_ip)
+    return next((status for status in view.statuses if urlsplit(status.endpoint).hostname in hosts), _NO_RESPONSE)
+
+
+def _is_other_etcd(status: MemberStatus, record: ClusterRecord, member: Member | RecordedMember) -> bool:
+    """Whether another member or cluster responds at the member's address. etcd 2.x may not report its member ID."""
+    if member.member_id is None or status.cluster_id is None:
+        return False
+    return status.cluster_id != record.cluster_id or status.member_id not in {member.member_id, None}

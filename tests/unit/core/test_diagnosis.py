@@ -1,0 +1,147 @@
+"""The diagnosis of each member, and of every combination of three members."""
+
+from dataclasses import replace
+from itertools import product
+
+import pytest
+
+from etcd_aws_cluster.api.diagnosis import MemberState, Service
+from etcd_aws_cluster.api.symptoms import FAILING_STARTS, Symptom
+from etcd_aws_cluster.core.diagnosis import diagnose
+from etcd_aws_cluster.core.etcd_alarms import write_fence
+from etcd_aws_cluster.core.model import ClusterId, EtcdAlarm, MemberStatus
+from etcd_aws_cluster.core.view import view_without_group
+from tests.builders import NOW, a_cohort_record, a_member, a_record, a_view, an_instance, iid, mid, statuses_of
+
+THREE = tuple(a_member(n) for n in (1, 2, 3))
+NO_SPACE = EtcdAlarm(mid(1), "NOSPACE")
+
+
+def responding(**changes):
+    return lambda status: replace(status, **changes)
+
+
+def failing(symptom, version=""):
+    return lambda status: MemberStatus(endpoint=status.endpoint, error="failed", symptom=symptom, version=version)
+
+
+CONDITIONS = {
+    # name: the member's response, the instance's state, and the diagnosis
+    "healthy": (responding(), "running", MemberState.HEALTHY),
+    "slow login": (responding(symptom=Symptom.SLOW), "running", MemberState.SLOW),
+    "slow read": (responding(symptom=Symptom.SLOW, members=None), "running", MemberState.SLOW),
+    "leaderless": (failing(Symptom.NO_LEADER, "3.6.0"), "running", MemberState.NO_LEADER),
+    "crashed": (failing(Symptom.REFUSED), "running", MemberState.DOWN),
+    "stopped": (failing(Symptom.UNREACHABLE), "stopped", MemberState.DOWN),
+    "foreign": (responding(cluster_id=ClusterId(7)), "running", MemberState.DOWN),
+    "terminated": (failing(Symptom.UNREACHABLE), "terminated", MemberState.GONE),
+    "still shutting down": (responding(), "shutting-down", MemberState.HEALTHY),
+    "unreachable": (failing(Symptom.UNREACHABLE), "running", MemberState.UNKNOWN),
+    "hanging": (failing(Symptom.HANGS), "running", MemberState.UNKNOWN),
+    "no credentials": (failing(Symptom.NO_CREDENTIALS), "running", MemberState.UNKNOWN),
+    "login rejected": (failing(Symptom.LOGIN_REJECTED, "3.6.0"), "running", MemberState.UNKNOWN),
+    "bad certificate": (failing(None), "unknown", MemberState.UNKNOWN),
+}
+SERVES_READS = {"healthy", "slow login", "still shutting down"}
+IS_OUT = {"leaderless", "crashed", "stopped", "foreign", "terminated"}
+
+
+def view_of(*conditions):
+    statuses = [CONDITIONS[name][0](status) for name, status in zip(conditions, statuses_of(THREE), strict=True)]
+    instances = [an_instance(n, ec2=CONDITIONS[name][1]) for n, name in enumerate(conditions, start=1)]
+    return a_view(instances, statuses=statuses)
+
+
+def with_first(**changes):
+    first, *others = statuses_of(THREE)
+    return a_view(statuses=[replace(first, **changes), *others])
+
+
+def test_only_a_quorum_read_proves_service_and_only_a_majority_that_is_out_proves_its_loss():
+    for conditions in product(CONDITIONS, repeat=3):
+        diagnosis = diagnose(view_of(*conditions))
+
+        states = [CONDITIONS[name][2] for name in conditions]
+        serving = sum(name in SERVES_READS for name in conditions)
+        out = sum(name in IS_OUT for name in conditions)
+        assert [member.state for member in diagnosis.members] == states, conditions
+        assert diagnosis.service.accepts_writes == (serving > 0), conditions
+        assert (diagnosis.service is Service.SLOW) == (serving > 0 and MemberState.SLOW in states), conditions
+        assert (diagnosis.service is Service.DOWN) == (serving == 0 and out >= 2), conditions
+        assert (diagnosis.membership is not None) == (serving >= 2), conditions
+        assert diagnosis.failure_tolerance == serving - 2, conditions
+        assert diagnosis.is_healthy == (set(states) == {MemberState.HEALTHY}), conditions
+
+
+@pytest.mark.parametrize(
+    ("view", "service"),
+    [
+        (a_view([], no_record=True, statuses=()), Service.NO_CLUSTER),
+        (a_view(record=a_cohort_record([1, 2, 3])), Service.NO_CLUSTER),
+        (a_view(record=a_record(THREE, state="retired")), Service.NO_CLUSTER),
+        (a_view(no_record=True), Service.UNKNOWN),
+        (a_view(error="the record is invalid", statuses=()), Service.UNKNOWN),
+        (with_first(is_stalled=True), Service.STALLED),
+        (with_first(is_stalled=True, alarms=frozenset({write_fence(1)})), Service.STALLED),
+        (with_first(alarms=frozenset({NO_SPACE})), Service.READ_ONLY),
+        (with_first(alarms=frozenset({write_fence(1)})), Service.READ_ONLY),
+    ],
+)
+def test_a_cluster_that_does_not_serve_writes_is_not_healthy(view, service):
+    diagnosis = diagnose(view)
+
+    assert diagnosis.service is service
+    assert not diagnosis.is_healthy
+    assert not service.accepts_writes
+
+
+def test_a_member_that_is_cut_off_speaks_only_for_itself():
+    view = with_first(members=None, symptom=Symptom.NO_LEADER, is_stalled=True, alarms=frozenset({NO_SPACE}))
+
+    assert diagnose(view).service is Service.SERVING
+
+
+def test_a_write_fence_is_told_from_a_real_alarm():
+    assert diagnose(with_first(alarms=frozenset({write_fence(1)}))).is_only_fenced
+    assert not diagnose(with_first(alarms=frozenset({write_fence(1), NO_SPACE}))).is_only_fenced
+    assert not diagnose(a_view()).is_only_fenced
+
+
+def test_a_member_that_takes_part_in_the_cluster_is_only_out_of_reach():
+    view = replace(view_of("healthy", "healthy", "unreachable"), out_of_reach=frozenset({iid(3)}))
+
+    assert diagnose(view).of(iid(3)).state is MemberState.OUT_OF_REACH
+
+
+def test_a_learner_is_joining_and_leaves_the_cluster_healthy():
+    members = (*THREE, a_member(4, learner=True, started=False))
+
+    diagnosis = diagnose(a_view([an_instance(n) for n in (1, 2, 3, 4)], members=members))
+
+    assert diagnosis.of(iid(4)).state is MemberState.JOINING
+    assert len(diagnosis.voters) == 3
+    assert diagnosis.is_healthy
+
+
+def test_a_member_that_keeps_restarting_makes_a_serving_cluster_unhealthy():
+    starts = tuple(int(NOW) - 60 * n for n in range(FAILING_STARTS, 0, -1))
+
+    diagnosis = diagnose(a_view(record=replace(a_record(THREE), starts={iid(2): starts})))
+
+    assert [member.keeps_restarting for member in diagnosis.members] == [False, True, False]
+    assert diagnosis.service is Service.SERVING
+    assert not diagnosis.is_healthy
+
+
+def test_a_changing_member_list_proves_service_but_no_membership():
+    diagnosis = diagnose(with_first(members=(*THREE, a_member(4, learner=True))))
+
+    assert (diagnosis.service, diagnosis.is_list_changing, diagnosis.membership) == (Service.SERVING, True, None)
+
+
+def test_a_termination_counts_after_ec2_has_forgotten_the_instance():
+    view = view_of("leaderless", "unreachable", "unreachable")
+    stored = replace(view.stored, record=replace(view.stored.record, terminated_since={iid(2): 1}))
+
+    assert diagnose(view_without_group(view.stored, view.statuses, NOW)).service is Service.UNKNOWN
+    assert diagnose(view_without_group(stored, view.statuses, NOW)).service is Service.DOWN
