@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 # Auto Scaling uses one code for many errors, so the message has to match too.
 _NONE_ACTIVE = ("ValidationError", "No active Lifecycle Action found")
 _NOT_MANAGED = ("ValidationError", "No managed instance found")
-_VERSION_ALIASES = (":$Latest", ":$Default")
+_VERSION_ALIASES = ("$Latest", "$Default")
 _UNKNOWN_IDS = frozenset({"InvalidInstanceID.NotFound", "InvalidInstanceID.Malformed"})
 
 
@@ -269,10 +269,14 @@ class AutoScalingInstanceGroup:
             self._autoscaling.cancel_instance_refresh(AutoScalingGroupName=self._name)
 
     def _has_template_of_refresh(self, instance: InstanceTypeDef, refresh: InstanceRefreshTypeDef) -> bool:
-        """Whether the instance was launched from the launch template that the refresh rolls out."""
-        template = self._template_of_refresh(refresh)
-        if not template.endswith(_VERSION_ALIASES):
-            return bool(template) and _template(instance) == template
+        """Whether the instance was launched from a launch template that the refresh rolls out."""
+        templates = self._templates_of_refresh(refresh)
+        if _template(instance) in templates:
+            return True
+
+        template_id = _template(instance).partition(":")[0]
+        if not any(f"{template_id}:{alias}" in templates for alias in _VERSION_ALIASES):
+            return False
 
         # An instance shows the number of its version, and the controller may not ask EC2 what an alias stands for.
         # But the group has launched from that version at least since the refresh began.
@@ -282,11 +286,10 @@ class AutoScalingInstanceGroup:
             return False
         return description["LaunchTime"] >= refresh["StartTime"]
 
-    def _template_of_refresh(self, refresh: InstanceRefreshTypeDef) -> str:
-        desired_configuration = refresh.get("DesiredConfiguration") or {}
-        if "LaunchTemplate" in desired_configuration:
-            return _template(desired_configuration)
-        return _template(self._describe_group())  # a refresh that names no template rolls out the group's own
+    def _templates_of_refresh(self, refresh: InstanceRefreshTypeDef) -> set[str]:
+        """Return the launch templates that the refresh names. If it names none, it rolls out the group's own."""
+        desired_templates = _configured_templates(refresh.get("DesiredConfiguration") or {})
+        return desired_templates or _configured_templates(self._describe_group())
 
     def _active_refresh(self) -> InstanceRefreshTypeDef | None:
         """Return the instance refresh that is in progress, if there is one."""
@@ -446,12 +449,27 @@ def _instance(entry: InstanceTypeDef, described: _Described) -> Instance:
     )
 
 
-def _template(resource: Mapping[str, object]) -> str:
-    """Return the launch template of an instance, a group or a refresh as ``ID:version``. Empty if there is none."""
-    template: Any = resource.get("LaunchTemplate") or {}
-    if "LaunchTemplateId" not in template:
+def _template(instance: InstanceTypeDef) -> str:
+    """Return the launch template of an instance as ``ID:version``. Empty if it has none."""
+    return _id_and_version(instance.get("LaunchTemplate"))
+
+
+def _configured_templates(configuration: Mapping[str, Any]) -> set[str]:
+    """Return the launch templates of a group, or of a refresh's desired configuration, as ``ID:version``.
+
+    A mixed instances policy takes the place of ``LaunchTemplate``, and may have a template for each instance type.
+    https://docs.aws.amazon.com/autoscaling/ec2/APIReference/API_LaunchTemplateOverrides.html
+    """
+    mixed = configuration.get("MixedInstancesPolicy", {}).get("LaunchTemplate", {})
+    specifications = [configuration.get("LaunchTemplate"), mixed.get("LaunchTemplateSpecification")]
+    specifications += [override.get("LaunchTemplateSpecification") for override in mixed.get("Overrides", [])]
+    return {_id_and_version(specification) for specification in specifications} - {""}
+
+
+def _id_and_version(specification: Mapping[str, object] | None) -> str:
+    if not specification or "LaunchTemplateId" not in specification:
         return ""
-    return f"{template['LaunchTemplateId']}:{template.get('Version')}"
+    return f"{specification['LaunchTemplateId']}:{specification.get('Version') or '$Default'}"
 
 
 def _ec2_state(instance_id: str, described: _Described) -> Ec2State:
