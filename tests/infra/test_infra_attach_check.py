@@ -3,6 +3,7 @@
 import base64
 import gzip
 import json
+import re
 import textwrap
 from collections.abc import Mapping
 from datetime import UTC, datetime
@@ -275,6 +276,7 @@ def test_harmless_variations_have_no_findings(fact: dict[str, Any]) -> None:
             "the hook warm-up also holds launching instances",
         ),
         (made_by("shop"), "the stack shop created the group"),
+        (made_by("shop"), "If the group has an UpdatePolicy, remove that first, in an update of its own"),
         ({"DescribeInstances": hosts("proxies")}, "groups (proxies) are in the security group sg-1 too"),
         ({**IS_ATTACHED, "DescribeLifecycleHooks": hooks("etcd-launch")}, "one of its two lifecycle hooks is missing"),
     ],
@@ -283,6 +285,15 @@ def test_recommendations_do_not_refuse_the_group(fact: dict[str, Any], message: 
     assert refusals(a_group(**fact)) == []
     (line,) = recommendations(a_group(**fact))
     assert message in line
+
+
+def test_the_guide_turns_off_rolling_updates_first_and_changes_the_launch_template_after_the_deployment():
+    before_steps, steps = attach_guide.GUIDE.split("### Steps\n")
+    assert "`UpdatePolicy`" in before_steps
+    assert "`instance_refresh`" in before_steps
+
+    before_hooks = before_steps + steps.partition("cdk deploy")[0]
+    assert not re.search("launch-template|instance-refresh", before_hooks)
 
 
 def test_the_bash_container_is_recognized() -> None:
@@ -446,6 +457,71 @@ def test_refusals_and_failed_calls_become_synthesis_errors(monkeypatch: pytest.M
     none: dict[str, Answer] = {"DescribeAutoScalingGroups": {"AutoScalingGroups": []}}
     for answers, message in ((none, "0 Auto Scaling groups"), (DENIED, "could not be checked.*not authorized")):
         notes_of(ACCOUNT | answers, monkeypatch).has_error("*", Match.string_like_regexp(message))
+
+
+def described(**fields):
+    """Return the response for a suitable group with these fields replaced. None removes a field."""
+    group = {name: value for name, value in (GROUP | fields).items() if value is not None}
+    return {"DescribeAutoScalingGroups": {"AutoScalingGroups": [group]}}
+
+
+def distributed(**distribution):
+    template = {"LaunchTemplateSpecification": GROUP["LaunchTemplate"]}
+    policy = {"LaunchTemplate": template, "InstancesDistribution": distribution}
+    return described(LaunchTemplate=None, MixedInstancesPolicy=policy)
+
+
+def configured(**fields):
+    required = {"LaunchConfigurationName": "old", "ImageId": "ami-1", "InstanceType": "m5.large", "CreatedTime": 0}
+    configurations = {"DescribeLaunchConfigurations": {"LaunchConfigurations": [required | fields]}}
+    return described(LaunchTemplate=None, LaunchConfigurationName="old") | configurations
+
+
+def spot_hosts():
+    response = hosts("legacy-etcd", SECURITY_GROUP)
+    response["Reservations"][0]["Instances"][0]["InstanceLifecycle"] = "spot"
+    return response
+
+
+SPOT = {
+    "InstanceMarketOptions": {"DescribeLaunchTemplateVersions": launches(InstanceMarketOptions={"MarketType": "spot"})},
+    "SpotPrice": configured(SpotPrice="0.05"),
+    "OnDemandPercentageAboveBaseCapacity 0": distributed(OnDemandPercentageAboveBaseCapacity=0),
+    "OnDemandPercentageAboveBaseCapacity 50": distributed(
+        OnDemandBaseCapacity=3, OnDemandPercentageAboveBaseCapacity=50
+    ),
+    "running now: i-1": {"DescribeInstances": spot_hosts()},
+}
+
+
+@pytest.mark.parametrize("source", SPOT)
+def test_the_report_points_out_spot_instances_and_refuses_nothing(source):
+    report = report_of(**SPOT[source])
+    (warning,) = [line for line in report.recommended if "Spot Instances" in line]
+    assert source in warning
+    assert report.settings == report_of().settings
+
+
+@pytest.mark.parametrize(
+    "answers",
+    [
+        {},
+        configured(),
+        distributed(),
+        distributed(OnDemandPercentageAboveBaseCapacity=100),
+        distributed(OnDemandBaseCapacity=4, OnDemandPercentageAboveBaseCapacity=0),
+        {"DescribeAutoScalingGroups": {"AutoScalingGroups": []}},
+    ],
+)
+def test_the_report_does_not_mention_spot_instances_if_there_can_be_none(answers):
+    assert "Spot" not in str(report_of(**answers))
+
+
+def test_spot_instances_cause_no_warning_that_would_fail_a_strict_deployment(monkeypatch):
+    answers = ACCOUNT | answers_for("legacy") | SPOT["InstanceMarketOptions"] | described(MaxSize=3)
+    notes = notes_of(answers, monkeypatch)
+    notes.has_warning("*", Match.string_like_regexp("MaxSize is 3"))
+    notes.has_no_warning("*", Match.string_like_regexp("Spot"))
 
 
 def test_without_credentials_of_the_account_there_is_a_warning(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -197,6 +197,40 @@ def recommendations(group: ExistingGroup) -> list[str]:
     ]
 
 
+def warn_of_spot_instances(group: ExistingGroup) -> Iterator[str]:
+    """Warn if members are, or can become, Spot Instances.
+
+    This is not one of the ``recommendations``, which synthesis turns into warnings. Test clusters use Spot Instances
+    on purpose, and ``cdk deploy --strict`` must keep accepting them.
+    """
+    if group.count != 1:
+        return
+
+    sources = []
+    launch_data = group.launch_data or {}
+    if launch_data.get("InstanceMarketOptions", {}).get("MarketType") == "spot":
+        sources.append("the launch template has InstanceMarketOptions")
+    if launch_data.get("SpotPrice"):
+        sources.append("the launch configuration has a SpotPrice")
+
+    distribution = group.description.get("MixedInstancesPolicy", {}).get("InstancesDistribution", {})
+    on_demand_percent = distribution.get("OnDemandPercentageAboveBaseCapacity", 100)
+    size_during_replacement = group.description["DesiredCapacity"] + 1
+    if on_demand_percent < 100 and distribution.get("OnDemandBaseCapacity", 0) < size_during_replacement:  # noqa: PLR2004
+        sources.append(f"the mixed instances policy has OnDemandPercentageAboveBaseCapacity {on_demand_percent}")
+
+    running = [instance["InstanceId"] for instance in group.instances if instance.get("InstanceLifecycle") == "spot"]
+    if running:
+        sources.append(f"running now: {', '.join(sorted(running))}")
+
+    if sources:
+        yield (
+            f"the group uses Spot Instances ({'; '.join(sources)}). EC2 can reclaim most members at once, and no "
+            "lifecycle hook delays that. Change to On-Demand Instances, but only after new instances have the agent, "
+            "because the change can replace members (docs/attach.md#before-you-start)"
+        )
+
+
 def _check_ownership(group: ExistingGroup) -> Iterator[str]:
     """Refuse a group that is being deleted, or that was created by the very stack that would attach to it."""
     if group.creating_stack == group.own_stack:
@@ -489,7 +523,9 @@ def _recommend_hooks(group: ExistingGroup) -> Iterator[str]:
     if group.creating_stack and group.creating_stack != group.own_stack:
         yield (
             f"the stack {group.creating_stack} created the group: if its template has LifecycleHookSpecificationList, "
-            "remove that property, or the stack's next update deletes the controller's hooks"
+            "remove that property, or the stack's next update deletes the controller's hooks. If the group has an "
+            "UpdatePolicy, remove that first, in an update of its own. Otherwise a change to the group can replace all "
+            "members with an empty cluster (docs/attach.md#turn-off-your-own-rolling-updates)"
         )
 
 

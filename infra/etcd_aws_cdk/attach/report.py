@@ -7,7 +7,7 @@ from typing import NamedTuple
 import boto3.session
 
 from ..settings.model import SettingsError
-from .check import ExistingGroup, recommendations, refusals
+from .check import ExistingGroup, recommendations, refusals, warn_of_spot_instances
 from .proposal import advise_on_proposal, propose_settings
 
 
@@ -66,7 +66,7 @@ def check(session: boto3.session.Session, name: str, *, vpc_id: str, security_gr
             refused += str(error).splitlines()
 
     summary = _summary(group) if group_exists else []
-    recommended = recommendations(group)
+    recommended = [*recommendations(group), *warn_of_spot_instances(group)]
     if refused:
         return Report(summary, refused, recommended, {})
     return Report(summary, refused, [*recommended, *advise_on_proposal(group)], settings)
