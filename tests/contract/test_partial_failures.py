@@ -8,8 +8,10 @@ from __future__ import annotations
 import itertools
 import math
 import resource
-from contextlib import ExitStack, closing, contextmanager
+import socket
+from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import timedelta
+from urllib.parse import urlsplit
 
 import pytest
 
@@ -51,6 +53,9 @@ class Fake:
     def exhaust_connections(self, name):
         self.etcd.exhaust_connections(name)
 
+    def fill_accept_queue(self, name):
+        self.etcd.fill_accept_queue(name)
+
     def restart(self, name):
         self.etcd.restart(name)
 
@@ -84,6 +89,13 @@ class Real:
 
     def exhaust_connections(self, name):
         resource.prlimit(self._hosts.pid(name), resource.RLIMIT_NOFILE, (3, 3))
+
+    def fill_accept_queue(self, name):
+        """Connect and give up, until no connection opens. Each attempt stays in the kernel's queue."""
+        url = urlsplit(self._hosts.endpoint(name))
+        with suppress(TimeoutError):
+            while True:
+                socket.create_connection((url.hostname, url.port), READ_TIMEOUT_S).close()
 
     def restart(self, name):
         self._hosts.kill(name)
@@ -132,6 +144,15 @@ def test_a_member_with_a_slow_disk_serves_clients_and_counts_its_slow_syncs(etcd
     assert after.committed_index > before.committed_index
 
 
+def test_a_follower_with_a_slow_disk_fails_only_its_own_clients_and_counts_its_slow_syncs(etcd):
+    leader, follower = etcd.cluster.leader(), etcd.cluster.followers()[0]
+    before = etcd.metrics(follower)
+
+    with etcd.slow_disk(follower, 1.5):
+        eventually(lambda: etcd.write(leader) and etcd.read(follower).symptom is Symptom.SLOW)
+        eventually(lambda: etcd.metrics(follower).wal_sync_total_s - before.wal_sync_total_s >= 1.5)
+
+
 def test_a_leader_whose_disk_hangs_is_deposed_and_does_not_notice(etcd):
     leader = etcd.cluster.leader()
     follower = next(name for name in etcd.cluster.names if name != leader)
@@ -173,6 +194,22 @@ def test_a_member_without_open_files_serves_only_connected_clients_until_it_rest
     after = etcd.metrics(name)
     assert after.started_at > before.started_at
     assert not after.continues(before)
+
+
+def test_a_member_whose_accept_queue_is_full_looks_unreachable_but_takes_part_in_the_cluster(etcd):
+    leader, name = etcd.cluster.leader(), etcd.cluster.followers()[0]
+    member_id = etcd.cluster.member(name).member_id
+
+    etcd.exhaust_connections(name)
+    etcd.fill_accept_queue(name)
+
+    assert etcd.read(name).symptom is Symptom.UNREACHABLE
+    received_bytes = etcd.metrics(leader).received_bytes[member_id]
+    eventually(lambda: etcd.write(name) and etcd.metrics(leader).received_bytes[member_id] > received_bytes)
+
+    etcd.restart(name)
+
+    eventually(lambda: etcd.read(name).is_linearizable)
 
 
 def _if_readable(status):

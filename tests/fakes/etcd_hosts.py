@@ -25,6 +25,11 @@ REQUEST_TIMEOUT_S = 7.0
 MAX_OPEN_FILES = 65_536
 _SYNCS_PER_WRITE = 1.5
 """A write waits for the sync that is running, and then for its own."""
+_SYNCS_PER_WRITE_WHILE_LAGGING = (2.5, 3.2, 4.0, 3.2, 2.5, 4.0, 3.2)
+"""A follower that is slower than the majority has a backlog, so a request waits for more syncs, and the number varies.
+
+With syncs of 1.5 s, real etcd needs about 4.8 s, and some requests miss a limit of 5 s. Each value lasts for a second.
+"""
 
 
 @cache
@@ -42,6 +47,7 @@ class Cluster:
         data: What clients have written.
         in_sync: The members that the leader has seen catch up. A new leader clears it; a member's death does not.
         steady_writes: How many writes of the clients that write steadily were committed. They only move counters.
+        is_stalled: The leader's heartbeats arrive, but its log entries do not. Quorum reads succeed, and writes fail.
     """
 
     token: str
@@ -56,6 +62,7 @@ class Cluster:
     steady_writes: int = 0
     data: frozenset[str] = frozenset()
     compact_revision: int = -1
+    is_stalled: bool = False
 
     @property
     def voters(self) -> list[Member]:
@@ -78,6 +85,7 @@ class Process:
         started: The event number of its last start. Compare it with another's ``hung`` to see which came first.
         started_at: The time of its last start.
         sync_s: How long its disk takes for a sync. It is infinite if the disk hangs.
+        is_accept_queue_full: The kernel opens no more connections for it.
         known_leader: The leader that it reports. A process whose disk hangs learns of no change.
     """
 
@@ -104,6 +112,7 @@ class Process:
     sync_s: float = FAST_SYNC_S
     is_volume_full: bool = False
     open_files: int = 50
+    is_accept_queue_full: bool = False
     known_leader: MemberId | None = None
     counters: Counters = field(default_factory=Counters)
 
@@ -228,9 +237,26 @@ class EtcdHosts:
         self.processes[name].is_volume_full = True
         self.stop(name)
 
+    def leak_connections(self, name: str, share: float) -> None:
+        """Use that share of a member's open files. A restart frees them."""
+        self.processes[name].open_files = int(share * MAX_OPEN_FILES)
+
     def exhaust_connections(self, name: str) -> None:
         """Use up a member's open files. It accepts no new connection, and keeps serving its peers and clients."""
-        self.processes[name].open_files = MAX_OPEN_FILES
+        self.leak_connections(name, share=1)
+
+    def fill_accept_queue(self, name: str) -> None:
+        """Exhaust a member's connections, and let clients keep trying until the kernel's queue is full too.
+
+        No connection opens any more, so the member looks as if its network were blocked.
+        """
+        self.exhaust_connections(name)
+        self.processes[name].is_accept_queue_full = True
+
+    def stall(self, cluster: Cluster, *, is_stalled: bool = True) -> None:
+        """Drop the leader's log entries, but not its heartbeats."""
+        self.count()
+        cluster.is_stalled = is_stalled
 
     def cut(self, one: str, other: str) -> None:
         """Drop all packets between two ends. Each is a process's name, a zone or ``CONTROLLER``."""
@@ -254,12 +280,28 @@ class EtcdHosts:
 
     def write_s(self, name: str) -> float:
         """Return how long a write takes for a client that is connected to this member; infinite if it fails."""
+        cluster = self.processes[name].cluster
+        return math.inf if cluster and cluster.is_stalled else self.quorum_read_s(name)
+
+    def new_client_write_s(self, name: str) -> float:
+        """Return how long a write takes for a client that must first connect to this member; infinite if it fails."""
+        return self.write_s(name) if self.processes[name].open_files < MAX_OPEN_FILES else math.inf
+
+    def quorum_read_s(self, name: str) -> float:
+        """Return how long a quorum read takes at this member; infinite if it fails. It waits for earlier writes."""
         process = self.processes[name]
         leader = self._leader_of(process)
         if leader is None or not process.is_ready:
             return math.inf
-        duration_s = _SYNCS_PER_WRITE * max(process.sync_s, self._commit_s(leader))
+
+        commit_s = self._commit_s(leader)
+        is_lagging = process.sync_s > commit_s
+        duration_s = self._backlog_s(process) if is_lagging else _SYNCS_PER_WRITE * commit_s
         return duration_s if duration_s < REQUEST_TIMEOUT_S else math.inf
+
+    def _backlog_s(self, process: Process) -> float:
+        second = int(self.time()) if self.time else 0
+        return process.sync_s * _SYNCS_PER_WRITE_WHILE_LAGGING[second % len(_SYNCS_PER_WRITE_WHILE_LAGGING)]
 
     def count(self) -> None:
         """Bring the counters up to date, as if nothing had changed since the last call."""
@@ -274,7 +316,7 @@ class EtcdHosts:
         for cluster in self.clusters:
             running = [p for p in self.processes.values() if p.cluster is cluster and p.is_running]
             leader = self._process_of(cluster, cluster.leader_id)
-            is_committing = leader is not None and math.isfinite(self._commit_s(leader))
+            is_committing = leader is not None and not cluster.is_stalled and math.isfinite(self._commit_s(leader))
             if is_committing:
                 cluster.steady_writes += writes
             for process in running:
@@ -340,6 +382,7 @@ class EtcdHosts:
         process.started_at = self.time() if self.time else None
         process.counters = Counters()
         process.open_files = Process.open_files
+        process.is_accept_queue_full = False
         if process.cluster is not None:
             process.cluster.have_run.add(process.member_id)
         process.is_running, process.is_hung, process.is_ready = True, False, False

@@ -89,7 +89,7 @@ class FakeEtcd(EtcdHosts):
             return MemberStatus(endpoint=endpoint, error="the answer was lost")
         member = cluster.members.get(process.member_id)
         is_learner = member is not None and member.is_learner
-        is_in_time = self.write_s(process.name) < timeout_s
+        is_in_time = self.quorum_read_s(process.name) < timeout_s
         has_list = is_in_time and process.is_caught_up and member is not None and not is_learner
         listed = tuple(cluster.members[i] for i in sorted(cluster.members))
         status = MemberStatus(
@@ -295,7 +295,7 @@ class FakeEtcd(EtcdHosts):
         here = [p for p in self.processes.values() if endpoint_of(p.peer_url) == endpoint and p.is_running]
         if not here or here[0].cluster is None:
             raise EtcdError(f"{endpoint}: connection refused", symptom=Symptom.REFUSED)
-        if here[0].is_unreachable or self.is_cut(here[0].name, CONTROLLER):
+        if here[0].is_unreachable or here[0].is_accept_queue_full or self.is_cut(here[0].name, CONTROLLER):
             raise EtcdError(f"{endpoint}: no connection", symptom=Symptom.UNREACHABLE)
         if here[0].is_hung or not here[0].is_ready or here[0].open_files >= MAX_OPEN_FILES:
             raise EtcdError(f"{endpoint}: no answer", timed_out=True)

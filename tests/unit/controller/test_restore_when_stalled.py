@@ -31,7 +31,7 @@ def confirm_reads_despite_hanging_disks(etcd):
     arm_alarm = etcd.arm_alarm
 
     def read_without_disk(endpoint):
-        with patch.object(etcd, "write_s", return_value=0):
+        with patch.object(etcd, "quorum_read_s", return_value=0):
             return read(endpoint)
 
     def propose_alarm(endpoint, alarm):
