@@ -13,7 +13,11 @@ from ..core.releases import format_minor, minor_of
 MALFORMED = (ValueError, TypeError, LookupError, AttributeError)
 
 _LEARNERS_SINCE = (3, 4)
-_UNDECIDED = (3, 0)
+_PLACEHOLDER_VERSION = (3, 0)
+"""The version of a new cluster until its leader knows each member's. That can last beyond the first writes.
+
+https://github.com/etcd-io/etcd/blob/v3.5.1/server/etcdserver/server.go (monitorVersions)
+"""
 _PREFIXES = {(3, 0): "/v3alpha", (3, 1): "/v3alpha", (3, 2): "/v3alpha", (3, 3): "/v3beta"}
 _ALARMS_SINCE = (3, 4)
 _ALARM = re.compile(r"(?:memberID:\s*(\d+)\s+)?alarm:\s*([A-Z]+)\s*")
@@ -40,22 +44,16 @@ class Versions(NamedTuple):
     @property
     def older_cluster_version(self) -> str | None:
         """The cluster's version, such as ``3.6``, if it has been decided and is lower than this member's."""
-        if self.cluster is None or self.cluster == _UNDECIDED or self.cluster >= self.server:
+        if self.cluster is None or self.cluster >= self.server:
             return None
         return format_minor(self.cluster)
 
     @property
     def supports_learners(self) -> bool:
-        """Whether all members support learners.
-
-        ``server`` is this member's version, and ``cluster`` is the lowest version of any member. While a cluster forms,
-        etcd reports no cluster version, or the placeholder 3.0 (``_UNDECIDED``). Next to a member of 3.4 or later, 3.0
-        cannot be a real version, because etcd is upgraded one minor version at a time.
-        https://github.com/etcd-io/etcd/blob/v3.5.1/server/etcdserver/server.go (monitorVersions)
-        """
+        """Whether all members support learners."""
         if self.server < _LEARNERS_SINCE:
             return False
-        return self.cluster is None or self.cluster == _UNDECIDED or self.cluster >= _LEARNERS_SINCE
+        return self.cluster is None or self.cluster >= _LEARNERS_SINCE
 
 
 def problem(error: Exception) -> str:
@@ -87,6 +85,8 @@ def parse_versions(response: Mapping[str, str]) -> Versions:
     cluster = minor_of(response.get("etcdcluster", ""))  # "not_decided" while a cluster forms
     if server is None or not (2, 0) <= server < (4, 0):
         raise EtcdError(f"etcd {text[:40]} is not supported: the controller knows only the APIs of etcd 2 and 3")
+    if cluster == _PLACEHOLDER_VERSION and server > _PLACEHOLDER_VERSION:
+        cluster = None
     return Versions(server, cluster, text)
 
 

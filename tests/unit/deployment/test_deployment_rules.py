@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from etcd_aws_cluster.deployment.guard.rules import GuardedSettings, connection_problems, version_problems
-from etcd_aws_cluster.etcd.wire import Versions
+from etcd_aws_cluster.etcd.wire import Versions, parse_versions
 from tests.unit.deployment.guarded_settings import PLAIN, SECURE, SECURE_SWITCHING, SWITCHING, runs
 
 TRUSTS_BOTH = replace(SECURE, ca_trusted="1,2")
@@ -64,6 +64,13 @@ def test_a_skipped_minor_version_a_downgrade_and_an_old_patch_release_are_refuse
 @pytest.mark.parametrize("wanted", ["3.5.35", "3.6.16", "3.6.17", "3.7.3"])
 def test_no_instance_is_replaced_while_etcds_downgrade_is_enabled_because_none_could_join(wanted: str) -> None:
     assert "`etcdctl downgrade cancel`" in problems(wanted, *[runs("3.6.16", "3.5")] * 3)
+
+
+@pytest.mark.parametrize("cluster_version", ["not_decided", "3.0.0"])
+@pytest.mark.parametrize("wanted", ["3.4.30", "3.5.35", "3.6.0", "3.7.0"])
+def test_a_cluster_that_has_not_decided_on_its_version_is_judged_by_its_members(cluster_version, wanted) -> None:
+    undecided = parse_versions({"etcdserver": "3.5.30", "etcdcluster": cluster_version})
+    assert problems(wanted, *[undecided] * 3) == problems(wanted, *[runs("3.5.30")] * 3)
 
 
 @pytest.mark.parametrize(
