@@ -11,6 +11,7 @@ from etcd_aws_cluster.api.names import signer_name
 
 from ..clock import SYSTEM_CLOCK, Clock
 from ..errors import InconclusiveError
+from .credentials import current_keys
 from .retries import is_transient, retry
 
 _RETRY_TIMEOUT_S = 10
@@ -26,6 +27,13 @@ def get_certificate(
     from etcd_aws_agent.errors import AgentError, SignerFailedError  # noqa: PLC0415
     from etcd_aws_agent.settings import Settings  # noqa: PLC0415
 
+    class AwsWithSessionCredentials(Aws):
+        """The agent would look for credentials again, and so ask for a second MFA code."""
+
+        def _reset_session(self) -> None:
+            super()._reset_session()
+            self._session.set_credentials(*current_keys(session))
+
     environment = {
         "CERTIFICATE_SIGNER": signer_name(cluster),
         "ETCD_PKI_DIR": str(folder.expanduser().absolute()),
@@ -35,7 +43,7 @@ def get_certificate(
     def write_files() -> Path:
         try:
             settings = Settings(environment, is_client=True)
-            aws = Aws(session.region_name, profile=profile)
+            aws = AwsWithSessionCredentials(session.region_name, profile=profile)
             Certificates(settings, identity=None, aws=aws, log=lambda *_, **__: None).renew()
         except SignerFailedError as error:
             raise InconclusiveError(str(error), is_transient=True) from error

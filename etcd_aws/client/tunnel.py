@@ -20,6 +20,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from etcd_aws_cluster.api.names import PORT_FORWARDING
 
 from ..errors import CommandError
+from .credentials import asks_for_mfa_code, environment_with_keys
 
 _PROGRAMS = {
     "aws": "https://docs.aws.amazon.com/cli/latest/userguide/getting-started-install.html",
@@ -56,12 +57,17 @@ def tunnel(session: Session, profile: str | None, instance: str, port: int) -> I
 
     command = ["aws", "ssm", "start-session", "--target", instance, "--document-name", PORT_FORWARDING]
     command += ["--parameters", f"portNumber={port},localPortNumber={local_port}", "--region", session.region_name]
-    if profile:
+    environment = None
+    if asks_for_mfa_code(session.profile_name):
+        environment = environment_with_keys(session)
+    elif profile:
         command += ["--profile", profile]
 
     with tempfile.TemporaryFile("a+", errors="replace") as output:
         # The process gets its own process group, so that Ctrl-C in the user's shell does not close the tunnel.
-        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, process_group=0)
+        process = subprocess.Popen(
+            command, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output, process_group=0
+        )
         try:
             _wait_until_open(process, local_port, output)
             yield local_port

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
+from boto3.session import Session
 
 from etcd_aws.client.certificate import get_certificate
 from etcd_aws.errors import CommandError, with_remedy
@@ -22,7 +23,7 @@ def request_after(failure, monkeypatch, folder):
     invoke = Mock(side_effect=[failure, payload(certificate="signed", ca="ca")])
     monkeypatch.setattr("etcd_aws_agent.aws.Aws.client", lambda *_: SimpleNamespace(invoke=invoke))
     monkeypatch.setattr("etcd_aws_agent.certificates._proof", lambda *_: "")
-    get_certificate(SimpleNamespace(region_name="us-east-1"), None, "orders", folder, FakeClock(0))
+    get_certificate(Session("key", "secret", region_name="us-east-1"), None, "orders", folder, FakeClock(0))
 
 
 def test_a_throttled_request_for_a_certificate_is_repeated(monkeypatch, tmp_path):

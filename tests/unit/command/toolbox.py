@@ -8,6 +8,7 @@ from contextlib import nullcontext
 from datetime import UTC, datetime
 from pathlib import Path
 
+from botocore.credentials import Credentials
 from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.handlers import Handler
@@ -62,6 +63,9 @@ class OperatedWithTools(Operated):
             return super().invoke(**request)
         self.manual_runs += 1
         return {"Payload": io.BytesIO(b"null"), "LogResult": b64encode(b'{"decision": "Settled"}')}
+
+    def get_credentials(self):
+        return Credentials("key", "secret")
 
     def _tunnel(self, _session, _profile, instance, port):
         self.tunnels.append(instance)
