@@ -22,6 +22,7 @@ class Keys(NamedTuple):
 
 
 def current_keys(session: Session) -> Keys:
+    """Return the keys with which the session signs its calls now."""
     credentials = session.get_credentials()
     if credentials is None:
         raise NoCredentialsError
