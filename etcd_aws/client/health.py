@@ -6,10 +6,10 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 
+from etcd_aws_cluster.api.diagnosis import Service
 from etcd_aws_cluster.api.payloads import MemberRow
 from etcd_aws_cluster.api.stage import StageName
 from etcd_aws_cluster.api.symptoms import Symptom
-from etcd_aws_cluster.core.quorum import majority
 
 from .status import DecisionKind, Status
 
@@ -19,6 +19,7 @@ _CAUSES: Mapping[str | None, str] = {
     Symptom.HANGS: "timeout. The connection opens, but etcd does not respond",
     Symptom.UNREACHABLE: "timeout. The controller cannot reach it",
 }
+_UNAVAILABLE = frozenset({Service.NO_CLUSTER, Service.DOWN, Service.STALLED})
 SAVE_BY_HAND = "To save a member's data by hand: etcd-aws explain docs/restore.md#save-a-members-data-by-hand"
 
 
@@ -28,46 +29,27 @@ def health(status: Status) -> str:
         return "stopped"
     if status.is_healthy:
         return "healthy"
-    if lacks_healthy_majority(status):
-        return "unknown" if may_have_unconfirmed_quorum(status) else "unavailable"
-    return "unknown" if status.failure_tolerance is None else "degraded"
+    if status.service in _UNAVAILABLE:
+        return "unavailable"
+    is_uncertain = status.failure_tolerance is None or lacks_healthy_majority(status)
+    return "unknown" if is_uncertain else "degraded"
 
 
 def lacks_healthy_majority(status: Status) -> bool:
     """Whether too few voters are healthy for a quorum. Clients may still be served by those that cannot be read."""
     if status.failure_tolerance is None:  # the voters could not be counted
-        return status.members is not None and not any(member["healthy"] for member in status.members)
+        return status.members is not None and not status.service.has_quorum
     return status.failure_tolerance < 0
 
 
 def may_have_unconfirmed_quorum(status: Status) -> bool:
-    """Whether no quorum was confirmed, although the cluster may have one and serve its clients."""
-    if not lacks_healthy_majority(status):
-        return False
-
-    # A healthy voter has served a quorum read, which outweighs what the controller sees of the others. A member that
-    # knows no leader speaks only for itself, because it may be cut off from the majority.
-    voters = list_voters(status)
-    possible = [voter for voter in voters if _is_on_live_host(voter)]
-    if not any(voter["healthy"] for voter in voters):
-        possible = [voter for voter in possible if _may_serve_clients(voter)]
-    return len(possible) >= majority(len(voters))
+    """Whether no majority has confirmed a quorum, although the cluster may have one and serve its clients."""
+    return lacks_healthy_majority(status) and status.service not in _UNAVAILABLE
 
 
 def list_voters(status: Status) -> list[MemberRow]:
     """Return the members that vote."""
     return [member for member in status.members or () if member["role"] != "learner"]
-
-
-def _is_on_live_host(member: MemberRow) -> bool:
-    return member["instance_state"] in {"running", "unknown"}
-
-
-def _may_serve_clients(member: MemberRow) -> bool:
-    """Whether a member's error leaves open that it works. That includes errors without a symptom, such as TLS's."""
-    if "symptom" not in member:  # the stack is of release 0.5.0 or older
-        return False
-    return bool(member["error"]) and member["symptom"] not in {Symptom.REFUSED, Symptom.NO_LEADER}
 
 
 def status_hint(cluster: str) -> str:

@@ -10,11 +10,15 @@ from boto3.session import Session
 from botocore.config import Config
 
 from etcd_aws_cluster.api import payloads
+from etcd_aws_cluster.api.diagnosis import MemberState, Service
+from etcd_aws_cluster.api.loss import GONE_STATES
 from etcd_aws_cluster.api.names import status_name
 from etcd_aws_cluster.api.reasons import Reason
 from etcd_aws_cluster.api.restore import Phase
 from etcd_aws_cluster.api.snapshots import FINAL
 from etcd_aws_cluster.api.stage import StageName, StopObstacle
+from etcd_aws_cluster.api.symptoms import Symptom
+from etcd_aws_cluster.core.diagnosis import is_majority_out
 
 from ..clock import Clock
 from .functions import Function
@@ -53,6 +57,7 @@ class Status:
 
     Attributes:
         response: The function's response as it came, which ``-o json`` prints.
+        service: What the cluster's clients get.
         failure_tolerance: How many more voters can fail. It is negative without a quorum.
         has_etcd_user: Whether the functions log in to etcd.
         can_leave_instances_behind: Whether a restore can finish before all old instances are terminated.
@@ -76,6 +81,7 @@ class Status:
     plan: Plan
     pause: payloads.PauseReport | None
 
+    service: Service
     is_healthy: bool
     accepts_writes: bool
     voters: float | None
@@ -132,6 +138,11 @@ class Status:
         return "ControllerNotRunning" not in self.alarms
 
     @property
+    def has_backups(self) -> bool:
+        """Whether the stack has backups. True also if it is too old to report that."""
+        return self.stop_obstacle is not StopObstacle.NO_BACKUPS
+
+    @property
     def has_lost_quorum(self) -> bool:
         """Whether the controller finds that a running cluster has no quorum."""
         return self.plan.reason is Reason.QUORUM_LOST
@@ -161,6 +172,7 @@ def parse_status(response: payloads.Status) -> Status:
     """Convert the response of any release's status function, and fill in what that release omits."""
     plan = _plan(response["plan"])
     final_snapshot = response.get("final_snapshot")
+    members = None if response["members"] is None else [_member(member) for member in response["members"]]
     return Status(
         response=response,
         cluster=response["cluster"],
@@ -169,13 +181,14 @@ def parse_status(response: payloads.Status) -> Status:
         stage=_stage(response, plan),
         plan=plan,
         pause=response["paused"],
+        service=_service(response, members),
         is_healthy=response["well"],
         accepts_writes=response.get("accepts_writes", True),
         voters=response["voters"],
         healthy_voters=response["healthy_voters"],
         failure_tolerance=response["failure_tolerance"],
         instances=response["instances"],
-        members=None if response["members"] is None else [_member(member) for member in response["members"]],
+        members=members,
         group=response.get("group"),
         configured_size=response.get("size"),
         alarms=response["alarms"],
@@ -214,6 +227,50 @@ def parse_status(response: payloads.Status) -> Status:
         image=response.get("image"),
         maintenance_window=response.get("maintenance_window"),
     )
+
+
+def state_of(member: payloads.MemberRow) -> MemberState:
+    """Return the diagnosis of a member. A state that this command does not know counts as unknown."""
+    if "state" in member:
+        return next((state for state in MemberState if state == member["state"]), MemberState.UNKNOWN)
+
+    # Stacks up to 0.6.0 report no diagnosis.
+    if member["instance_state"] in GONE_STATES and not member["running"]:
+        return MemberState.GONE
+    if member["role"] == "learner":
+        return MemberState.JOINING
+    if member.get("symptom") == Symptom.SLOW:
+        return MemberState.SLOW
+    if member["healthy"]:
+        return MemberState.HEALTHY
+    return _state_of_unhealthy(member)
+
+
+def _state_of_unhealthy(member: payloads.MemberRow) -> MemberState:
+    if member.get("symptom") == Symptom.NO_LEADER:
+        return MemberState.NO_LEADER
+
+    is_on_live_host = member["instance_state"] in {"running", "unknown"}
+    # Stacks up to 0.5.0 report no symptom, and count every member that they cannot read as down.
+    leaves_doubt = "symptom" in member and member["error"] and member["symptom"] != Symptom.REFUSED
+    return MemberState.UNKNOWN if is_on_live_host and leaves_doubt else MemberState.DOWN
+
+
+def _service(response: payloads.Status, members: Sequence[payloads.MemberRow] | None) -> Service:
+    if "service" in response:
+        return next((service for service in Service if service == response["service"]), Service.UNKNOWN)
+
+    # Stacks up to 0.6.0 report no diagnosis, and cannot see a stall.
+    if members is None:
+        return Service.UNKNOWN
+    voters = [member for member in members if member["role"] != "learner"]
+    if response["healthy_voters"] or any(voter["healthy"] for voter in voters):
+        if response.get("etcd_alarms") or not {"NoSpace", "Corrupt"}.isdisjoint(response["alarms"]):
+            return Service.READ_ONLY
+        return Service.SLOW if any(voter.get("symptom") == Symptom.SLOW for voter in voters) else Service.SERVING
+    if response["voters"] is None:
+        return Service.NO_CLUSTER
+    return Service.DOWN if is_majority_out([state_of(voter) for voter in voters]) else Service.UNKNOWN
 
 
 def _plan(plan: payloads.Plan) -> Plan:

@@ -19,6 +19,7 @@ from rich.text import Text
 
 from etcd_aws_cdk.settings.text import printable
 from etcd_aws_cluster.api.alarms import ALARMS
+from etcd_aws_cluster.api.diagnosis import Service
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.payloads import InstanceRow, MemberRow, RestoreReport
 from etcd_aws_cluster.api.restore import Phase
@@ -185,7 +186,9 @@ def _describe_quorum(status: Status) -> str:
             return "there is no cluster yet"
         return "it is unknown how many voters are healthy"
 
-    if tolerance < 0:
+    if status.service is Service.STALLED:
+        margin = "NOTHING IS COMMITTED"
+    elif tolerance < 0:
         margin = "NO QUORUM CONFIRMED" if may_have_unconfirmed_quorum(status) else "NO QUORUM"
     elif tolerance == 0:
         margin = "tolerates NO failure"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 
 from rich.text import Text
 
@@ -10,19 +10,16 @@ from etcd_aws_cluster.api.metrics import SLOW_SYNC_S
 from etcd_aws_cluster.api.payloads import MemberRow
 from etcd_aws_cluster.api.symptoms import TOO_MANY_STARTS, Symptom
 from etcd_aws_cluster.core.releases import downgrade_warning
+from etcd_aws_cluster.core.remedies import Situation, remedy_for, situation_of_member
 
 from ..client.health import lacks_healthy_majority
-from ..client.status import Status
+from ..client.status import Status, state_of
 from ..times import to_minute
 from .leader_moves import describe_leader_moves
 
 _OPEN_FILES_WARNING_PERCENT = 80
-_RUNBOOK_SECTIONS: Mapping[str | None, str] = {
-    Symptom.SLOW: "a-member-is-slow",
-    Symptom.HANGS: "a-client-leaks-connections",
-    Symptom.REFUSED: "a-member-keeps-restarting",
-    Symptom.NO_LEADER: "a-member-knows-no-leader",
-}
+_EXPLAINED_FOR_ONE_MEMBER = frozenset({Situation.SLOW, Situation.HANGS, Situation.NOT_RUNNING, Situation.NO_LEADER})
+"""The controller's plan has the remedy for a member that it cannot reach."""
 
 
 def describe_remedies(status: Status) -> Iterator[Text]:
@@ -31,14 +28,15 @@ def describe_remedies(status: Status) -> Iterator[Text]:
         return
     # A member that is joining or leaving is expected not to respond.
     in_service = {instance["id"] for instance in status.instances if instance["lifecycle"] == "InService"}
-    symptoms = [
-        member.get("symptom")
+    situations = [
+        situation_of_member(state_of(member), member.get("symptom"))
         for member in status.members or ()
         if not member["healthy"] and member["instance"] in in_service and member["instance_state"] == "running"
     ]
-    for symptom in dict.fromkeys(symptoms):
-        if section := _RUNBOOK_SECTIONS.get(symptom):
-            yield _explain(section)
+    for situation in dict.fromkeys(situations):
+        if situation in _EXPLAINED_FOR_ONE_MEMBER:
+            remedy = remedy_for(situation, cluster=status.cluster, has_backups=status.has_backups)
+            yield Text(f"  Then:  {remedy.command}")
 
 
 def describe_member_warnings(status: Status) -> Iterator[Text]:

@@ -209,6 +209,7 @@ class MemberRow(TypedDict):
     open_files_percent: NotRequired[float | None]
     older_cluster_version: NotRequired[str | None]
     slow_watchers: NotRequired[int | None]
+    state: NotRequired[str]
 
 
 class RestartingRow(TypedDict):
@@ -386,6 +387,7 @@ class Status(TypedDict):
     cluster: str
     observed_at: str
     well: bool
+    service: NotRequired[str]
     voters: float | None
     healthy_voters: float | None
     failure_tolerance: float | None

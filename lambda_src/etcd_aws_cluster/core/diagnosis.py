@@ -19,6 +19,7 @@ from .stage import has_cluster, is_retired
 from .view import Membership, View, alarms_of, owner_of, recorded_membership
 
 _NO_RESPONSE = MemberStatus(endpoint="")
+_SYMPTOMS_OF_RUNNING = frozenset({Symptom.SLOW, Symptom.NO_LEADER})
 _NOT_RUNNING = frozenset({Ec2State.PENDING, Ec2State.STOPPING, Ec2State.STOPPED})
 
 
@@ -185,7 +186,7 @@ def _diagnose_member(
 
     ec2_state = view.group.ec2_state(instance_id) if instance_id else Ec2State.UNKNOWN
     is_terminated = ec2_state.is_ending or instance_id in record.terminated_since
-    has_responded = status.is_running or status.cluster_id is not None
+    has_responded = status.is_running or status.cluster_id is not None or status.symptom in _SYMPTOMS_OF_RUNNING
 
     if is_terminated and not has_responded:
         state = MemberState.GONE

@@ -12,7 +12,6 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
-from urllib.parse import urlsplit
 
 import boto3.session
 from botocore.config import Config
@@ -33,7 +32,6 @@ from ..api.payloads import (
     WindowReport,
 )
 from ..api.stage import STOP_OBSTACLES, StopObstacle
-from ..api.symptoms import Symptom
 from ..api.version import VERSION
 from ..aws.alarms import firing_alarms
 from ..aws.autoscaling import AutoScalingInstanceGroup
@@ -41,6 +39,7 @@ from ..aws.clients import read_clients
 from ..aws.images import oldest_image
 from ..buckets.snapshots import as_time
 from ..core.actions import Act, Decision, PublishRecord, Reason
+from ..core.diagnosis import Diagnosis, MemberHealth, diagnose
 from ..core.errors import LOCKED_OUT, NO_USER, AwsError, EtcdError
 from ..core.etcd_alarms import is_write_fence
 from ..core.health import measure
@@ -49,9 +48,9 @@ from ..core.model import MemberId, MemberStatus
 from ..core.planner import plan
 from ..core.policy import Policy
 from ..core.ports import Clock, EtcdApi, InstanceGroup, RecordStore
-from ..core.publish import current_record, discards_data
+from ..core.publish import discards_data
 from ..core.restoring import running_restore
-from ..core.stage import has_cluster, is_retired
+from ..core.stage import has_cluster
 from ..core.tokens import password_clients
 from ..core.view import View, alarms_of, recorded_membership
 from ..etcd.login import CREDENTIALS_RETRY_DELAY
@@ -333,37 +332,33 @@ def describe(view: View, settings: FunctionSettings) -> Status:
     """Return the part of the status that follows from the observation alone."""
     view, decision = _predict_decision(view, settings.policy)
     measured = measure(view, decision, quota_bytes=settings.etcd_quota_bytes)
+    diagnosis = diagnose(view)
 
-    voters = measured.get(Metric.VOTERS)
-    healthy_voters = measured.get(Metric.HEALTHY_VOTERS)
     # The alarms that one observation can detect. Each fires when its metric is not 0.
     alarms = [name for _, name, metric in _DETECTABLE_ALARMS if metric and measured.get(metric)]
-    are_all_voters_healthy = voters is not None and healthy_voters == voters
-    is_slow = any(status.symptom is Symptom.SLOW for status in view.statuses)
-    is_healthy = are_all_voters_healthy and not is_slow and not alarms and not running_restore(view)
-    restarting = report_restarting(view, settings.policy)
     return {
         "cluster": settings.cluster_name,
         "observed_at": as_time(view.observed_at),
-        "well": is_healthy and not restarting,
+        "well": diagnosis.is_healthy and not alarms and not running_restore(view),
+        "service": diagnosis.service.value,
         "stage": report_stage(view),
         "saving_for": report_purpose(view),
         "stop_error": report_stop_error(decision),
-        "voters": voters,
-        "healthy_voters": healthy_voters,
+        "voters": measured.get(Metric.VOTERS),
+        "healthy_voters": measured.get(Metric.HEALTHY_VOTERS),
         "failure_tolerance": measured.get(Metric.FAILURE_TOLERANCE),
         "alarms": alarms,
         "etcd_alarms": _etcd_alarms(view),
         "instances": _instances(view),
-        "members": _members(view),
-        "restarting": restarting,
+        "members": None if view.stored.error else _members(view, diagnosis),
+        "restarting": report_restarting(view, settings.policy),
         "restart_replacement": report_restart_replacement(view),
         "plan": _describe_plan(decision),
         "paused": _report_pause(view),
         "recovered_at": _time(_recent_recovery(view)),
         "leader_moves": _report_leader_moves(view),
         "resumed_at": _time(_recent_restore_or_start(view)),
-        "accepts_writes": accepts_writes(view),
+        "accepts_writes": accepts_writes(view, diagnosis.service),
         "restore": report_restore(view),
         "final_snapshot": report_final_snapshot(view),
         "discarded_until": as_time(view.stored.discard_until) if discards_data(view) else None,
@@ -463,39 +458,25 @@ def _etcd_alarms(view: View) -> Sequence[EtcdAlarmRow]:
     return rows
 
 
-def _members(view: View) -> Sequence[MemberRow] | None:
-    """Return a row for each member that a quorum confirms, or else for each member in the record.
-
-    The list is empty if there is no cluster. The result is None if the record is invalid.
-    """
+def _members(view: View, diagnosis: Diagnosis) -> Sequence[MemberRow]:
+    """Return a row for each member. The list is empty if there is no cluster."""
     record = view.stored.record
-    if record is None or is_retired(record):
-        return None if view.stored.error else []
-
-    membership = recorded_membership(view)
-    if membership:
-        members = current_record(view, record, membership).members
-        leader_id = membership.leader
-    else:
-        members = record.members
-        leader_id = None
-
-    # A running etcd may report only its version. ``statuses`` has the members of this cluster that reported more.
-    responses = {urlsplit(status.endpoint).hostname: status for status in view.statuses}
-    statuses = {status.member_id: status for status in view.answering() if status.cluster_id == record.cluster_id}
-    newest_index = max((status.raft_index for status in statuses.values()), default=0)
+    if record is None:
+        return []
+    leader_id = diagnosis.membership.leader if diagnosis.membership else None
+    newest_index = max((_own_status(member).raft_index for member in diagnosis.members), default=0)
 
     rows: list[MemberRow] = []
-    for member in members:
-        status = statuses.get(member.member_id, _UNRESPONSIVE)
-        address = urlsplit(member.peer_urls[0]).hostname
-        response = responses.get(address, _UNRESPONSIVE)
+    for member in diagnosis.members:
+        response = member.status
+        status = _own_status(member)
         row: MemberRow = {
             "id": None if member.member_id is None else f"{member.member_id:x}",
             "instance": member.instance,
             "instance_state": known_state(view, record, member.instance).value if member.instance else None,
-            "address": address,
-            "role": _role(member.member_id, leader_id, is_learner=member.is_learner),
+            "address": member.address,
+            "role": _role(member.member_id, leader_id, is_learner=not member.is_voter),
+            "state": member.state.value,
             # A learner serves no linearizable reads, so it counts as healthy if it responds.
             "healthy": status.is_linearizable or status.is_learner,
             "version": status.version or None,
@@ -514,6 +495,12 @@ def _members(view: View) -> Sequence[MemberRow] | None:
         }
         rows.append(row)
     return rows
+
+
+def _own_status(member: MemberHealth) -> MemberStatus:
+    """Return the member's response if it has the member's ID. A running etcd may report only its version."""
+    has_identified_itself = member.member_id is not None and member.status.member_id == member.member_id
+    return member.status if has_identified_itself else _UNRESPONSIVE
 
 
 def _open_files_percent(status: MemberStatus) -> float | None:

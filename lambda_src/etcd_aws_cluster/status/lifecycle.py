@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ..api.diagnosis import Service
 from ..api.payloads import FinalSnapshotReport, RestoreReport
 from ..api.snapshots import FINAL, name_by_time_or_version
 from ..api.stage import Purpose, StageName, StopObstacle
@@ -11,8 +12,8 @@ from ..core.etcd_alarms import is_corruption
 from ..core.formation import can_have_data
 from ..core.publish import discards_data, requested_restore
 from ..core.restoring import pending_request, running_restore
-from ..core.stage import Replacing, Saving, Stopped, has_cluster, is_retired, is_saving, stage_of
-from ..core.view import View, alarms_of, recorded_membership
+from ..core.stage import Replacing, Saving, Stopped, is_retired, is_saving, stage_of
+from ..core.view import View, alarms_of
 
 
 def report_stage(view: View) -> StageName | None:
@@ -48,16 +49,9 @@ def report_stop_error(decision: Decision) -> str | None:
     return None
 
 
-def accepts_writes(view: View) -> bool:
-    """Whether a quorum responds, no alarm blocks writes, and no final snapshot is about to block them."""
-    record = view.stored.record
-    if not has_cluster(record) or is_saving(record):
-        return False
-
-    membership = recorded_membership(view)
-    if membership is None:  # there is no quorum, or its members disagree about the member list
-        return False
-    return not membership.alarms()
+def accepts_writes(view: View, service: Service) -> bool:
+    """Whether the cluster is known to accept writes, and no final snapshot is about to block them."""
+    return service.accepts_writes and not is_saving(view.stored.record)
 
 
 def report_restore(view: View) -> RestoreReport | None:

@@ -1,0 +1,166 @@
+"""What an operator should do about each diagnosis. The guard and the command both read this table."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from enum import Enum, auto
+from typing import NamedTuple
+
+from ..api.alarms import ALARMS
+from ..api.diagnosis import MemberState, Service
+from ..api.reasons import Reason
+from ..api.symptoms import Symptom
+from .quorum import majority
+
+_EXPLAIN_QUORUM_LOST = "etcd-aws explain QuorumLost"
+_RUNBOOK = "etcd-aws explain docs/runbook.md#"
+
+
+class Situation(Enum):
+    """A situation that has a remedy of its own."""
+
+    # Of a member
+    SLOW = auto()
+    HANGS = auto()
+    UNREACHABLE = auto()
+    OUT_OF_REACH = auto()
+    NOT_RUNNING = auto()
+    NO_LEADER = auto()
+    NO_CREDENTIALS = auto()
+    LOGIN_REJECTED = auto()
+    OTHER_ERROR = auto()
+
+    # Of the cluster
+    RESTORE_RUNNING = auto()
+    STALLED = auto()
+    QUORUM_RESPONDS = auto()
+    QUORUM_MAY_RETURN = auto()
+    MAJORITY_TERMINATED = auto()
+    ALL_TERMINATED = auto()
+
+
+class Remedy(NamedTuple):
+    """What the operator should do first, and the one command to run then. ``{cluster}`` is the cluster's name."""
+
+    first_step: str
+    command: str = _EXPLAIN_QUORUM_LOST
+
+
+class Voter(NamedTuple):
+    """The part of a voter's diagnosis on which a remedy depends."""
+
+    state: MemberState
+    symptom: str | None
+    serves_reads: bool
+
+
+_RESTORE = Remedy("Terminate nothing, and restore the newest data.", "etcd-aws restore {cluster}")
+
+_REMEDIES: Mapping[Situation, Remedy] = {
+    Situation.SLOW: Remedy("The members are slow.", f"{_RUNBOOK}a-member-is-slow"),
+    Situation.HANGS: Remedy("etcd is frozen or out of connections.", f"{_RUNBOOK}a-client-leaks-connections"),
+    Situation.UNREACHABLE: Remedy(
+        "Undo the last change to security groups, routes or network ACLs, and check the instances."
+    ),
+    Situation.OUT_OF_REACH: Remedy(Reason.CONTROLLER_CUT_OFF.remedy or "", "etcd-aws status {cluster}"),
+    Situation.NOT_RUNNING: Remedy("etcd is not running.", f"{_RUNBOOK}a-member-keeps-restarting"),
+    Situation.NO_LEADER: Remedy("Check the network between the members.", f"{_RUNBOOK}a-member-knows-no-leader"),
+    Situation.NO_CREDENTIALS: Remedy(
+        "The controller cannot get its certificate or password. Repair what the error below names."
+    ),
+    Situation.LOGIN_REJECTED: Remedy("etcd rejects the controller.", f"{_RUNBOOK}certificates-and-users"),
+    Situation.OTHER_ERROR: Remedy("Repair what the errors below name."),
+    Situation.RESTORE_RUNNING: Remedy("Wait for the restore that is running.", "etcd-aws status {cluster} --watch"),
+    Situation.STALLED: Remedy(
+        "A quorum responds, but writes fail and nothing is committed. Terminate nothing, and check the disks and the "
+        "network between the members.",
+        f"{_RUNBOOK}a-member-is-slow",
+    ),
+    # The alarm outlasts an outage by some minutes. And a stall shows only while clients try to write.
+    Situation.QUORUM_RESPONDS: Remedy(
+        "A quorum responds now, so do not restore. If clients can write, the alarm clears within minutes. "
+        "Otherwise check the disks.",
+        f"{_RUNBOOK}a-member-is-slow",
+    ),
+    Situation.QUORUM_MAY_RETURN: Remedy(ALARMS["QuorumLost"].first),
+    Situation.MAJORITY_TERMINATED: _RESTORE,
+    Situation.ALL_TERMINATED: _RESTORE,
+}
+
+_REMEDIES_WITHOUT_BACKUPS: Mapping[Situation, Remedy] = {
+    **_REMEDIES,
+    Situation.QUORUM_MAY_RETURN: Remedy(
+        "Terminate nothing, because the cluster has no backups. If instances are stopped, start them."
+    ),
+    Situation.MAJORITY_TERMINATED: Remedy(
+        "The cluster has no backups, so terminate nothing, and save a member's data by hand.",
+        "etcd-aws explain docs/restore.md#save-a-members-data-by-hand",
+    ),
+    Situation.ALL_TERMINATED: Remedy(
+        "The cluster has no backups. Look for a volume that has outlived its instance.",
+        "etcd-aws explain docs/restore.md#one-volume-is-left",
+    ),
+}
+
+_SITUATION_OF_SYMPTOM: Mapping[str | None, Situation] = {
+    Symptom.SLOW: Situation.SLOW,
+    Symptom.HANGS: Situation.HANGS,
+    Symptom.UNREACHABLE: Situation.UNREACHABLE,
+    Symptom.REFUSED: Situation.NOT_RUNNING,
+    Symptom.NO_LEADER: Situation.NO_LEADER,
+    Symptom.NO_CREDENTIALS: Situation.NO_CREDENTIALS,
+    Symptom.LOGIN_REJECTED: Situation.LOGIN_REJECTED,
+}
+
+
+def remedy_for(situation: Situation, *, cluster: str, has_backups: bool) -> Remedy:
+    """Return the remedy for a situation, in a stack with or without backups."""
+    remedies = _REMEDIES if has_backups else _REMEDIES_WITHOUT_BACKUPS
+    first_step, command = remedies[situation]
+    return Remedy(first_step.format(cluster=cluster), command.format(cluster=cluster))
+
+
+def situation_of_member(state: MemberState, symptom: str | None) -> Situation:
+    """Return the situation of a voter that is not healthy."""
+    if state is MemberState.OUT_OF_REACH:
+        return Situation.OUT_OF_REACH
+    return _SITUATION_OF_SYMPTOM.get(symptom, Situation.OTHER_ERROR)
+
+
+def quorum_remedy(
+    service: Service, voters: Sequence[Voter], *, is_majority_confirmed: bool, cluster: str, has_backups: bool
+) -> Remedy:
+    """Return the remedy for a quorum that is lost, is not confirmed by a majority, or commits nothing."""
+    introduction = ""
+    if service is Service.STALLED:
+        situation = Situation.STALLED
+    elif is_majority_confirmed:
+        situation = Situation.QUORUM_RESPONDS
+    elif service in {Service.DOWN, Service.NO_CLUSTER}:
+        situation = _situation_after_loss(voters)
+        if situation is not Situation.QUORUM_MAY_RETURN:
+            introduction = f"The quorum cannot return, with {_count_gone(voters)} of {len(voters)} voters terminated. "
+    else:
+        situation = _situation_while_unconfirmed(voters)
+        introduction = "Terminate nothing, and do not restore while clients can write. "
+
+    first_step, command = remedy_for(situation, cluster=cluster, has_backups=has_backups)
+    return Remedy(introduction + first_step, command)
+
+
+def _situation_while_unconfirmed(voters: Sequence[Voter]) -> Situation:
+    """Return the most common known reason why voters that may serve their clients could not be read."""
+    unread = [voter for voter in voters if voter.state.may_serve and not voter.serves_reads]
+    situations = Counter(situation_of_member(voter.state, voter.symptom) for voter in unread)
+    del situations[Situation.OTHER_ERROR]
+    return max(situations, key=situations.__getitem__, default=Situation.OTHER_ERROR)
+
+
+def _situation_after_loss(voters: Sequence[Voter]) -> Situation:
+    remaining = len(voters) - _count_gone(voters)
+    if not voters or remaining >= majority(len(voters)):
+        return Situation.QUORUM_MAY_RETURN
+    return Situation.MAJORITY_TERMINATED if remaining else Situation.ALL_TERMINATED
+
+
+def _count_gone(voters: Sequence[Voter]) -> int:
+    return sum(voter.state is MemberState.GONE for voter in voters)
