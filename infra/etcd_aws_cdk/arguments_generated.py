@@ -431,7 +431,7 @@ class Arguments(TypedDict, total=False):
     """
 
     replacement_wait_s: int | str
-    """Seconds that a leaving voter waits for its replacement.
+    """Seconds that a leaving voter waits for its replacement. It stays longer if the cluster is below its size.
 
     Default: 600. Expected: a whole number from 1 to 7200.
     """

@@ -15,7 +15,7 @@ from etcd_aws_cluster.core.record import ClusterRecord
 from etcd_aws_cluster.core.view import View
 from tests.explorer.convert import POLICY, RECOVERING, Names, entries_of, head_of, number_of
 from tests.explorer.executor import call_of
-from tests.explorer.observation import SILENT, Age, Fact, Observation, observation_of, view_of
+from tests.explorer.observation import LINEARIZABLE, SILENT, Age, Fact, Observation, observation_of, view_of
 from tests.explorer.state import (
     ABANDON_LAUNCH,
     ADD_LEARNER,
@@ -34,6 +34,7 @@ from tests.explorer.state import (
     REFUSES,
     REMOVE,
     REQUEST_LAST,
+    RUNNING,
     TARGET,
     TERMINATE,
     UNMARKED,
@@ -165,7 +166,20 @@ def _to_choice(observation: Observation, view: View, decision: Decision, names: 
             raise AssertionError(f"an action became {name} {arguments}")
     marks = tuple((p, () if e == NO_ENTRY else e) for p, e in zip(parts, entries, strict=True))
     kind = type(decision.action).__name__
-    return Choice(call, marks, head, ends_run=False, text=f"{kind}, because {decision.reason.value}")
+    choice = Choice(call, marks, head, ends_run=False, text=f"{kind}, because {decision.reason.value}")
+    if call == REMOVE and _is_needed(observation, observation.facts[choice.target]):
+        return choice._replace(problem="INV-4: a working voter leaves a cluster that is below its desired size")
+    return choice
+
+
+def _is_needed(observation: Observation, fact: Fact) -> bool:
+    """Whether a voter works, too few voters do, and AWS would keep its instance running.
+
+    This judges the observation, because an operator can raise the desired size at any moment after it.
+    """
+    working = sum(other.reading == LINEARIZABLE for other in observation.facts)
+    is_kept = observation.retains and fact.seen.ec2 == RUNNING and not observation.differs
+    return bool(fact.reading == LINEARIZABLE and working < observation.desired and is_kept)
 
 
 def _asked_node(observation: Observation, endpoint: str, names: Names) -> int:

@@ -314,6 +314,7 @@ def group_of(
     is_window_over: int,
     is_known: bool,
     is_deleting: int,
+    retains: int,
     names: Names,
 ) -> Group:
     """Return the group as AWS reports it. EC2 is asked about an unlisted instance only if the record names it."""
@@ -337,6 +338,7 @@ def group_of(
         arn=ARN,
         desired=desired,
         is_deleting=bool(is_deleting),
+        retains=bool(retains),
         instances=tuple(sorted(instances, key=lambda i: i.instance_id)),
         elsewhere={names.instance(i): EC2[seen[i].ec2] for i in asked if seen[i].lifecycle == UNLISTED},
     )

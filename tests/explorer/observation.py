@@ -99,6 +99,7 @@ class Observation(NamedTuple):
     is_plain: int
     is_window_over: int
     is_deleting: int
+    retains: int
     transfer_failed: int
     has_watched: int
     requested: int
@@ -125,6 +126,7 @@ def observation_of(state: State, control: int, age: Age, *, has_learners: bool) 
         is_plain=0 if age.record else state.plain,
         is_window_over=state.is_window_over,
         is_deleting=state.is_deleting,
+        retains=state.retains,
         transfer_failed=state.controls[control].transfer_failed,
         has_watched=state.controls[control].has_watched,
         requested=state.requested,
@@ -185,6 +187,7 @@ def view_of(observation: Observation, names: Names) -> View:
         is_window_over=observation.is_window_over,
         is_known=observation.head.state != NO_RECORD,
         is_deleting=observation.is_deleting,
+        retains=observation.retains,
         names=names,
     )
     record = record_of(observation.head, nodes, names) if observation.head.state != NO_RECORD else None

@@ -14,6 +14,7 @@ from tests.explorer.state import (
     HUNG,
     IN_SERVICE,
     LATER_WRITES,
+    LEAVING,
     OWN,
     PROCEEDING,
     READY,
@@ -73,6 +74,11 @@ def _running(count: int, *, controllers: int = 1, is_recorded: bool = True, **bu
 def _compared(state: State) -> State:
     """Return the state after all members were found to have the same data."""
     return state._replace(nodes=tuple([n._replace(is_compared=1) for n in state.nodes]))
+
+
+def _all_leaving(state: State) -> State:
+    """Return the state right after the group has begun to terminate all instances at once."""
+    return state._replace(nodes=tuple([n._replace(lifecycle=LEAVING) for n in state.nodes]))
 
 
 def _with_data(count: int, *, controllers: int = 1, **budget: int) -> State:
@@ -161,6 +167,7 @@ SCOPES = {
         Scope("last-1", _running(1, launch=1, terminate=1, scale=1), LENIENT, desires=(2,)),
         Scope("adopt-1", _running(1, is_recorded=False, launch=2, hide=1, crash=1)._replace(desired=3)),
         Scope("retain-3", _running(3, launch=1, terminate=1, time_out=1)),
+        Scope("unreplaced-3", _all_leaving(_running(3, launch=1, time_out=1, crash=1))),
         Scope("refresh-5", _running(5, launch=1, terminate=1, crash=1)),
         Scope("replace-5", _running(5, launch=2, lose=2, crash=1)),
         Scope("silent-5", _running(5, launch=2, terminate=1, hang=1), NOTICES_HUNG),

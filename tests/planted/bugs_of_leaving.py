@@ -171,6 +171,14 @@ LEAVING_BUGS = (
         tests=(DECISIONS, SCENARIOS),
     ),
     Bug(
+        "one voter after another leaves without a replacement",
+        "this project's 0.6.0",
+        core("membership.py", "if cluster.can_remove(first) and _must_stay(cluster, first):", "if False:"),
+        "unreplaced-3",
+        ("tests/unit/controller/test_leaving_voters.py",),
+        without_check=True,
+    ),
+    Bug(
         "a leaving leader does not transfer leadership",
         "etcd-manager: a TODO",
         core("membership.py", "    if first.member_id == leader and target and", "    if False and"),

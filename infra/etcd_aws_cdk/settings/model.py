@@ -410,7 +410,7 @@ class TimingSettings(_Group):
     join_timeout_s: int = Field(900, ge=1, le=7200)
     """Seconds after which a learner that has not caught up is removed, and its instance replaced."""
     replacement_wait_s: int = Field(600, ge=1, le=7200)
-    """Seconds that a leaving voter waits for its replacement."""
+    """Seconds that a leaving voter waits for its replacement. It stays longer if the cluster is below its size."""
     unresponsive_grace_s: int = Field(120, ge=1, le=7200)
     """Seconds before an unresponsive member is replaced. There is no wait if EC2 reports a failed host."""
     ec2_events: bool = True

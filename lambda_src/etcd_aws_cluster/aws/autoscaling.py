@@ -90,6 +90,7 @@ class AutoScalingInstanceGroup:
             elsewhere={instance_id: _ec2_state(instance_id, described) for instance_id in unlisted},
             zones=frozenset(group["AvailabilityZones"]),
             suspended=_suspended_processes(group),
+            retains=_retains(group),
             errors=errors,
         )
 
@@ -229,8 +230,7 @@ class AutoScalingInstanceGroup:
         shape = cast("StructureShape", self._autoscaling.meta.service_model.shape_for("AutoScalingGroup"))
         if "InstanceLifecyclePolicy" not in shape.members:
             return None
-        triggers = self._describe_group().get("InstanceLifecyclePolicy", {}).get("RetentionTriggers", {})
-        return triggers.get("TerminateHookAbandon") == "retain"
+        return bool(_retains(self._describe_group()))
 
     def check_hooks(self) -> None:
         """Raise AwsError if a lifecycle hook is missing, or if its default result is not ABANDON.
@@ -413,6 +413,13 @@ def memory_of(ec2: EC2Client, instance_type: str) -> int:
 
 def _suspended_processes(group: AutoScalingGroupTypeDef) -> frozenset[str]:
     return frozenset(process["ProcessName"] for process in group.get("SuspendedProcesses", []))
+
+
+def _retains(group: AutoScalingGroupTypeDef) -> bool | None:
+    """Whether the group's lifecycle policy retains instances. None if it has none, or boto3 is too old to report it."""
+    if "InstanceLifecyclePolicy" not in group:
+        return None
+    return group["InstanceLifecyclePolicy"].get("RetentionTriggers", {}).get("TerminateHookAbandon") == "retain"
 
 
 def _report_refresh(refresh: InstanceRefreshTypeDef) -> RefreshReport:

@@ -13,6 +13,7 @@ from ..core.actions import Act, Decision, MarkUnhealthy, Reason
 from ..core.errors import AwsError, GroupGoneError, RecordError
 from ..core.health import DEFAULT_QUOTA_BYTES, CertificateEnds, measure
 from ..core.invariants import check
+from ..core.leaving import is_any_voter_held
 from ..core.model import MemberStatus
 from ..core.planner import plan
 from ..core.policy import Policy
@@ -275,7 +276,12 @@ class Reconciler:
             )
 
         values = measure(
-            view, decision, quota_bytes=self.quota_bytes, certificates=self.certificates(), waited_s=waited_s
+            view,
+            decision,
+            quota_bytes=self.quota_bytes,
+            certificates=self.certificates(),
+            waited_s=waited_s,
+            is_voter_held=is_any_voter_held(view, self.policy),
         )
         for metric, value in worst.combined_with(values).items():
             self.telemetry.gauge(metric, value)

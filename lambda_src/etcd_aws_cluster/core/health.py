@@ -45,6 +45,7 @@ def measure(
     quota_bytes: int,
     certificates: CertificateEnds = NO_CERTIFICATES,
     waited_s: float = 0.0,
+    is_voter_held: bool = False,
 ) -> Mapping[Metric, float]:
     """Return the metrics of an observation. Unknown values are left out.
 
@@ -54,6 +55,7 @@ def measure(
         quota_bytes: The database quota, for members that do not report their own.
         certificates: When the controller's own certificates expire.
         waited_s: The highest result of ``longest_wait`` in the run's earlier observations.
+        is_voter_held: Whether the removal of a voter is refused, even if the decision is about something else.
     """
     record = view.stored.record
     statuses = tuple(status for status in view.answering() if record and status.cluster_id == record.cluster_id)
@@ -62,7 +64,7 @@ def measure(
     values: dict[Metric, float] = {
         Metric.DESIRED_MEMBERS: view.group.desired,
         Metric.QUORUM_LOST: is_recovering(record),
-        Metric.CHANGES_REFUSED: isinstance(decision, Refuse),
+        Metric.CHANGES_REFUSED: isinstance(decision, Refuse) or is_voter_held,
     }
     # DataNotSaved and RestoreStuck are published only during a problem. Their alarms treat missing data as healthy.
     if decision.reason.metric:

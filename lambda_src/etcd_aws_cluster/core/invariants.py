@@ -8,7 +8,8 @@ Each action has to satisfy these invariants (docs/contributing/invariants.md has
 - INV-1: There is never a second cluster beside the first. Only a restore may leave terminating instances behind.
 - INV-2: There is a quorum before each change, and there would still be one in the worst case after it.
 - INV-3: One member joins at a time.
-- INV-4: A voter is removed only if its instance is leaving, gone or being replaced. The last voter stays.
+- INV-4: A voter is removed only if its instance is leaving, gone or being replaced. The last voter stays, and
+  so does a healthy voter of a cluster that is below its desired size, unless its instance ends anyway.
 - INV-5: An instance goes into service only as a voter that has caught up, and terminates only without a member.
 - INV-7: The record names exactly the members that etcd lists.
 - INV-9: A cluster is retired only when all its data is in a snapshot, and the next cluster starts from that snapshot.
@@ -572,6 +573,12 @@ def _check_removal(view: View, membership: Membership, change: actions.RemoveMem
     may_voter_be_faulty = not is_healthy or _has_corruption_alarm(membership)
     is_being_replaced = is_marked_unhealthy and may_voter_be_faulty
     _require(is_leaving or is_gone or is_being_replaced, 4, "the voter's instance is neither leaving nor gone")
+
+    if instance is not None and not may_voter_be_faulty:
+        has_desired_size = len(membership.healthy) >= view.group.desired
+        # Only the planner knows the hook's deadline, at which a group that retains nothing terminates the instance.
+        may_end_anyway = is_instance_ending or instance.is_replacing_root_volume or not view.group.retains
+        _require(has_desired_size or may_end_anyway, 4, "a healthy voter would leave a cluster that is too small")
 
 
 def _check_launch(view: View, action: actions.CompleteLifecycleAction) -> None:

@@ -16,6 +16,7 @@ from . import actions
 from .actions import Act, Decision, Reason, Refuse, Wait
 from .formation import can_host, complete
 from .grace import is_grace_over
+from .leaving import has_wait_expired, is_about_to_be_terminated, must_stay
 from .model import Instance, Lifecycle, Member, MemberId, MemberStatus, Result, Transition
 from .restarts import has_restarted_often
 from .view import FormedCluster
@@ -146,7 +147,7 @@ def refuse_promotion(cluster: FormedCluster) -> Decision | None:
 def remove_leaving_voters(cluster: FormedCluster) -> Decision | None:
     """Remove the voters of leaving instances: unresponsive voters first, and the leader last.
 
-    A healthy voter first waits for its replacement, and the leader first hands over its leadership.
+    A healthy voter first waits for its replacement (``leaving.py``), and the leader first hands over its leadership.
     """
     leader = cluster.membership.leader
     healthy = cluster.membership.healthy
@@ -163,8 +164,14 @@ def remove_leaving_voters(cluster: FormedCluster) -> Decision | None:
     first = leaving[0]
     if first.member_id not in healthy:
         return _remove_first(cluster, leaving, Reason.INSTANCE_LEAVING)
+
+    # A voter at its hook's deadline cannot wait behind a voter that began to leave later.
+    leaving = [voter for voter in leaving if _is_at_hook_deadline(cluster, voter)] or leaving
+    first = leaving[0]
     if _waits_for_replacement(cluster, first):
         return None  # a later rule adds the replacement
+    if cluster.can_remove(first) and _must_stay(cluster, first):
+        return None  # likewise. If no rule acts, ``wait_for_missing_voters`` reports the refusal
 
     target = next_leader(cluster)
     # After a failed transfer, the leader is removed anyway, and the other voters elect a new one.
@@ -223,6 +230,10 @@ def wait_for_missing_voters(cluster: FormedCluster) -> Decision | None:
     """Wait while a voter is leaving, unresponsive or missing, or while an instance waits at a lifecycle hook."""
     if cluster.view.out_of_reach and not cluster.record.unresponsive_since:
         return Wait(reason=Reason.CONTROLLER_CUT_OFF, detail=", ".join(sorted(cluster.view.out_of_reach)))
+
+    held = [str(voter) for voter in cluster.membership.voters if _must_stay(cluster, voter)]
+    if held:
+        return Refuse(reason=Reason.NO_REPLACEMENT, detail=", ".join(held))
 
     leaving = [str(voter) for voter in cluster.membership.voters if cluster.is_leaving(voter)]
     if leaving:
@@ -397,19 +408,26 @@ def _abandon_launch(cluster: FormedCluster, member: Member, reason: Reason) -> D
 
 def _waits_for_replacement(cluster: FormedCluster, member: Member) -> bool:
     """Whether a leaving voter should stay: its replacement is not healthy yet, and the wait has not timed out."""
-    owner = cluster.owner(member)
-    instance = cluster.view.group.find(owner)
-    if instance is not None and instance.lifecycle_raw.startswith("ReplacingRootVolume"):
+    instance = cluster.view.group.find(cluster.owner(member))
+    if instance is None or _is_at_hook_deadline(cluster, member):
+        return False
+    if instance.is_replacing_root_volume:
         return False  # the same instance returns, so no replacement is launched
 
     # With a desired capacity of 0 the whole cluster is about to stop, and all voters stay for its final snapshot.
     desired = cluster.view.group.desired
     if desired > 0 and len(_healthy_staying_voters(cluster)) >= desired:
         return False
+    return not has_wait_expired(cluster.view, cluster.policy, instance)
 
-    leaving_since = cluster.record.leaving_since.get(owner) if owner else None
-    waited_s = cluster.view.seconds_since(leaving_since) if leaving_since is not None else 0
-    return waited_s < cluster.policy.replacement_wait.total_seconds()
+
+def _must_stay(cluster: FormedCluster, voter: Member) -> bool:
+    return must_stay(cluster.view, cluster.policy, cluster.membership, voter)
+
+
+def _is_at_hook_deadline(cluster: FormedCluster, member: Member) -> bool:
+    instance = cluster.view.group.find(cluster.owner(member))
+    return instance is not None and is_about_to_be_terminated(cluster.view, cluster.policy, instance)
 
 
 def _healthy_staying_voters(cluster: FormedCluster) -> tuple[Member, ...]:

@@ -145,6 +145,11 @@ class Instance:
     zone: str = ""
     instance_type: str = ""
 
+    @property
+    def is_replacing_root_volume(self) -> bool:
+        """Whether the instance leaves only to get a new root volume, and then returns without its data."""
+        return self.lifecycle_raw.startswith("ReplacingRootVolume")
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Group:
@@ -156,6 +161,7 @@ class Group:
         elsewhere: EC2's state of the other instances that were looked up, which the group does not list.
         zones: The availability zones in which the group can launch instances.
         suspended: The scaling processes that are suspended, such as ``Launch``.
+        retains: Whether AWS keeps an instance whose terminate hook times out; None if no policy is reported.
         errors: The failed EC2 calls. Because of them, the state or status checks of some instances are unknown.
     """
 
@@ -166,6 +172,7 @@ class Group:
     elsewhere: Mapping[InstanceId, Ec2State]
     zones: frozenset[str] = frozenset()
     suspended: frozenset[str] = frozenset()
+    retains: bool | None = None
     errors: tuple[AwsError, ...] = ()
 
     @property

@@ -10,6 +10,7 @@ class Policy:
 
     Attributes:
         has_backups: Whether there is a function that takes snapshots.
+        group_is_attached: Whether the group was created outside the stack.
         longest_hook: The time after which AWS times out a lifecycle hook, regardless of heartbeats.
         oldest_recovery: A lost cluster is restored automatically if its newest snapshot was at most this old when the
             instances were terminated. 0 disables automatic restores.
@@ -26,6 +27,7 @@ class Policy:
     peer_port: int = 2380
     dns_name: str = ""
     has_backups: bool = True
+    group_is_attached: bool = False
     longest_hook: timedelta = timedelta(hours=48)
     oldest_recovery: timedelta = timedelta(0)
 

@@ -1,0 +1,63 @@
+"""How long a healthy voter stays after its instance has begun to leave.
+
+It waits for its replacement. After ``replacement_wait``, one voter may leave without a replacement, which frees a vCPU
+quota. That takes the cluster below its desired size, so the next voter stays until a replacement votes.
+"""
+
+from datetime import timedelta
+
+from .model import Instance, Member
+from .policy import Policy
+from .view import Membership, View, recorded_membership
+
+_BEFORE_HOOK_DEADLINE = timedelta(minutes=15)
+"""The record's timer begins a little later than the hook, and a removal can need several runs."""
+
+
+def must_stay(view: View, policy: Policy, membership: Membership, voter: Member) -> bool:
+    """Whether the voter has waited in vain for its replacement, and stays because the cluster has too few voters."""
+    instance = view.group.find(membership.owners[voter.member_id])
+    if instance is None or voter.member_id not in membership.healthy:
+        return False
+    expects_replacement = view.is_leaving(instance) and not instance.is_replacing_root_volume
+    if not expects_replacement or not has_wait_expired(view, policy, instance):
+        return False
+
+    has_desired_size = len(membership.healthy) >= view.group.desired
+    is_ending = view.group.ec2_state(instance.instance_id).is_ending
+    return not (has_desired_size or is_ending or is_about_to_be_terminated(view, policy, instance))
+
+
+def is_any_voter_held(view: View, policy: Policy) -> bool:
+    """Whether a voter ``must_stay``. That needs an operator, also while new instances keep trying to join."""
+    membership = recorded_membership(view)
+    return membership is not None and any(must_stay(view, policy, membership, voter) for voter in membership.voters)
+
+
+def has_wait_expired(view: View, policy: Policy, instance: Instance) -> bool:
+    """Whether a leaving instance has waited for its replacement for as long as the policy says."""
+    since = _leaving_since(view, instance)
+    return since is not None and view.seconds_since(since) >= policy.replacement_wait.total_seconds()
+
+
+def is_about_to_be_terminated(view: View, policy: Policy, instance: Instance) -> bool:
+    """Whether the hook's final deadline is near, and AWS will then terminate the instance instead of retaining it.
+
+    A pause does not move that deadline.
+    """
+    since = _leaving_since(view, instance)
+    if since is None or _is_retained(view, policy):
+        return False
+    return view.observed_at - since >= (policy.longest_hook - _BEFORE_HOOK_DEADLINE).total_seconds()
+
+
+def _is_retained(view: View, policy: Policy) -> bool:
+    """Whether AWS keeps an instance whose hook times out. The stack's own group does, and AWS's default does not."""
+    if view.group.retains is None:
+        return not policy.group_is_attached
+    return view.group.retains
+
+
+def _leaving_since(view: View, instance: Instance) -> int | None:
+    record = view.stored.record
+    return record.leaving_since.get(instance.instance_id) if record else None
