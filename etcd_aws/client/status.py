@@ -143,6 +143,11 @@ class Status:
         return self.stop_obstacle is not StopObstacle.NO_BACKUPS
 
     @property
+    def has_etcd_alarm(self) -> bool:
+        """Whether etcd has raised an alarm. A write fence does not count."""
+        return _has_etcd_alarm(self.response)
+
+    @property
     def has_lost_quorum(self) -> bool:
         """Whether the controller finds that a running cluster has no quorum."""
         return self.plan.reason is Reason.QUORUM_LOST
@@ -265,12 +270,18 @@ def _service(response: payloads.Status, members: Sequence[payloads.MemberRow] | 
         return Service.UNKNOWN
     voters = [member for member in members if member["role"] != "learner"]
     if response["healthy_voters"] or any(voter["healthy"] for voter in voters):
-        if response.get("etcd_alarms") or not {"NoSpace", "Corrupt"}.isdisjoint(response["alarms"]):
+        if _has_etcd_alarm(response):
             return Service.READ_ONLY
         return Service.SLOW if any(voter.get("symptom") == Symptom.SLOW for voter in voters) else Service.SERVING
     if response["voters"] is None:
         return Service.NO_CLUSTER
     return Service.DOWN if is_majority_out([state_of(voter) for voter in voters]) else Service.UNKNOWN
+
+
+def _has_etcd_alarm(response: payloads.Status) -> bool:
+    if "etcd_alarms" in response:
+        return bool(response["etcd_alarms"])
+    return not {"NoSpace", "Corrupt"}.isdisjoint(response["alarms"])
 
 
 def _plan(plan: payloads.Plan) -> Plan:

@@ -1,11 +1,13 @@
 """Checks before the question that the Auto Scaling group can replace the cluster's instances.
 
-A cluster that accepts writes is not ended if its successor may be unable to start. Any other cluster is down anyway,
-so the same facts are only warnings. The controller repeats the checks that it can (``core/restore_checks.py``).
+A cluster that accepts writes is not ended if its successor may be unable to start. If the cluster is down anyway, the
+same facts are only warnings. If its state is unknown, failed launches need ``--force``, but nothing is refused, because
+dead hosts look like unreachable ones. The controller repeats the checks that it can (``core/restore_checks.py``).
 """
 
 from datetime import datetime, timedelta
 
+from etcd_aws_cluster.api.diagnosis import Service
 from etcd_aws_cluster.api.names import LAUNCH_AND_TERMINATE
 from etcd_aws_cluster.core.restore_checks import refresh_obstacle
 
@@ -31,7 +33,8 @@ def check_group(
         CommandError: The restore must not begin. Nothing was changed.
     """
     accepts_writes = point.live_cluster_has_quorum and (status is None or status.accepts_writes)
-    # One status cannot show that a quorum commits nothing, but the alarm can. The controller then has the last word.
+    # The status of a stack up to 0.6.0 shows no stall, and none shows one that no client has met in the last minute.
+    # The alarm may, and the controller then has the last word.
     may_be_stalled = is_by_controller and status is not None and "QuorumLost" in status.alarms
     is_working = accepts_writes and not may_be_stalled
 
@@ -46,11 +49,18 @@ def check_group(
     if launch_error is None:
         return
     target.say(f"Warning: the new instances may not start. AWS could not launch an instance: {launch_error}")
-    if accepts_writes:  # the operator may know better: the old instances may be what fills a quota
+    if _may_serve_clients(status):  # the operator may know better: the old instances may be what fills a quota
         consent.accept(
             "end the running cluster anyway",
             "Fix the launches first. To end the running cluster although no new instance may start, add --force",
         )
+
+
+def _may_serve_clients(status: Status) -> bool:
+    """Whether nothing proves that the cluster is of no use to its clients. A write fence can be lifted again."""
+    if status.service is Service.READ_ONLY:
+        return not status.has_etcd_alarm
+    return status.service.accepts_writes or status.service is Service.UNKNOWN
 
 
 def _check_replacement(target: Target, *, may_be_suspended: bool) -> None:

@@ -19,9 +19,11 @@ from ..aws.clients import read_clients
 from ..buckets.changes import ChangeBucket
 from ..buckets.metadata import Owner, SnapshotInfo, owner_name
 from ..buckets.snapshots import SnapshotBucket
+from ..core.diagnosis import diagnose
 from ..core.errors import AwsError, ClusterError
 from ..core.record import FinalSnapshot
 from ..core.stage import Saving, has_cluster, stage_of
+from ..core.view import view_without_group
 from ..runtime.connect import CLIENT_CONFIG, connect, shared_session
 from ..runtime.members import best_member, read_members, voter_endpoints
 from ..runtime.rollback import is_rolling_back_from_vpc
@@ -186,9 +188,10 @@ def _build(
 
 def _has_quorum(cluster: Connections, settings: FunctionSettings) -> bool:
     """Whether the cluster is running now, and has a quorum."""
-    record = cluster.store.read().record
-    endpoints = voter_endpoints(record, settings.policy) if has_cluster(record) else ()
-    return any(status.is_linearizable for status in read_members(cluster.etcd, endpoints))
+    stored = cluster.store.read()
+    endpoints = voter_endpoints(stored.record, settings.policy) if has_cluster(stored.record) else ()
+    view = view_without_group(stored, read_members(cluster.etcd, endpoints), time.time())
+    return diagnose(view).service.has_quorum
 
 
 def _answer_cloudformation(

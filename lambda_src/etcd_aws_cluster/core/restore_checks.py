@@ -9,12 +9,12 @@ from collections.abc import Callable
 from ..api.group_remedies import cancel_refresh_command, suspension_obstacle
 from ..api.names import LAUNCH_AND_TERMINATE
 from ..api.restore import RestoreRequest
-from .etcd_alarms import is_write_fence
+from .diagnosis import diagnose
 from .final_snapshot import final_snapshot_result
 from .lost_cluster import known_state
 from .model import Ec2State, MemberStatus
 from .record import ClusterRecord
-from .view import View, alarms_of, recorded_membership
+from .view import View
 
 _RESTORE_AGAIN = "To replace its data anyway, run the restore again"
 
@@ -76,7 +76,7 @@ def _recovered_cluster(view: View, record: ClusterRecord, request: RestoreReques
 
     voters = answering_voters(view, record)
     return recovery_obstacle(
-        has_quorum=any(status.is_linearizable for status in voters),
+        has_quorum=diagnose(view).service.has_quorum,
         revision=max((status.revision or 0 for status in voters), default=0),
         saw_revision=request.saw_revision,
     )
@@ -94,7 +94,7 @@ def _missing_snapshot(view: View, _record: ClusterRecord, request: RestoreReques
 
 def _unterminable_instance(view: View, record: ClusterRecord, _request: RestoreRequest) -> str | None:
     """Refuse if an old instance cannot be terminated, because the new cluster would never form (INV-1)."""
-    has_quorum = recorded_membership(view) is not None
+    has_quorum = diagnose(view).membership is not None
     for member in record.members:
         if member.instance is None:
             return f"the member at {member.peer_urls[0]} runs on an unknown instance, which cannot be terminated"
@@ -108,32 +108,30 @@ def _unterminable_instance(view: View, record: ClusterRecord, _request: RestoreR
     return None
 
 
-def _running_refresh(view: View, record: ClusterRecord, _request: RestoreRequest) -> str | None:
+def _running_refresh(view: View, _record: ClusterRecord, _request: RestoreRequest) -> str | None:
     """Refuse to end a working cluster during a refresh.
 
     The new cluster would form on a launch template that has not proved itself, and a rollback could not join it.
     """
-    if view.is_refreshing and _would_accept_writes(view, record):
+    if view.is_refreshing and _would_accept_writes(view):
         return refresh_obstacle(view.group.name)
     return None
 
 
-def _suspended_processes(view: View, record: ClusterRecord, _request: RestoreRequest) -> str | None:
+def _suspended_processes(view: View, _record: ClusterRecord, _request: RestoreRequest) -> str | None:
     """Refuse to end a working cluster if the group would not replace its instances."""
     suspended = view.group.suspended.intersection(LAUNCH_AND_TERMINATE)
-    if suspended and _would_accept_writes(view, record):
+    if suspended and _would_accept_writes(view):
         return suspension_obstacle(view.group.name, suspended)
     return None
 
 
-def _would_accept_writes(view: View, record: ClusterRecord) -> bool:
-    """Whether the cluster has a quorum that commits, and no alarm but the write fence for its final snapshot."""
-    serving = [status for status in answering_voters(view, record) if status.is_linearizable]
-    # A quorum read needs only heartbeats, so it can succeed while the members' disks hang.
-    commits_nothing = any(status.is_stalled for status in serving) or final_snapshot_result(view).fence_error
-    if not serving or commits_nothing:
+def _would_accept_writes(view: View) -> bool:
+    """Whether the cluster is known to work, except for the write fence for its final snapshot."""
+    if final_snapshot_result(view).fence_error:  # the fence is a write, so it reveals a stall that no client has met
         return False
-    return all(map(is_write_fence, alarms_of(serving)))
+    diagnosis = diagnose(view)
+    return diagnosis.service.accepts_writes or diagnosis.is_only_fenced
 
 
 _CHECKS: tuple[Callable[[View, ClusterRecord, RestoreRequest], str | None], ...] = (

@@ -6,6 +6,8 @@ from unittest.mock import Mock, patch
 
 from botocore.exceptions import ClientError
 
+from etcd_aws_cluster.core.diagnosis import diagnose
+from etcd_aws_cluster.core.view import view_without_group
 from etcd_aws_cluster.deployment.guard.window import window_problems
 from tests.fakes.etcd_hosts import FAST_SYNC_S
 from tests.infra.monitored import DAY_S
@@ -96,8 +98,10 @@ def open_maintenance_window(cluster):
     group = cluster.world.group
     if group.instances.image_id == list(cluster.images)[-1]:
         return
-    voters = [cluster.world.etcd.read(_endpoint(cluster, instance_id)) for instance_id in group.in_service()]
-    if not any(window_problems(group.desired, voters, is_rollback=lambda: False)):
+    world = cluster.world
+    voters = [world.etcd.read(_endpoint(cluster, instance_id)) for instance_id in group.in_service()]
+    diagnosis = diagnose(view_without_group(world.store.read(), voters, world.clock.now()))
+    if not any(window_problems(group.desired, diagnosis, is_rollback=lambda: False)):
         cluster.cause = "the maintenance window"
         _replace_members(cluster)
         cluster.report.image_updates += 1

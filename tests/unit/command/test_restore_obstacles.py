@@ -4,6 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from tests.fakes.etcd_hosts import CONTROLLER
 from tests.unit.command.operated import Operated, lose
 from tests.unit.controller.operations import keep_new_hosts_from_booting, report_suspended_launches
 
@@ -51,6 +52,23 @@ def test_after_a_recent_launch_failure_a_cluster_that_accepts_writes_needs_force
     fail_launch(cluster, minutes_ago=5)
     assert_refused(cluster, "restore etcd --yes", "although no new instance may start, add --force")
     assert cluster.run("restore etcd --yes --force")[0] == 0
+
+
+@pytest.mark.parametrize("is_of_0_6_0", [False, True])
+@pytest.mark.parametrize("hidden", [2, 3])
+def test_failed_launches_need_force_however_few_members_can_be_reached(cluster, hidden, is_of_0_6_0):
+    world = cluster.world
+    for instance in [*world.followers(), world.leader()][:hidden]:
+        world.etcd.cut(instance, CONTROLLER)
+    fail_launch(cluster, minutes_ago=5)
+    if is_of_0_6_0:
+        report = cluster.status() | {"accepts_writes": False}
+        del report["service"]
+        for member in report["members"]:
+            del member["state"]
+        cluster.status = lambda: report
+
+    assert_refused(cluster, "restore etcd --yes", "although no new instance may start, add --force")
 
 
 def test_an_old_launch_failure_is_no_obstacle(cluster):

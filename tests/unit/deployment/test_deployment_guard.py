@@ -182,14 +182,6 @@ def test_each_refusal_after_maintenance_on_standby_names_the_next_command(cluste
     assert cluster.refuses(NEW) == ""
 
 
-def test_without_a_quorum_the_runbook_is_named_because_nothing_is_replaced(cluster: Cluster) -> None:
-    one, other, _ = cluster.group.in_service()
-    cluster.silent = {f"http://{cluster.group.instances[each].private_ip}:2379" for each in (one, other)}
-    refusal = cluster.refuses(NEW)
-    assert "docs/runbook.md#quorumlost" in refusal
-    assert f"{one}: connection refused; {other}: connection refused" in refusal
-
-
 def test_an_election_is_no_reason_to_refuse_a_deployment() -> None:
     world, endpoint = formed(), "http://10.0.0.4:2379"
     cluster = world.cluster()

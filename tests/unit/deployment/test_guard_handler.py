@@ -6,6 +6,7 @@ setting, with the stack's real templates.
 
 import io
 import json
+import re
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
 from unittest.mock import Mock
@@ -184,7 +185,31 @@ def test_a_member_that_responds_but_is_cut_off_is_refused(deployed):
 
 def test_a_cluster_without_a_quorum_is_refused(deployed):
     deployed.kill(0, 1)
-    assert "without a quorum no instance can be replaced" in refusal(deployed, new())
+    problem = refusal(deployed, new())
+    assert "without a quorum no instance can be replaced" in problem
+    assert "docs/runbook.md#quorumlost" in problem
+    assert re.search(r"i-0001: .*connection refused; i-0002: .*connection refused", problem)
+
+
+@pytest.mark.parametrize("bucket", ["", "snapshots"])
+def test_a_restore_is_advised_only_if_the_deployed_stack_has_backups(deployed, bucket):
+    deployed.kill(0, 1)
+    problem = refusal(deployed, new(top={"Bucket": "snapshots"}), current(top={"Bucket": bucket}))
+    assert ("etcd-aws restore orders" in problem) == bool(bucket)
+
+
+@pytest.mark.parametrize("hidden", [1, 2, 3])
+def test_members_that_only_the_functions_cannot_reach_are_not_called_lost(deployed, hidden):
+    statuses = [deployed.etcd.read(endpoint) for endpoint in deployed.endpoints]
+    leader_first = sorted(statuses, key=lambda status: status.member_id != status.leader_id)
+    for status in leader_first[:hidden]:
+        deployed.etcd.hide(status.endpoint)
+
+    problem = refusal(deployed, new())
+
+    assert "security groups" in problem
+    assert "has replaced it" not in problem
+    assert "without a quorum" not in problem
 
 
 def test_a_corrupt_cluster_is_refused(deployed):
@@ -274,9 +299,18 @@ def test_the_window_updates_the_image_only_of_a_cluster_without_alarms(deployed)
     assert refusal(deployed, with_image(NEW_TEMPLATE, "ami-2"), before) == ACCEPTED
 
     deployed.etcd.alarms.add(EtcdAlarm(MemberId(1), "NOSPACE"))
-    assert "only 0 of 3 members are healthy" in refusal(deployed, with_image(NEW_TEMPLATE, "ami-2"), before)
+    assert "an alarm of etcd blocks writes" in refusal(deployed, with_image(NEW_TEMPLATE, "ami-2"), before)
     assert refusal(deployed, with_image(NEW_TEMPLATE, "ami-2", "an operator's change"), before) == ACCEPTED
     assert refusal(deployed, before, with_image(NEW_TEMPLATE, "ami-2")) == ACCEPTED, "a rollback"
+
+
+def test_restarts_stop_the_window_but_not_an_operators_deployment_which_may_cure_them(deployed):
+    now = int(deployed.clock.now())
+    deployed.change_record(starts={deployed.instances[1]: tuple(range(now - 300, now, 60))})
+    before = with_image(CURRENT_TEMPLATE, "ami-1")
+
+    assert "keeps restarting on i-0002" in refusal(deployed, with_image(NEW_TEMPLATE, "ami-2"), before)
+    assert refusal(deployed, with_image(NEW_TEMPLATE, "ami-2", "more memory"), before) == ACCEPTED
 
 
 def test_the_window_does_not_update_a_stopped_cluster(deployed):

@@ -1,5 +1,6 @@
 """The maintenance window: when an update is refused, and what the status says of it and of the image."""
 
+from dataclasses import replace
 from datetime import UTC, datetime
 from unittest.mock import Mock
 
@@ -7,26 +8,46 @@ import pytest
 
 from etcd_aws.client.status import parse_status
 from etcd_aws.messages.patching import describe_patching
+from etcd_aws_cluster.api.symptoms import FAILING_STARTS, Symptom
 from etcd_aws_cluster.aws.images import oldest_image
 from etcd_aws_cluster.controller.tasks.image_age import ImageAge
+from etcd_aws_cluster.core.diagnosis import diagnose
 from etcd_aws_cluster.core.errors import AwsError
-from etcd_aws_cluster.core.model import EtcdAlarm, MemberStatus
+from etcd_aws_cluster.core.model import EtcdAlarm
 from etcd_aws_cluster.deployment import preflight
 from etcd_aws_cluster.deployment.guard.window import is_image_update, window_problems
 from etcd_aws_cluster.status.function import add_alarms
 from etcd_aws_cluster.status.window import outcome, report_window
+from tests.builders import NOW, a_member, a_record, a_view, iid, statuses_of
 from tests.unit.aws.stubs import SESSION, scripted
 from tests.unit.command.statuses import oldest_status
 
-HEALTHY = MemberStatus(endpoint="", members=())
-FULL = MemberStatus(endpoint="", members=(), alarms=frozenset({EtcdAlarm(1, "NOSPACE")}))
+THREE = tuple(a_member(n) for n in (1, 2, 3))
+RESTARTS = {iid(2): tuple(int(NOW) - 60 * n for n in range(FAILING_STARTS, 0, -1))}
 
 
-@pytest.mark.parametrize("voters", [[], [HEALTHY] * 2, [HEALTHY, HEALTHY, MemberStatus(endpoint="")], [FULL] * 3])
-def test_a_stopped_or_unhealthy_cluster_is_not_patched_but_may_roll_back(voters):
-    assert list(window_problems(3, voters, lambda: False))
-    assert not list(window_problems(3, voters, lambda: True))
-    assert not list(window_problems(3, [HEALTHY] * 3, lambda: False))
+def reporting(**fields):
+    return a_view(statuses=[replace(status, **fields) for status in statuses_of(THREE)])
+
+
+@pytest.mark.parametrize(
+    ("view", "reason"),
+    [
+        (a_view(record=a_record(THREE, state="retired")), "the cluster is stopped"),
+        (a_view(members=THREE[:2]), "only 2 of 3 members are healthy"),
+        (a_view(silent=[3]), "only 2 of 3 members are healthy"),
+        (a_view(silent=[2, 3]), "no quorum is confirmed"),
+        (reporting(members=None, symptom=Symptom.NO_LEADER), "the cluster has no quorum"),
+        (reporting(symptom=Symptom.SLOW), "only 0 of 3 members are healthy"),
+        (reporting(is_stalled=True), "the cluster commits no writes"),
+        (reporting(alarms=frozenset({EtcdAlarm(1, "NOSPACE")})), "an alarm of etcd blocks writes"),
+        (a_view(record=replace(a_record(THREE), starts=RESTARTS)), "etcd keeps restarting on i-02"),
+    ],
+)
+def test_a_stopped_or_unhealthy_cluster_is_not_patched_but_may_roll_back(view, reason):
+    assert reason in next(window_problems(3, diagnose(view), lambda: False))
+    assert not list(window_problems(3, diagnose(view), lambda: True))
+    assert not list(window_problems(3, diagnose(a_view()), lambda: False))
 
 
 def test_a_deployment_that_changes_more_than_the_image_is_not_a_window_update():

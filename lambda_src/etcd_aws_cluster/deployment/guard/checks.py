@@ -8,19 +8,20 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import UTC, datetime
 
+from ...api.diagnosis import Service
 from ...api.group_remedies import cancel_refresh_command
 from ...aws.autoscaling import AutoScalingInstanceGroup
+from ...core.diagnosis import Diagnosis
 from ...core.errors import AwsError, EtcdError, GroupGoneError
 from ...core.model import Group, Instance, InstanceId, Lifecycle
 from ...core.ports import RecordStore
-from ...core.quorum import survives
 from ...core.record import Stored
 from ...core.releases import is_older_minor
 from ...core.restoring import old_instances
 from ...core.stage import has_cluster
 from ...core.view import add_recorded_addresses
 from ...etcd.wire import Versions
-from .facts import DataDiffersError
+from .health import health_problems
 from .properties import Deployment
 from .rules import connection_problems, version_problems, volume_problems
 
@@ -51,6 +52,7 @@ def problems(
     read_versions: Callable[[str], Versions],
     *,
     signer_error: Callable[[], str | None] = lambda: None,
+    diagnose: Callable[[], Diagnosis] = lambda: Diagnosis(service=Service.UNKNOWN),
 ) -> Iterator[str]:
     """Yield the reasons to refuse a deployment, each with what to do instead.
 
@@ -59,6 +61,7 @@ def problems(
         deployed: The previous deployment. In a rollback, this is the one that failed.
         read_versions: Returns the versions of the member at an endpoint, or raises an EtcdError if it is not healthy.
         signer_error: Returns why the signer issues no certificate, or None.
+        diagnose: Returns the cluster's diagnosis, which decides on the advice if a member is not healthy.
     """
     changes_only_code = proposed != deployed and replace(proposed, code=deployed.code) == deployed
     if changes_only_code:
@@ -107,7 +110,7 @@ def problems(
     if error:
         yield from _signer_problems(proposed, deployed, error)
     else:
-        yield from _member_problems(proposed, deployed, group, members, read_versions)
+        yield from _member_problems(proposed, deployed, group, members, read_versions, diagnose=diagnose)
 
 
 def rollback_problems(
@@ -204,6 +207,8 @@ def _member_problems(
     group: Group,
     members: Mapping[InstanceId, Instance],
     read_versions: Callable[[str], Versions],
+    *,
+    diagnose: Callable[[], Diagnosis],
 ) -> Iterator[str]:
     """Query all members in parallel, and yield the problems with their health and their versions."""
     scheme = deployed.settings.etcd_client_scheme
@@ -226,7 +231,8 @@ def _member_problems(
         else:
             versions[member.instance_id] = result
 
-    yield from _health_problems(group, failed, len(members))
+    if failed:
+        yield from health_problems(group.name, failed, diagnose(), has_backups=bool(deployed.bucket))
     # The caller stops at the first problem. So this line runs only if all members responded, and versions is not empty.
     yield from version_problems(proposed.settings.etcd_version, versions)
 
@@ -330,37 +336,6 @@ def _size_problems(group: Group, deployed: Deployment) -> Iterator[str]:
         f"fail, its rollback would resize the group to {deployed.size}. First resize the group yourself with "
         f"`{resize_command}`{alternative}."
     )
-
-
-def _health_problems(group: Group, failed: Mapping[Instance, EtcdError], member_count: int) -> Iterator[str]:
-    """Yield the problems with members that do not respond, or whose data differ.
-
-    Args:
-        failed: The error of each member that has failed its health check.
-    """
-    corruptions = [error for error in failed.values() if isinstance(error, DataDiffersError)]
-    if corruptions:
-        yield (
-            f"The data of the members differ ({corruptions[0]}), and new members could copy the wrong data. Deploy "
-            f"when `etcd-aws status {group.name}` no longer reports this. If it persists, see docs/runbook.md#corrupt."
-        )
-
-    if not survives(voters=member_count, unresponsive=len(failed)):
-        errors = "; ".join(f"{member.instance_id}: {error}" for member, error in failed.items())
-        yield (
-            "Most members do not respond, and without a quorum no instance can be replaced. To recover the cluster, "
-            f"even if it needs larger instances, see docs/runbook.md#quorumlost. The members' errors: {errors}"
-        )
-
-    for member, error in failed.items():
-        if member.lifecycle is Lifecycle.STANDBY:
-            remedy = (
-                "It is not replaced while on standby. Start its etcd, then return it to service with `aws autoscaling "
-                f"exit-standby --auto-scaling-group-name {group.name} --instance-ids {member.instance_id}`."
-            )
-        else:
-            remedy = "Deploy when the controller has replaced it."
-        yield f"The member on {member.instance_id} does not respond: {error}. {remedy}"
 
 
 def _is_certain_rollback(proposed: Deployment, deployed: Deployment, autoscaling: AutoScalingInstanceGroup) -> bool:

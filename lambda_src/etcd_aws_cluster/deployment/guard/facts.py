@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import cached_property
 
 from botocore.exceptions import BotoCoreError, ClientError
@@ -12,6 +13,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from ...api.restore import Phase
 from ...aws.autoscaling import AutoScalingInstanceGroup
 from ...aws.parameter_store import SsmRecordStore
+from ...core.diagnosis import Diagnosis, diagnose
 from ...core.errors import ClusterError, EtcdError, GroupGoneError
 from ...core.etcd_alarms import is_corruption
 from ...core.model import MemberStatus
@@ -20,12 +22,15 @@ from ...core.record import Stored
 from ...core.releases import is_older_minor
 from ...core.stage import has_cluster
 from ...core.users import Users
+from ...core.view import add_recorded_addresses, view_without_group
 from ...etcd.users import UserApi
 from ...etcd.wire import Versions
-from ...runtime.connect import Connections
+from ...runtime.connect import Connections, SystemClock
 from ...runtime.members import best_member, read_members, retry_while, voter_endpoints
+from ...runtime.peer_traffic import PeerTraffic
 from ...runtime.settings import FunctionSettings
 from .next_start import has_data_awaiting_start
+from .rules import GuardedSettings
 
 
 class Facts:
@@ -48,6 +53,25 @@ class Facts:
         if not has_cluster(record):
             return ()
         return read_members(self._cluster.etcd, voter_endpoints(record, self._settings.policy))
+
+    def diagnose(self, deployed: GuardedSettings) -> Diagnosis:
+        """Diagnose the cluster, whose members still have the scheme and the port of the ``deployed`` settings.
+
+        The controller's observer would make calls to EC2 that this function is not allowed.
+        """
+        record = self.stored.record
+        if not has_cluster(record):
+            return diagnose(view_without_group(self.stored, (), time.time()))
+
+        etcd = self._cluster.etcd
+        policy = replace(
+            self._settings.policy, client_scheme=deployed.etcd_client_scheme, client_port=int(deployed.etcd_client_port)
+        )
+        statuses = read_members(etcd, voter_endpoints(record, policy))
+        view = view_without_group(self.stored, (_with_start_time(etcd, status) for status in statuses), time.time())
+        with suppress(GroupGoneError):
+            view = replace(view, group=add_recorded_addresses(self._group.read(record.member_instances), record))
+        return diagnose(replace(view, out_of_reach=PeerTraffic(etcd, SystemClock()).working_out_of_reach(view)))
 
     def versions(self, endpoint: str) -> Versions:
         """Return a member's versions, or raise an EtcdError if it is not healthy."""
@@ -86,6 +110,14 @@ class Facts:
         except GroupGoneError:
             return False
         return has_data_awaiting_start(group, self.stored, time.time())
+
+
+def _with_start_time(etcd: EtcdApi, status: MemberStatus) -> MemberStatus:
+    """Add when a healthy member has started. The controller may not have counted that start yet."""
+    if status.is_linearizable:
+        with suppress(EtcdError):
+            return replace(status, started_at=etcd.read_metrics(status.endpoint).started_at)
+    return status
 
 
 def has_stuck_restore(stored: Stored) -> bool:

@@ -93,6 +93,7 @@ def _problems(event: Mapping[str, Any], proposed: Deployment, deployed: Deployme
         return
 
     facts = Facts(settings, cluster, group)
+    diagnose = functools.partial(facts.diagnose, deployed.settings)
     # The stack's status may be unknown, and an operator can also go back with an ordinary deployment. A change of the
     # key, the quota or the token type creates a new launch template, so an older template shows the way back.
     is_rollback = functools.partial(group.is_older_template, proposed.launch_template, deployed.launch_template)
@@ -101,11 +102,13 @@ def _problems(event: Mapping[str, Any], proposed: Deployment, deployed: Deployme
 
     with cluster.etcd:
         yield from key_problems(proposed.settings, deployed.settings, is_rollback)
-        yield from problems(proposed, deployed, group, cluster.store, facts.versions, signer_error=facts.signer_error)
+        yield from problems(
+            proposed, deployed, group, cluster.store, facts.versions, signer_error=facts.signer_error, diagnose=diagnose
+        )
 
         changes_only_image = is_image_update(event["ResourceProperties"], event["OldResourceProperties"])
         if changes_only_image and not has_stuck_restore(facts.stored):  # another image may repair that restore
-            yield from window_problems(proposed.size, facts.voters, is_rollback)
+            yield from window_problems(proposed.size, diagnose(), is_rollback)
         yield from quota_problems(
             proposed.quota_mib,
             deployed.quota_mib,

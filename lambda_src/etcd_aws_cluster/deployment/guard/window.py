@@ -1,9 +1,18 @@
 """The additional check for image updates in a maintenance window (docs/patching.md)."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from ...core.model import MemberStatus
+from ...api.diagnosis import MemberState, Service
+from ...core.diagnosis import Diagnosis
+
+_REASONS: Mapping[Service, str] = {
+    Service.NO_CLUSTER: "the cluster is stopped",
+    Service.STALLED: "the cluster commits no writes",
+    Service.READ_ONLY: "an alarm of etcd blocks writes",
+    Service.DOWN: "the cluster has no quorum",
+    Service.UNKNOWN: "no quorum is confirmed",
+}
 
 
 def is_image_update(new: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
@@ -12,17 +21,26 @@ def is_image_update(new: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
     return changed == {"Image", "LaunchTemplate"}  # each image has its own launch template
 
 
-def window_problems(size: int, voters: Sequence[MemberStatus], is_rollback: Callable[[], bool]) -> Iterator[str]:
-    """Refuse a new image unless the cluster is running and healthy, because this update runs unattended.
+def window_problems(size: int, diagnosis: Diagnosis, is_rollback: Callable[[], bool]) -> Iterator[str]:
+    """Refuse a new image unless the cluster is complete and healthy, because this update runs unattended.
 
-    A rollback passes. ``voters`` is empty unless the record shows an existing cluster.
+    A rollback passes.
     """
-    healthy = [voter for voter in voters if voter.is_linearizable and not voter.alarms]
-    if len(healthy) >= size or is_rollback():
+    is_complete = len(diagnosis.voters) >= size
+    if (diagnosis.is_healthy and is_complete) or is_rollback():
         return
+    yield f"The image is not updated, because {_reason(size, diagnosis)}. The next maintenance window tries again."
 
-    if voters:
-        reason = f"only {len(healthy)} of {size} members are healthy and have no alarm"
-    else:
-        reason = "the cluster is stopped"
-    yield f"The image is not updated, because {reason}. The next maintenance window tries again."
+
+def _reason(size: int, diagnosis: Diagnosis) -> str:
+    if diagnosis.service in _REASONS:
+        return _REASONS[diagnosis.service]
+
+    restarting = [member.instance for member in diagnosis.members if member.instance and member.keeps_restarting]
+    if restarting:
+        return f"etcd keeps restarting on {', '.join(restarting)}"
+    if diagnosis.is_list_changing:
+        return "the members are changing"
+
+    healthy = sum(voter.state is MemberState.HEALTHY for voter in diagnosis.voters)
+    return f"only {healthy} of {max(size, len(diagnosis.voters))} members are healthy"
