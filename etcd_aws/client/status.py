@@ -162,6 +162,11 @@ class Status:
         return self.plan.detail
 
     @property
+    def can_replace_forming_cluster(self) -> bool:
+        """Whether a restore request stays valid if a cluster that was forming at its confirmation forms first."""
+        return self.controller_can_restore and self.stack_version not in {"0.5.0", "0.6.0"}
+
+    @property
     def is_restoring(self) -> bool:
         """Whether a restore is requested or running."""
         return self.restore is not None and self.restore["phase"] not in {Phase.DONE, Phase.FAILED}

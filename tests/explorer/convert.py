@@ -195,6 +195,7 @@ def typed_request_of(request: Request, head: Head) -> RestoreRequest:
         version=str(request.number),
         group_arn=ARN,
         replaces_generation=request.generation,
+        forming_generation=request.forming,
         accepted_loss=list(AcceptedLoss)[request.accepts],
         requested_at=requested_at,
     )

@@ -7,6 +7,7 @@ from tests.explorer.state import (
     DONE,
     EXISTING,
     GIVEN_UP,
+    LATER_WRITES,
     NO_HEAD,
     OWN,
     READY,
@@ -75,7 +76,7 @@ def at_rest(state: State) -> str:
 
     request = state.requests[-1] if state.requests else None
     if request and state.desired and request.number > state.truth.begun:
-        is_void = request.is_expired or request.asked_about != state.truth.formed
+        is_void = request.is_expired or not _covers(request, state)
         return "" if is_void else "INV-12: a valid request never begins"
     return ""
 
@@ -93,6 +94,18 @@ def _request(state: State, number: int) -> Request:
     return next(request for request in state.requests if request.number == number)
 
 
+def _covers(request: Request, state: State) -> bool:
+    """Whether no cluster has formed since the question, or only the one that was forming then."""
+    formed = state.truth.formed
+    return formed == request.asked_about or formed == request.was_forming == state.head.generation
+
+
+def _accepted_loss(state: State, number: int) -> int:
+    """Return what a request may lose of the last cluster. The operator was asked about one cluster only."""
+    request = _request(state, number)
+    return request.accepts if request.asked_about == state.truth.formed else LATER_WRITES
+
+
 def _ends_cluster(old: Head, new: Head) -> bool:
     return old.state == EXISTING and new.state == RETIRED and new.restoring.phase == REPLACING
 
@@ -105,7 +118,7 @@ def _after_beginning(before: State, head: Head, *, is_current: bool) -> str:
         return "INV-12: a restore that has ended begins again" if old.phase in (DONE, GIVEN_UP) else ""
 
     request = _request(before, new.request)
-    if request.asked_about != before.truth.formed:
+    if not _covers(request, before):
         return "INV-12: a request begins although another cluster has formed since the question"
     return "INV-12: an expired request begins" if request.is_expired and is_current else ""
 
@@ -135,7 +148,7 @@ def _lost_writes(before: State, head: Head, *, is_current: bool) -> str:
     if not holders:
         return ""
 
-    accepts = _request(before, head.restoring.request).accepts
+    accepts = _accepted_loss(before, head.restoring.request)
     if accepts == UNSAVED_DATA:
         was_tried = before.last and before.last[0] == before.head.saving
         return "" if was_tried else "INV-12: consent skips the final snapshot"
@@ -157,7 +170,7 @@ def _after_late_write(before: State) -> str:
     if not before.truth.ended_by:
         return ""  # an earlier command has ended the cluster, and promises no fence
 
-    accepts = _request(before, before.truth.ended_by).accepts
+    accepts = _accepted_loss(before, before.truth.ended_by)
     if accepts == UNSAVED_DATA:
         return ""
     if before.truth.ended_with == UNFENCED:

@@ -6,9 +6,22 @@ import functools
 from collections.abc import Iterator
 
 from etcd_aws_cluster.core.record import ClusterRecord
+from etcd_aws_cluster.core.restoring import forming_generation
 from tests.explorer.choices import choices
 from tests.explorer.convert import Names, record_of
-from tests.explorer.state import EXISTING, NO_CALL, NO_RECORD, SAVING, Head, Request, State, Step, has_quorum, outdate
+from tests.explorer.state import (
+    EXISTING,
+    NO_CALL,
+    NO_RECORD,
+    RETIRED,
+    SAVING,
+    Head,
+    Request,
+    State,
+    Step,
+    has_quorum,
+    outdate,
+)
 
 _TIME_TO_RESIZE_S = 30
 _CONSENTS = ("later writes", "unread members", "unsaved data")
@@ -22,7 +35,7 @@ def steps(state: State) -> Iterator[Step]:
     elif budget.request and state.head.state != NO_RECORD:
         paid = state._replace(budget=budget._replace(request=budget.request - 1))
         for accepts in state.consents:
-            question = Request(_formed_generation(state.head), asked_about=state.truth.formed, accepts=accepts)
+            question = _question(state, accepts)
             text = f"an operator is asked about a restore, and accepts the loss of {_CONSENTS[accepts]}"
             yield Step(text, -1, paid._replace(question=question))
 
@@ -48,10 +61,30 @@ def next_number(state: State) -> int:
     return max(state.clock - 1, latest + 2 if latest else 1)
 
 
+def _question(state: State, accepts: int) -> Request:
+    """Return the request that the operator confirms now, together with what is really the case."""
+    record = _as_read_by_command(state.head)
+    return Request(
+        generation=record.formed_generation,
+        forming=forming_generation(record, state.desired),
+        asked_about=state.truth.formed,
+        was_forming=_really_forming(state),
+        accepts=accepts,
+    )
+
+
 @functools.cache
-def _formed_generation(head: Head) -> int:
-    """Return the generation that the shipped command reads from the record."""
-    return ClusterRecord.from_json(record_of(head, (), Names(0)).to_json()).formed_generation
+def _as_read_by_command(head: Head) -> ClusterRecord:
+    return ClusterRecord.from_json(record_of(head, (), Names(0)).to_json())
+
+
+def _really_forming(state: State) -> int:
+    head = state.head
+    if head.state == EXISTING:
+        return 0
+    if head.state == RETIRED:
+        return head.generation + 1 if state.desired else 0
+    return head.generation
 
 
 def _steps_of_earlier_command(state: State) -> Iterator[Step]:

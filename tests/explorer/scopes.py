@@ -246,6 +246,10 @@ SCOPES = {
         Scope("request-aside", _requested(_with_data(2, maintain=1, detach=1, time_out=1))),
         Scope("request-lost", _with_data(1, launch=2, request=1, lose=1)._replace(recovers=1)),
         Scope("request-second", _requested(_with_data(1, launch=2, request=1))),
+        Scope(
+            "request-forming",
+            _nothing(1, launch=2, request=1, write=1, fail=1)._replace(consents=(UNSAVED_DATA,)),
+        ),
         Scope("request-expired", _requested(_with_data(1, launch=2, request=1, expire=1))),
         Scope("request-hung", _requested(_with_data(2, hang=2, write=1))),
         Scope("request-cut", _requested(_with_data(2, cut=2, write=1))),

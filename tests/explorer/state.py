@@ -177,6 +177,8 @@ class Request(NamedTuple):
         asked_about: The last generation that had really formed when the operator was asked.
         number: Its time, its ID and the version of its snapshot; 0 until it is written.
         is_expired: It is too old to begin.
+        forming: The forming generation that it covers too, as the command has read it; 0 if there is none.
+        was_forming: The generation that was really forming, or whose instances were launching; 0 if there was none.
     """
 
     generation: int
@@ -184,6 +186,8 @@ class Request(NamedTuple):
     accepts: int
     number: int = 0
     is_expired: int = 0
+    forming: int = 0
+    was_forming: int = 0
 
 
 class Restoring(NamedTuple):

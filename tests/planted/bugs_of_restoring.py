@@ -27,8 +27,20 @@ RESTORING_BUGS = (
     _explored(
         "a restore replaces a cluster that has formed since the question",
         _ON_A_LAPTOP,
-        _rule(" and request.replaces_generation == record.formed_generation", ""),
+        _rule(" and covers_cluster(request, record)", ""),
         "request-second",
+    ),
+    _explored(
+        "a restore is dropped because the cluster that was forming has formed",
+        "the controller of 0.6.0",
+        _rule(" or has_formed_since(request, record)", ""),
+        "request-forming",
+    ),
+    _explored(
+        "consent to a loss carries over to the cluster that was forming",
+        _DELETED_CHECK,
+        _rule("request = _for_unseen_cluster(request)", "pass"),
+        "request-forming",
     ),
     _explored(
         "a restore begins although its request has expired",

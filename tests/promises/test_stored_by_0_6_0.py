@@ -4,21 +4,29 @@
 """
 
 import json
+import shutil
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
+from etcd_aws_cluster.api.restore import RestoreRequest
 from etcd_aws_cluster.buckets.metadata import SnapshotInfo
 from etcd_aws_cluster.status.function import add_metrics
 from tests.fakes.fake_store import FakeStore
 from tests.promises.lifecycles import rewrite
+from tests.promises.releases import check_out, run_with
 from tests.unit.command.statuses import status
 from tests.world import formed
 
 STORED = json.loads(Path(__file__).with_name("stored_by_0_6_0.json").read_bytes())
 SENT_AT = STORED["restore-request"]["sent_at"]
 DAY_S = 24 * 3600
+REWRITE_REQUEST = """
+from etcd_aws_cluster.api.restore import RestoreRequest
+print(RestoreRequest.from_json(input(), 0).to_json())
+"""
 
 
 def store_with(name, value, written_at=SENT_AT):
@@ -42,6 +50,23 @@ def test_a_rewrite_keeps_each_key(name):
 def test_a_restore_request_is_read_whole():
     store = store_with("restore-request", json.dumps(STORED["restore-request"]))
     assert_keeps(store.read().restore_request.to_json(), "restore-request")
+
+
+def test_a_restore_request_covers_no_forming_cluster():
+    store = store_with("restore-request", json.dumps(STORED["restore-request"]))
+    assert store.read().restore_request.forming_generation == 0
+
+
+def test_the_release_reads_a_request_of_today_and_ignores_the_forming_generation(tmp_path):
+    released = RestoreRequest.from_json(json.dumps(STORED["restore-request"]), SENT_AT)
+    today = replace(released, forming_generation=released.replaces_generation + 1)
+    check_out("0.6.0", tmp_path / "sources")
+    (tmp_path / "rewrite.py").write_text(REWRITE_REQUEST)
+
+    rewritten = run_with(tmp_path / "sources", tmp_path / "rewrite.py", today.to_json())
+    shutil.rmtree(tmp_path / "sources")
+
+    assert json.loads(rewritten) == STORED["restore-request"]
 
 
 def test_the_copy_of_a_request_to_restore_by_resizing_keeps_its_age():

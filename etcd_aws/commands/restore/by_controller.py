@@ -10,6 +10,7 @@ from typing import NamedTuple
 from etcd_aws_cluster.api.parameters import RESTORE_VALIDITY, Parameter, overwrite
 from etcd_aws_cluster.api.restore import MAX_WAIT_TO_BEGIN, AcceptedLoss, Phase, RestoreProgress, RestoreRequest
 from etcd_aws_cluster.core.record import ClusterRecord
+from etcd_aws_cluster.core.restoring import covers_cluster, forming_generation, has_formed_since
 from etcd_aws_cluster.core.stage import has_cluster, is_forming
 
 from ...client.backups import RestorePoint
@@ -29,6 +30,10 @@ _MAX_WRITES = 5
 _RECORD_WRITE_DELAY_S = 90
 """The controller can decide to begin just before a request expires, and write that into the record later."""
 _FORMED = "formed"
+_MAY_HAVE_TO_REPEAT = (
+    "Warning: you may have to repeat this restore. A cluster is forming, and the stack {release} older than 0.7.0. "
+    "If that cluster forms first, such a stack drops your request. Keep this command running to see the outcome."
+)
 _CONSENT_TO = {
     AcceptedLoss.UNREAD_MEMBERS: "lose any writes that only the unresponsive members have",
     AcceptedLoss.UNSAVED_DATA: "restore without a verified final snapshot",
@@ -94,7 +99,7 @@ class ControllerRestore:
             is_running = progress.is_running
             is_recently_done = progress.phase is Phase.DONE and age <= RESTORE_VALIDITY
         else:
-            is_same_cluster = request.replaces_generation == self._record.formed_generation
+            is_same_cluster = covers_cluster(request, self._record)
             is_running = age < MAX_WAIT_TO_BEGIN and is_same_cluster and not request.is_copy
             is_recently_done = False
 
@@ -154,11 +159,34 @@ class ControllerRestore:
         """Store the request. Raise an error if the controller is paused, or the cluster in ``record`` was replaced."""
         # The verification and the prompts may have taken a long time.
         self._target.require_not_paused()
-        self._target.require_same_cluster(record)
-        if not self._target.group()["DesiredCapacity"]:
+        current_record = self._target.require_same_cluster(record)
+        desired_size = self._target.group()["DesiredCapacity"]
+        if not desired_size:
             self._target.require_permission_to_resize()  # a stopped group has to be scaled up after the request
 
-        return make_change(lambda: self._write(request), self._target.clock, self._target.name)
+        request = replace(request, forming_generation=self._forming_generation_to_cover(current_record, desired_size))
+        stored = make_change(lambda: self._write(request), self._target.clock, self._target.name)
+        self._name_data_of_superseded_restore(current_record)
+        return stored
+
+    def _forming_generation_to_cover(self, record: ClusterRecord | None, desired_size: int) -> int:
+        """Return the forming generation that the request covers, or 0. Warn if the controller may ignore that."""
+        generation = forming_generation(record, desired_size)
+        if not generation:
+            return 0
+
+        if self._status is None:
+            self._target.say(_MAY_HAVE_TO_REPEAT.format(release="may be"))
+        elif not self._status.can_replace_forming_cluster:
+            self._target.say(_MAY_HAVE_TO_REPEAT.format(release="is"))
+            return 0  # so that the command does not wait for a restore that this controller will never begin
+        return generation
+
+    def _name_data_of_superseded_restore(self, record: ClusterRecord | None) -> None:
+        """Print the earlier restore's final snapshot. The record forgets it if that restore's cluster forms first."""
+        earlier = record.restore_progress if record else None
+        if earlier and earlier.is_running and earlier.replaced:
+            self._target.say(f"The data from before the earlier restore is in {earlier.replaced}")
 
     def _write(self, request: RestoreRequest) -> _StoredRequest:
         """Write the request so that it names the version before it. Only then does the controller begin it."""
@@ -271,8 +299,7 @@ class _Watch:
                 "the outcome of this restore is unknown, because the controller no longer reports on it. "
                 f"{status_hint(self._target.name)}"
             )
-        is_same_cluster = record is not None and record.formed_generation == self._request.replaces_generation
-        if not is_same_cluster:
+        if record is None or not covers_cluster(self._request, record):
             raise TentativeError(
                 "this restore changed nothing, because a new cluster has formed meanwhile. To replace the new cluster, "
                 "run this command again"
@@ -293,6 +320,13 @@ class _Watch:
     def _failure(self, record: ClusterRecord, progress: RestoreProgress) -> CommandError:
         """Return the error for a failed restore. If the old cluster still exists, the restore has changed nothing."""
         reason = progress.detail or f"see etcd-aws logs {self._target.name}"
+        if has_cluster(record) and has_formed_since(self._request, record):
+            # No consent of this command applies to that cluster, not even --force. A new command asks about it.
+            return CommandError(
+                "this restore changed nothing, and the cluster that was forming is now running with its own data. "
+                f"To replace that cluster, run this command again. The restore has failed for this reason: {reason}"
+            )
+
         old_cluster_exists = has_cluster(record) and record.generation == self._request.replaces_generation
         if not old_cluster_exists:
             return OperationFailedError(f"the restore has failed: {reason}. {status_hint(self._target.name)}")

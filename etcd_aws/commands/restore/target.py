@@ -109,8 +109,8 @@ class Target:
         if pause := current_pause(self.ssm, self.name, self.clock):
             raise CommandError(f"{self.name} is {pause}. To restore, first end the pause: etcd-aws resume {self.name}")
 
-    def require_same_cluster(self, earlier_record: ClusterRecord | None) -> None:
-        """Raise an error if another cluster has formed since ``earlier_record`` was read."""
+    def require_same_cluster(self, earlier_record: ClusterRecord | None) -> ClusterRecord | None:
+        """Return the current record. Raise an error if another cluster has formed since ``earlier_record`` was read."""
         record = reread(
             self.record,
             self.clock,
@@ -122,6 +122,7 @@ class Target:
                 "nothing was changed, because another restore, or a stop and start, has replaced the cluster "
                 "meanwhile. To replace the new cluster, run this command again"
             )
+        return record
 
     def wait_until_usable(self, check: Callable[[Status], None]) -> Status:
         """Wait until the restored cluster accepts writes and has its users and DNS records. Return its status.

@@ -56,6 +56,8 @@ class RestoreRequest:
         max_revision: An upper bound for the snapshot's revision. None if it is unknown.
         group_arn: The Auto Scaling group whose cluster is replaced.
         replaces_generation: The group's last generation that had formed a cluster when the operator confirmed.
+        forming_generation: The generation that was forming at that time; 0 if none was. If it forms before the restore
+            begins, its cluster is replaced instead. Releases up to 0.6.0 neither write nor read this.
         saw_quorum: Whether the cluster had a quorum when the operator was asked. True also if that is unknown.
         saw_revision: Without a quorum, the newest revision of a surviving member at that time; 0 if it is unknown.
         takes_over: The snapshot's etcd users that declared clients replace.
@@ -76,6 +78,7 @@ class RestoreRequest:
     max_revision: int | None = None
     group_arn: str
     replaces_generation: int
+    forming_generation: int = 0
     accepted_loss: AcceptedLoss = AcceptedLoss.LATER_WRITES
     saw_quorum: bool = True
     saw_revision: int = 0
@@ -103,6 +106,7 @@ class RestoreRequest:
                 "id": self.id,
                 "snapshot": {"key": self.key, "version": self.version, "max_revision": self.max_revision},
                 "replaces": {"group_arn": self.group_arn, "generation": self.replaces_generation},
+                "forming_generation": self.forming_generation,
                 "accepted_loss": self.accepted_loss,
                 "saw": {"quorum": self.saw_quorum, "revision": self.saw_revision},
                 "takes_over": self.takes_over,
@@ -135,6 +139,7 @@ class RestoreRequest:
                 max_revision=None if max_revision is None else int(max_revision),
                 group_arn=str(document["replaces"]["group_arn"]),
                 replaces_generation=int(document["replaces"]["generation"]),
+                forming_generation=int(document.get("forming_generation", 0)),
                 accepted_loss=AcceptedLoss(document["accepted_loss"]),
                 saw_quorum=bool(saw["quorum"]),
                 saw_revision=int(saw["revision"]),

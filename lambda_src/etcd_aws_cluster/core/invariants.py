@@ -15,7 +15,8 @@ Each action has to satisfy these invariants (docs/contributing/invariants.md has
 - INV-9: A cluster is retired only when all its data is in a snapshot, and the next cluster starts from that snapshot.
 - INV-10: While the members' data differs, no member joins, and no member that may have the correct data is removed.
 - INV-11: A snapshot replaces a lost cluster only if EC2 has reported all its instances as terminated.
-- INV-12: A restore replaces only the cluster that the operator named, and loses no more than the operator accepted.
+- INV-12: A restore replaces only a cluster that existed or was forming at its confirmation, and loses no more than the
+  operator accepted for that cluster.
 - INV-13: A move of the leadership that is to cure a failure is rare, and disturbs no other procedure.
 - INV-14: A healthy voter with correct data is replaced only for counted restarts, rarely, and beside steady voters.
 """
@@ -364,7 +365,11 @@ def _check_replacing(view: View, previous: ClusterRecord, record: ClusterRecord)
         for instance in view.group.instances
         if instance.instance_id not in previous.terminated_since
     )
-    if not may_have_data or request.accepted_loss is AcceptedLoss.UNSAVED_DATA:
+    # The consent is for the cluster that the operator saw, and not for one that was still forming then.
+    has_consent = (
+        request.accepted_loss is AcceptedLoss.UNSAVED_DATA and previous.generation == request.replaces_generation
+    )
+    if not may_have_data or has_consent:
         return
 
     snapshot = view.stored.final_snapshot

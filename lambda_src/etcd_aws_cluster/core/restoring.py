@@ -27,7 +27,16 @@ from .policy import Policy
 from .publish import publish_retired
 from .record import ClusterRecord, FinalSnapshot, Restore
 from .restore_checks import answering_voters, restore_obstacle
-from .stage import Replacing, begin_replacing, begin_restore, fail_restore, has_cluster, is_forming, stage_of
+from .stage import (
+    Replacing,
+    begin_replacing,
+    begin_restore,
+    fail_restore,
+    has_cluster,
+    is_forming,
+    is_retired,
+    stage_of,
+)
 from .view import View, alarms_of
 
 _USUAL_FORMATION_TIME = timedelta(minutes=2)
@@ -71,8 +80,27 @@ def pending_request(view: View) -> RestoreRequest | None:
         return None  # somebody has written an old request again
 
     is_recent = view.observed_at - request.requested_at < MAX_WAIT_TO_BEGIN.total_seconds()
-    is_same_cluster = request.group_arn == view.group.arn and request.replaces_generation == record.formed_generation
+    is_same_cluster = request.group_arn == view.group.arn and covers_cluster(request, record)
     return request if is_recent and is_same_cluster else None
+
+
+def forming_generation(record: ClusterRecord | None, desired_size: int) -> int:
+    """Return the generation that is forming, or whose instances the group is launching; 0 if there is none."""
+    if is_forming(record):
+        return record.generation
+    if is_retired(record) and desired_size > 0:
+        return record.generation + 1  # the controller may record it before it can read a request that is written now
+    return 0
+
+
+def covers_cluster(request: RestoreRequest, record: ClusterRecord) -> bool:
+    """Whether the last cluster is the one that the operator saw, or the one that was forming at the confirmation."""
+    return record.formed_generation == request.replaces_generation or has_formed_since(request, record)
+
+
+def has_formed_since(request: RestoreRequest, record: ClusterRecord) -> bool:
+    """Whether the record is of the generation that was forming at the confirmation, and that generation has formed."""
+    return record.generation == record.formed_generation == request.forming_generation
 
 
 def running_restore(view: View) -> RestoreProgress | None:
@@ -122,7 +150,7 @@ def _begin_without_cluster(view: View, record: ClusterRecord, request: RestoreRe
     if is_forming(record):
         conclusion = conclude_if_formed(view, record)
         if conclusion:
-            return conclusion  # the cluster has formed and clients may have written to it, so it is not replaced
+            return conclusion  # clients may have written to the cluster, so it can end only after a final snapshot
         # It may form and accept writes in the seconds until its instances terminate, and nothing would save those.
         if view.seconds_since(record.created_at) < _USUAL_FORMATION_TIME.total_seconds():
             return None
@@ -162,6 +190,8 @@ def _end_old_cluster(view: View, record: ClusterRecord, progress: RestoreProgres
 
     # boto3 writes the request again if a response is lost, which gives the same request a later time.
     request = replace(request, requested_at=progress.requested_at)
+    if has_formed_since(request, record):
+        request = _for_unseen_cluster(request)
 
     obstacle = restore_obstacle(view, record, request)
     if obstacle:
@@ -172,6 +202,11 @@ def _end_old_cluster(view: View, record: ClusterRecord, progress: RestoreProgres
             view, request, progress, detail="All instances of the old cluster were already terminated."
         )
     return _save_old_data(view, record, request, progress)
+
+
+def _for_unseen_cluster(request: RestoreRequest) -> RestoreRequest:
+    """Drop what the operator saw of the previous cluster, and agreed to lose of it. Neither applies to a later one."""
+    return replace(request, accepted_loss=AcceptedLoss.LATER_WRITES, saw_quorum=True, saw_revision=0)
 
 
 def _save_old_data(view: View, record: ClusterRecord, request: RestoreRequest, progress: RestoreProgress) -> Decision:

@@ -6,7 +6,6 @@ import pytest
 from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.restore import RestoreRequest
-from etcd_aws_cluster.core.stage import is_forming
 from tests.unit.command.operated import Operated
 from tests.unit.controller.operations import discard, has_all_data, keep_new_hosts_from_booting, request_restore, scale
 
@@ -212,22 +211,6 @@ def test_restore_fails_if_another_restore_replaces_its_data_before_the_cluster_i
     cluster.status = restore_other_data_first
     exit_code, output = cluster.run("restore etcd --yes")
     assert (exit_code, "another restore has started" in output) == (2, True)
-
-
-def test_a_restore_during_a_start_waits_for_the_cluster_and_says_that_it_has_formed(cluster, backup):
-    name, _ = backup
-    cluster.run("stop etcd --yes")
-    keep_new_hosts_from_booting(cluster.world)
-    cluster.world.group.desired = 3
-    while not is_forming(cluster.world.store.record):
-        cluster.step()
-    cluster.at_step(3, cluster.world.boots.clear)
-
-    exit_code, output = cluster.run(f"restore etcd {name} --yes")
-
-    assert exit_code == 2
-    assert "waiting for the cluster that is forming" in output
-    assert "this restore changed nothing, because a new cluster has formed meanwhile" in output
 
 
 @pytest.mark.usefixtures("backup")

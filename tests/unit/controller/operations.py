@@ -13,6 +13,7 @@ from etcd_aws_cluster.api.restore import RestoreRequest
 from etcd_aws_cluster.aws.errors import aws_call
 from etcd_aws_cluster.core.policy import Policy
 from etcd_aws_cluster.core.record import ClusterRecord
+from etcd_aws_cluster.core.restoring import forming_generation
 from tests.world import World, formed
 
 _ids = itertools.count(1)
@@ -76,6 +77,7 @@ def prepare(world, version="backup", **changes):
         max_revision=5,
         group_arn=world.group.read(()).arn,
         replaces_generation=stored_record(world).formed_generation,
+        forming_generation=forming_generation(stored_record(world), world.group.desired),
     )
     return replace(request, **changes)
 
@@ -107,6 +109,18 @@ def fail_backup_calls(world, *, count, code="ServiceException"):
 def keep_new_hosts_from_booting(world):
     for number in range(4, 40):
         world.boots[f"i-{number:04}"] = False
+
+
+def boot_slowly(world, seconds):
+    """Have each new host start etcd this long after its launch."""
+    ready_at = dict.fromkeys(world.group.instances, 0)
+    boot = world.boot
+
+    def boot_when_ready(instance_id, record):
+        if world.clock.now() >= ready_at.setdefault(instance_id, world.clock.now() + seconds):
+            boot(instance_id, record)
+
+    world.boot = boot_when_ready
 
 
 def report_suspended_launches(world):

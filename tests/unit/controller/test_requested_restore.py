@@ -445,18 +445,71 @@ def test_attempts_that_never_formed_do_not_make_a_request_void(world):
     assert progress(world).replaced.startswith("last.db@")
 
 
-def test_a_cluster_that_is_about_to_form_is_not_replaced_because_its_first_writes_would_be_lost(world):
+def restore_until_forming(world):
     keep_new_hosts_from_booting(world)
-    first = request_restore(world)
+    request = request_restore(world)
     world.live(minutes=2)
     assert is_forming(stored_record(world))
+    world.etcd.alarms.clear()  # the fake passes the old cluster's fence on, but this snapshot has none
+    return request
 
-    request_restore(world, "other")
+
+def test_a_cluster_that_is_about_to_form_is_replaced_only_once_its_first_writes_are_saved(world):
+    restore_until_forming(world)
+
+    second = request_restore(world, "other")
+    world.run(run_s=12)
+    world.boots.clear()
+    world.let_hosts_act()
+    assert world.write()
+    world.live(minutes=5)
+
+    assert is_restored(world, second, OTHER_BACKUP)
+    assert replaced_data(world) == world.etcd.clusters[1].data > BACKUP
+
+
+def test_a_request_of_0_6_0_does_not_cover_the_cluster_that_was_forming(world):
+    first = restore_until_forming(world)
+
+    document = json.loads(request_restore(world, "other").to_json())
+    del document["forming_generation"]
+    world.store.parameters["restore-request"] = json.dumps(document)
     world.run(run_s=12)
     world.boots.clear()
     world.live(minutes=5)
 
     assert is_restored(world, first)
+
+
+def test_a_request_does_not_cover_a_cluster_after_the_one_that_was_forming(world):
+    first = restore_until_forming(world)
+    delayed = prepare(world, "other")
+    world.boots.clear()
+    world.live(minutes=2)
+    scale(world, 0, minutes=1)
+    keep_new_hosts_from_booting(world)
+    scale(world, 3, minutes=2)
+    assert is_forming(stored_record(world))
+
+    submit(world, delayed)
+    world.live(minutes=1)
+    world.boots.clear()
+    world.live(minutes=3)
+
+    assert is_restored(world, first)
+    assert not OTHER_BACKUP & world.data()
+
+
+def test_a_request_for_a_stopped_cluster_does_not_cover_the_cluster_of_a_later_start(world):
+    scale(world, 0)
+    delayed = prepare(world)
+    scale(world, 3)
+
+    submit(world, delayed)
+    world.live(minutes=2)
+
+    assert progress(world) is None
+    assert has_all_data(world)
 
 
 def test_a_request_that_has_not_begun_within_minutes_is_void(world):

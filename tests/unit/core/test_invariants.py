@@ -392,6 +392,18 @@ BROKEN: list[tuple[str, View, Action]] = [
             requested(saving(NO_QUORUM, last=replace(LAST, key="")), BEGUN, accepted_loss=AcceptedLoss.UNREAD_MEMBERS)
         ),
     ),
+    (
+        "INV-12: the cluster has no final snapshot",
+        *replacing(
+            requested(
+                saving(a_view(), last=None),
+                BEGUN,
+                replaces_generation=0,
+                forming_generation=1,
+                accepted_loss=AcceptedLoss.UNSAVED_DATA,
+            )
+        ),
+    ),
     ("INV-12: etcd may have accepted writes", *replacing(requested(saving(a_view(), stopped=[1, 2]), BEGUN))),
     ("INV-12: etcd may have accepted writes", *replacing(requested(saving(a_view(), revision=10), BEGUN))),
     ("INV-12: the instance does not belong", requested(a_view(), BEGUN), TerminateInstance(iid(1))),
