@@ -15,6 +15,7 @@ from ..api.restore import RestoreRequest, request_time
 from ..core.errors import AwsError, RecordError
 from ..core.record import ClusterRecord, FinalSnapshot, Pause, Restore, Stored, skip_stale_writes, snapshot_to_restore
 from ..core.stage import as_successor_of, has_cluster, is_forming
+from ..core.stall import Stall
 from .errors import aws_call, expect
 
 if TYPE_CHECKING:
@@ -62,7 +63,7 @@ class SsmRecordStore:
 
         An invalid record is reported in the field ``error``.
         """
-        newest_record, initial_cluster, resize_request, pause, final_snapshot, discard, restore_request = self._read(
+        parameters = self._read(
             Parameter.RECORD,
             Parameter.INITIAL_CLUSTER,
             Parameter.RESTORE,
@@ -70,7 +71,9 @@ class SsmRecordStore:
             Parameter.FINAL_SNAPSHOT,
             Parameter.DISCARD,
             Parameter.RESTORE_REQUEST,
+            Parameter.LAST_RUN,
         )
+        newest_record, initial_cluster, resize_request, pause, final_snapshot, discard, request, last_run = parameters
         member_list = initial_cluster["Value"] if initial_cluster else None
         discard_until = read_discard(discard["Value"], discard["LastModifiedDate"]) if discard else 0
         discard_requested_at = discard["LastModifiedDate"].timestamp() if discard else 0
@@ -82,7 +85,8 @@ class SsmRecordStore:
             final_snapshot=_final_snapshot(final_snapshot),
             discard_until=discard_until,
             discard_requested_at=int(discard_requested_at),
-            restore_request=_restore_request(restore_request),
+            restore_request=_restore_request(request),
+            stall=Stall.from_numbers(_numbers(last_run)),
         )
         if newest_record is None:
             return stored
@@ -273,12 +277,7 @@ class SsmRecordStore:
     def last_metrics(self) -> Mapping[str, float]:
         """Return the metrics that ``note_run`` stored last. Releases up to 0.3.0 store none."""
         (parameter,) = self._read(Parameter.LAST_RUN)
-        if parameter is None:
-            return {}
-        with suppress(ValueError, TypeError, AttributeError, RecursionError):
-            metrics = json.loads(parameter["Value"])
-            return {name: float(value) for name, value in metrics.items()}
-        return {}
+        return _numbers(parameter)
 
     def last_run(self) -> float | None:
         """Return when the controller last completed a run, in epoch seconds, or None if that is unknown."""
@@ -424,6 +423,15 @@ class SsmRecordStore:
 def _batch_of(generation: int) -> int:
     """Return the number of a generation's batch, the group in which it is deleted. Generations 1 to 10 are batch 0."""
     return (generation - 1) // _BATCH
+
+
+def _numbers(parameter: ParameterTypeDef | None) -> Mapping[str, float]:
+    """Parse a JSON object of numbers. Anything else counts as empty."""
+    if parameter is None:
+        return {}
+    with suppress(ValueError, TypeError, AttributeError, OverflowError, RecursionError):
+        return {name: float(value) for name, value in json.loads(parameter["Value"]).items()}
+    return {}
 
 
 def _resize_request(parameter: ParameterTypeDef | None) -> Restore | None:

@@ -16,6 +16,7 @@ from .quorum import majority
 from .record import ClusterRecord, RecordedMember
 from .restarts import count_starts, restarting_instances
 from .stage import has_cluster, is_retired
+from .stall import Stall
 from .view import Membership, View, alarms_of, owner_of, recorded_membership
 
 _NO_RESPONSE = MemberStatus(endpoint="")
@@ -64,6 +65,7 @@ class Diagnosis:
         membership: The proof that a change of members needs: a majority has confirmed one member list just now.
         alarms: The alarms that block writes, including a write fence. Only known with a quorum.
         is_list_changing: Whether quorum reads returned different member lists, so that voters cannot be counted.
+        stall: Where and when the cluster was seen to commit nothing; None unless it is stalled.
     """
 
     service: Service
@@ -71,6 +73,7 @@ class Diagnosis:
     membership: Membership | None = None
     alarms: frozenset[EtcdAlarm] = frozenset()
     is_list_changing: bool = False
+    stall: Stall | None = None
 
     @property
     def voters(self) -> Sequence[MemberHealth]:
@@ -133,12 +136,14 @@ def diagnose(view: View) -> Diagnosis:
 
     voters = [member for member in members if member.is_voter]
     alarms = alarms_of(voter.status for voter in voters if voter.serves_reads)
+    stall = _stall(view, record, voters)
     return Diagnosis(
-        service=_service(voters, alarms),
+        service=_service(voters, alarms, stall),
         members=members,
         membership=membership,
         alarms=alarms,
         is_list_changing=len(member_lists) > 1,
+        stall=stall,
     )
 
 
@@ -147,19 +152,40 @@ def is_majority_out(voter_states: Sequence[MemberState]) -> bool:
     return sum(state.may_serve for state in voter_states) < majority(len(voter_states))
 
 
-def _service(voters: Sequence[MemberHealth], alarms: Collection[EtcdAlarm]) -> Service:
-    serving = [voter for voter in voters if voter.serves_reads]
-    if not serving:
+def _service(voters: Sequence[MemberHealth], alarms: Collection[EtcdAlarm], stall: Stall | None) -> Service:
+    if not any(voter.serves_reads for voter in voters):
         return Service.DOWN if is_majority_out([voter.state for voter in voters]) else Service.UNKNOWN
 
-    # Only the member that receives the writes notices a stall.
-    if any(voter.status.is_stalled for voter in serving):
+    if stall:
         return Service.STALLED
     if alarms:
         return Service.READ_ONLY
     if any(voter.state is MemberState.SLOW for voter in voters):
         return Service.SLOW
     return Service.SERVING
+
+
+def _stall(view: View, record: ClusterRecord, voters: Sequence[MemberHealth]) -> Stall | None:
+    """Return the stall that this process sees, or else the controller's if this process has no history."""
+    verdicts = [voter.status.is_stalled for voter in voters if voter.serves_reads]
+    if not verdicts:
+        return None
+
+    committed_index = max(_committed_index(voter.status) for voter in voters)
+    if any(verdicts):  # only the member that receives the writes notices a stall
+        return Stall(record.generation, committed_index, seen_at=int(view.observed_at))
+
+    has_history = any(verdict is not None for verdict in verdicts)
+    noted = view.stored.stall
+    if has_history or noted is None:
+        return None
+    persists = noted.persists(generation=record.generation, committed_index=committed_index, now=view.observed_at)
+    return noted if persists else None
+
+
+def _committed_index(status: MemberStatus) -> int:
+    """Return the newer of the two figures in a member's status and in its metrics."""
+    return max(status.raft_index, status.metrics.committed_index if status.metrics else 0)
 
 
 def _confirmed_member_lists(view: View, record: ClusterRecord) -> Sequence[Sequence[Member]]:

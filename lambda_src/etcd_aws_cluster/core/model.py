@@ -339,7 +339,8 @@ class MemberStatus:
         recent_sync_s: The mean duration of the WAL syncs in about the last minute. None if there was no sync, or if
             there is no earlier reading to compare with.
         slow_for_s: For how long the WAL syncs have been slow on average. Times without a sync do not count.
-        is_stalled: Whether writes to this member failed in about the last minute, and nothing was committed.
+        is_stalled: Whether writes to this member failed in about the last minute, and nothing was committed. None if
+            there is no earlier reading to compare with.
         database_bytes: Size of the database file, which counts against the quota; None if unknown.
         used_bytes: The file's size after a defragmentation; None if unknown. etcd reports it since 3.4.
         quota_bytes: None if unknown: etcd reports it since 3.6.
@@ -373,7 +374,7 @@ class MemberStatus:
     started_at: float | None = None
     recent_sync_s: float | None = None
     slow_for_s: float = 0
-    is_stalled: bool = False
+    is_stalled: bool | None = None
     database_bytes: int | None = None
     used_bytes: int | None = None
     quota_bytes: int | None = None

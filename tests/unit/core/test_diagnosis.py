@@ -10,6 +10,7 @@ from etcd_aws_cluster.api.symptoms import FAILING_STARTS, Symptom
 from etcd_aws_cluster.core.diagnosis import diagnose
 from etcd_aws_cluster.core.etcd_alarms import write_fence
 from etcd_aws_cluster.core.model import ClusterId, EtcdAlarm, MemberStatus
+from etcd_aws_cluster.core.stall import Stall
 from etcd_aws_cluster.core.view import view_without_group
 from tests.builders import NOW, a_cohort_record, a_member, a_record, a_view, an_instance, iid, mid, statuses_of
 
@@ -93,6 +94,33 @@ def test_a_cluster_that_does_not_serve_writes_is_not_healthy(view, service):
     assert diagnosis.service is service
     assert not diagnosis.is_healthy
     assert not service.accepts_writes
+
+
+NOTED = Stall(generation=1, committed_index=10, seen_at=int(NOW) - 180)
+
+
+@pytest.mark.parametrize(
+    ("view", "noted", "is_believed"),
+    [
+        pytest.param(a_view(), NOTED, True, id="nothing has changed"),
+        pytest.param(a_view(), NOTED._replace(seen_at=NOTED.seen_at - 1), False, id="the note is old"),
+        pytest.param(a_view(), NOTED._replace(generation=2), False, id="of another cluster"),
+        pytest.param(with_first(raft_index=11), NOTED, False, id="a member has committed more"),
+        pytest.param(with_first(is_stalled=False), NOTED, False, id="this process has its own history"),
+    ],
+)
+def test_the_controllers_note_of_a_stall_is_believed_until_anything_contradicts_it(view, noted, is_believed):
+    diagnosis = diagnose(replace(view, stored=replace(view.stored, stall=noted)))
+
+    assert (diagnosis.service is Service.STALLED) == is_believed
+    assert diagnosis.stall == (noted if is_believed else None), "believing a note does not renew it"
+
+
+@pytest.mark.parametrize("index", [float("nan"), float("inf")])
+def test_an_invalid_note_of_a_stall_counts_as_none(index):
+    assert Stall.from_numbers(NOTED.to_numbers()) == NOTED
+    assert Stall.from_numbers({**NOTED.to_numbers(), "StallIndex": index}) is None
+    assert Stall.from_numbers({}) is None
 
 
 def test_a_member_that_is_cut_off_speaks_only_for_itself():
