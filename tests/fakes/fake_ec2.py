@@ -116,14 +116,17 @@ class FakeEc2(dict[InstanceId, FakeInstance], _Client):
         InstanceIds: list[InstanceId] | None = None,  # noqa: N803 - boto3's
         Filters: list[dict[str, Any]] | None = None,  # noqa: N803
     ) -> dict[str, Any]:
-        """Describe instances, by ID or by a filter for IDs.
+        """Describe instances, by ID, by a filter for IDs, or by a filter for states. All are in the same group.
 
         An ID that EC2 does not know makes the whole call fail. So does a disrupted zone, if the call names an instance
         in it, or none at all: https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_DescribeInstances.html
         """
         self._refuse_unknown(InstanceIds or [], "DescribeInstances")
         self._refuse_disrupted(InstanceIds, "DescribeInstances")
-        wanted = InstanceIds or (Filters or [])[0]["Values"]
+        filters = {each["Name"]: each["Values"] for each in Filters or []}
+        wanted = InstanceIds or filters.get("instance-id", list(self))
+        if states := filters.get("instance-state-name"):
+            wanted = [i for i in wanted if self[i].state in states]
         return {"Reservations": [{"Instances": [_shown(self[i]) for i in wanted if self._knows(i)]}]}
 
     def describe_instance_status(self, *, InstanceIds: list[InstanceId]) -> dict[str, Any]:  # noqa: N803

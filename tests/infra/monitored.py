@@ -212,9 +212,10 @@ class Monitored(ExitStack):
         users._apply = lambda _api, _takes_over: True
         self.performance = Performance(world.telemetry, lambda _instance_type: 4 * 1024**3)
         readers = [self.performance.measure, world.compare_hashes, self.performance.measure_memory]
+        metrics_reader = MetricsReader(readers)
         world.background_tasks = [
-            BackgroundTask("metrics", MetricsReader(readers).run),
-            BackgroundTask("users", users.run),
+            BackgroundTask("metrics", metrics_reader.run, run_blind=metrics_reader.run),
+            BackgroundTask("users", users.run, run_blind=users.measure),
             BackgroundTask("image age", ImageAge(world.telemetry, self._image).run),
             BackgroundTask("etcd age", EtcdAge(world.telemetry, lambda: self.etcd_released_at).run),
         ]
@@ -223,9 +224,15 @@ class Monitored(ExitStack):
         return {"id": "ami-1", "created_at": as_time(self.now - 61 * DAY_S), "newer": self.newer_image}
 
     def _run(self, _time_left):
-        if report := self.world.run(run_s=self.run_s):
-            return report
-        raise AwsError("AWS calls have failed")
+        world = self.world
+        report = world.run(run_s=self.run_s)
+        if report is None:
+            raise AwsError("AWS calls have failed")
+
+        world.store.parameters.now = self.now
+        with suppress(AwsError):
+            world.store.note_run(world.process_memory.for_next_process())
+        return report
 
     # The backup function. This object is its bucket and its inspector.
 

@@ -72,5 +72,7 @@ class Metric(StrEnum):
 
 MEMBER_SYNC_PREFIX = "SyncMs:"
 """With a member's address, the key of its recent WAL sync time in ``last-run``. CloudWatch does not get this value."""
+START_KEY = "StartBeganAt"
+"""The key in ``last-run`` for when an unfinished start began, in epoch seconds. CloudWatch does not get this value."""
 SLOW_SYNC_S = 0.064
 """A bound of etcd's histogram. gp3 is designed for less than 10 ms, and a write waits for up to two syncs."""

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
         InstanceTypeDef,
     )
     from mypy_boto3_ec2.client import EC2Client
-    from mypy_boto3_ec2.type_defs import InstanceStatusTypeDef
+    from mypy_boto3_ec2.type_defs import FilterTypeDef, InstanceStatusTypeDef
     from mypy_boto3_ec2.type_defs import InstanceTypeDef as Ec2InstanceTypeDef
 
     _Described = dict[str, Ec2InstanceTypeDef | None]
@@ -144,6 +144,19 @@ class AutoScalingInstanceGroup:
                     InstanceId=instance_id,
                     LifecycleActionResult=result.value,
                 )
+
+    def is_scaled_to_zero(self) -> bool:
+        """Whether the desired capacity is 0. If Auto Scaling fails, whether EC2 runs no instance of the group."""
+        with suppress(AwsError):
+            return self._describe_group()["DesiredCapacity"] == 0
+
+        filters: list[FilterTypeDef] = [
+            {"Name": "tag:aws:autoscaling:groupName", "Values": [self._name]},
+            {"Name": "instance-state-name", "Values": [Ec2State.PENDING.value, Ec2State.RUNNING.value]},
+        ]
+        with aws_call("DescribeInstances", self._name):
+            pages = self._ec2.get_paginator("describe_instances").paginate(Filters=filters)
+            return not any(reservation["Instances"] for page in pages for reservation in page["Reservations"])
 
     def is_refreshing(self) -> bool:
         """Whether an instance refresh is in progress."""

@@ -1,24 +1,51 @@
-"""Decides for how long a controller that cannot read AWS still counts as running.
+"""What a run that cannot read AWS still finds out, and whether that spares a page.
 
 docs/contributing/decisions/0035-pages.md explains the trade-off.
 """
 
-from collections.abc import Callable
 from contextlib import suppress
 
 from ..api.alarms import TOLERATED_BLINDNESS_MIN
+from ..api.symptoms import Symptom
+from ..core.diagnosis import diagnose
 from ..core.errors import AwsError
+from ..core.health import is_quorum_confirmed
+from ..core.ports import InstanceGroup, RecordStore
+from ..core.stage import has_cluster, is_forming
+from ..core.view import View
 from ..runtime.process_memory import ProcessMemory
 
 
-def is_tolerated(
-    memory: ProcessMemory, read_last_run: Callable[[], float | None], now: float, *, may_call_aws: bool
-) -> bool:
-    """Whether the last observation is recent enough that nobody is paged.
+def can_judge_cluster(view: View) -> bool:
+    """Whether there is a cluster to measure. Without the controller's credentials, a healthy one would look lost."""
+    lacks_credentials = any(status.symptom is Symptom.NO_CREDENTIALS for status in view.statuses)
+    return has_cluster(view.stored.record) and not lacks_credentials
 
-    False if its time is unknown. Otherwise each new process would postpone the page, possibly forever.
+
+def is_tolerated(view: View, memory: ProcessMemory, store: RecordStore, group: InstanceGroup) -> bool:
+    """Whether ControllerNotRunning is held back, because AWS's errors may end before clients notice them.
+
+    Args:
+        view: What the members have reported in this run.
     """
-    if memory.observed_at is None and may_call_aws:
-        with suppress(AwsError):
-            memory.observed_at = read_last_run()
-    return memory.observed_at is not None and now - memory.observed_at < TOLERATED_BLINDNESS_MIN * 60
+    with suppress(AwsError):  # what cannot be checked is not assumed
+        return _needs_nobody(view, memory, group) and _has_read_aws_recently(view, memory, store)
+    return False
+
+
+def _needs_nobody(view: View, memory: ProcessMemory, group: InstanceGroup) -> bool:
+    """Whether the cluster has a quorum, or is stopped."""
+    record = view.stored.record
+    if has_cluster(record):
+        return is_quorum_confirmed(diagnose(view))
+
+    # The record does not show a start until the controller has acted on it.
+    is_starting = is_forming(record) or memory.start_began_at is not None
+    return not is_starting and group.is_scaled_to_zero()
+
+
+def _has_read_aws_recently(view: View, memory: ProcessMemory, store: RecordStore) -> bool:
+    """False if the time is unknown. Otherwise each new process would postpone the page, possibly forever."""
+    if memory.observed_at is None:
+        memory.observed_at = store.last_run()
+    return memory.observed_at is not None and view.observed_at - memory.observed_at < TOLERATED_BLINDNESS_MIN * 60

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -10,8 +10,9 @@ from typing import NamedTuple
 
 from ..api.metrics import Metric
 from ..core.actions import Act, Decision, MarkUnhealthy, Reason
+from ..core.diagnosis import diagnose
 from ..core.errors import AwsError, GroupGoneError, RecordError
-from ..core.health import DEFAULT_QUOTA_BYTES, CertificateEnds, measure
+from ..core.health import DEFAULT_QUOTA_BYTES, CertificateEnds, measure, measure_etcd
 from ..core.invariants import check
 from ..core.leaving import is_any_voter_held
 from ..core.model import MemberStatus
@@ -23,19 +24,22 @@ from ..core.view import View
 from ..runtime.observe import Observer
 from ..runtime.process_memory import ProcessMemory
 from ..runtime.telemetry import Telemetry
-from .blindness import is_tolerated
+from .blindness import can_judge_cluster, is_tolerated
 from .execute import MAX_ATTEMPTS, ActionExecutor
+from .slow_failures import is_start_stuck, time_start, with_unrecorded_restarts
 from .worst_health import WorstHealth
 
 _MAX_PARALLEL_READS = 32
 _HEARTBEAT_INTERVAL_S = 60
+_BLIND_OBSERVATION_TIME = timedelta(seconds=20)
+"""The time for reading etcd after AWS has failed. Members and the call for credentials may hang too."""
 _SETUP_PAUSE = timedelta(milliseconds=500)
 _OUTAGES = {
-    Metric.QUORUM_LOST: "no quorum is confirmed (QuorumLost)",
+    Metric.QUORUM_LOST: "no quorum is confirmed, or most members keep restarting (QuorumLost)",
     Metric.NO_SPACE: "the database is full (NoSpace)",
     Metric.CORRUPT: "the members have different data (Corrupt)",
     Metric.DATA_NOT_SAVED: "the cluster is stopping, but its final snapshot failed (DataNotSaved)",
-    Metric.RESTORE_STUCK: "a restore has not finished in time (RestoreStuck)",
+    Metric.RESTORE_STUCK: "a restore or a start has not finished in time (RestoreStuck)",
 }
 
 
@@ -43,10 +47,14 @@ class BackgroundTask(NamedTuple):
     """Work that the controller does besides managing the members, such as updating DNS.
 
     A task that fails does not block membership changes. The next run tries it again.
+
+    Attributes:
+        run_blind: What the task does in a run that cannot read AWS. It may publish metrics, but must change nothing.
     """
 
     name: str
     run: Callable[[View], None]
+    run_blind: Callable[[View], None] = lambda _: None
 
 
 class RunReport(NamedTuple):
@@ -73,7 +81,6 @@ class Reconciler:
         quota_bytes: The quota of etcd's database, for members that do not report theirs.
         certificates: Returns when the controller's own certificates expire.
         process_memory: What earlier runs of this process have observed.
-        read_last_run: Returns when a run last completed, according to Parameter Store.
     """
 
     members: EtcdApi
@@ -89,7 +96,6 @@ class Reconciler:
     quota_bytes: int = DEFAULT_QUOTA_BYTES
     certificates: Callable[[], CertificateEnds] = CertificateEnds
     process_memory: ProcessMemory = field(default_factory=ProcessMemory)
-    read_last_run: Callable[[], float | None] = lambda: None
 
     def run(self, time_left: Callable[[], float]) -> RunReport:
         """Work until nothing is left to do, or until ``time_left()`` (seconds) is down to the shutdown margin.
@@ -131,7 +137,7 @@ class Reconciler:
                 if log.last_plan:
                     self._measure_failed_run(*log.last_plan, error, observer.memory.longest_wait_s, worst)
                 elif isinstance(error, AwsError):
-                    self._measure_blind_run(time_left)
+                    self._measure_blind_run(observer, time_left)
                 raise
             finally:
                 if observer.may_have_active_hooks:
@@ -165,6 +171,7 @@ class Reconciler:
                     self._run_background_tasks(view)
                 planned = plan(view, self.policy)
                 worst.note(view, planned)
+                time_start(view, self.process_memory, self.store)
                 if planned.reason is not reason:
                     reason = planned.reason
                     reason_since = self.clock.monotonic()
@@ -173,7 +180,8 @@ class Reconciler:
                 raise
             except AwsError as error:
                 consecutive_failures += 1
-                if consecutive_failures == MAX_ATTEMPTS or not self._has_time_to_retry(step_began_at, time_left):
+                has_time = self._has_time_to_retry(step_began_at, time_left, is_blind=log.last_plan is None)
+                if consecutive_failures == MAX_ATTEMPTS or not has_time:
                     raise
                 self.telemetry.warning("AWS call failed, trying again", error, Metric.RECONCILE_ERRORS)
                 # The failed call may have taken effect. Let the observer's cache expire, so that it reads AWS
@@ -211,20 +219,23 @@ class Reconciler:
         self._run_background_tasks(view)
         return _SETUP_PAUSE if self.is_setup_unfinished(view) else None
 
-    def _has_time_to_retry(self, attempt_began_at: float, time_left: Callable[[], float]) -> bool:
+    def _has_time_to_retry(self, attempt_began_at: float, time_left: Callable[[], float], *, is_blind: bool) -> bool:
         """Whether a retry would finish before the shutdown margin if it took as long as the failed attempt."""
         attempt_s = self.clock.monotonic() - attempt_began_at
         reserved = self.poll_intervals.shutdown_margin + self.poll_intervals.aws_cache_time
+        if is_blind:
+            reserved += _BLIND_OBSERVATION_TIME
         return time_left() > reserved.total_seconds() + attempt_s
 
     def _run_background_tasks_if_time_allows(self, view: View, time_left: Callable[[], float]) -> None:
         if time_left() > self.poll_intervals.shutdown_margin.total_seconds():
             self._run_background_tasks(view)
 
-    def _run_background_tasks(self, view: View) -> None:
+    def _run_background_tasks(self, view: View, *, is_blind: bool = False) -> None:
         for task in self.background_tasks:
+            run = task.run_blind if is_blind else task.run
             try:
-                task.run(view)
+                run(view)
             except Exception as error:  # noqa: BLE001 - not even a bug in a task may block membership changes
                 self.telemetry.warning(f"{task.name} failed", error, Metric.BACKGROUND_TASK_ERRORS)
 
@@ -257,10 +268,20 @@ class Reconciler:
             # The alarm to fire is ReconcileErrors, not ControllerNotRunning.
             self.telemetry.count(Metric.RUNS_COMPLETED)
 
-    def _measure_blind_run(self, time_left: Callable[[], float]) -> None:
-        """Hold back the alarm ControllerNotRunning while AWS's errors may still end without a person."""
-        has_time = time_left() > self.poll_intervals.shutdown_margin.total_seconds()
-        if is_tolerated(self.process_memory, self.read_last_run, self.clock.now(), may_call_aws=has_time):
+    def _measure_blind_run(self, observer: Observer, time_left: Callable[[], float]) -> None:
+        """Record the metrics that need only etcd. Hold back the alarm ControllerNotRunning if nobody has to act."""
+        view = observer.observe_without_aws()
+        if view is None:
+            return
+
+        if can_judge_cluster(view):
+            view = with_unrecorded_restarts(view, self.process_memory)
+            values = measure_etcd(view, diagnose(view), quota_bytes=self.quota_bytes, certificates=self.certificates())
+            self._publish(values, current=values)
+            if time_left() > self.poll_intervals.shutdown_margin.total_seconds():
+                self._run_background_tasks(view, is_blind=True)
+
+        if is_tolerated(view, self.process_memory, self.store, self.group):
             self.telemetry.gauge(Metric.TOLERATED_BLIND_RUNS, 1)
 
     def _measure(self, view: View, decision: Decision, waited_s: float, worst: WorstHealth) -> None:
@@ -275,6 +296,7 @@ class Reconciler:
                 "the EC2 state or status checks of some instances cannot be read", error, Metric.RECONCILE_ERRORS
             )
 
+        view = with_unrecorded_restarts(view, self.process_memory)
         values = measure(
             view,
             decision,
@@ -283,11 +305,19 @@ class Reconciler:
             waited_s=waited_s,
             is_voter_held=is_any_voter_held(view, self.policy),
         )
-        for metric, value in worst.combined_with(values).items():
+        if is_start_stuck(view, self.process_memory):
+            # A stack without backups has no alarm RestoreStuck.
+            metric = Metric.RESTORE_STUCK if self.policy.has_backups else Metric.QUORUM_LOST
+            values = {**values, metric: 1}
+        self._publish(worst.combined_with(values), current=values)
+
+    def _publish(self, values: Mapping[Metric, float], *, current: Mapping[Metric, float]) -> None:
+        """Record a run's metrics, and log the outages that its ``current`` metrics show."""
+        for metric, value in values.items():
             self.telemetry.gauge(metric, value)
 
         for metric, problem in _OUTAGES.items():
-            if values.get(metric):
+            if current.get(metric):
                 self.telemetry.outage(problem)
 
 

@@ -80,7 +80,7 @@ def build(settings: FunctionSettings, session: boto3.session.Session) -> Control
     cluster_tasks, setup = _cluster_tasks(settings, session, cluster, telemetry)
     tasks = [
         BackgroundTask("event filter", events.note_instances),
-        BackgroundTask("metrics", metrics_reader.run),
+        BackgroundTask("metrics", metrics_reader.run, run_blind=metrics_reader.run),
         *cluster_tasks,
     ]
     if settings.newest_image:
@@ -105,7 +105,6 @@ def build(settings: FunctionSettings, session: boto3.session.Session) -> Control
         is_setup_unfinished=setup.is_unfinished,
         certificates=get_certificate_expiries,
         process_memory=process_memory,
-        read_last_run=cluster.store.last_run,
     )
 
     def run(time_left: Callable[[], float]) -> RunReport:
@@ -121,7 +120,7 @@ def build(settings: FunctionSettings, session: boto3.session.Session) -> Control
             raise
 
         with _storing_outcome(telemetry):
-            cluster.store.note_run(performance.values)
+            cluster.store.note_run({**performance.values, **process_memory.for_next_process()})
             if report.error:
                 cluster.store.note_failure(report.error)
         return report
@@ -149,7 +148,7 @@ def _cluster_tasks(
 
     users = _user_sync(settings, session, cluster, telemetry)
     if settings.manages_users:
-        tasks.append(BackgroundTask("users", users.run))
+        tasks.append(BackgroundTask("users", users.run, run_blind=users.measure))
         checks.append(users.missing)
 
     # If authentication is required, the first DNS records and the first snapshot wait until it is enabled (may_begin).

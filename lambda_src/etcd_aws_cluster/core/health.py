@@ -2,19 +2,20 @@
 
 import math
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
+from ..api.diagnosis import Service
 from ..api.metrics import Metric
 from .actions import Decision, Refuse
+from .diagnosis import Diagnosis, diagnose
 from .etcd_alarms import is_corruption
 from .model import LAUNCHING, Instance, Lifecycle, MemberStatus
-from .quorum import majority, survives
-from .record import ClusterRecord
+from .quorum import survives
 from .restarts import has_restarted_often
 from .restoring import is_stuck
 from .stage import has_cluster, is_recovering
-from .view import Membership, View, alarms_of, recorded_membership
+from .view import Membership, View, alarms_of
 
 DEFAULT_QUOTA_BYTES = 2 * 1024**3
 """The default quota of etcd's database: https://etcd.io/docs/v3.5/dev-guide/limit/"""
@@ -57,14 +58,11 @@ def measure(
         waited_s: The highest result of ``longest_wait`` in the run's earlier observations.
         is_voter_held: Whether the removal of a voter is refused, even if the decision is about something else.
     """
-    record = view.stored.record
-    statuses = tuple(status for status in view.answering() if record and status.cluster_id == record.cluster_id)
-    membership = recorded_membership(view)
-
+    diagnosis = diagnose(view)
     values: dict[Metric, float] = {
         Metric.DESIRED_MEMBERS: view.group.desired,
-        Metric.QUORUM_LOST: is_recovering(record),
         Metric.CHANGES_REFUSED: isinstance(decision, Refuse) or is_voter_held,
+        **measure_etcd(view, diagnosis, quota_bytes=quota_bytes, certificates=certificates),
     }
     # DataNotSaved and RestoreStuck are published only during a problem. Their alarms treat missing data as healthy.
     if decision.reason.metric:
@@ -74,19 +72,31 @@ def measure(
     values[Metric.PAUSED] = view.is_paused
     values[Metric.JOIN_DURATION] = max(waited_s, longest_wait(view))
 
-    values |= _mismatch_metric(view, membership)
+    values |= _mismatch_metric(view, diagnosis.membership)
+    values |= _zone_metric(view, diagnosis.membership)
+    return values
+
+
+def measure_etcd(
+    view: View, diagnosis: Diagnosis, *, quota_bytes: int, certificates: CertificateEnds
+) -> Mapping[Metric, float]:
+    """Return the metrics that need only the members' responses, so that a run can publish them while AWS fails."""
+    record = view.stored.record
+    statuses = tuple(status for status in view.answering() if record and status.cluster_id == record.cluster_id)
+
+    values: dict[Metric, float] = {Metric.QUORUM_LOST: is_recovering(record)}
     if has_cluster(record):
-        values |= _quorum_metrics(view, record, membership, statuses)
-        # QuorumLost is the only page for this, so it must not depend on the reason that the planner gives.
-        # A quorum read needs only heartbeats, so it can succeed in a cluster that commits nothing.
-        commits_nothing = any(status.is_linearizable and status.is_stalled for status in statuses)
-        if commits_nothing or not values[Metric.HAS_LEADER]:
-            values[Metric.QUORUM_LOST] = 1
-    values |= _zone_metric(view, membership)
+        values |= _quorum_metrics(diagnosis, view.group.desired)
     values |= _database_metrics(statuses, quota_bytes)
     values |= _alarm_metrics(statuses)
     values |= _certificate_metrics(view, certificates)
     return values
+
+
+def is_quorum_confirmed(diagnosis: Diagnosis) -> bool:
+    """Whether a majority has served a quorum read, and the cluster commits. Whatever is unknown counts as lost."""
+    has_majority = diagnosis.membership is not None or diagnosis.is_list_changing
+    return has_majority and diagnosis.has_leader and diagnosis.service is not Service.STALLED
 
 
 def longest_wait(view: View) -> float:
@@ -170,41 +180,39 @@ def _zone_metric(view: View, membership: Membership | None) -> dict[Metric, floa
     return {Metric.QUORUM_IN_ONE_ZONE: is_avoidable and is_at_risk}
 
 
-def _quorum_metrics(
-    view: View, record: ClusterRecord, membership: Membership | None, statuses: Sequence[MemberStatus]
-) -> dict[Metric, float]:
+def _quorum_metrics(diagnosis: Diagnosis, desired: int) -> dict[Metric, float]:
     """Return the metrics of the quorum: the leader, the term, the healthy voters, and how many more could fail.
 
     A cluster of one or two voters tolerates no failure. It does not count as at risk if that is its desired size and
     all its voters are healthy.
     """
-    values: dict[Metric, float] = {Metric.HAS_LEADER: any(status.leader_id is not None for status in statuses)}
+    voters = len(diagnosis.voters)
+    healthy = len(diagnosis.serving_voters)
+
+    # Each outage of a crashing majority can be too short for the alarm, so the time between them counts too.
+    restarting = sum(voter.keeps_restarting for voter in diagnosis.voters)
+    is_quorum_unreliable = not survives(voters=voters, unresponsive=restarting)
+    values: dict[Metric, float] = {
+        Metric.QUORUM_LOST: is_quorum_unreliable or not is_quorum_confirmed(diagnosis),
+        Metric.HAS_LEADER: diagnosis.has_leader,
+    }
 
     # A partitioned member can start new terms alone, so only healthy members count. etcd 2.x reports no term.
-    term = max((status.raft_term for status in statuses if status.is_linearizable), default=0)
+    term = max((voter.status.raft_term for voter in diagnosis.serving_voters), default=0)
     if term:
         values[Metric.RAFT_TERM] = term
 
-    if membership:
-        voters = len(membership.voters)
-        healthy = len(membership.healthy)
-        values[Metric.LEARNERS] = len(membership.learners)
-    else:
-        # No quorum confirms the member list. Use the list that individual members report, or else the record's list.
-        member_lists = {frozenset(status.members) for status in statuses if status.members is not None}
-        if len(member_lists) > 1:
-            return values  # the member list is changing, so the number of voters is unknown
-        reported_members = next(iter(member_lists), None)
-        voters = sum(not member.is_learner for member in reported_members or record.members)
-        healthy = sum(status.is_linearizable for status in statuses)
+    if diagnosis.is_list_changing:
+        return values  # the number of voters is unknown
+    if diagnosis.membership:
+        values[Metric.LEARNERS] = len(diagnosis.membership.learners)
 
-    tolerance = healthy - majority(voters)
-    is_small_by_choice = view.group.desired < _MIN_SIZE_WITH_TOLERANCE and healthy >= voters
+    is_small_by_choice = desired < _MIN_SIZE_WITH_TOLERANCE and healthy >= voters
     return values | {
         Metric.VOTERS: voters,
         Metric.HEALTHY_VOTERS: healthy,
-        Metric.FAILURE_TOLERANCE: tolerance,
-        Metric.QUORUM_AT_RISK: tolerance <= 0 and not is_small_by_choice,
+        Metric.FAILURE_TOLERANCE: diagnosis.failure_tolerance,
+        Metric.QUORUM_AT_RISK: diagnosis.failure_tolerance <= 0 and not is_small_by_choice,
     }
 
 

@@ -30,6 +30,7 @@ from ..core.releases import can_recount_free_pages
 from ..core.restoring import may_end_cluster
 from ..core.view import View, add_recorded_addresses, alarms_of, endpoints_to_query, owner_of
 from .defragmentation import host_memory, needs_recount, with_metrics, with_recounted_size
+from .members import may_be_electing, retry_while
 from .metrics_history import MIN_INTERVAL_S
 from .peer_traffic import PeerTraffic
 from .process_memory import ProcessMemory
@@ -159,11 +160,29 @@ class Observer:
             view = self._with_refresh(view)
         return view
 
+    def observe_without_aws(self) -> View | None:
+        """Read only etcd, at the addresses that AWS last reported; None if this process knows none.
+
+        The group and the record in the view may be outdated, so it must never be used to plan a change.
+        """
+        stored = self.process_memory.stored
+        if stored is None:
+            return None
+        group = self.process_memory.group or _unknown_group(stored)
+
+        def read() -> View:
+            return self._read_members(group, stored)
+
+        view = retry_while(lambda view: may_be_electing(view.statuses), read, self._clock)
+        return self._with_member_metrics(view)
+
     def update_stored(self, change: Callable[[Stored], Stored]) -> None:
         """Apply this run's own write to the cached parameters, so that they need not be read again."""
         if self._aws_cache:
             group, stored = self._aws_cache
-            self._aws_cache = (group, change(stored))
+            stored = change(stored)
+            self._aws_cache = (group, stored)
+            self.process_memory.stored = stored
 
     def _read_members(self, group: Group, stored: Stored) -> View:
         """Query all members in parallel, and then any further voters that their responses name."""
@@ -234,9 +253,12 @@ class Observer:
             return self._aws_cache
 
         stored = self._store.read()
+        if not stored.error:
+            self.process_memory.stored = stored  # now, because reading the group may fail
         record = stored.record
         recorded_ids = record.member_instances | record.lingering_instances if record else frozenset()
         group = self._group.read(recorded_ids | self._member_instances)
+        self.process_memory.group = group
         self._failed_hosts = self._read_failed_hosts(group, stored)
         group = replace(group, errors=(*group.errors, *self._status_check_errors))
 
@@ -333,6 +355,13 @@ class Observer:
         self._recounted_bytes[key] = status.used_bytes
         # The recount waits for running compactions, so the metrics from before it may be outdated.
         return with_metrics(status, self._members.read_metrics(status.endpoint))
+
+
+def _unknown_group(stored: Stored) -> Group:
+    """Return a group that lists no instances, and wants as many as the record has voters."""
+    members = stored.record.members if stored.record else ()
+    voters = sum(not member.is_learner for member in members)
+    return Group(arn="", desired=voters, is_deleting=False, instances=(), elsewhere={})
 
 
 def with_hash(members: EtcdApi, status: MemberStatus) -> MemberStatus:

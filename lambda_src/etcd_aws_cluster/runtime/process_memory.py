@@ -1,9 +1,11 @@
 """What a function remembers from one run to the next."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from ..core.model import MemberId, MemberMetrics
+from ..api.metrics import START_KEY
+from ..core.model import Group, InstanceId, MemberId, MemberMetrics
+from ..core.record import Stored
 from .metrics_history import MetricsHistory
 from .recovery import QuorumRecovery
 
@@ -26,6 +28,11 @@ class ProcessMemory:
         matching_lineages: The voters' lineages at a comparison that found the same data on all of them, until the
             record has them. If forgotten, the data is compared again.
         observed_at: When a run last read both AWS and etcd. If forgotten, Parameter Store supplies it.
+        stored: The last parameters with a valid record, for a run that cannot read AWS. If forgotten while Parameter
+            Store fails, the members cannot be found, and ControllerNotRunning pages.
+        group: The last description of the group, for such a run. If forgotten, the recorded addresses are used.
+        start_began_at: When the unfinished start of a cluster began. If forgotten, Parameter Store supplies it.
+        member_starts: When each member's etcd has started lately. If forgotten, only the record's starts count.
     """
 
     defragmented: dict[MemberId, float] = field(default_factory=dict)
@@ -35,3 +42,13 @@ class ProcessMemory:
     latest_metrics: Mapping[str, MemberMetrics] = field(default_factory=dict)
     matching_lineages: Mapping[MemberId, str] = field(default_factory=dict)
     observed_at: float | None = None
+    stored: Stored | None = None
+    group: Group | None = None
+    start_began_at: float | None = None
+    member_starts: Mapping[InstanceId, Sequence[int]] = field(default_factory=dict)
+
+    def for_next_process(self) -> Mapping[str, float]:
+        """Return what must survive a cold start, for the parameter ``last-run``. That holds only numbers."""
+        if self.start_began_at is None:
+            return {}
+        return {START_KEY: self.start_began_at}

@@ -286,7 +286,8 @@ def add_metrics(status: Status, measured: Mapping[str, float]) -> Status:
         members = [
             {**member, "sync_ms": measured.get(f"{MEMBER_SYNC_PREFIX}{member['address']}")} for member in members
         ]
-    metrics = {name: value for name, value in measured.items() if not name.startswith(MEMBER_SYNC_PREFIX)}
+    # The controller stores other numbers with its metrics.
+    metrics = {name: value for name, value in measured.items() if name in set(Metric)}
     return {**status, "members": members, "metrics": metrics}
 
 

@@ -115,7 +115,7 @@ def test_the_controller_logs_a_warning_in_each_run_without_a_quorum():
     world = without_quorum()
     assert not world.telemetry.outages
     world.run()
-    assert world.telemetry.outages == ["no quorum is confirmed (QuorumLost)"]
+    assert world.telemetry.outages == ["no quorum is confirmed, or most members keep restarting (QuorumLost)"]
 
 
 def test_the_controller_logs_a_warning_while_the_database_is_full():

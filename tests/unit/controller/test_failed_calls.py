@@ -86,12 +86,13 @@ def test_only_failures_in_a_row_end_a_run() -> None:
     assert world.is_as_desired()
 
 
-def test_a_slow_failure_is_retried_only_if_there_is_time() -> None:
+@pytest.mark.parametrize(("call_s", "attempts"), [(9, [0, 11]), (18, [0])])
+def test_a_slow_failure_is_retried_only_if_that_leaves_time_to_ask_etcd(call_s, attempts) -> None:
     world = World(desired=3)
-    made = fail_reads(world, AwsError("no answer"), after_s=18)
+    made = fail_reads(world, AwsError("no answer"), after_s=call_s)
     assert world.run() is None
-    assert made == [0, 20]
-    assert world.clock.monotonic() <= RUN_S - RESERVE_S
+    assert made == attempts
+    assert world.clock.monotonic() <= RUN_S - RESERVE_S - 20
 
 
 def test_a_deleted_group_is_not_read_again() -> None:

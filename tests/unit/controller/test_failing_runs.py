@@ -1,81 +1,22 @@
 """While a call keeps failing, the controller still publishes its metrics, and the status names the call."""
 
 from datetime import timedelta
-from unittest.mock import MagicMock, Mock
+from unittest.mock import Mock
 
 import pytest
-from botocore.exceptions import ClientError
 
 from etcd_aws.client.progress import Progress
 from etcd_aws.client.status import parse_status
 from etcd_aws.commands.status import show, show_status
 from etcd_aws_cluster.api.metrics import Metric
-from etcd_aws_cluster.controller import wiring
-from etcd_aws_cluster.controller.function import reconcile
 from etcd_aws_cluster.core.errors import AwsError, EtcdError, InvariantViolationError
-from etcd_aws_cluster.runtime.connect import Connections
-from etcd_aws_cluster.status import function as status_function
 from tests.fakes.fake_clock import FakeClock
-from tests.fakes.fake_membership import FakeEtcd
-from tests.unit.runtime.function_settings import read
-from tests.world import POLL_INTERVALS, RUN_S, OneAfterTheOther, formed
-
-
-class Functions:
-    """The shipped controller and status function, connected to a world that has a cluster of three."""
-
-    def __init__(self, monkeypatch):
-        self.world = world = formed()
-        self._settings = settings = read()
-        connections = Connections(world.group, world.store, world.etcd, None, None, (), Mock())
-        monkeypatch.setattr(FakeEtcd, "__enter__", lambda _: None, raising=False)
-        monkeypatch.setattr(FakeEtcd, "__exit__", lambda *_: None, raising=False)
-        monkeypatch.setattr(FakeEtcd, "lacks_credentials", False, raising=False)
-        monkeypatch.setattr(world.telemetry, "publish", lambda: None)
-        for module in (wiring, status_function):
-            monkeypatch.setattr(module, "connect", lambda *_: connections)
-            monkeypatch.setattr(module, "SystemClock", lambda: world.clock)
-            monkeypatch.setattr(module, "Telemetry", lambda *_: world.telemetry)
-        monkeypatch.setattr(wiring, "PollIntervals", POLL_INTERVALS._replace)
-        monkeypatch.setattr("etcd_aws_cluster.controller.reconcile.ThreadPoolExecutor", OneAfterTheOther)
-        monkeypatch.setattr(status_function.FunctionSettings, "from_environment", lambda: settings)
-        monkeypatch.setattr(status_function, "shared_session", MagicMock)
-        monkeypatch.setattr(status_function, "has_authentication", lambda *_: False)
-        monkeypatch.setattr(status_function, "oldest_image", lambda *_: None)
-        monkeypatch.setattr(world.group, "interventions", lambda: None)
-        self.start_new_process()
-        self.live(minutes=1)
-
-    def start_new_process(self):
-        self._controller = wiring.build(self._settings, MagicMock())
-
-    def live(self, *, minutes):
-        """Run the controller once in each minute. Only the metrics of the last run are kept."""
-        for _ in range(minutes):
-            self.world.clock.advance(timedelta(minutes=1))
-            self.world.group.advance()
-            self.world.telemetry.gauges.clear()
-            self.world.telemetry.counts.clear()
-            self.run(RUN_S)
-
-    def run(self, run_s):
-        clock = self.world.clock
-        self.world.store.parameters.now = clock.now()
-        end = clock.monotonic() + run_s
-        reconcile(self._controller, lambda: end - clock.monotonic())
-
-    def status(self):
-        return status_function.handle({}, Mock())
+from tests.unit.controller.wired import Functions, deny
 
 
 @pytest.fixture
 def functions(monkeypatch):
     return Functions(monkeypatch)
-
-
-def deny(monkeypatch, client, method):
-    error = ClientError({"Error": {"Code": "AccessDenied", "Message": "no boundary allows it"}}, method)
-    monkeypatch.setattr(client, method, Mock(side_effect=error))
 
 
 def fail_to_replace_a_member(functions, monkeypatch):
@@ -107,34 +48,13 @@ def test_a_run_that_fails_the_function_publishes_its_observation_but_does_not_co
     assert Metric.RUNS_COMPLETED not in world.telemetry.counts
 
 
-def test_a_run_that_observes_nothing_publishes_no_health_and_does_not_count(functions, monkeypatch):
+def test_a_run_that_cannot_read_aws_does_not_count_and_the_status_names_the_call(functions, monkeypatch):
     with monkeypatch.context() as patch:
         deny(patch, functions.world.group.api, "describe_auto_scaling_groups")
         functions.live(minutes=1)
 
-    assert functions.world.telemetry.gauges == {Metric.TOLERATED_BLIND_RUNS: 1}
     assert Metric.RUNS_COMPLETED not in functions.world.telemetry.counts
     assert "DescribeAutoScalingGroups" in functions.status()["last_run_error"]
-
-
-def test_a_new_process_continues_the_count_of_blind_minutes(functions, monkeypatch):
-    deny(monkeypatch, functions.world.group.api, "describe_auto_scaling_groups")
-    for expected in ({Metric.TOLERATED_BLIND_RUNS: 1}, {}):
-        functions.world.clock.advance(timedelta(hours=1))
-        functions.start_new_process()
-
-        functions.live(minutes=1)
-
-        assert functions.world.telemetry.gauges == expected
-
-
-def test_a_blind_run_is_not_tolerated_if_the_time_of_the_last_observation_is_unknown(functions, monkeypatch):
-    deny(monkeypatch, functions.world.store.ssm, "get_parameters")
-    functions.start_new_process()
-
-    functions.live(minutes=1)
-
-    assert not functions.world.telemetry.gauges
 
 
 def test_the_status_and_waiting_commands_name_the_failing_call(functions, monkeypatch, capsys):

@@ -162,7 +162,7 @@ def test_the_deployed_controller_reports_on_users_and_dns_after_both_tasks_and_w
     )
     build(settings, Mock(region_name="eu-west-1"))
     parts = reconciler.call_args.kwargs
-    tasks = dict(parts["background_tasks"])
+    tasks = {task.name: task.run for task in parts["background_tasks"]}
 
     tasks["setup report"](new_cluster())
 

@@ -117,7 +117,8 @@ def test_the_controller_starts_an_hourly_backup_run_after_a_restore(monkeypatch)
     reconciler, session = Mock(), Mock(region_name="eu-west-1")
     monkeypatch.setattr("etcd_aws_cluster.controller.wiring.Reconciler", reconciler)
     build(read(backup_function="etcd-backup-etcd"), session)
-    task = dict(reconciler.call_args.kwargs["background_tasks"])["first snapshot"]
+    tasks = reconciler.call_args.kwargs["background_tasks"]
+    (task,) = (each.run for each in tasks if each.name == "first snapshot")
 
     task(a_view(record=RESTORING))
     task(a_view(record=FORMED))

@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 from ...api.clients import FUNCTIONS_USER, Client
 from ...api.metrics import Metric
 from ...api.restore import Phase
+from ...core.diagnosis import diagnose
 from ...core.errors import LOCKED_OUT, ClusterError, EtcdError, UserError
 from ...core.model import MemberStatus
 from ...core.record import ClusterRecord
@@ -111,6 +112,13 @@ class UserSync:
         rejecting_voter = healthy_voter or next((voter for voter in voters if _is_locked_out(voter.error)), None)
         if rejecting_voter and may_change and self.as_root:
             self._recover(rejecting_voter.endpoint, record.generation, takes_over, self.as_root)
+
+    def measure(self, view: View) -> None:
+        """Publish whether authentication is disabled, and change nothing."""
+        serving_voters = diagnose(view).serving_voters
+        if self.auth and serving_voters:
+            users_revision = self.etcd.users_revision(serving_voters[0].status.endpoint)
+            self.telemetry.gauge(Metric.AUTHENTICATION_DISABLED, users_revision <= 0)
 
     def _forget_cluster(self, generation: int) -> None:
         """Reset the state for a new generation, because a restored cluster has its snapshot's users and passwords."""

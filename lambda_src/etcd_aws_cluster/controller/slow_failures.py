@@ -1,0 +1,60 @@
+"""Notices the failures that only several runs together can see, also if the record cannot be written."""
+
+from contextlib import suppress
+from dataclasses import replace
+
+from ..api.diagnosis import Service
+from ..api.metrics import START_KEY
+from ..api.restore import STUCK_AFTER
+from ..core.diagnosis import diagnose
+from ..core.errors import AwsError
+from ..core.health import longest_wait
+from ..core.ports import RecordStore
+from ..core.restarts import count_starts
+from ..core.stage import is_recovering
+from ..core.view import View, recorded_membership
+from ..runtime.process_memory import ProcessMemory
+
+
+def time_start(view: View, memory: ProcessMemory, store: RecordStore) -> None:
+    """Note since when the group has wanted members although no cluster has formed."""
+    wants_members = view.group.desired > 0 and not view.group.is_deleting
+    if not wants_members or diagnose(view).service is not Service.NO_CLUSTER:
+        memory.start_began_at = None
+    elif memory.start_began_at is None:
+        memory.start_began_at = _find_beginning(view, store)
+
+
+def is_start_stuck(view: View, memory: ProcessMemory) -> bool:
+    """Whether a start has taken as long as a stuck restore. QuorumLost already pages for an automatic restore."""
+    if memory.start_began_at is None or is_recovering(view.stored.record):
+        return False
+    return view.observed_at - memory.start_began_at >= STUCK_AFTER.total_seconds()
+
+
+def _find_beginning(view: View, store: RecordStore) -> float:
+    """Return when the start began. An earlier process may have seen it, even without being able to store that."""
+    with suppress(AwsError):
+        if stored_time := store.last_metrics().get(START_KEY):
+            return stored_time
+        # The last completed run saw no start. An instance from a warm pool can be older than that.
+        first_launch = view.observed_at - longest_wait(view)
+        return max(first_launch, store.last_run() or 0)
+    return view.observed_at
+
+
+def with_unrecorded_restarts(view: View, memory: ProcessMemory) -> View:
+    """Return the view as if the record had all starts of members that this process has seen. Only for metrics."""
+    record = view.stored.record
+    if record is None:
+        return view
+
+    starts = dict(record.starts)
+    for instance_id, remembered in memory.member_starts.items():
+        if max(remembered) > max(starts.get(instance_id, ()), default=0):
+            starts[instance_id] = remembered
+    record = replace(record, starts=starts)
+
+    if membership := recorded_membership(view):
+        memory.member_starts = count_starts(view, record, membership)
+    return replace(view, stored=replace(view.stored, record=record))
