@@ -138,12 +138,16 @@ class EtcdCluster(Construct):
 
     @property
     def connections(self) -> ec2.Connections:
-        """Allows clients to connect, as in ``cluster.connections.allow_default_port_from(app)``."""
+        """Allows clients to connect, as in ``app.connections.allow_to_default_port(cluster)``.
+
+        That call puts the rule into the application's stack. ``cluster.connections.allow_default_port_from(app)`` puts
+        it into the cluster's stack, which can cause a dependency cycle between the two stacks.
+        """
         return self._connections
 
     def grant_client(
         self,
-        role: iam.IRole,
+        role: iam.IRole | None = None,
         user: str = "",
         *,
         read: Sequence[str] | None = None,
@@ -153,11 +157,14 @@ class EtcdCluster(Construct):
         secret: bool = False,
         certificate_hours: int | None = None,
     ) -> secretsmanager.ISecret | None:
-        """Allow a role to get client certificates (docs/users.md).
+        """Declare a client (docs/clients.md).
 
-        If you pass permissions, the controller also creates the etcd user.
+        For most applications, pass ``user``, its permissions and ``secret=True``, and call ``grant_read`` on the
+        returned secret. The controller creates the etcd user of each client that has permissions or a secret.
 
         Args:
+            role: An IAM role that may get short-lived certificates. The cluster's stack then refers to the role. If
+                the role is in another stack that refers to the cluster or its VPC, that is a dependency cycle.
             user: The client's etcd user.
             read: Prefixes of the keys that the client may read.
             write: Prefixes of the keys that the client may read and write.
@@ -170,11 +177,18 @@ class EtcdCluster(Construct):
                 ``secret``.
 
         Returns:
-            With ``password`` or ``secret``, the client's secret in Secrets Manager. The role may read it.
+            With ``password`` or ``secret``, the client's secret in Secrets Manager. ``role`` may read it.
 
         Raises:
             SettingsError: An argument is invalid, or conflicts with the cluster's settings or with another client.
         """
+        if isinstance(role, str):
+            raise SettingsError(
+                f"grant_client: role: got {role!r}, expected an IAM role construct. For an etcd user, use user={role!r}"
+            )
+        if role is None and not (secret or password):
+            raise SettingsError("grant_client: expected secret=True or a role, so that the client can get credentials")
+
         entry = {
             "role": "construct",  # a dummy name for read_client. It is cleared below, where the real role is passed
             "user": user,
