@@ -1,4 +1,4 @@
-"""An app with its own VPC, an etcd cluster, and a host that uses it.
+"""An app with its own VPC, an etcd cluster, and an EC2 instance that may use it (docs/clients.md).
 
 Install ``etcd-aws-cluster[cdk]`` (README.md), and deploy it with ``npx cdk deploy --app "python3 app.py"``.
 """
@@ -40,9 +40,17 @@ class Shop(cdk.Stack):
             instance_type=ec2.InstanceType("t4g.micro"),
             machine_image=ec2.MachineImage.latest_amazon_linux2023(cpu_type=ec2.AmazonLinuxCpuType.ARM_64),
         )
-        # Let the host connect, and give it a certificate for the etcd user "shop" with these permissions.
-        cluster.connections.allow_default_port_from(app)
-        cluster.grant_client(app.role, user="shop", write=["/shop/"], read=["/config/"])
+
+        # Declare the client, let the instance read the client's secret, and open etcd's port.
+        secret = cluster.grant_client(user="shop", write=["/shop/"], read=["/config/"], secret=True)
+        secret.grant_read(app)
+        app.connections.allow_to_default_port(cluster)
+
+        # The application that you install finds the secret's name and region in this file.
+        app.add_user_data(
+            f"echo ETCD_SECRET={secret.secret_name} >> /etc/environment",
+            f"echo AWS_DEFAULT_REGION={self.region} >> /etc/environment",
+        )
 
 
 app = cdk.App()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import functools
+import importlib
 import runpy
 import sys
 from typing import TYPE_CHECKING, Any
@@ -11,6 +13,7 @@ from aws_cdk import aws_ec2 as ec2
 
 from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.settings.model import KEY_PREFIX
+from lab.deployment import function_platform
 from lab.paths import ROOT
 
 if TYPE_CHECKING:
@@ -33,7 +36,16 @@ def _cluster(scope: Construct, construct_id: str, **given: Any) -> EtcdCluster:
     return EtcdCluster(scope, construct_id, **{**given, **settings})
 
 
+def _build_shop_function_for_this_machine() -> None:
+    """Make the function of ``examples/shop`` fit the Python and the processor with which the lab runs functions."""
+    platform = {key.removeprefix("etcd:function_"): value for key, value in function_platform().items()}
+    sys.path.append(str(ROOT / "examples" / "shop"))
+    module = vars(importlib.import_module("shop_function"))
+    module["ShopFunction"] = functools.partial(module["ShopFunction"], **platform)
+
+
 if __name__ == "__main__":
+    _build_shop_function_for_this_machine()
     vars(sys.modules["etcd_aws_cdk"])["EtcdCluster"] = _cluster
     with patch.object(ec2, "Vpc", _vpc):
         runpy.run_path(str(ROOT / "examples" / f"{sys.argv[1]}.py"), run_name="__main__")

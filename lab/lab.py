@@ -341,9 +341,10 @@ class Lab(FaultInjection):
         """Publish a new Amazon Linux image. With ``boots=False``, its instances never start the agent."""
         self.control.tell("/images", image_id=image_id, age_days=age_days, boots=boots)
 
-    def open_window(self) -> None:
+    def open_window(self, stack: str = "") -> None:
         """Start the maintenance window within seconds. This does not wait for the stack's update."""
-        open_window(self.client("cloudformation"), self.client("scheduler"), stack_name(self.state.cluster), in_s=0)
+        stack = stack or stack_name(self.state.cluster)
+        open_window(self.client("cloudformation"), self.client("scheduler"), stack, in_s=0)
 
     def renew_certificates(self) -> None:
         """Make all hosts renew their certificates now, as their timers would. This does not wait for the renewal."""

@@ -31,14 +31,15 @@ def _run(names: list[str], outages: dict[str, dict[str, Outage]]) -> None:
         raise LabError("The clients need their own DNS resolver, which needs unshare and port 53. Run this as root.")
     programs = install(_say)
     with one_at_a_time(_DIRECTORY.with_suffix(".lock")), Lab(_DIRECTORY) as lab:
-        _say("Deploying a cluster with the settings of init --production")
+        _say("Deploying examples/shop with the settings of init --production")
         settings = {"etcd:maintenance_window": "Sun 3:00"} if "patch" in names else {}
         deploy(lab, settings)
-        _say("Starting the clients")
+        _say("Checking the Python client's errors, and starting the clients")
         with RunningClients(lab, programs, settings) as clients:
             for event in (_ALL_EVENTS[name] for name in names):
                 _say(f"Event: {event.title}")
                 outages[event.title] = measure(clients, event)
+            clients.python.require_no_key_in_logs(clients.folder)
 
 
 def main(arguments: list[str] | None = None) -> int:

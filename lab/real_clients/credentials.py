@@ -14,6 +14,7 @@ from cryptography import x509
 
 from etcd_aws_cluster.api.clients import user_secret_name
 from etcd_aws_cluster.api.names import signer_name
+from etcd_aws_cluster.api.payloads import RENEW_SECRETS_REQUEST
 from etcd_aws_cluster.certificates.ca import CaSecret, Subject, pem
 from lab import processes
 from lab.client_tls import ClientFiles
@@ -90,23 +91,10 @@ class Credentials:
             self._sidecar = None
 
     def expire_in(self, seconds: float) -> None:
-        """Stop the renewal, and replace the certificate with one that differs only in its lifetime.
-
-        The signer issues no certificate for less than an hour, so this signs with the cluster's CA directly.
-        """
+        """Stop the renewal, and replace the certificate with one that differs only in its lifetime."""
         self.stop_renewal()
-        secrets, cluster = self._lab.client("secretsmanager"), self._lab.state.cluster
-        functions = self._lab.client("lambda")
-        variables = functions.get_function_configuration(FunctionName=signer_name(cluster))["Environment"]["Variables"]
-        signer = json.loads(variables["SETTINGS"])
-        secret = CaSecret(secrets, signer["ca_secret"], cluster, time.time, lambda: self._lab.client("ssm"))
-        ca = secret.generation(signer["ca_generations"][0])
-        current = x509.load_pem_x509_certificate(self._certificate_text().encode())
-        names = [str(each.value) for each in current.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)]
-        key: Any = current.public_key()
-        short = ca.issue(Subject("".join(names)), key, valid_for=timedelta(seconds=seconds), now=time.time())
         staged = self.folder / "short.crt"
-        staged.write_text(pem(short), "ascii")
+        staged.write_text(reissue(self._lab, self._certificate_text(), seconds), "ascii")
         staged.replace(self.files.certificate)
 
     def withdraw(self) -> None:
@@ -116,3 +104,57 @@ class Credentials:
 
     def _certificate_text(self) -> str:
         return self.files.certificate.read_text("ascii") if self.files.certificate.exists() else ""
+
+
+class SecretCredentials:
+    """The secret of a client that is declared with ``secret``. The signer renews its certificate.
+
+    Attributes:
+        keys: every private key that the secret had when it was read.
+    """
+
+    def __init__(self, lab: Lab, name: str) -> None:
+        self._lab = lab
+        self._name = name
+        self.keys: set[str] = set()
+
+    def read(self) -> dict[str, str]:
+        """Return the secret's fields."""
+        response = self._lab.client("secretsmanager").get_secret_value(SecretId=self._name)
+        fields: dict[str, str] = json.loads(response["SecretString"])
+        self.keys.add(fields["key"])
+        return fields
+
+    def expire_in(self, seconds: float) -> None:
+        """Replace the certificate with one that differs only in its lifetime."""
+        fields = self.read()
+        fields["cert"] = reissue(self._lab, fields["cert"], seconds)
+        self._lab.client("secretsmanager").put_secret_value(SecretId=self._name, SecretString=json.dumps(fields))
+
+    def start_renewal(self) -> None:
+        """Invoke the signer as its schedule does.
+
+        Raises:
+            LabError: the signer failed.
+        """
+        signer = signer_name(self._lab.state.cluster)
+        response = self._lab.client("lambda").invoke(FunctionName=signer, Payload=json.dumps(RENEW_SECRETS_REQUEST))
+        if "FunctionError" in response:
+            raise LabError(f"The signer did not renew {self._name}: {response['Payload'].read().decode()}")
+
+
+def reissue(lab: Lab, certificate: str, seconds: float, *, user: str | None = None) -> str:
+    """Return a certificate for the same key with another lifetime, and optionally for another etcd user.
+
+    The signer issues no certificate for less than an hour, so this signs with the cluster's CA directly.
+    """
+    cluster = lab.state.cluster
+    configuration = lab.client("lambda").get_function_configuration(FunctionName=signer_name(cluster))
+    signer = json.loads(configuration["Environment"]["Variables"]["SETTINGS"])
+    secret = CaSecret(lab.client("secretsmanager"), signer["ca_secret"], cluster, time.time, lambda: lab.client("ssm"))
+    ca = secret.generation(signer["ca_generations"][0])
+
+    current = x509.load_pem_x509_certificate(certificate.encode())
+    names = [str(each.value) for each in current.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)]
+    key: Any = current.public_key()
+    return pem(ca.issue(Subject(user or "".join(names)), key, valid_for=timedelta(seconds=seconds), now=time.time()))

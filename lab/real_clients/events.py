@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from lab.paths import LabError
 from lab.real_clients.applications import LOCK_HOLDER
 from lab.real_clients.outages import Outage
+from lab.real_clients.python_example import CLUSTER_STACK
 from lab.real_clients.running import SETTLE_S, RunningClients, deploy
 
 if TYPE_CHECKING:
@@ -94,11 +95,11 @@ def _change_users(clients: RunningClients) -> Callable[[], None]:
 
     def is_as_declared() -> bool:
         has_user = "reports" in lab.etcdctl.run("user", "list").split()
-        return has_user and "/by-hand/" not in lab.etcdctl.run("role", "get", "etcd-aws:shop")
+        return has_user and "/by-hand/" not in lab.etcdctl.run("role", "get", "etcd-aws:stock")
 
     def cause() -> None:
         deploy(lab, clients.settings, [reports])
-        lab.etcdctl.run("role", "grant-permission", "etcd-aws:shop", "--prefix", "read", "/by-hand/")
+        lab.etcdctl.run("role", "grant-permission", "etcd-aws:stock", "--prefix", "read", "/by-hand/")
         lab.run_now(SETTLE_S)
         lab.wait_for(is_as_declared, SETTLE_S, "the controller to create a user and to revoke a permission")
 
@@ -112,7 +113,7 @@ def _patch(clients: RunningClients) -> Callable[[], None]:
 
     def cause() -> None:
         lab.publish_image(f"ami-{time.time_ns():017x}")
-        lab.open_window()
+        lab.open_window(CLUSTER_STACK)
         _wait_until_replaced(lab, old)
         _wait_for_config_map(clients, "before-patch", written)
 

@@ -34,6 +34,12 @@ def recipe(heading: str, language: str, certificates: Path | None = None) -> str
     return block[1].replace(_CERTIFICATE_FOLDER, str(certificates or _CERTIFICATE_FOLDER))
 
 
+def documented_errors() -> dict[str, str]:
+    """Return the Python client's errors by their cause, from the page's table. ``…`` stands for any text."""
+    section = _PAGE.read_text("utf-8").partition("## If the connection fails\n")[2].partition("\n## ")[0]
+    return {cause: error for error, cause in re.findall(r"^\| `(.+?)` \| (.+?) \|", section, re.MULTILINE)}
+
+
 def declared_clients() -> list[dict[str, Any]]:
     """Return the page's value for ``etcd:clients``."""
     entries = recipe("Declare the clients", "json").strip().rstrip(",")

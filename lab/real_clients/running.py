@@ -12,10 +12,12 @@ from typing import TYPE_CHECKING, Any, Final, Self
 
 from lab.paths import LabError
 from lab.real_clients.applications import GO_MODES, LOCK_PREFIX, CoreDns, KubeApiserver, LuaClient, go_client
-from lab.real_clients.credentials import Credentials
+from lab.real_clients.credentials import Credentials, SecretCredentials
 from lab.real_clients.host import Host
 from lab.real_clients.outages import Monitor, outage_s, working_s
 from lab.real_clients.patroni import Patroni
+from lab.real_clients.python_errors import check_documented_errors, check_waiting_until_ready
+from lab.real_clients.python_example import EXAMPLE, PythonExample
 from lab.real_clients.recipes import CLUSTER, declared_clients
 from lab.resolver import Records, Resolver
 from lab.settings import PRODUCTION
@@ -35,14 +37,14 @@ _USERS: Final = {
     "patroni-1": "patroni",
     "patroni-2": "patroni",
     "coredns": "coredns",
-    "go": "shop",
+    "go": "stock",
     "lua": "apisix",
 }
 """The etcd user of each client. Each client has a certificate of its own, as on separate hosts."""
 
 
 def deploy(lab: Lab, settings: Mapping[str, str], more_clients: Sequence[dict[str, Any]] = ()) -> None:
-    """Deploy the production settings with the clients of docs/clients.md, and wait for the three members.
+    """Deploy the example's two stacks with the production settings and the clients of docs/clients.md, and wait.
 
     Args:
         settings: are added to those.
@@ -55,7 +57,7 @@ def deploy(lab: Lab, settings: Mapping[str, str], more_clients: Sequence[dict[st
 
     administrators = json.loads(PRODUCTION["etcd:clients"])
     documented = {**PRODUCTION, "etcd:cluster_name": CLUSTER, "etcd:clients": json.dumps([*administrators, *clients])}
-    lab.deploy({**documented, **settings})
+    lab.deploy({**documented, **settings}, example=EXAMPLE)
     lab.wait_in_service(3, SETTLE_S)
 
 
@@ -84,6 +86,7 @@ class RunningClients:
         self.credentials = {
             name: Credentials(lab, declared[user], self.folder / "certificates" / name) for name, user in _USERS.items()
         }
+        self.python = PythonExample(lab)
         self._programs = programs
         self._monitors: dict[str, Monitor] = {}
         self._stack = ExitStack()
@@ -102,9 +105,9 @@ class RunningClients:
         self._stack.close()
 
     @property
-    def short_lived(self) -> list[Credentials]:
+    def short_lived(self) -> list[Credentials | SecretCredentials]:
         """The credentials of the clients that depend on renewal."""
-        return [each for each in self.credentials.values() if not each.is_long_lived]
+        return [self.python.secret, *(each for each in self.credentials.values() if not each.is_long_lived)]
 
     def wait_until_working(self, timeout_s: float = SETTLE_S, check: Callable[[], None] = lambda: None) -> None:
         """Wait until every client has worked without a failure for 15 s, counted from now.
@@ -162,7 +165,6 @@ class RunningClients:
         for each in self.credentials.values():
             stack.callback(each.stop_renewal)
             each.start_renewal()
-        self._issue_first_certificates()
 
         records_at = functools.lru_cache(maxsize=1)(lambda _second: self._records())
         address = str(ipaddress.ip_network(lab.state.cidr)[2])
@@ -171,6 +173,10 @@ class RunningClients:
         # This stack is closed after the programs are killed, so that no monitor waits for an unresponsive one.
         afterwards = stack.enter_context(ExitStack())
         stack.callback(self._host.stop)
+        check_documented_errors(lab, self.python, self._host)
+        check_waiting_until_ready(lab, self.python, self._host)
+
+        self._issue_first_certificates()
         for name, work in self._start_programs(afterwards).items():
             self._monitors[name] = Monitor(name, work, self.folder / "results.log")
             afterwards.callback(self._monitors[name].stop)
@@ -193,6 +199,8 @@ class RunningClients:
         afterwards.callback(self.patroni.close)
         coredns = CoreDns(host, programs, credentials["coredns"])
         libraries = {title: go_client(host, programs, credentials["go"], mode) for mode, title in GO_MODES.items()}
+        libraries["Python, the Lambda handler"] = self.python.start(host, "handler")
+        libraries["Python, `follow`"] = self.python.start(host, "follow")
         self.lua = LuaClient(host, programs, credentials["lua"])
         afterwards.callback(self.lua.close)
         for each in libraries.values():

@@ -1,4 +1,4 @@
-"""The drawbacks of JWT tokens that the manual lists, beside etcd's default tokens."""
+"""The drawbacks of JWT tokens that decision 0033 lists, beside etcd's default tokens."""
 
 from contextlib import closing
 

@@ -263,10 +263,16 @@ def test_the_construct_warns_of_settings_in_the_context() -> None:
     assert "has no effect on EtcdCluster. Use the argument size instead" in str(warning.entry.data)
 
 
-@pytest.mark.parametrize("example", sorted((ROOT / "examples").glob("*.py")), ids=lambda path: path.stem)
+EXAMPLES = [*sorted((ROOT / "examples").glob("*.py")), ROOT / "examples" / "shop" / "app.py"]
+
+
+@pytest.mark.parametrize("example", EXAMPLES, ids=lambda path: f"{path.parent.name}/{path.stem}")
 def test_each_example_synthesizes_a_valid_template(
     example: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(cdk, "App", functools.partial(cdk.App, context=UNBUNDLED, outdir=str(tmp_path)))
+    monkeypatch.syspath_prepend(example.parent)
     runpy.run_path(str(example), run_name="__main__")
-    lint(json.loads((tmp_path / "Shop.template.json").read_text(encoding="utf-8")), tmp_path)
+    assert (tmp_path / "Shop.template.json").exists()
+    for template in tmp_path.glob("*.template.json"):
+        lint(json.loads(template.read_text(encoding="utf-8")), tmp_path)

@@ -107,7 +107,7 @@ def test_a_new_cluster_is_told_to_have_the_newest_etcd() -> None:
 
 def test_every_program_that_a_page_names_exists() -> None:
     names = {name for page in PAGES for name in re.findall(r"`([\w/]+\.py)`", page.read_text(encoding="utf-8"))}
-    folders = ("", "tests/**", "lambda_src/etcd_aws_cluster", "infra/etcd_aws_cdk")
+    folders = ("", "tests/**", "lambda_src/etcd_aws_cluster", "infra/etcd_aws_cdk", "examples/**")
     assert names
     assert [
         name for name in names if not any(any(ROOT.glob(f"{folder}/{name}".strip("/"))) for folder in folders)

@@ -11,7 +11,8 @@ from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION, for_admin
 from lab.paths import ROOT
 
 EXAMPLES = ROOT / "examples"
-APPS = {str(app.relative_to(EXAMPLES)): app.read_text("utf-8") for app in sorted(EXAMPLES.rglob("*.py"))}
+SOURCES = {str(file.relative_to(EXAMPLES)): file.read_text("utf-8") for file in sorted(EXAMPLES.rglob("*.py"))}
+APPS = {name: source for name, source in SOURCES.items() if "import EtcdCluster" in source}
 SNIPPET = textwrap.dedent(
     re.search(r"```python\n(.*?)```", (ROOT / "docs/construct.md").read_text("utf-8"), re.DOTALL)[1]
 )
@@ -42,6 +43,18 @@ def test_the_examples_have_the_recommended_settings(name):
 def test_an_administrator_can_connect_to_the_cluster_of_each_example(source):
     for arguments in clusters_in(source):
         assert arguments.items() >= {"session_manager": True, **for_administrator("Admin")}.items()
+
+
+def test_the_python_on_the_page_about_clients_is_that_of_the_examples():
+    page = (ROOT / "docs/clients.md").read_text("utf-8")
+    blocks = [textwrap.dedent(block) for block in re.findall(r"```python\n(.*?) *```", page, re.DOTALL)]
+    examples = [re.sub(r"(?m)^ +", "", source) for source in SOURCES.values()]
+
+    assert SOURCES["shop/function/etcd_client.py"] in blocks
+    assert (EXAMPLES / "shop/function/requirements.txt").read_text("utf-8") in page
+    for block in blocks:
+        for paragraph in re.sub(r"(?m)^ +", "", block).split("\n\n"):
+            assert any(paragraph in example for example in examples), paragraph
 
 
 def test_the_teams_production_has_the_settings_for_production():

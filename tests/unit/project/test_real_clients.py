@@ -8,7 +8,6 @@ import threading
 from pathlib import Path
 
 import pytest
-import yaml
 
 from etcd_aws_cdk.settings.clusters import clusters_from_context
 from lab.paths import ROOT, LabError
@@ -17,7 +16,8 @@ from lab.real_clients.events import EVENTS
 from lab.real_clients.host import ClientError
 from lab.real_clients.install import SOURCES
 from lab.real_clients.outages import Attempt, Monitor, Outage, outage_s, table, working_s
-from lab.real_clients.recipes import ENDPOINT, declared_clients, recipe
+from lab.real_clients.python_errors import CAUSES, EXPIRY_ALERT
+from lab.real_clients.recipes import declared_clients, documented_errors, recipe
 
 PAGE = (ROOT / "docs" / "clients.md").read_text("utf-8")
 RESULTS = (ROOT / "docs" / "contributing" / "benchmarks.md").read_text("utf-8")
@@ -88,7 +88,7 @@ def test_the_go_recipe_is_the_code_that_runs():
 
 @pytest.mark.parametrize(
     ("heading", "language"),
-    [("kube-apiserver", "sh"), ("Patroni", "yaml"), ("CoreDNS", "text"), ("kubeadm", "yaml"), ("Milvus", "yaml")],
+    [("kube-apiserver", "sh"), ("Patroni", "yaml"), ("CoreDNS", "text")],
 )
 def test_a_recipe_has_the_name_and_all_three_files(heading, language):
     text = recipe(heading, language, Path("/here"))
@@ -96,10 +96,9 @@ def test_a_recipe_has_the_name_and_all_three_files(heading, language):
     assert set(re.findall(r"/here/(\S+)", text)) == {"ca.crt", "client.crt", "client.key"}
 
 
-def test_the_yaml_of_a_recipe_that_is_not_run_names_the_endpoint():
-    assert yaml.safe_load(recipe("kubeadm", "yaml"))["etcd"]["external"]["endpoints"] == [ENDPOINT]
-    assert yaml.safe_load(recipe("APISIX", "yaml"))["deployment"]["etcd"]["host"] == [ENDPOINT]
-    assert yaml.safe_load(recipe("Milvus", "yaml"))["etcd"]["endpoints"] == ENDPOINT.removeprefix("https://")
+def test_the_page_has_an_error_for_each_failure_that_is_caused():
+    assert documented_errors().keys() == set(CAUSES)
+    assert f"`{EXPIRY_ALERT}`" in PAGE
 
 
 def test_a_block_of_another_section_is_not_taken():
@@ -108,15 +107,16 @@ def test_a_block_of_another_section_is_not_taken():
 
 
 def test_the_stack_accepts_every_client_on_the_page():
-    others = [json.loads(each) for each in re.findall(r"^Declare `(\{.*?\})`", PAGE, re.MULTILINE)]
+    rows = re.findall(r'^\| (\w+)[\w ]* \| `(".*?)` \|', PAGE, re.MULTILINE)
+    others = [json.loads(f'{{"role": "{name}", "user": "{name}", {keys}}}') for name, keys in rows]
     clients = {each["user"]: each for each in [*declared_clients(), *others]}
     context = {"etcd:etcd_version": "3.7", "etcd:auth": "true", "etcd:clients": json.dumps([*clients.values()])}
-    assert {"vault", "milvus", "patroni"} < clients.keys()
+    assert {"Vault", "Milvus", "patroni"} < clients.keys()
     assert len(clusters_from_context(context)) == 1
 
 
 def test_only_clients_of_the_json_gateway_have_a_password_in_the_manual_and_the_examples():
-    files = [ROOT / "README.md", *ROOT.glob("docs/*.md"), *ROOT.glob("examples/*.py")]
+    files = [ROOT / "README.md", *ROOT.glob("docs/*.md"), *ROOT.glob("examples/**/*.py")]
     lines = [line for file in files for line in file.read_text("utf-8").splitlines()]
     with_password = [line for line in lines if re.search(r'"password": true|password=True', line)]
     assert with_password

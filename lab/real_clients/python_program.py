@@ -1,0 +1,77 @@
+"""Uses the code of ``examples/shop/function``. For each line of input, it works once and prints ``ok`` or the error.
+
+The modes are ``handler``, ``follow``, and ``put SECRET KEY SECONDS``, which retries for that long.
+"""
+
+import functools
+import importlib
+import logging
+import os
+import queue
+import sys
+import threading
+import uuid
+from collections.abc import Callable
+
+_KEY = "/shop/followed/key"
+_EVENT_S = 10.0
+
+# Only the function's bundle has these modules and their packages.
+etcd_client = importlib.import_module("etcd_client")
+handler = importlib.import_module("handler")
+
+
+def _invoke_handler() -> None:
+    response = handler.handle({}, None)
+    # A put that timed out may have been applied later, so the watch can report it instead of the transaction.
+    if response["read"] != "opening" or response["watched"] not in {"open", "opening"}:
+        raise ValueError(f"the handler returned {response}")
+
+
+def _start_following() -> Callable[[], None]:
+    """Follow a prefix in a thread, and return a function that changes a key and waits until the thread sees that."""
+    versions: queue.Queue[dict[bytes, bytes]] = queue.Queue()
+
+    def follow() -> None:
+        for values in etcd_client.follow(os.environ["ETCD_SECRET"], "/shop/followed/"):
+            versions.put(values)
+
+    def wait_for(value: bytes | None) -> None:
+        while versions.get(timeout=_EVENT_S).get(_KEY.encode()) != value:
+            pass
+
+    def work() -> None:
+        value = uuid.uuid4().hex.encode()
+        handler.etcd.run(lambda client: client.put(_KEY, value))
+        wait_for(value)
+        handler.etcd.run(lambda client: client.delete(_KEY))
+        wait_for(None)
+
+    threading.Thread(target=follow, daemon=True).start()
+    return work
+
+
+def _put(secret_name: str, key: str, retry_for_s: str) -> None:
+    etcd_client.Etcd(secret_name).run(lambda client: client.put(key, "1"), retry_for_s=float(retry_for_s))
+
+
+def _main(mode: str, *arguments: str) -> None:
+    logging.basicConfig(level=logging.DEBUG, format="%(asctime)s %(levelname)s %(name)s %(message)s")
+    work: Callable[[], None] = _invoke_handler
+    if mode == "follow":
+        work = _start_following()
+    elif mode == "put":
+        work = functools.partial(_put, *arguments)
+
+    for _ in sys.stdin:
+        try:
+            work()
+        except Exception as error:  # as in Lambda, the process logs a failed invocation and outlasts it
+            logging.getLogger(mode).exception("The operation failed")
+            print(f"{type(error).__name__}: {error}".replace("\n", " "), flush=True)
+        else:
+            print("ok", flush=True)
+
+
+if __name__ == "__main__":
+    _main(*sys.argv[1:])
