@@ -1,12 +1,16 @@
-"""Enables a controller that was disabled by hand, and runs it once."""
+"""Enables a cluster's functions and EventBridge rules that were disabled by hand, and runs the controller once.
+
+The maintenance window and the working hours are not rules, so they stay as they are.
+"""
 
 from __future__ import annotations
 
 import json
+import re
 from argparse import Namespace
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from boto3.session import Session
 
@@ -14,59 +18,142 @@ from etcd_aws_cluster.api.handlers import Handler
 
 from ..client.functions import Function
 from ..client.pause import current_pause
-from ..client.retries import make_change, retry
+from ..client.retries import FAILED_CALL, make_change, retry
+from ..clock import Clock
 from ..console import say
 from ..errors import CommandError, NotFoundError
 from ..subcommand import CLUSTER, command
 
+_HANDLERS = frozenset(Handler)
+_CLUSTER_IN_DESCRIPTION = re.compile(r"etcd cluster (\S+)")
+_MAX_READ_RETRY_S = 30
+
+T = TypeVar("T")
+
 
 class _Disabled(NamedTuple):
-    """A setting that keeps the controller from running, and the call that undoes it."""
+    """A setting that keeps a function from running, and the call that undoes it."""
 
     description: str
     enable: Callable[[], object]
 
 
-@command("enable", "enable a controller that somebody has disabled, and run it once", CLUSTER, aliases=["switch-on"])
+@command(
+    "enable",
+    "enable the cluster's disabled functions and rules, and run the controller once",
+    CLUSTER,
+    aliases=["switch-on"],
+)
 def enable(session: Session, options: Namespace) -> None:
     cluster = options.cluster
-    function_name = _find_controller(session, cluster)
+    functions = _find_functions(session, cluster)
+    controller_name = _controller_among(functions, cluster, session.region_name)
 
-    disabled_parts = list(_disabled_parts(session, function_name))
+    # The controller comes first, because a role may be allowed to enable nothing else.
+    disabled_parts = list(_disabled_parts(session, controller_name))
     for part in disabled_parts:
-        make_change(part.enable, options.clock, cluster)
-        say(f"{part.description}. It is enabled again.")
-    if not disabled_parts:
+        _enable(part, options.clock, cluster)
+
+    others = _OtherFunctions(session, cluster, options.clock)
+    others.enable([function for function in functions if function["FunctionName"] != controller_name])
+    for failure in others.failures:
+        say(f"Warning: {failure}")
+    if not (disabled_parts or others.has_enabled_any or others.failures):
         say("Nothing was disabled.")
 
     read_pause = partial(current_pause, session.client("ssm"), cluster, options.clock)
     if pause := retry(read_pause, options.clock):
         say(f"{cluster} is {pause}. To end the pause: etcd-aws resume {cluster}")
 
-    controller = Function(session, function_name, options.clock)
+    controller = Function(session, controller_name, options.clock)
     controller.invoke()
     say(f"The controller has run: {_outcome_of_run(controller.log)}")
 
 
-def _find_controller(session: Session, cluster: str) -> str:
-    """Return the name of the controller's function. CloudFormation generates that name, so search by handler."""
-    for page in session.client("lambda").get_paginator("list_functions").paginate():
-        for function in page["Functions"]:
-            variables = function.get("Environment", {}).get("Variables", {})
-            if function.get("Handler") == Handler.CONTROLLER and _cluster_of(variables) == cluster:
-                return str(function["FunctionName"])
+def _enable(part: _Disabled, clock: Clock, cluster: str) -> None:
+    make_change(part.enable, clock, cluster)
+    say(f"{part.description}. It is enabled again.")
+
+
+class _OtherFunctions:
+    """Enables the functions besides the controller, and their rules. One failed call does not keep it from the rest.
+
+    Attributes:
+        failures: What could not be checked or enabled, and why.
+    """
+
+    def __init__(self, session: Session, cluster: str, clock: Clock) -> None:
+        self.has_enabled_any = False
+        self.failures: list[str] = []
+        self._functions = session.client("lambda")
+        self._events = session.client("events")
+        self._cluster = cluster
+        self._clock = clock
+
+    def enable(self, functions: Sequence[Mapping[str, Any]]) -> None:
+        """Enable these functions, and the rules that invoke them."""
+        rules: set[str] = set()  # one rule can invoke several functions
+        for function in functions:
+            name = function["FunctionName"]
+            self._enable_if_disabled(f"the function {name}", partial(_throttled_function, self._functions, name))
+
+            # The repair function changes keys, and has no rule of its own. Somebody else's rule for it must stay off.
+            if function["Handler"] != Handler.REPAIR:
+                list_rules = partial(_rules_with_target, self._events, function["FunctionArn"])
+                rules.update(self._read(f"the rules of the function {name}", list_rules) or ())
+
+        for rule in sorted(rules):
+            self._enable_if_disabled(f"the rule {rule}", partial(_disabled_rule, self._events, rule))
+
+    def _enable_if_disabled(self, subject: str, check: Callable[[], _Disabled | None]) -> None:
+        part = self._read(subject, check)
+        if part is None:
+            return
+        try:
+            _enable(part, self._clock, self._cluster)
+        except FAILED_CALL as error:
+            self.failures.append(f"could not enable {subject}: {error}")
+        else:
+            self.has_enabled_any = True
+
+    def _read(self, subject: str, read: Callable[[], T]) -> T | None:
+        try:
+            return retry(read, self._clock, timeout_s=_MAX_READ_RETRY_S)
+        except FAILED_CALL as error:
+            self.failures.append(f"could not check {subject}: {error}")
+            return None
+
+
+def _find_functions(session: Session, cluster: str) -> list[Mapping[str, Any]]:
+    """Return the cluster's functions. CloudFormation generates most of their names, so search by handler."""
+    pages = session.client("lambda").get_paginator("list_functions").paginate()
+    functions = (function for page in pages for function in page["Functions"])
+    return [function for function in functions if _cluster_of(function) == cluster]
+
+
+def _controller_among(functions: Sequence[Mapping[str, Any]], cluster: str, region: str) -> str:
+    """Return the name of the controller's function."""
+    for function in functions:
+        if function["Handler"] == Handler.CONTROLLER:
+            return str(function["FunctionName"])
     raise NotFoundError(
-        f"found no controller function for {cluster} in {session.region_name}. Check the name and the region, or "
-        "deploy the stack"
+        f"found no controller function for {cluster} in {region}. Check the name and the region, or deploy the stack"
     )
 
 
-def _cluster_of(variables: Mapping[str, str]) -> str:
-    """Return the cluster's name from a function's environment variables, or an empty string if they have none."""
+def _cluster_of(function: Mapping[str, Any]) -> str | None:
+    """Return the name of the cluster that a function belongs to; None if the function is not one of a cluster's."""
+    if function.get("Handler") not in _HANDLERS:
+        return None
+
+    variables = function.get("Environment", {}).get("Variables", {})
     try:
-        return str(json.loads(variables.get("SETTINGS", ""))["cluster_name"])
-    except (ValueError, KeyError, TypeError):
-        return ""
+        settings = json.loads(variables["SETTINGS"])
+        return str(settings.get("cluster_name") or settings["cluster"])  # the signer has the second key
+    except (ValueError, KeyError, AttributeError):
+        # The functions that only CloudFormation invokes have no settings.
+        match = _CLUSTER_IN_DESCRIPTION.search(function.get("Description", ""))
+        return match[1] if match else None
 
 
 def _disabled_parts(session: Session, function: str) -> Iterator[_Disabled]:
@@ -78,12 +165,8 @@ def _disabled_parts(session: Session, function: str) -> Iterator[_Disabled]:
     functions = session.client("lambda")
     events = session.client("events")
 
-    concurrency = functions.get_function_concurrency(FunctionName=function).get("ReservedConcurrentExecutions")
-    if concurrency == 0:
-        yield _Disabled(
-            f"The function {function} cannot run, because its reserved concurrency is 0",
-            partial(functions.delete_function_concurrency, FunctionName=function),
-        )
+    if throttled := _throttled_function(functions, function):
+        yield throttled
 
     mappings = functions.list_event_source_mappings(FunctionName=function)["EventSourceMappings"]
     for mapping in mappings:
@@ -94,15 +177,35 @@ def _disabled_parts(session: Session, function: str) -> Iterator[_Disabled]:
             )
 
     queues = {mapping["EventSourceArn"] for mapping in mappings}
-    rules = [rule for queue in queues for rule in events.list_rule_names_by_target(TargetArn=queue)["RuleNames"]]
+    rules = [rule for queue in queues for rule in _rules_with_target(events, queue)]
     if not rules:
         raise CommandError(
             f"somebody has deleted the triggers of the function {function}. To recreate them, see "
             "docs/change-a-setting.md#undo-manual-changes"
         )
     for rule in rules:
-        if events.describe_rule(Name=rule)["State"] == "DISABLED":
-            yield _Disabled(f"The rule {rule} sends no events", partial(events.enable_rule, Name=rule))
+        if disabled := _disabled_rule(events, rule):
+            yield disabled
+
+
+def _throttled_function(functions: Any, name: str) -> _Disabled | None:  # noqa: ANN401 - boto3's client
+    concurrency = functions.get_function_concurrency(FunctionName=name).get("ReservedConcurrentExecutions")
+    if concurrency != 0:
+        return None
+    return _Disabled(
+        f"The function {name} cannot run, because its reserved concurrency is 0",
+        partial(functions.delete_function_concurrency, FunctionName=name),
+    )
+
+
+def _rules_with_target(events: Any, arn: str) -> list[str]:  # noqa: ANN401 - boto3's client
+    return list(events.list_rule_names_by_target(TargetArn=arn)["RuleNames"])
+
+
+def _disabled_rule(events: Any, name: str) -> _Disabled | None:  # noqa: ANN401 - boto3's client
+    if events.describe_rule(Name=name)["State"] != "DISABLED":
+        return None
+    return _Disabled(f"The rule {name} sends no events", partial(events.enable_rule, Name=name))
 
 
 def _outcome_of_run(log: str) -> str:

@@ -141,12 +141,13 @@ def test_a_disabled_controller_with_an_invalid_record_is_repaired_and_enabled(
     lab: Lab, capsys: pytest.CaptureFixture[str]
 ) -> None:
     functions, events, ssm = lab.client("lambda"), lab.client("events"), lab.client("ssm")
-    rules = [each["Name"] for each in events.list_rules()["Rules"] if "Controller" in each["Name"]]
+    rules = [each["Name"] for each in events.list_rules()["Rules"]]
     for name in rules:
         events.disable_rule(Name=name)
     (mapping,) = functions.list_event_source_mappings()["EventSourceMappings"]
     functions.update_event_source_mapping(UUID=mapping["UUID"], Enabled=False)
     functions.put_function_concurrency(FunctionName=mapping["FunctionArn"], ReservedConcurrentExecutions=0)
+    functions.put_function_concurrency(FunctionName="etcd-backup-etcd", ReservedConcurrentExecutions=0)
     record = {"Name": "/etcd-aws-cluster/etcd/record", "Type": "String", "Overwrite": True}
     ssm.put_parameter(**record, Value="edited by hand")
     assert main(["free-space", "etcd", "--yes"]) == 2
@@ -156,7 +157,7 @@ def test_a_disabled_controller_with_an_invalid_record_is_repaired_and_enabled(
     assert main(["switch-on", "etcd"]) == 0
 
     out = capsys.readouterr().out
-    assert out.count("It is enabled again") == len(rules) + 2
+    assert out.count("It is enabled again") == len(rules) + 3
     assert "The controller has run: " in out
     lab.wait_for(lambda: lab.run_now(SETTLE_S)["decision"] == "Settled", SETTLE_S, "all to be settled")
     assert main(["mend-record", "etcd"]) == 0

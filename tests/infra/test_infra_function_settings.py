@@ -6,6 +6,7 @@ from inspect import signature
 
 import pytest
 
+from etcd_aws.commands.enable import _cluster_of
 from etcd_aws_cdk.settings.markers import ForFunctions, Guarded
 from etcd_aws_cdk.settings.model import Settings, marked
 from etcd_aws_cdk.support import environment
@@ -14,7 +15,7 @@ from etcd_aws_cluster.certificates.signer import SignerSettings
 from etcd_aws_cluster.core.policy import Policy
 from etcd_aws_cluster.deployment.guard.rules import GuardedSettings
 from etcd_aws_cluster.runtime.settings import FunctionSettings
-from tests.infra.stacks import function, text
+from tests.infra.stacks import function, of_type, synthesize, text
 
 # The functions of 0.3.0 fail on any other key, and run with this environment for a moment during an upgrade.
 KNOWN_TO_0_3 = {
@@ -70,3 +71,21 @@ def test_a_setting_marked_for_functions_reaches_the_planner(monkeypatch):
 def test_a_setting_marked_for_functions_is_passed_in_more_settings(monkeypatch):
     monkeypatch.setattr(environment, "marked", lambda _: {"quota_mib": ForFunctions()})
     assert json.loads(environment.function_environment(Settings())["MORE_SETTINGS"])["quota_mib"] == 2048
+
+
+def test_enable_finds_each_function_of_the_cluster_and_each_rule():
+    key = "arn:aws:kms:eu-west-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab"
+    template = synthesize({"etcd:cluster_name": "orders-eu", "etcd:kms_key": key, "etcd:continuous_backup": True})
+
+    targets = set(of_type(template, "AWS::SQS::Queue"))
+    for logical_id, resource in of_type(template, "AWS::Lambda::Function").items():
+        properties = resource["Properties"]
+        variables = {
+            name: text(value) for name, value in properties.get("Environment", {}).get("Variables", {}).items()
+        }
+        assert _cluster_of(properties | {"Environment": {"Variables": variables}}) == "orders-eu", logical_id
+        if properties["Handler"] != Handler.REPAIR:
+            targets.add(logical_id)
+
+    for logical_id, rule in of_type(template, "AWS::Events::Rule").items():
+        assert targets & {target["Arn"]["Fn::GetAtt"][0] for target in rule["Properties"]["Targets"]}, logical_id

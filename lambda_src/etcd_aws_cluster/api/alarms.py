@@ -132,6 +132,8 @@ class Alarm(NamedTuple):
         return "Wake somebody up." if self.is_urgent else "Open a ticket."
 
 
+_ENABLE_BACKUPS = "If somebody has disabled the backup function or its rules, run `etcd-aws enable {cluster}`."
+
 ALARMS: Mapping[str, Alarm] = {
     "QuorumLost": Alarm(
         # Missing data does not clear the alarm. Only a run that sees a quorum does.
@@ -327,14 +329,14 @@ ALARMS: Mapping[str, Alarm] = {
             Metric.BACKUP_SIZE, "SampleCount", below=True, period_min=15, periods=MISSED_BACKUPS, missing="BREACHING"
         ),
         "recent snapshots are missing. A restore would lose more writes than usual.",
-        "Take a snapshot, and read the error if it fails: `etcd-aws backup {cluster}`.",
+        f"Take a snapshot, and read the error if it fails: `etcd-aws backup {{cluster}}`. {_ENABLE_BACKUPS}",
         "there is a new snapshot",
         needs=Feature.BACKUPS,
     ),
     "BackupUnproven": Alarm(
         Condition(Metric.BACKUP_KEYS, "SampleCount", below=True, period_min=24 * 60, periods=2, missing="BREACHING"),
         "backups may be unusable: no restore test has passed for two days.",
-        "Take a new snapshot: `etcd-aws backup {cluster}`.",
+        f"Take a new snapshot: `etcd-aws backup {{cluster}}`. {_ENABLE_BACKUPS}",
         "a snapshot has passed the daily restore test",
         needs=Feature.RESTORE_TEST,
     ),
@@ -342,14 +344,15 @@ ALARMS: Mapping[str, Alarm] = {
         # Runs publish 0 for some minutes while an extra snapshot is taken.
         Condition(Metric.CHANGES_STORED, "Average", threshold=0.5, below=True, period_min=15, missing="BREACHING"),
         "most of the last 15 continuous backups failed. A restore could lose minutes of writes.",
-        "Take a snapshot, and read the error if it fails: `etcd-aws backup {cluster}`.",
+        f"Take a snapshot, and read the error if it fails: `etcd-aws backup {{cluster}}`. {_ENABLE_BACKUPS}",
         "most continuous backups succeed again",
         needs=Feature.CONTINUOUS_BACKUP,
     ),
     "BackupsInDoubt": Alarm(
         Condition(Metric.FAILED_VERIFICATIONS, period_min=30, missing="BREACHING"),
         "the continuous backup failed verification, or could not be verified.",
-        "Take a new snapshot: `etcd-aws backup {cluster}`. The status lists the S3 objects that failed verification.",
+        "Take a new snapshot: `etcd-aws backup {cluster}`. The status lists the S3 objects that failed verification. "
+        f"{_ENABLE_BACKUPS}",
         "no verification has failed for 90 minutes",
         needs=Feature.CONTINUOUS_BACKUP,
     ),
@@ -357,7 +360,7 @@ ALARMS: Mapping[str, Alarm] = {
         Condition(Metric.COPY_LAG, "Minimum", threshold=COPY_ALARM_S, period_min=30, periods=2, missing="BREACHING"),
         "the copy of the backups is over two hours behind. Losing the region or the account would "
         "lose more writes than usual.",
-        "Check that the copy's bucket, its policy and its KMS key still exist.",
+        f"Check that the copy's bucket, its policy and its KMS key still exist. {_ENABLE_BACKUPS}",
         "S3 has replicated a new snapshot",
         needs=Feature.BACKUP_COPY,
     ),

@@ -1,17 +1,145 @@
-"""What ``etcd-aws enable`` cannot repair. The rest is tested in the lab."""
+"""``etcd-aws enable`` enables what belongs to its cluster, and names what it cannot enable."""
 
 from __future__ import annotations
 
+import io
 import json
 from typing import Any
 
 import pytest
 
+from etcd_aws.__main__ import main
 from etcd_aws.commands.enable import _disabled_parts, _outcome_of_run
 from etcd_aws.errors import CommandError
+from etcd_aws_cluster.api.handlers import Handler
+from tests.fakes.fake_clock import FakeClock
+from tests.fakes.fake_session import FakeSession, aws_error
 from tests.unit.aws.stubs import SESSION, scripted
 
 QUEUE = "arn:aws:sqs:eu-west-1:123456789012:controller.fifo"
+RULES = {
+    "schedule": ["queue"],
+    "hourly": ["backup"],
+    "renewal": ["signer"],
+    "keep-active": ["status", "repair", "guard", "egress_check"],
+}
+FAULTY_OPERATIONS = {
+    "GetFunctionConcurrency": "could not check the function etcd-backup",
+    "DeleteFunctionConcurrency": "could not enable the function etcd-backup",
+    "ListRuleNamesByTarget": "could not check the rules of the function etcd-backup",
+    "DescribeRule": "could not check the rule etcd-hourly",
+    "EnableRule": "could not enable the rule etcd-hourly",
+}
+
+
+def a_function(cluster, handler):
+    name = f"{cluster}-{handler.name.lower()}"
+    function = {"FunctionName": name, "FunctionArn": name, "Handler": handler.value}
+    if handler is Handler.SIGNER:
+        return function | {"Environment": {"Variables": {"SETTINGS": json.dumps({"cluster": cluster})}}}
+    if handler in {Handler.CONTROLLER, Handler.STATUS, Handler.REPAIR, Handler.BACKUP, Handler.GUARD}:
+        return function | {"Environment": {"Variables": {"SETTINGS": json.dumps({"cluster_name": cluster})}}}
+    return function | {"Description": f"Checks the etcd cluster {cluster} before its first launch"}
+
+
+class Account:
+    """The clusters ``etcd`` and ``etcd.b``, and somebody else's function and rule. Everything is disabled.
+
+    Attributes:
+        error_of: Gets an operation and the name in its request, and returns the error to raise, if any.
+    """
+
+    def __init__(self, monkeypatch, capsys):
+        self.functions = [a_function(cluster, handler) for cluster in ("etcd.b", "etcd") for handler in Handler]
+        self.functions.append({"FunctionName": "mine", "Handler": "main.run", "Description": "Uses etcd cluster etcd"})
+        self.targets = {
+            f"{cluster}-{rule}": [f"{cluster}-{target}" for target in targets]
+            for cluster in ("etcd", "etcd.b")
+            for rule, targets in RULES.items()
+        }
+        self.targets["my-rule"] = ["mine", "etcd-repair"]
+        self.disabled = {*(function["FunctionName"] for function in self.functions), *self.targets}
+        self.foreign = {name for name in self.disabled if not name.startswith("etcd-")}
+        self.error_of = lambda _operation, _name: None
+        self._capsys = capsys
+        monkeypatch.setattr("boto3.session.Session", lambda **_: FakeSession(self._respond))
+        monkeypatch.setattr("etcd_aws.commands.enable.current_pause", lambda *_: None)
+        monkeypatch.setattr("time.sleep", lambda _: None)
+
+    def enable(self):
+        exit_code = main(["enable", "etcd"], FakeClock())
+        printed = self._capsys.readouterr()
+        return exit_code, printed.out + printed.err
+
+    def _respond(self, operation, request):
+        name = request.get("FunctionName") or request.get("Name") or request.get("TargetArn")
+        if error := self.error_of(operation.name, name):
+            raise error
+        if operation.name in {"DeleteFunctionConcurrency", "EnableRule"}:
+            self.disabled.remove(name)
+            return {}
+
+        is_disabled = name in self.disabled
+        mapping = {"UUID": "1", "State": "Enabled", "EventSourceArn": str(name).replace("controller", "queue")}
+        responses = {
+            "ListFunctions": {"Functions": self.functions},
+            "GetFunctionConcurrency": {"ReservedConcurrentExecutions": 0 if is_disabled else 5},
+            "ListEventSourceMappings": {"EventSourceMappings": [mapping]},
+            "ListRuleNamesByTarget": {"RuleNames": [rule for rule in self.targets if name in self.targets[rule]]},
+            "DescribeRule": {"State": "DISABLED" if is_disabled else "ENABLED"},
+            "Invoke": {"StatusCode": 200, "Payload": io.BytesIO(b"null")},
+        }
+        return responses[operation.name]
+
+
+@pytest.fixture
+def account(monkeypatch, capsys):
+    return Account(monkeypatch, capsys)
+
+
+def test_enable_enables_each_function_and_rule_of_its_cluster_and_nothing_else(account):
+    exit_code, output = account.enable()
+
+    assert (exit_code, account.disabled) == (0, account.foreign), output
+    assert output.count("It is enabled again") == len(Handler) + len(RULES)
+    assert "Nothing was disabled" in account.enable()[1]
+
+
+def test_enable_does_not_say_that_nothing_was_disabled_if_only_the_backups_were(account):
+    account.disabled = {"etcd-hourly"}
+    exit_code, output = account.enable()
+    assert (exit_code, account.disabled, "Nothing was disabled" in output) == (0, set(), False)
+
+
+@pytest.mark.parametrize("error", [aws_error("AccessDeniedException", 403), aws_error("InternalFailure", 500)])
+@pytest.mark.parametrize("faulty_operation", FAULTY_OPERATIONS)
+def test_enable_names_what_it_cannot_enable_and_enables_the_rest(account, faulty_operation, error):
+    backups = {"etcd-backup", "etcd-hourly"}
+    account.error_of = lambda operation, name: error if operation == faulty_operation and name in backups else None
+
+    exit_code, output = account.enable()
+
+    assert exit_code == 0, output
+    assert FAULTY_OPERATIONS[faulty_operation] in output
+    assert len(account.disabled - account.foreign) == 1
+    assert "The controller has run" in output
+
+
+def test_a_role_that_may_enable_only_the_controller_still_does_that(account):
+    allowed = {None, "etcd-controller", "etcd-queue", "etcd-schedule"}
+    account.error_of = lambda _, name: None if name in allowed else aws_error("AccessDeniedException", 403)
+
+    exit_code, output = account.enable()
+    assert (exit_code, account.disabled & allowed) == (0, set())
+    assert "could not check the function etcd-backup" in output
+
+    assert "Nothing was disabled" not in account.enable()[1], "that is unknown"
+
+
+def test_enable_fails_if_it_cannot_enable_the_controller(account):
+    denied = ("EnableRule", "etcd-schedule")
+    account.error_of = lambda *call: aws_error("AccessDeniedException", 403) if call == denied else None
+    assert account.enable()[0] == 2
 
 
 @pytest.mark.parametrize("mappings", [[], [{"UUID": "1" * 36, "State": "Enabled", "EventSourceArn": QUEUE}]])
