@@ -118,7 +118,7 @@ def _decide_both_ways(observation: Observation) -> Iterator[Choice]:
         view = view_of(observation, names)
         try:
             decision = planner.plan(view, RECOVERING if observation.recovers else POLICY)
-            yield _to_choice(observation, view, decision, names)
+            yield _judged(observation, _to_choice(observation, view, decision, names))
         except Exception as error:  # noqa: BLE001 - whatever the planner raises is a finding
             text = re.sub(r"(i-)?\b[0-9a-f]*[0-9][0-9a-f]*\b(?<!INV-\d)", "?", f"the run stops: {error!r}")
             yield Choice(NO_CALL, (), (), ends_run=True, text="it fails", problem=text)
@@ -166,8 +166,11 @@ def _to_choice(observation: Observation, view: View, decision: Decision, names: 
             raise AssertionError(f"an action became {name} {arguments}")
     marks = tuple((p, () if e == NO_ENTRY else e) for p, e in zip(parts, entries, strict=True))
     kind = type(decision.action).__name__
-    choice = Choice(call, marks, head, ends_run=False, text=f"{kind}, because {decision.reason.value}")
-    if call == REMOVE and _is_needed(observation, observation.facts[choice.target]):
+    return Choice(call, marks, head, ends_run=False, text=f"{kind}, because {decision.reason.value}")
+
+
+def _judged(observation: Observation, choice: Choice) -> Choice:
+    if choice.call == REMOVE and _is_needed(observation, observation.facts[choice.target]):
         return choice._replace(problem="INV-4: a working voter leaves a cluster that is below its desired size")
     return choice
 

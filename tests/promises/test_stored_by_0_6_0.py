@@ -12,7 +12,9 @@ from pathlib import Path
 import pytest
 
 from etcd_aws_cluster.api.restore import RestoreRequest
+from etcd_aws_cluster.api.symptoms import Fault
 from etcd_aws_cluster.buckets.metadata import SnapshotInfo
+from etcd_aws_cluster.core.record import ClusterRecord, FaultTimer, Replacement
 from etcd_aws_cluster.status.function import add_metrics
 from tests.fakes.fake_store import FakeStore
 from tests.promises.lifecycles import rewrite
@@ -26,6 +28,10 @@ DAY_S = 24 * 3600
 REWRITE_REQUEST = """
 from etcd_aws_cluster.api.restore import RestoreRequest
 print(RestoreRequest.from_json(input(), 0).to_json())
+"""
+REWRITE_RECORD = """
+from etcd_aws_cluster.core.record import ClusterRecord
+print(ClusterRecord.from_json(input()).to_json())
 """
 
 
@@ -67,6 +73,24 @@ def test_the_release_reads_a_request_of_today_and_ignores_the_forming_generation
     shutil.rmtree(tmp_path / "sources")
 
     assert json.loads(rewritten) == STORED["restore-request"]
+
+
+def test_the_release_reads_a_record_of_today_and_ignores_the_faults(tmp_path):
+    released = ClusterRecord.from_json(json.dumps(STORED["record"]))
+    instance_id = released.members[0].instance
+    today = replace(
+        released,
+        faults={instance_id: FaultTimer(Fault.SLOW_DISK, since=SENT_AT, confirmed_at=SENT_AT)},
+        fault_replacement=Replacement(instance_id, SENT_AT),
+    )
+    assert json.loads(today.to_json()).keys() >= {"faults", "fault_replacement"}
+    check_out("0.6.0", tmp_path / "sources")
+    (tmp_path / "rewrite.py").write_text(REWRITE_RECORD)
+
+    rewritten = run_with(tmp_path / "sources", tmp_path / "rewrite.py", today.to_json())
+    shutil.rmtree(tmp_path / "sources")
+
+    assert json.loads(rewritten) == STORED["record"]
 
 
 def test_the_copy_of_a_request_to_restore_by_resizing_keeps_its_age():

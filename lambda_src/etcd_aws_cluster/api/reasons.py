@@ -80,6 +80,7 @@ class Reason(StrEnum):
     UNRESPONSIVE = "the instance's voter has been unresponsive for the whole grace period"
     HOST_FAILED = "the instance has no healthy voter and fails EC2's system status check"
     KEEPS_RESTARTING = "the member keeps restarting, while all other voters are steady"
+    FAILS_CLIENTS = "the member has failed its clients for minutes, while all other voters are healthy"
     NO_MEMBER = "the instance has been in service without an etcd member for the whole grace period"
     FORMER_MEMBERS_ALARM = "the alarm does not belong to any current member"
     DATA_SAME = "all members have the same data"
@@ -181,8 +182,9 @@ class Reason(StrEnum):
     CONTROLLER_CUT_OFF = _Obstacle(
         "the controller cannot reach a member that still takes part in the cluster",
         Polling.NEVER,
-        remedy="Terminate nothing. Undo the last change to security groups, routes or network ACLs: the functions "
-        "must reach the instance's client port.",
+        remedy="Terminate nothing. Either the network is blocked, or a client has leaked connections until etcd "
+        "accepts none. If clients can connect to the member, undo the last change to security groups, routes or "
+        "network ACLs. Otherwise run `ss -tn sport = :2379` on its instance, and restart the client that leaks.",
     )
     LEADERSHIP_MOVING = _Obstacle("waiting for the effect of a leadership transfer", Polling.ALWAYS)
     ONE_AT_A_TIME = _Obstacle("another instance is being replaced", Polling.NEVER)

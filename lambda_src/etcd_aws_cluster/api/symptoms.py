@@ -1,5 +1,6 @@
-"""How a member fails: it does not respond, or it keeps restarting."""
+"""How a member fails: it does not respond, it keeps restarting, or it fails its clients."""
 
+from collections.abc import Mapping
 from enum import StrEnum
 
 FAILING_STARTS = 5
@@ -7,6 +8,26 @@ FAILING_STARTS = 5
 STARTS_WINDOW_MIN = 30
 """For how long a start counts."""
 TOO_MANY_STARTS = f"started etcd {FAILING_STARTS} times within {STARTS_WINDOW_MIN} minutes"
+
+FAILING_SYNC_S = 0.5
+"""With slower syncs, a follower's clients wait for seconds, and logins begin to time out."""
+MIN_FAULT_S = 300
+"""For how long a voter must fail its clients before it is replaced, unless the grace period is longer."""
+
+
+class Fault(StrEnum):
+    """How a voter that takes part in the cluster fails its clients. The record and the status have these codes."""
+
+    SLOW_DISK = "slow_disk"
+    NO_CONNECTIONS = "no_connections"
+    MANY_OPEN_FILES = "many_open_files"
+    """No fault yet, and only in the record. It is the evidence for NO_CONNECTIONS if the next connection fails."""
+
+
+FAULT_DESCRIPTIONS: Mapping[str, str] = {
+    Fault.SLOW_DISK: f"needs more than {FAILING_SYNC_S} s for a disk sync, while the other voters are fast",
+    Fault.NO_CONNECTIONS: "has run out of connections",
+}
 
 
 class Symptom(StrEnum):
@@ -20,7 +41,7 @@ class Symptom(StrEnum):
     HANGS = "hangs"
     """The connection opens, so the network works, but etcd does not respond. It is frozen, or out of open files."""
     UNREACHABLE = "unreachable"
-    """No connection opens. The host is down, or the network is blocked. Clients may still reach the member."""
+    """No connection opens. The host is down, the network is blocked, or etcd is out of connections."""
     REFUSED = "refused"
     """The host is up, and etcd is not running."""
     NO_LEADER = "no_leader"

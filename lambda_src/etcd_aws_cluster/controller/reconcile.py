@@ -334,7 +334,8 @@ def _carry_out(view: View, decision: Decision, executor: ActionExecutor, log: _D
     check(view, decision.action)
     outcome = executor.execute(view, decision.action) or decision  # execute returns None on success
     log.add(view, outcome)
-    if decision.reason is Reason.KEEPS_RESTARTING and isinstance(decision.action, MarkUnhealthy):
+    may_recur = decision.reason in {Reason.KEEPS_RESTARTING, Reason.FAILS_CLIENTS}
+    if may_recur and isinstance(decision.action, MarkUnhealthy):
         executor.telemetry.replacement(decision.detail)
     return outcome
 

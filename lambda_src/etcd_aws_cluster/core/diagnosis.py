@@ -9,8 +9,9 @@ from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
 from ..api.diagnosis import MemberState, Service
-from ..api.symptoms import Symptom
+from ..api.symptoms import Fault, Symptom
 from .etcd_alarms import is_write_fence
+from .faults import fault_of, track_faults
 from .model import Ec2State, EtcdAlarm, InstanceId, Member, MemberId, MemberStatus
 from .quorum import majority
 from .record import ClusterRecord, RecordedMember
@@ -33,6 +34,7 @@ class MemberHealth:
         instance: None if it is unknown.
         address: The host of the member's peer URL.
         keeps_restarting: A flag instead of a state, because such a member alternates between states.
+        fault: How a voter fails its clients although it takes part in the cluster; None if it is not known to.
         status: What the member reported, or why it did not. Empty if it was not asked, or another etcd responded.
     """
 
@@ -43,6 +45,7 @@ class MemberHealth:
     state: MemberState
     keeps_restarting: bool
     status: MemberStatus
+    fault: Fault | None = None
 
     @property
     def symptom(self) -> Symptom | None:
@@ -97,11 +100,11 @@ class Diagnosis:
 
     @property
     def is_healthy(self) -> bool:
-        """Whether the cluster serves, all its voters are healthy, and no member keeps restarting."""
+        """Whether the cluster serves, all its voters are healthy, and none keeps restarting or fails clients."""
         if self.service is not Service.SERVING or self.membership is None:
             return False
         are_voters_healthy = all(voter.state is MemberState.HEALTHY for voter in self.voters)
-        return are_voters_healthy and not any(member.keeps_restarting for member in self.members)
+        return are_voters_healthy and not any(member.keeps_restarting or member.fault for member in self.members)
 
     @property
     def is_only_fenced(self) -> bool:
@@ -125,7 +128,9 @@ def diagnose(view: View) -> Diagnosis:
 
     membership = recorded_membership(view)
     if membership:
-        record = replace(record, starts=count_starts(view, record, membership))
+        record = replace(
+            record, starts=count_starts(view, record, membership), faults=track_faults(view, record, membership)
+        )
     restarting = restarting_instances(view, record)
 
     member_lists = _confirmed_member_lists(view, record)
@@ -234,6 +239,7 @@ def _diagnose_member(
         is_voter=is_voter,
         state=state,
         keeps_restarting=instance_id in restarting,
+        fault=fault_of(view, record, instance_id),
         status=status,
     )
 

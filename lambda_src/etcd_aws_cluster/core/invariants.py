@@ -18,13 +18,16 @@ Each action has to satisfy these invariants (docs/contributing/invariants.md has
 - INV-12: A restore replaces only a cluster that existed or was forming at its confirmation, and loses no more than the
   operator accepted for that cluster.
 - INV-13: A move of the leadership that is to cure a failure is rare, and disturbs no other procedure.
-- INV-14: A healthy voter with correct data is replaced only for counted restarts, rarely, and beside steady voters.
+- INV-14: A working voter with correct data is replaced only for counted restarts or for failing its clients, rarely,
+  and beside healthy voters.
 """
 
 from dataclasses import replace
 from typing import assert_never
 
+from ..api.metrics import SLOW_SYNC_S
 from ..api.restore import SHUTDOWN_WAIT, AcceptedLoss, Phase
+from ..api.symptoms import FAILING_SYNC_S, MIN_FAULT_S, Fault
 from . import actions
 from .corruption import corrupt_voter_ids, have_same_data
 from .errors import InvariantViolationError
@@ -238,6 +241,7 @@ def _check_overwriting(view: View, action: actions.ConcludeFormation | actions.P
     if previous:
         _check_lingering(view, previous, record)
         _check_noted_replacement(view, previous, record)
+        _check_noted_fault_replacement(view, previous, record)
     if not _changes_only_restore_progress(previous, record):
         _check_record(view, record)
 
@@ -481,20 +485,66 @@ def _check_change(
             member = membership.of(instance_id)
             replaced_id = member.member_id if member else None
             _check_same_data(view, membership, replaced_id)
-            if replaced_id in membership.healthy:
-                _check_replacing_healthy_voter(view, membership, instance_id)
+            if replaced_id in membership.healthy or instance_id in view.out_of_reach:
+                _check_replacing_working_voter(view, membership, instance_id)
         case _:
             assert_never(change)
 
 
-def _check_replacing_healthy_voter(view: View, membership: Membership, instance_id: InstanceId) -> None:
-    """Check that the voter keeps restarting, unless its data is corrupt or EC2 is terminating its instance anyway."""
+def _check_replacing_working_voter(view: View, membership: Membership, instance_id: InstanceId) -> None:
+    """Check that the voter keeps restarting or fails its clients, unless it is corrupt or its instance is ending."""
     if _has_corruption_alarm(membership) or view.group.ec2_state(instance_id).is_ending:
         return
     record = view.stored.record
-    if record is None or record.restart_replacement is None or record.restart_replacement.instance != instance_id:
-        raise InvariantViolationError("INV-14: the record does not note the replacement of a healthy voter")
-    _check_restarts(view, record, instance_id)
+    notes = (record.restart_replacement, record.fault_replacement) if record else ()
+    own_notes = [note for note in notes if note and note.instance == instance_id]
+    if record is None or not own_notes:
+        raise InvariantViolationError("INV-14: the record does not note the replacement of a working voter")
+
+    if max(own_notes, key=lambda note: note.at) == record.restart_replacement:
+        _check_restarts(view, record, instance_id)
+    else:
+        _check_fault(view, record, instance_id)
+
+
+def _check_noted_fault_replacement(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
+    """Check a record that notes a new replacement of a voter that fails its clients."""
+    note = record.fault_replacement
+    if note is None or note == previous.fault_replacement:
+        return
+    for earlier in (previous.restart_replacement, previous.fault_replacement):
+        if earlier and earlier.instance != note.instance:
+            has_waited = view.observed_at - earlier.at >= REPLACEMENT_INTERVAL_S
+            _require(has_waited, 14, "another working member was replaced less than six hours ago")
+    _check_fault(view, previous, note.instance)
+
+
+def _check_fault(view: View, record: ClusterRecord, instance_id: InstanceId) -> None:
+    """Check that the instance's voter has failed its clients for minutes, and that the others can do without it."""
+    membership = _require_quorum(view)
+    timer = record.faults.get(instance_id)
+    if timer is None or view.seconds_since(timer.since) < MIN_FAULT_S:
+        raise InvariantViolationError("INV-14: the member has not failed its clients for five minutes without a pause")
+
+    others = [voter for voter in membership.voters if membership.owners[voter.member_id] != instance_id]
+    _require(survives(voters=len(membership.voters), unresponsive=1), 14, "the cluster cannot spare a voter")
+    _require(all(voter.member_id in membership.healthy for voter in others), 14, "another voter is unhealthy")
+    leaving = {instance.instance_id for instance in view.group.instances if view.is_leaving(instance)}
+    is_changing = membership.learners or view.waiting(Transition.LAUNCHING) or any(map(membership.of, leaving))
+    _require(not is_changing, 14, "a member is joining or leaving")
+
+    if timer.fault is not Fault.SLOW_DISK:
+        is_exhausted = timer.fault is Fault.NO_CONNECTIONS and instance_id in view.out_of_reach
+        _require(is_exhausted, 14, "the member is not known to be out of connections")
+        return
+
+    _require(any(voter.member_id == membership.leader for voter in others), 14, "the slow member may be the leader")
+    other_syncs_s = [membership.answering[voter.member_id].recent_sync_s for voter in others]
+    are_others_fast = all(sync_s is not None and sync_s < SLOW_SYNC_S for sync_s in other_syncs_s)
+    _require(are_others_fast, 14, "another voter's disk may be slow too")
+    # A slow member may not have reported its ID. But the other voters are fast, so this reading is its own.
+    is_slow = any((status.recent_sync_s or 0) > FAILING_SYNC_S for status in view.statuses)
+    _require(is_slow, 14, "the member's disk is not known to be slow now")
 
 
 def _check_noted_replacement(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:

@@ -24,6 +24,7 @@ from . import (
 from .actions import Act, Decision, Reason, Refuse, Settled, Wait
 from .defragmentation import defragment, disarm_no_space
 from .etcd_alarms import is_corruption
+from .failing_members import replace_failing_instance
 from .model import MemberStatus
 from .policy import Policy
 from .publish import current_record
@@ -68,6 +69,7 @@ _IN_CLUSTER = (
     _Rule(leadership.move_or_replace, is_blocking=False),
     _Rule(membership.publish_remaining_changes),
     _Rule(replace_restarting_instance, is_blocking=False),
+    _Rule(replace_failing_instance),
     _Rule(membership.add_next_member),  # late, because etcd may reject a new member while a voter is unresponsive
     _Rule(membership.wait_for_missing_voters),
 )

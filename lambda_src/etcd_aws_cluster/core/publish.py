@@ -8,6 +8,7 @@ from types import MappingProxyType
 from ..api.parameters import RESTORE_VALIDITY
 from ..api.restore import Phase, RestoreProgress
 from . import actions, stage
+from .faults import track_faults
 from .lingering import lingering_after, without_terminated
 from .model import POOL_WAIT, Instance, InstanceId, Lifecycle, Member, Transition
 from .policy import Policy
@@ -179,6 +180,7 @@ def current_record(view: View, previous: ClusterRecord, membership: Membership) 
         leaving_since=_timers(view, previous.leaving_since, _leaving_instances(view, membership)),
         matching_lineages={member_id: lineages[member_id] for member_id in member_ids if member_id in lineages},
         starts=count_starts(view, previous, membership),
+        faults=track_faults(view, previous, membership),
     ).as_stored()
 
 

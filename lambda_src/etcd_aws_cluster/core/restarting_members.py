@@ -15,7 +15,7 @@ from .view import FormedCluster
 
 REPLACEMENT_INTERVAL_S = 6 * 3600
 """The cause may be the load or the machine image. Then each replacement would copy all data, and crash too."""
-_NOTE_VALIDITY_S = 300
+NOTE_VALIDITY_S = 300
 """How long after its note in the record a replacement may begin. A later attempt writes a new note."""
 
 
@@ -31,7 +31,7 @@ def replace_restarting_instance(cluster: FormedCluster) -> Decision | None:
         detail = f"{instance_id} {TOO_MANY_STARTS}"
         now = int(cluster.view.observed_at)
         note = cluster.record.restart_replacement
-        if note and note.instance == instance_id and now - note.at < _NOTE_VALIDITY_S:
+        if note and note.instance == instance_id and now - note.at < NOTE_VALIDITY_S:
             return Act(action=actions.MarkUnhealthy(instance_id), reason=Reason.KEEPS_RESTARTING, detail=detail)
 
         noted = replace(cluster.current, restart_replacement=Replacement(instance_id, now)).as_stored()
@@ -41,23 +41,30 @@ def replace_restarting_instance(cluster: FormedCluster) -> Decision | None:
 
 def obstacle_to_replacing(cluster: FormedCluster, instance_id: InstanceId) -> str | None:
     """Return why the controller does not start to replace a restarting instance now; None if it does."""
+    return (
+        obstacle_to_sparing(cluster, instance_id)
+        or _obstacle_in_other_voters(cluster, instance_id)
+        or _obstacle_in_record(cluster, instance_id)
+    )
+
+
+def obstacle_to_sparing(cluster: FormedCluster, instance_id: InstanceId) -> str | None:
+    """Return why the cluster cannot do without an instance's voter now, whatever the voter's fault; None if it can."""
     instance = cluster.view.group.find(instance_id)
     if instance is None or instance.lifecycle is not Lifecycle.IN_SERVICE:
         return "its instance is still launching, or is already leaving"
     if not instance.is_healthy_in_group:
         return "its instance is marked unhealthy, and waits for Auto Scaling to replace it"
-    return _obstacle_in_cluster(cluster, instance_id) or _obstacle_in_record(cluster, instance_id)
-
-
-def _obstacle_in_cluster(cluster: FormedCluster, instance_id: InstanceId) -> str | None:
-    voters = cluster.membership.voters
-    if not survives(voters=len(voters), unresponsive=1):
+    if not survives(voters=len(cluster.membership.voters), unresponsive=1):
         return "the cluster has fewer than three voters"
     if _is_changing(cluster):
         return "another instance is joining or leaving"
+    return None
 
+
+def _obstacle_in_other_voters(cluster: FormedCluster, instance_id: InstanceId) -> str | None:
     since = cluster.current.starts[instance_id][0]
-    for voter in voters:
+    for voter in cluster.membership.voters:
         if cluster.owner(voter) != instance_id and not _is_steady(cluster, voter, since):
             return f"{cluster.owner(voter) or voter.name} is unhealthy or has restarted too"
     return None
@@ -66,7 +73,7 @@ def _obstacle_in_cluster(cluster: FormedCluster, instance_id: InstanceId) -> str
 def _obstacle_in_record(cluster: FormedCluster, instance_id: InstanceId) -> str | None:
     note = cluster.record.restart_replacement
     if note and note.instance != instance_id:
-        allowed_at = note.at + _NOTE_VALIDITY_S + REPLACEMENT_INTERVAL_S
+        allowed_at = note.at + NOTE_VALIDITY_S + REPLACEMENT_INTERVAL_S
         if cluster.view.observed_at < allowed_at:
             until = datetime.fromtimestamp(allowed_at, UTC)
             return f"{note.instance} was replaced for the same reason. The next one must wait until {until:%H:%M} UTC"

@@ -50,7 +50,7 @@ class Telemetry:
 
     def replacement(self, cause: str) -> None:
         """Log the replacement of a member whose fault may return, so that ``etcd-aws logs`` shows it."""
-        logger.warning("replacing a member that keeps restarting", extra={"error": cause})
+        logger.warning("replacing a member that keeps failing", extra={"error": cause})
 
     def gauge(self, name: Metric, value: float) -> None:
         """Set a metric. The last value in a run counts."""

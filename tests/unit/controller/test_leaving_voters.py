@@ -11,8 +11,8 @@ from etcd_aws_cluster.core.invariants import check
 from etcd_aws_cluster.core.leaving import is_any_voter_held
 from etcd_aws_cluster.core.policy import Policy
 from etcd_aws_cluster.core.record import Pause
-from lab.local_aws.autoscaling.ports import ApiError
 from tests.builders import NOW, POLICY, a_member, a_record, a_view, an_instance, decide, mid
+from tests.unit.controller.troubles import refuse_launches
 from tests.world import formed
 
 WAIT_S = POLICY.replacement_wait.total_seconds()
@@ -100,18 +100,6 @@ def test_the_controller_reads_whether_the_group_retains_instances(retains):
     world = formed()
     world.group.retains_abandoned = retains
     assert world.group.read(()).retains is retains
-
-
-def refuse_launches(world, *, quota=0):
-    """Let a launch succeed only while fewer instances run than the quota allows."""
-    launch = world.group.instances.launch
-
-    def launch_within_quota(*arguments):
-        if sum(instance.is_up for instance in world.group.instances.values()) >= quota:
-            raise ApiError("VcpuLimitExceeded", "You have requested more vCPU capacity than your limit allows.")
-        return launch(*arguments)
-
-    world.group.instances.launch = launch_within_quota
 
 
 def break_image(world):

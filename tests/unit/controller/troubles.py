@@ -9,6 +9,7 @@ from datetime import timedelta
 import pytest
 
 from etcd_aws_cluster.core.model import EtcdAlarm, InstanceId, MemberStatus
+from lab.local_aws.autoscaling.ports import ApiError
 from tests.world import POLL_INTERVALS, World, formed
 
 REVISION = 100
@@ -28,6 +29,18 @@ def poll_every(monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
     """Let a run observe only this often. During a fault that lasts much longer, more observations only cost time."""
     delay = timedelta(seconds=seconds)
     monkeypatch.setattr("tests.world.POLL_INTERVALS", POLL_INTERVALS._replace(min_delay=delay, max_delay=delay))
+
+
+def refuse_launches(world, *, quota=0):
+    """Let a launch succeed only while fewer instances run than the quota allows."""
+    launch = world.group.instances.launch
+
+    def launch_within_quota(*arguments):
+        if sum(instance.is_up for instance in world.group.instances.values()) >= quota:
+            raise ApiError("VcpuLimitExceeded", "You have requested more vCPU capacity than your limit allows.")
+        return launch(*arguments)
+
+    world.group.instances.launch = launch_within_quota
 
 
 class Full:

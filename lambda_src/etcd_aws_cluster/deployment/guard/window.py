@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from ...api.diagnosis import MemberState, Service
+from ...api.symptoms import FAULT_DESCRIPTIONS
 from ...core.diagnosis import Diagnosis
 
 _REASONS: Mapping[Service, str] = {
@@ -39,6 +40,9 @@ def _reason(size: int, diagnosis: Diagnosis) -> str:
     restarting = [member.instance for member in diagnosis.members if member.instance and member.keeps_restarting]
     if restarting:
         return f"etcd keeps restarting on {', '.join(restarting)}"
+    for member in diagnosis.members:
+        if member.fault:
+            return f"{member.instance} {FAULT_DESCRIPTIONS[member.fault]}"
     if diagnosis.is_list_changing:
         return "the members are changing"
 
