@@ -291,6 +291,7 @@ class Reconciler:
             waited_s: The longest time that a launching instance or a learner had been waiting during this run.
         """
         self.process_memory.observed_at = self.clock.now()
+        self.process_memory.stall = diagnose(view).stall
         for error in view.group.errors:
             self.telemetry.warning(
                 "the EC2 state or status checks of some instances cannot be read", error, Metric.RECONCILE_ERRORS

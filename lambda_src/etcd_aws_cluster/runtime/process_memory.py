@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from ..api.metrics import START_KEY
 from ..core.model import Group, InstanceId, MemberId, MemberMetrics
 from ..core.record import Stored
+from ..core.stall import Stall
 from .metrics_history import MetricsHistory
 from .recovery import QuorumRecovery
 
@@ -33,6 +34,7 @@ class ProcessMemory:
         group: The last description of the group, for such a run. If forgotten, the recorded addresses are used.
         start_began_at: When the unfinished start of a cluster began. If forgotten, Parameter Store supplies it.
         member_starts: When each member's etcd has started lately. If forgotten, only the record's starts count.
+        stall: The stall at the end of the last run. If forgotten, Parameter Store supplies it.
     """
 
     defragmented: dict[MemberId, float] = field(default_factory=dict)
@@ -46,9 +48,11 @@ class ProcessMemory:
     group: Group | None = None
     start_began_at: float | None = None
     member_starts: Mapping[InstanceId, Sequence[int]] = field(default_factory=dict)
+    stall: Stall | None = None
 
     def for_next_process(self) -> Mapping[str, float]:
         """Return what must survive a cold start, for the parameter ``last-run``. That holds only numbers."""
-        if self.start_began_at is None:
-            return {}
-        return {START_KEY: self.start_began_at}
+        numbers = dict(self.stall.to_numbers()) if self.stall else {}
+        if self.start_began_at is not None:
+            numbers[START_KEY] = self.start_began_at
+        return numbers
