@@ -58,7 +58,7 @@ def test_each_role_may_do_its_work_and_nothing_else() -> None:
     record, others_record = parameter("etcd-aws-cluster/etcd/record"), parameter("etcd-aws-cluster/orders/record")
     change = "route53:ChangeResourceRecordSets"
     describe = ["autoscaling:DescribeAutoScalingGroups", "autoscaling:DescribeInstanceRefreshes"]
-    describe += ["autoscaling:DescribeWarmPool", "ec2:DescribeInstances"]
+    describe += ["autoscaling:DescribeLifecycleHooks", "autoscaling:DescribeWarmPool", "ec2:DescribeInstances"]
     table = [
         *(Call(role, action, "*") for role in (CONTROLLER, GUARD) for action in describe),
         Call(CONTROLLER, "ec2:DescribeInstanceStatus", "*"),

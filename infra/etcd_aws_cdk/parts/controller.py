@@ -95,13 +95,12 @@ class Controller(Construct):
         describe = [
             "autoscaling:DescribeAutoScalingGroups",
             "autoscaling:DescribeInstanceRefreshes",
+            "autoscaling:DescribeLifecycleHooks",
             "autoscaling:DescribeWarmPool",
             "ec2:DescribeInstances",
             "ec2:DescribeInstanceStatus",
             "ec2:DescribeInstanceTypes",
         ]
-        if settings.attach:
-            describe.append("autoscaling:DescribeLifecycleHooks")
         allow_wildcard(self.function, describe, "*", "AWS has no resource-level permissions for describe calls.")
 
         change = [

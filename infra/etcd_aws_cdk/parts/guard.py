@@ -52,6 +52,7 @@ class Guard(Construct):
         actions = [
             "autoscaling:DescribeAutoScalingGroups",
             "autoscaling:DescribeInstanceRefreshes",
+            "autoscaling:DescribeLifecycleHooks",
             "autoscaling:DescribeWarmPool",
             "ec2:DescribeInstances",
             "ec2:DescribeLaunchTemplates",

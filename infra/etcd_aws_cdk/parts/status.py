@@ -51,6 +51,7 @@ class StatusFunction(Construct):
         describe = [
             "autoscaling:DescribeAutoScalingGroups",
             "autoscaling:DescribeInstanceRefreshes",
+            "autoscaling:DescribeLifecycleHooks",
             "autoscaling:DescribeScalingActivities",
             "autoscaling:DescribeWarmPool",
             "cloudwatch:DescribeAlarms",
