@@ -9,16 +9,16 @@ from typing import Any, NamedTuple
 
 from boto3.session import Session
 
+from etcd_aws_cluster.api.group_problems import Operation, hook_obstacle
 from etcd_aws_cluster.api.group_remedies import suspension_obstacle
 from etcd_aws_cluster.api.names import LAUNCH_AND_TERMINATE
 
 from ..clock import Clock
-from ..errors import NotFoundError
+from ..errors import CommandError, NotFoundError
 from .retries import MAX_READ_LAG_S, make_change, reread, retry
+from .status import Status
 
 _OWN_LOGICAL_ID = "MembersGroupASG"
-REPLACING = (*LAUNCH_AND_TERMINATE, "HealthCheck", "ReplaceUnhealthy", "AZRebalance")
-"""The processes of a group that replace failed instances, and spread them over its zones."""
 
 
 class Size(NamedTuple):
@@ -114,6 +114,12 @@ def is_launched_and_staying(instance: Mapping[str, Any]) -> bool:
     state = instance["LifecycleState"]
     # Despite its state's name, a retained instance keeps running until somebody terminates it.
     return bool(state == "Terminating:Retained" or not state.startswith(("Pending", "Terminating")))
+
+
+def require_hooks(status: Status, operation: Operation) -> None:
+    """Raise an error if the status shows that a lifecycle hook is broken which the operation needs."""
+    if obstacle := hook_obstacle(status.group_problems, operation):
+        raise CommandError(f"nothing was changed, because {obstacle}")
 
 
 def termination_blockers(group: Mapping[str, Any], processes: Collection[str] = LAUNCH_AND_TERMINATE) -> Iterator[str]:

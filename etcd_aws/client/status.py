@@ -11,6 +11,7 @@ from botocore.config import Config
 
 from etcd_aws_cluster.api import payloads
 from etcd_aws_cluster.api.diagnosis import MemberState, Service
+from etcd_aws_cluster.api.group_problems import GroupProblem
 from etcd_aws_cluster.api.loss import GONE_STATES
 from etcd_aws_cluster.api.names import status_name
 from etcd_aws_cluster.api.reasons import Reason
@@ -19,6 +20,7 @@ from etcd_aws_cluster.api.snapshots import FINAL
 from etcd_aws_cluster.api.stage import StageName, StopObstacle
 from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.core.diagnosis import is_majority_out
+from etcd_aws_cluster.core.group_check import check_processes
 
 from ..clock import Clock
 from .functions import Function
@@ -90,6 +92,8 @@ class Status:
     instances: Sequence[payloads.InstanceRow]
     members: Sequence[payloads.MemberRow] | None
     group: payloads.GroupReport | None
+    group_problems: Sequence[GroupProblem]
+    hooks_error: str
     configured_size: int | None
 
     alarms: Sequence[str]
@@ -200,6 +204,8 @@ def parse_status(response: payloads.Status) -> Status:
         instances=response["instances"],
         members=members,
         group=response.get("group"),
+        group_problems=_group_problems(response),
+        hooks_error=response.get("hooks_error", ""),
         configured_size=response.get("size"),
         alarms=response["alarms"],
         alarms_error=response.get("alarms_error", ""),
@@ -308,6 +314,15 @@ def _stage(response: payloads.Status, plan: Plan) -> StageName | None:
         return StageName.SAVING
     has_shut_down = plan.decision is DecisionKind.SETTLED and plan.reason is Reason.GROUP_SHUTDOWN
     return StageName.STOPPED if has_shut_down and response["voters"] is None else None
+
+
+def _group_problems(response: payloads.Status) -> Sequence[GroupProblem]:
+    if "group_problems" in response:
+        rows = response["group_problems"]
+        return [GroupProblem(row["code"], row["message"], row["repair"], row["hook"]) for row in rows]
+
+    group = response.get("group")  # stacks up to 0.6.0 report only the suspended processes
+    return list(check_processes(response["cluster"], group["suspended"])) if group else []
 
 
 def _stop_obstacle(response: payloads.Status) -> StopObstacle | None:

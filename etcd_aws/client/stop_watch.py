@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from etcd_aws_cluster.api.stage import StageName
+from etcd_aws_cluster.api.stage import StageName, StopObstacle
 from etcd_aws_cluster.core.record import ClusterRecord
 from etcd_aws_cluster.core.stage import current_attempt, is_retired
 
@@ -51,6 +51,9 @@ def obstacle_of_controller(status: Status) -> str | None:
 
 def obstacle_to_fence(status: Status) -> str | None:
     """Return why the controller would not block writes and take a final snapshot now, or None if it would."""
+    # Retention matters only after a snapshot has failed for hours, and destroy cancels a stop at the first failure.
+    if status.stop_obstacle is StopObstacle.INSTANCES_NOT_RETAINED:
+        return obstacle_of_controller(status)
     return obstacle_of_controller(status) or status.stop_refusal
 
 

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from argparse import Namespace
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from boto3.session import Session
 from botocore.exceptions import ClientError
 
-from etcd_aws_cluster.api.names import ACTIVE_REFRESH_STATES
+from etcd_aws_cluster.api.group_problems import Operation, ProblemCode, hook_obstacle
+from etcd_aws_cluster.api.group_remedies import cancel_refresh_command
+from etcd_aws_cluster.api.names import ACTIVE_REFRESH_STATES, LAUNCH_AND_TERMINATE
 
-from ..client.group import Group, Size, termination_blockers
+from ..client.group import Group, Size, require_hooks, termination_blockers
 from ..client.health import health, status_hint
 from ..client.progress import Progress, continues
 from ..client.ready import Readiness, lacks_authentication, require_writable, setup_gaps
@@ -86,9 +88,14 @@ def _require_final_snapshot(status: Status) -> None:
 
 def _refuse_unsafe_stop(cluster: _Cluster) -> None:
     cluster.require_replaceable_instances()
+    require_hooks(cluster.status, Operation.STOP)
 
     if cluster.status.stop_refusal:
-        raise CommandError(f"{cluster.name} was not stopped, because {cluster.status.stop_refusal}")
+        message = f"{cluster.name} was not stopped, because {cluster.status.stop_refusal}"
+        for problem in cluster.status.group_problems:
+            if problem.code == ProblemCode.INSTANCES_NOT_RETAINED:
+                message += f"\nTo retain instances: {problem.repair}"
+        raise CommandError(message)
 
     tolerance = cluster.status.failure_tolerance
     if tolerance is None or tolerance < 0:
@@ -166,6 +173,7 @@ def start(session: Session, options: Namespace) -> None:
 
     if was_stopped:
         cluster.require_no_pause()
+        require_hooks(cluster.status, Operation.START)
         size = options.size or cluster.status.configured_size
         if not size:
             raise CommandError(f"the stack of {cluster.name} does not report its size. Add --size, such as --size 3")
@@ -195,6 +203,8 @@ def refresh(session: Session, options: Namespace) -> None:
         _refuse_unsafe_refresh(cluster)
         say(f"This replaces all instances of {cluster.name}. Each new member joins before an old one leaves.")
         Consent(cluster.name, ask=not options.yes).agree()
+
+        require_hooks(cluster.read_status(), Operation.REFRESH)  # the operator may have taken a long time to confirm
         refresh_id = _start_refresh(cluster, previous_id=latest_refresh.get("InstanceRefreshId"))
 
     # Instances are replaced one by one, so the timeout grows with their number.
@@ -228,7 +238,8 @@ def _start_refresh(cluster: _Cluster, previous_id: str | None) -> str:
 
 
 def _refuse_unsafe_refresh(cluster: _Cluster) -> None:
-    cluster.require_replaceable_instances()
+    cluster.require_replaceable_instances((*LAUNCH_AND_TERMINATE, "InstanceRefresh"))
+    require_hooks(cluster.status, Operation.REFRESH)
 
     status = cluster.status
     if status.is_restoring:
@@ -250,6 +261,12 @@ def _refresh_progress(cluster: _Cluster, refresh_id: str) -> str:
         raise CommandError(
             f"the instance refresh has not succeeded ({state}). {instance_refresh.get('StatusReason', '')}\n"
             "If a new instance did not join: etcd-aws explain JoinTimeout"
+        )
+
+    if obstacle := hook_obstacle(cluster.read_status().group_problems, Operation.REFRESH):
+        raise CommandError(
+            f"the instance refresh can destroy the cluster, because {obstacle}\n"
+            f"Or cancel the refresh at once: {cancel_refresh_command(cluster.name)}"
         )
 
     percent = min(instance_refresh.get("PercentageComplete", 0), 99)
@@ -276,8 +293,12 @@ class _Cluster:
                 f"pause: etcd-aws resume {self.name}"
             )
 
-    def require_replaceable_instances(self) -> None:
-        """Raise an error if the controller or Auto Scaling would be unable to terminate instances now."""
+    def require_replaceable_instances(self, processes: Collection[str] = LAUNCH_AND_TERMINATE) -> None:
+        """Raise an error if the controller or Auto Scaling would be unable to terminate instances now.
+
+        Args:
+            processes: The scaling processes that must not be suspended.
+        """
         self.require_no_pause()
         if not self.status.is_controller_running:
             raise CommandError(
@@ -289,7 +310,7 @@ class _Cluster:
                 "For the remedy: etcd-aws explain ReconcileErrors"
             )
 
-        blockers = list(termination_blockers(self.group))
+        blockers = list(termination_blockers(self.group, processes))
         if blockers:
             problem = "nothing was changed, because Auto Scaling would be unable to replace or terminate instances:"
             raise CommandError("\n".join([problem, *blockers]))

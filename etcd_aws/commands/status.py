@@ -29,7 +29,7 @@ from etcd_aws_cluster.core.releases import permissions_warning
 from ..client import lost_quorum
 from ..client.alarm_recipients import describe_missing_recipients
 from ..client.deployment import describe_rollback
-from ..client.group import REPLACING, termination_blockers
+from ..client.group import termination_blockers
 from ..client.health import (
     SAVE_BY_HAND,
     health,
@@ -46,6 +46,7 @@ from ..clock import Clock
 from ..console import say
 from ..errors import CommandError, NotFoundError
 from ..messages.backup_limits import describe_backup_limits
+from ..messages.group_problems import describe_group_problems
 from ..messages.member_warnings import describe_member_warnings, describe_remedies, describe_slow_watchers
 from ..messages.patching import describe_patching
 from ..messages.restart_notice import restart_notice
@@ -251,6 +252,7 @@ def _notes(status: Status) -> Iterator[Text]:
     yield from _controller(status)
     yield from _restore(status)
     yield from _setup(status)
+    yield from describe_group_problems(status)
     yield from _interventions(status)
     yield from _recent_restart(status)
     yield from _etcd_alarms(status)
@@ -497,9 +499,8 @@ def _interventions(status: Status) -> Iterator[Text]:
             }
             for instance in status.instances
         ],
-        "SuspendedProcesses": [{"ProcessName": name} for name in group["suspended"]],
     }
-    for blocker in termination_blockers(api_group, REPLACING):
+    for blocker in termination_blockers(api_group):
         yield Text(f"By hand: {blocker}", style="yellow")
 
     if group["launch_error"]:

@@ -263,7 +263,7 @@ def test_a_deleted_hook_is_reported_until_it_is_created_again(attachment: Attach
     cluster.run_controller()
     warnings = cluster.logged("hook check failed")
     assert len(warnings) > before
-    assert "is not ABANDON: etcd-terminate" in warnings[-1]["error"]
+    assert "etcd-terminate is missing" in warnings[-1]["error"]
     assert "one of its two lifecycle hooks is missing" in attachment.check_group(NAME)[1]
     lab.autoscaling.put_lifecycle_hook(
         **hooks,

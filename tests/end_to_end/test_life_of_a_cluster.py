@@ -87,10 +87,11 @@ def test_the_initial_cluster_parameter_lists_the_members(deployed: Deployed) -> 
     assert {pair.split("=")[0] for pair in text.split(",")} == set(deployed.lab.instances())
 
 
-def test_a_settled_run_makes_four_aws_calls(deployed: Deployed) -> None:
+def test_a_settled_run_makes_five_aws_calls(deployed: Deployed) -> None:
     deployed.run_controller()
     actions = (
         "autoscaling:DescribeAutoScalingGroups",
+        "autoscaling:DescribeLifecycleHooks",
         "ec2:DescribeInstances",
         "ssm:GetParameters",
         "ssm:PutParameter",

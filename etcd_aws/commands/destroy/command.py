@@ -13,7 +13,7 @@ from typing import Any
 from boto3.session import Session
 from botocore.exceptions import ClientError
 
-from etcd_aws_cluster.api.names import archive_key, parameter_prefix, stack_name, status_name
+from etcd_aws_cluster.api.names import TERMINATE_HOOK, archive_key, parameter_prefix, stack_name, status_name
 
 from ...client.deployment import STACK_TAG
 from ...client.group import is_launched_and_staying
@@ -146,6 +146,11 @@ class DestroyCommand:
         if group:
             instances = ", ".join(instance["InstanceId"] for instance in group["Instances"])
             self._say(f"It terminates these instances: {instances or 'none'}")
+            if instances and self._data.lacks_terminate_hook():
+                self._say(
+                    f"The lifecycle hook {TERMINATE_HOOK} is missing, so writes after the final snapshot will be lost. "
+                    f"To keep them, first repair the hook as this command shows: etcd-aws status {self._cluster}"
+                )
         else:
             self._say(
                 f"This stack did not create the Auto Scaling group {self._cluster}, so that group is not deleted."

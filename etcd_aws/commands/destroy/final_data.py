@@ -15,7 +15,9 @@ from typing import Any, NamedTuple
 from boto3.session import Session
 from botocore.exceptions import BotoCoreError, ClientError
 
+from etcd_aws_cluster.api.names import TERMINATE_HOOK
 from etcd_aws_cluster.api.snapshots import REPLACED
+from etcd_aws_cluster.core.group_check import find_hook, parse_hooks
 from etcd_aws_cluster.core.record import ClusterRecord
 from etcd_aws_cluster.core.stage import has_cluster, is_retired
 
@@ -23,7 +25,7 @@ from ...client.backups import BackupClient, ReplacedData, RestorePoint
 from ...client.group import Group, Size, is_launched_and_staying
 from ...client.progress import Progress
 from ...client.record import UnreadableRecordError, read_record
-from ...client.retries import USUAL_READ_LAG_S, reread
+from ...client.retries import FAILED_CALL, USUAL_READ_LAG_S, reread
 from ...client.status import Status, status_reader
 from ...client.stop_watch import (
     STOPPED,
@@ -99,6 +101,17 @@ class FinalData:
             for instance in group["Instances"]
         )
 
+    def lacks_terminate_hook(self) -> bool:
+        """Whether the terminate hook is known to be missing, so that a stop would end the members at once.
+
+        This asks Auto Scaling, because the operator may be unable to read the status.
+        """
+        try:
+            response = self._group.api.describe_lifecycle_hooks(AutoScalingGroupName=self._cluster)
+        except FAILED_CALL:
+            return False
+        return find_hook(parse_hooks(response), TERMINATE_HOOK) is None
+
     def save(self, group: Mapping[str, Any]) -> str | None:
         """Save the cluster's data, and return the name of the snapshot with that data, or None if there is none.
 
@@ -116,6 +129,8 @@ class FinalData:
         obstacle = obstacle_to_fence(status) if status else None
         if not obstacle and not self._can_read_record():  # the stop is followed in the record
             obstacle = "this command cannot read the controller's record"
+        if not obstacle and self.lacks_terminate_hook():
+            obstacle = f"the lifecycle hook {TERMINATE_HOOK} is missing"
         is_group_being_deleted = "Status" in group  # AWS sets this key only then, and refuses to resize the group
         if is_group_being_deleted:
             obstacle = "the Auto Scaling group is being deleted"

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from boto3.session import Session
 from botocore.exceptions import BotoCoreError
 
+from etcd_aws_cluster.api.group_problems import Operation
 from etcd_aws_cluster.api.parameters import Parameter
 from etcd_aws_cluster.api.payloads import Selection
 from etcd_aws_cluster.api.snapshots import NoSuchSnapshotError
@@ -17,7 +18,7 @@ from etcd_aws_cluster.core.record import ClusterRecord
 
 from ...client.backups import BackupClient, RestorePoint
 from ...client.functions import FunctionFailedError
-from ...client.group import may_be_attached
+from ...client.group import may_be_attached, require_hooks
 from ...client.record import read_parameter
 from ...client.status import Status
 from ...client.transfer import Transfers
@@ -106,6 +107,9 @@ class RestoreCommand:
         self._warn_of_unknown_etcdutl()
         self._accept_unreadable_snapshots(status)
         is_by_controller = isinstance(procedure, ControllerRestore)
+        operation = Operation.RESTORE_BY_CONTROLLER if is_by_controller else Operation.RESTORE_BY_RESIZING
+        if status:
+            require_hooks(status, operation)
         check_group(self._target, self._consent, status, find_point(), is_by_controller=is_by_controller)
         for line in describe_waits(self._target.group(), status, is_by_controller=is_by_controller):
             self._say(line)

@@ -416,9 +416,9 @@ class TimingSettings(_Group):
     ec2_events: bool = True
     """Run the controller when EC2 terminates any instance in the region. Disable it if thousands terminate at once."""
     # https://docs.aws.amazon.com/autoscaling/ec2/userguide/lifecycle-hooks.html
-    launch_hook_timeout_s: int = Field(1800, ge=30, le=7200)
+    launch_hook_timeout_s: Annotated[int, ForFunctions()] = Field(1800, ge=30, le=7200)
     """Seconds without a heartbeat from the controller after which AWS abandons a launching instance."""
-    terminate_hook_timeout_s: int = Field(3600, ge=30, le=7200)
+    terminate_hook_timeout_s: Annotated[int, ForFunctions()] = Field(3600, ge=30, le=7200)
     """Seconds without a heartbeat from the controller after which AWS ends a terminate hook and keeps the instance."""
     function_timeout_s: int = Field(60, ge=15, le=840)
     """Timeout of one controller run in seconds."""

@@ -61,6 +61,8 @@ def function_environment(settings: Settings, domain: dict[str, str] | None = Non
     more_values["has_own_bucket"] = not settings.backup_bucket
     if not settings.monitoring:
         more_values["has_monitoring"] = False
+    if settings.working_hours:
+        more_values["has_working_hours"] = True
     if settings.has_etcd_alarm:
         more_values["has_etcd_alarm"] = True
 

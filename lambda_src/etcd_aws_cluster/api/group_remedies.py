@@ -8,9 +8,14 @@ def cancel_refresh_command(group_name: str) -> str:
     return f"aws autoscaling cancel-instance-refresh --auto-scaling-group-name {group_name}"
 
 
+def resume_command(group_name: str, processes: Collection[str]) -> str:
+    """Return the command that resumes these scaling processes."""
+    return (
+        f"aws autoscaling resume-processes --auto-scaling-group-name {group_name} "
+        f"--scaling-processes {' '.join(sorted(processes))}"
+    )
+
+
 def suspension_obstacle(group_name: str, suspended: Collection[str]) -> str:
     """Return that these scaling processes are suspended, with the command that resumes them."""
-    return (
-        "processes of the group are suspended: aws autoscaling resume-processes --auto-scaling-group-name "
-        f"{group_name} --scaling-processes {' '.join(sorted(suspended))}"
-    )
+    return f"processes of the group are suspended: {resume_command(group_name, suspended)}"

@@ -260,6 +260,15 @@ class GroupReport(TypedDict):
     refresh: RefreshReport | None
 
 
+class GroupProblemRow(TypedDict):
+    """The fields of a ``GroupProblem``."""
+
+    code: str
+    message: str
+    repair: str
+    hook: str | None
+
+
 class BackupReport(TypedDict):
     """The newest snapshot, and the time of the oldest."""
 
@@ -388,6 +397,8 @@ class Status(TypedDict):
     observed_at: str
     well: bool
     service: NotRequired[str]
+    group_problems: NotRequired[Sequence[GroupProblemRow]]
+    hooks_error: NotRequired[str]
     voters: float | None
     healthy_voters: float | None
     failure_tolerance: float | None

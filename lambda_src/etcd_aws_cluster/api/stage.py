@@ -34,6 +34,7 @@ class StopObstacle(StrEnum):
 
     NO_BACKUPS = "no-backups"
     HOSTS_CANNOT_RESTORE = "hosts-cannot-restore"
+    NO_TERMINATE_HOOK = "no-terminate-hook"
     INSTANCES_NOT_RETAINED = "instances-not-retained"
     RESTORE_RUNNING = "restore-running"
     DATA_DIFFERS = "data-differs"
@@ -45,9 +46,12 @@ STOP_OBSTACLES: Mapping[StopObstacle, str] = {
     ),
     # Commands up to 0.5.0 compare this sentence, so it must not change.
     StopObstacle.HOSTS_CANNOT_RESTORE: "new instances could not restore the data (docs/attach.md#size-0)",
+    StopObstacle.NO_TERMINATE_HOOK: (
+        "the terminate hook is missing, so AWS would terminate the instances without a final snapshot"
+    ),
     StopObstacle.INSTANCES_NOT_RETAINED: (
-        "the Auto Scaling group has no policy to retain instances, so AWS would terminate the instances even if the "
-        "final snapshot failed (docs/attach.md#size-0)"
+        "the Auto Scaling group does not retain instances, so AWS would terminate the instances even if the final "
+        "snapshot failed (docs/change-a-setting.md#undo-manual-changes)"
     ),
     StopObstacle.RESTORE_RUNNING: "a restore is replacing the data",
     StopObstacle.DATA_DIFFERS: (

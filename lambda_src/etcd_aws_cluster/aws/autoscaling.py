@@ -13,7 +13,19 @@ from botocore.exceptions import ClientError
 from ..api.names import ACTIVE_REFRESH_STATES
 from ..api.payloads import GroupReport, RefreshReport
 from ..core.errors import AwsError, GroupGoneError
-from ..core.model import HELD_BY, Ec2State, Group, Instance, InstanceId, Lifecycle, LifecycleAction, Result, Transition
+from ..core.group_check import parse_hooks
+from ..core.model import (
+    HELD_BY,
+    Ec2State,
+    Group,
+    Instance,
+    InstanceId,
+    Lifecycle,
+    LifecycleAction,
+    LifecycleHook,
+    Result,
+    Transition,
+)
 from .errors import aws_call, expect
 
 if TYPE_CHECKING:
@@ -90,7 +102,7 @@ class AutoScalingInstanceGroup:
             elsewhere={instance_id: _ec2_state(instance_id, described) for instance_id in unlisted},
             zones=frozenset(group["AvailabilityZones"]),
             suspended=_suspended_processes(group),
-            retains=_retains(group),
+            retains=self._retains(group),
             errors=errors,
         )
 
@@ -238,31 +250,19 @@ class AutoScalingInstanceGroup:
             return
         self.mark_unhealthy(instance_id)
 
-    def retains(self) -> bool | None:
-        """Whether AWS keeps an instance whose termination is abandoned. None if this boto3 is too old to report it."""
-        shape = cast("StructureShape", self._autoscaling.meta.service_model.shape_for("AutoScalingGroup"))
-        if "InstanceLifecyclePolicy" not in shape.members:
-            return None
-        return bool(_retains(self._describe_group()))
-
-    def check_hooks(self) -> None:
-        """Raise AwsError if a lifecycle hook is missing, or if its default result is not ABANDON.
-
-        The tools that manage an attached group may delete hooks that they did not create. Instances would then launch
-        and terminate without waiting for the controller.
-        """
+    def lifecycle_hooks(self) -> list[LifecycleHook]:
+        """Return all lifecycle hooks of the group."""
         with aws_call("DescribeLifecycleHooks", self._name):
-            hooks = self._autoscaling.describe_lifecycle_hooks(AutoScalingGroupName=self._name)["LifecycleHooks"]
+            return parse_hooks(self._autoscaling.describe_lifecycle_hooks(AutoScalingGroupName=self._name))
 
-        intact = {
-            (hook["LifecycleHookName"], hook["LifecycleTransition"])
-            for hook in hooks
-            if hook["DefaultResult"] == Result.ABANDON.value
-        }
-        broken = [name for transition, name in self._hook_names.items() if (name, transition.value) not in intact]
-        if broken:
-            names = ", ".join(broken)
-            raise AwsError(f"{self._name}: a lifecycle hook is missing, or its default result is not ABANDON: {names}")
+    def _retains(self, group: AutoScalingGroupTypeDef) -> bool | None:
+        """Whether AWS keeps an instance whose termination is abandoned. None if this boto3 is too old to report it."""
+        if "InstanceLifecyclePolicy" in group:
+            triggers = group["InstanceLifecyclePolicy"].get("RetentionTriggers", {})
+            return triggers.get("TerminateHookAbandon") == "retain"
+
+        shape = cast("StructureShape", self._autoscaling.meta.service_model.shape_for("AutoScalingGroup"))
+        return False if "InstanceLifecyclePolicy" in shape.members else None
 
     def _cancel_failing_refresh(self, failed_instance: InstanceId) -> None:
         """Cancel the instance refresh if the failed instance has its launch template, and no instance in service does.
@@ -426,13 +426,6 @@ def memory_of(ec2: EC2Client, instance_type: str) -> int:
 
 def _suspended_processes(group: AutoScalingGroupTypeDef) -> frozenset[str]:
     return frozenset(process["ProcessName"] for process in group.get("SuspendedProcesses", []))
-
-
-def _retains(group: AutoScalingGroupTypeDef) -> bool | None:
-    """Whether the group's lifecycle policy retains instances. None if it has none, or boto3 is too old to report it."""
-    if "InstanceLifecyclePolicy" not in group:
-        return None
-    return group["InstanceLifecyclePolicy"].get("RetentionTriggers", {}).get("TerminateHookAbandon") == "retain"
 
 
 def _report_refresh(refresh: InstanceRefreshTypeDef) -> RefreshReport:

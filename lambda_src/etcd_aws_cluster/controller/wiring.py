@@ -30,6 +30,7 @@ from .tasks.dns import DnsSync
 from .tasks.etcd_age import EtcdAge
 from .tasks.first_snapshot import FirstSnapshot
 from .tasks.hash_check import HashCheck
+from .tasks.hook_check import report_broken_hooks
 from .tasks.image_age import ImageAge
 from .tasks.member_metrics import MetricsReader
 from .tasks.performance import Performance
@@ -143,8 +144,7 @@ def _cluster_tasks(
     """Return the background tasks that set up and maintain the cluster, and the reporter of the setup's progress."""
     checks: list[Callable[[View], Missing]] = []
     tasks = [BackgroundTask("old parameters", lambda view: cluster.store.delete_old_generations(view.stored.record))]
-    if settings.group_is_attached:  # the stack did not create the group, so somebody else may delete its hooks
-        tasks.append(BackgroundTask("hook check", lambda _view: cluster.group.check_hooks()))
+    tasks.append(BackgroundTask("hook check", report_broken_hooks))
 
     users = _user_sync(settings, session, cluster, telemetry)
     if settings.manages_users:

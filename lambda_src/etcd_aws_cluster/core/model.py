@@ -12,6 +12,7 @@ from enum import StrEnum
 from typing import NewType
 from urllib.parse import urlsplit
 
+from ..api.group_problems import GroupProblem
 from ..api.symptoms import Symptom
 from .errors import AwsError
 
@@ -121,6 +122,15 @@ class Result(StrEnum):
     ABANDON = "ABANDON"
 
 
+@dataclass(frozen=True, slots=True)
+class LifecycleHook:
+    """A lifecycle hook of the group, with AWS's values."""
+
+    name: str
+    transition: str
+    default_result: str
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Instance:
     """An instance that the group lists.
@@ -161,7 +171,9 @@ class Group:
         elsewhere: EC2's state of the other instances that were looked up, which the group does not list.
         zones: The availability zones in which the group can launch instances.
         suspended: The scaling processes that are suspended, such as ``Launch``.
-        retains: Whether AWS keeps an instance whose terminate hook times out; None if no policy is reported.
+        retains: Whether AWS keeps an instance whose terminate hook times out; None if boto3 is too old to report it.
+        problems: The result of ``group_check.py``; empty if the group was not checked.
+        hooks_error: Why the lifecycle hooks could not be read for that check.
         errors: The failed EC2 calls. Because of them, the state or status checks of some instances are unknown.
     """
 
@@ -173,6 +185,8 @@ class Group:
     zones: frozenset[str] = frozenset()
     suspended: frozenset[str] = frozenset()
     retains: bool | None = None
+    problems: tuple[GroupProblem, ...] = ()
+    hooks_error: str = ""
     errors: tuple[AwsError, ...] = ()
 
     @property

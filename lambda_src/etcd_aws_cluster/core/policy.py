@@ -28,6 +28,9 @@ class Policy:
     dns_name: str = ""
     has_backups: bool = True
     group_is_attached: bool = False
+    has_working_hours: bool = False
+    launch_hook_timeout: timedelta = timedelta(seconds=1800)
+    terminate_hook_timeout: timedelta = timedelta(seconds=3600)
     longest_hook: timedelta = timedelta(hours=48)
     oldest_recovery: timedelta = timedelta(0)
 

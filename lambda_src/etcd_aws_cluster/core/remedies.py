@@ -7,6 +7,8 @@ from typing import NamedTuple
 
 from ..api.alarms import ALARMS
 from ..api.diagnosis import MemberState, Service
+from ..api.group_problems import GroupProblem, ProblemCode
+from ..api.names import LAUNCH_HOOK
 from ..api.reasons import Reason
 from ..api.symptoms import Symptom
 from .quorum import majority
@@ -37,6 +39,11 @@ class Situation(Enum):
     MAJORITY_TERMINATED = auto()
     ALL_TERMINATED = auto()
 
+    # Of the group
+    NO_LAUNCH_HOOK = auto()
+    NO_TERMINATE_HOOK = auto()
+    HOOK_CONTINUES = auto()
+
 
 class Remedy(NamedTuple):
     """What the operator should do first, and the one command to run then. ``{cluster}`` is the cluster's name."""
@@ -54,6 +61,17 @@ class Voter(NamedTuple):
 
 
 _RESTORE = Remedy("Terminate nothing, and restore the newest data.", "etcd-aws restore {cluster}")
+
+_EXPLAIN_MANUAL_CHANGES = "etcd-aws explain docs/change-a-setting.md#undo-manual-changes"
+
+
+def _without_terminate_hook(loss: str) -> Remedy:
+    return Remedy(
+        f"Recreate the hook. Until then, a scheduled stop or a size of 0 loses {loss}, and a smaller size can cost the "
+        "quorum.",
+        _EXPLAIN_MANUAL_CHANGES,
+    )
+
 
 _REMEDIES: Mapping[Situation, Remedy] = {
     Situation.SLOW: Remedy("The members are slow.", f"{_RUNBOOK}a-member-is-slow"),
@@ -84,10 +102,19 @@ _REMEDIES: Mapping[Situation, Remedy] = {
     Situation.QUORUM_MAY_RETURN: Remedy(ALARMS["QuorumLost"].first),
     Situation.MAJORITY_TERMINATED: _RESTORE,
     Situation.ALL_TERMINATED: _RESTORE,
+    Situation.NO_LAUNCH_HOOK: Remedy(
+        "Recreate the hook. Until then, no instance can join, and no cluster can form.", _EXPLAIN_MANUAL_CHANGES
+    ),
+    Situation.NO_TERMINATE_HOOK: _without_terminate_hook("all writes since the last backup"),
+    Situation.HOOK_CONTINUES: Remedy(
+        "Repair the hook. Until then, AWS proceeds without the controller if the hook times out.",
+        _EXPLAIN_MANUAL_CHANGES,
+    ),
 }
 
 _REMEDIES_WITHOUT_BACKUPS: Mapping[Situation, Remedy] = {
     **_REMEDIES,
+    Situation.NO_TERMINATE_HOOK: _without_terminate_hook("all data"),
     Situation.QUORUM_MAY_RETURN: Remedy(
         "Terminate nothing, because the cluster has no backups. If instances are stopped, start them."
     ),
@@ -124,6 +151,13 @@ def situation_of_member(state: MemberState, symptom: str | None) -> Situation:
     if state is MemberState.OUT_OF_REACH:
         return Situation.OUT_OF_REACH
     return _SITUATION_OF_SYMPTOM.get(symptom, Situation.OTHER_ERROR)
+
+
+def situation_of_hook(problem: GroupProblem) -> Situation:
+    """Return the situation of a group with a broken lifecycle hook."""
+    if problem.code != ProblemCode.HOOK_MISSING:
+        return Situation.HOOK_CONTINUES
+    return Situation.NO_LAUNCH_HOOK if problem.hook == LAUNCH_HOOK else Situation.NO_TERMINATE_HOOK
 
 
 def quorum_remedy(

@@ -3,6 +3,7 @@
 from dataclasses import replace
 from datetime import UTC, datetime
 
+from ..api.group_problems import Operation, hook_obstacle
 from ..api.symptoms import TOO_MANY_STARTS
 from . import actions
 from .actions import Act, Decision, Reason
@@ -55,6 +56,8 @@ def obstacle_to_sparing(cluster: FormedCluster, instance_id: InstanceId) -> str 
         return "its instance is still launching, or is already leaving"
     if not instance.is_healthy_in_group:
         return "its instance is marked unhealthy, and waits for Auto Scaling to replace it"
+    if hook_obstacle(cluster.view.group.problems, Operation.REPLACE_SERVING_MEMBER):
+        return "a lifecycle hook is broken"
     if not survives(voters=len(cluster.membership.voters), unresponsive=1):
         return "the cluster has fewer than three voters"
     if _is_changing(cluster):

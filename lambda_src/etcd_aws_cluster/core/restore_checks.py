@@ -6,6 +6,7 @@ observation until it retires the record. A failed check fails the restore, and t
 
 from collections.abc import Callable
 
+from ..api.group_problems import Operation, hook_obstacle
 from ..api.group_remedies import cancel_refresh_command, suspension_obstacle
 from ..api.names import LAUNCH_AND_TERMINATE
 from ..api.restore import RestoreRequest
@@ -92,6 +93,11 @@ def _missing_snapshot(view: View, _record: ClusterRecord, request: RestoreReques
     return None
 
 
+def _missing_hook(view: View, _record: ClusterRecord, _request: RestoreRequest) -> str | None:
+    """Refuse if no new cluster could form, because its instances would not wait for the controller."""
+    return hook_obstacle(view.group.problems, Operation.RESTORE_BY_CONTROLLER)
+
+
 def _unterminable_instance(view: View, record: ClusterRecord, _request: RestoreRequest) -> str | None:
     """Refuse if an old instance cannot be terminated, because the new cluster would never form (INV-1)."""
     has_quorum = diagnose(view).membership is not None
@@ -138,6 +144,7 @@ _CHECKS: tuple[Callable[[View, ClusterRecord, RestoreRequest], str | None], ...]
     _pause,
     _recovered_cluster,
     _missing_snapshot,
+    _missing_hook,
     _unterminable_instance,
     _running_refresh,
     _suspended_processes,

@@ -30,6 +30,7 @@ from ..core.releases import can_recount_free_pages
 from ..core.restoring import may_end_cluster
 from ..core.view import View, add_recorded_addresses, alarms_of, endpoints_to_query, owner_of
 from .defragmentation import host_memory, needs_recount, with_metrics, with_recounted_size
+from .group_checker import GroupChecker
 from .members import may_be_electing, retry_while
 from .metrics_history import MIN_INTERVAL_S
 from .peer_traffic import PeerTraffic
@@ -122,6 +123,7 @@ class Observer:
         self._metrics: dict[str, MemberMetrics | None] = {}  # by endpoint; None if they could not be read
         self._metrics_read_at = self._began
         self._peer_traffic = PeerTraffic(members, clock)
+        self._group_checker = GroupChecker(group, policy, clock)
         self._aws_cache: tuple[Group, Stored] | None = None
         self._aws_read_at = 0.0
         self._launching_hosts_up: frozenset[InstanceId] = frozenset()  # these pass both of EC2's status checks
@@ -261,6 +263,7 @@ class Observer:
         self.process_memory.group = group
         self._failed_hosts = self._read_failed_hosts(group, stored)
         group = replace(group, errors=(*group.errors, *self._status_check_errors))
+        group = self._group_checker.with_problems(group)
 
         self._aws_cache = (add_recorded_addresses(group, stored.record), stored)
         self._aws_read_at = self._clock.monotonic()

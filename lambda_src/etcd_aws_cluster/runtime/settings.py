@@ -44,7 +44,7 @@ class FunctionSettings:
         cluster_name: Also the name of the Auto Scaling group.
         parameter_prefix: The prefix of the cluster's SSM parameters, for example ``/etcd-aws-cluster/etcd``.
         etcd_quota_bytes: Quota of etcd's database, for releases that do not report it.
-        group_is_attached: The stack did not create the group, so somebody may delete the lifecycle hooks.
+        group_is_attached: The stack did not create the group.
         signer: Name of the function that issues the controller's certificate; empty with your own CA and without TLS.
         ca_generations: Never read. Changing it restarts the function, which then trusts the new CA.
         tls_source: With your own CA: ARN of a secret, or ``ssm:/name``, with the controller's ca, cert and key.

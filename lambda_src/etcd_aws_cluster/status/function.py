@@ -17,11 +17,13 @@ import boto3.session
 from botocore.config import Config
 
 from ..api.alarms import ALARMS
+from ..api.group_problems import broken_hooks
 from ..api.metrics import MEMBER_SYNC_PREFIX, Metric
 from ..api.payloads import (
     BackupReport,
     ContinuousBackupReport,
     EtcdAlarmRow,
+    GroupProblemRow,
     InstanceRow,
     LeaderMoveReport,
     MemberRow,
@@ -34,7 +36,6 @@ from ..api.payloads import (
 from ..api.stage import STOP_OBSTACLES, StopObstacle
 from ..api.version import VERSION
 from ..aws.alarms import firing_alarms
-from ..aws.autoscaling import AutoScalingInstanceGroup
 from ..aws.clients import read_clients
 from ..aws.images import oldest_image
 from ..buckets.snapshots import as_time
@@ -118,7 +119,7 @@ def handle(_event: object, _context: LambdaContext) -> Status:
 
     setup = _read_setup(cluster.store, view)
     window = _report_window(session, view, settings)
-    stop_obstacle = problem_of_size_zero(settings, cluster.group) or obstacle_to_final_snapshot(view)
+    stop_obstacle = problem_of_size_zero(settings) or obstacle_to_final_snapshot(view)
 
     status = describe(view, settings)
     status = add_alarms(status, [*detected_alarms, *firing_in_cloudwatch])
@@ -337,10 +338,11 @@ def describe(view: View, settings: FunctionSettings) -> Status:
 
     # The alarms that one observation can detect. Each fires when its metric is not 0.
     alarms = [name for _, name, metric in _DETECTABLE_ALARMS if metric and measured.get(metric)]
+    has_broken_hook = bool(broken_hooks(view.group.problems))
     return {
         "cluster": settings.cluster_name,
         "observed_at": as_time(view.observed_at),
-        "well": diagnosis.is_healthy and not alarms and not running_restore(view),
+        "well": diagnosis.is_healthy and not alarms and not running_restore(view) and not has_broken_hook,
         "service": diagnosis.service.value,
         "stage": report_stage(view),
         "saving_for": report_purpose(view),
@@ -350,6 +352,8 @@ def describe(view: View, settings: FunctionSettings) -> Status:
         "failure_tolerance": measured.get(Metric.FAILURE_TOLERANCE),
         "alarms": alarms,
         "etcd_alarms": _etcd_alarms(view),
+        "group_problems": _group_problems(view),
+        "hooks_error": view.group.hooks_error,
         "instances": _instances(view),
         "members": None if view.stored.error else _members(view, diagnosis),
         "restarting": report_restarting(view, settings.policy),
@@ -382,6 +386,13 @@ def _predict_decision(view: View, policy: Policy) -> tuple[View, Decision]:
                 view = replace(view, stored=replace(view.stored, record=record))
                 decision = plan(view, policy)
     return view, decision
+
+
+def _group_problems(view: View) -> Sequence[GroupProblemRow]:
+    return [
+        GroupProblemRow(code=problem.code, message=problem.message, repair=problem.repair, hook=problem.hook)
+        for problem in view.group.problems
+    ]
 
 
 def _instances(view: View) -> Sequence[InstanceRow]:
@@ -419,15 +430,12 @@ def _recent_recovery(view: View) -> float | None:
     return None
 
 
-def problem_of_size_zero(settings: FunctionSettings, group: AutoScalingInstanceGroup) -> StopObstacle | None:
+def problem_of_size_zero(settings: FunctionSettings) -> StopObstacle | None:
     """Return why the group should not be scaled to 0, or None if the cluster would get its data back afterwards."""
     if not settings.policy.has_backups:
         return StopObstacle.NO_BACKUPS
     if not settings.hosts_can_restore:
         return StopObstacle.HOSTS_CANNOT_RESTORE
-    # ``retains`` is whether AWS keeps an instance whose data was not saved. None means that this is unknown.
-    if settings.group_is_attached and _read(group.retains) is False:
-        return StopObstacle.INSTANCES_NOT_RETAINED
     return None
 
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from ..api.diagnosis import Service
+from ..api.group_problems import ProblemCode
+from ..api.names import TERMINATE_HOOK
 from ..api.payloads import FinalSnapshotReport, RestoreReport
 from ..api.snapshots import FINAL, name_by_time_or_version
 from ..api.stage import Purpose, StageName, StopObstacle
@@ -110,4 +112,15 @@ def obstacle_to_final_snapshot(view: View) -> StopObstacle | None:
     if any(is_corruption(alarm) for alarm in alarms_of(view.answering())):
         # The instances would keep waiting for the snapshot, and would be unable to return to service.
         return StopObstacle.DATA_DIFFERS
+    return _obstacle_in_group(view)
+
+
+def _obstacle_in_group(view: View) -> StopObstacle | None:
+    problems = {(problem.code, problem.hook) for problem in view.group.problems}
+    if (ProblemCode.HOOK_MISSING, TERMINATE_HOOK) in problems:
+        return StopObstacle.NO_TERMINATE_HOOK
+
+    # AWS retains an instance only if its hook ends with ABANDON.
+    if problems & {(ProblemCode.HOOK_CONTINUES, TERMINATE_HOOK), (ProblemCode.INSTANCES_NOT_RETAINED, None)}:
+        return StopObstacle.INSTANCES_NOT_RETAINED
     return None

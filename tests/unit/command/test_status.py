@@ -7,7 +7,6 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
-from unittest.mock import MagicMock
 
 import pytest
 from botocore.stub import Stubber
@@ -18,10 +17,8 @@ from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.alarms import REASONS
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.version import VERSION
-from etcd_aws_cluster.aws.autoscaling import AutoScalingInstanceGroup
 from etcd_aws_cluster.buckets.snapshots import list_snapshots
 from etcd_aws_cluster.core.actions import Reason
-from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.core.model import EtcdAlarm, InstanceId, MemberId
 from etcd_aws_cluster.status.backups import last_backup
 from etcd_aws_cluster.status.function import (
@@ -206,15 +203,12 @@ def test_status_of_a_stopped_cluster_names_the_data_that_it_will_start_with(caps
 
 
 def test_status_warns_if_scaling_to_0_would_lose_the_data(capsys: pytest.CaptureFixture[str]) -> None:
-    attached = AutoScalingInstanceGroup(
-        autoscaling=SESSION.client("autoscaling"), ec2=SESSION.client("ec2"), name="etcd", hook_names={}
-    )
     for settings, problem in (
         ({"policy": {"has_backups": False}}, "no-backups"),
         ({"hosts_can_restore": False}, "hosts-cannot-restore"),
     ):
-        assert problem_of_size_zero(read(**settings), attached) == problem
-    assert problem_of_size_zero(read(), attached) is None
+        assert problem_of_size_zero(read(**settings)) == problem
+    assert problem_of_size_zero(read()) is None
     shown = printed(capsys, status(formed()) | {"size_zero": "the cluster has no backups"})
     assert "Do not set the group's size to 0: the cluster has no backups" in shown
 
@@ -306,6 +300,7 @@ def test_manual_changes_are_reported_with_the_command_that_undoes_them(capsys: p
         "launch_error": "No capacity.",
     }
     found = status(formed()) | {"group": {**group, "refresh": refresh}}
+    del found["group_problems"]  # as in a stack of 0.6.0
     text = printed(capsys, found)
     assert "resume-processes --auto-scaling-group-name etcd --scaling-processes HealthCheck\n" in text
     assert "\nInstance refresh: InProgress since 2023-11-14 22:00 UTC, 33 %. Waiting.\n" in text
@@ -348,11 +343,6 @@ def test_a_call_that_fails_does_not_end_the_watch(capsys: pytest.CaptureFixture[
 
     assert watch(answer, FakeClock()) == found
     assert "This status is out of date: throttled" in capsys.readouterr().out
-
-
-def test_a_failed_call_about_an_attached_group_leaves_the_rest_of_the_status():
-    group = MagicMock(**{"retains.side_effect": AwsError("DescribeAutoScalingGroups failed")})
-    assert problem_of_size_zero(read(group_is_attached=True), group) is None
 
 
 def test_the_versions_of_the_stack_and_of_the_command_are_shown(capsys):

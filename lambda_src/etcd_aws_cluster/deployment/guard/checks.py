@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -53,6 +53,7 @@ def problems(
     *,
     signer_error: Callable[[], str | None] = lambda: None,
     diagnose: Callable[[], Diagnosis] = lambda: Diagnosis(service=Service.UNKNOWN),
+    hook_problems: Callable[[Group], Iterable[str]] = lambda _: (),
 ) -> Iterator[str]:
     """Yield the reasons to refuse a deployment, each with what to do instead.
 
@@ -62,6 +63,7 @@ def problems(
         read_versions: Returns the versions of the member at an endpoint, or raises an EtcdError if it is not healthy.
         signer_error: Returns why the signer issues no certificate, or None.
         diagnose: Returns the cluster's diagnosis, which decides on the advice if a member is not healthy.
+        hook_problems: Returns the problems of the lifecycle hooks that a new launch template needs.
     """
     changes_only_code = proposed != deployed and replace(proposed, code=deployed.code) == deployed
     if changes_only_code:
@@ -92,6 +94,7 @@ def problems(
         yield from connection_problems(proposed.settings, deployed.settings)
         return
 
+    yield from hook_problems(group)  # first, because later advice terminates instances
     yield from _pause_problems(group, stored)
     yield from _size_problems(group, deployed)
     if autoscaling.is_refreshing():

@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
 
 from botocore.exceptions import BotoCoreError, ClientError
 
+from ...api.group_problems import Operation, hook_obstacle
 from ...api.restore import Phase
 from ...aws.autoscaling import AutoScalingInstanceGroup
 from ...aws.parameter_store import SsmRecordStore
 from ...core.diagnosis import Diagnosis, diagnose
 from ...core.errors import ClusterError, EtcdError, GroupGoneError
 from ...core.etcd_alarms import is_corruption
-from ...core.model import MemberStatus
+from ...core.model import Group, MemberStatus
 from ...core.ports import Clock, EtcdApi
 from ...core.record import Stored
 from ...core.releases import is_older_minor
@@ -26,6 +27,7 @@ from ...core.view import add_recorded_addresses, view_without_group
 from ...etcd.users import UserApi
 from ...etcd.wire import Versions
 from ...runtime.connect import Connections, SystemClock
+from ...runtime.group_checker import GroupChecker
 from ...runtime.members import best_member, read_members, retry_while, voter_endpoints
 from ...runtime.peer_traffic import PeerTraffic
 from ...runtime.settings import FunctionSettings
@@ -102,6 +104,22 @@ class Facts:
         if any(voter.is_linearizable and is_older_minor(voter.version, "3.5") for voter in self.voters):
             return False
         return self.users() is None
+
+    def hook_problems(self, operation: Operation, group: Group) -> Iterator[str]:
+        """Yield a problem if a lifecycle hook is broken that the operation needs."""
+        # This client makes few attempts. If the call fails, the other checks still need their time.
+        checker = GroupChecker(self._cluster.group, self._settings.policy, SystemClock())
+        if obstacle := hook_obstacle(checker.with_problems(group).problems, operation):
+            yield f"The deployment would terminate members, and {obstacle}"
+
+    def resize_problems(self, size: int) -> Iterator[str]:
+        """Yield a problem if a new size would terminate instances while the terminate hook is broken."""
+        try:
+            group = self._group.read(())
+        except GroupGoneError:
+            return
+        if size < group.desired:  # somebody may have resized the group by hand
+            yield from self.hook_problems(Operation.SMALLER_SIZE, group)
 
     def awaits_start(self) -> bool:
         """Whether the cluster is stopped with its data, and no start has been tried since."""

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from botocore.config import Config
 
+from ...api.group_problems import Operation
 from ...aws.autoscaling import AutoScalingInstanceGroup
 from ...aws.custom_resource import respond_to
 from ...aws.parameter_store import SsmRecordStore
@@ -103,8 +104,17 @@ def _problems(event: Mapping[str, Any], proposed: Deployment, deployed: Deployme
     with cluster.etcd:
         yield from key_problems(proposed.settings, deployed.settings, is_rollback)
         yield from problems(
-            proposed, deployed, group, cluster.store, facts.versions, signer_error=facts.signer_error, diagnose=diagnose
+            proposed,
+            deployed,
+            group,
+            cluster.store,
+            facts.versions,
+            signer_error=facts.signer_error,
+            diagnose=diagnose,
+            hook_problems=functools.partial(facts.hook_problems, Operation.NEW_LAUNCH_TEMPLATE),
         )
+        if proposed.size != deployed.size and not may_be_rollback:
+            yield from facts.resize_problems(proposed.size)
 
         changes_only_image = is_image_update(event["ResourceProperties"], event["OldResourceProperties"])
         if changes_only_image and not has_stuck_restore(facts.stored):  # another image may repair that restore
