@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from etcd_aws_cluster.api.diagnosis import MemberState
 from etcd_aws_cluster.core.remedies import Remedy, Situation, Voter, quorum_remedy, remedy_for
 
 from .health import lacks_healthy_majority, list_voters
@@ -21,3 +22,9 @@ def remedy(status: Status) -> Remedy:
         cluster=status.cluster,
         has_backups=status.has_backups,
     )
+
+
+def must_start_empty(status: Status) -> bool:
+    """Whether all members are terminated and there are no backups. The remedy then scales the group to 0."""
+    states = {state_of(member) for member in status.members or ()}
+    return states == {MemberState.GONE} and not status.has_backups

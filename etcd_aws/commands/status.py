@@ -25,6 +25,7 @@ from etcd_aws_cluster.api.payloads import InstanceRow, MemberRow, RestoreReport
 from etcd_aws_cluster.api.restore import Phase
 from etcd_aws_cluster.api.version import VERSION
 from etcd_aws_cluster.core.releases import permissions_warning
+from etcd_aws_cluster.core.remedies import advice_for_stack
 
 from ..client import lost_quorum
 from ..client.alarm_recipients import describe_missing_recipients
@@ -278,7 +279,12 @@ def _controller(status: Status) -> Iterator[Text]:
     # A remedy can be the name of an alarm, whose own remedy is printed with the alarm.
     advice = status.plan.reason.remedy if status.plan.reason else None
     if advice and advice not in ALARMS:
-        yield Text(f"  First: {advice.format(cluster=status.cluster)}", style="bold")
+        yield Text(f"  First: {_fill_in(advice, status)}", style="bold")
+
+
+def _fill_in(advice: str, status: Status) -> str:
+    has_size = status.configured_size is not None
+    return advice_for_stack(advice, cluster=status.cluster, has_backups=status.has_backups, has_size=has_size)
 
 
 def _recent_restart(status: Status) -> Iterator[Text]:
@@ -440,7 +446,7 @@ def _alarms(status: Status) -> Iterator[Text]:
             notice = advice.notice_without_reassurance if is_data_at_risk else advice.notice
             style = "yellow" if advice.is_advisory else "red"
             yield Text(f"{name}: {notice}", style=style)
-            first_step = advice.first.format(cluster=status.cluster)
+            first_step = _fill_in(advice.first, status)
             if name == "QuorumLost":
                 first_step, command = lost_quorum.remedy(status)
             yield Text(f"  First: {first_step}", style="bold")
@@ -520,7 +526,7 @@ def _interventions(status: Status) -> Iterator[Text]:
 
 def _warnings(status: Status) -> Iterator[Text]:
     """Yield risks that exist even if the cluster is healthy."""
-    if status.stop_warning:
+    if status.stop_warning and not lost_quorum.must_start_empty(status):
         yield Text(f"Do not set the group's size to 0: {status.stop_warning}", style="yellow")
 
     if status.authentication["enabled"]:

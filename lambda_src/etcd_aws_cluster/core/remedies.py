@@ -119,14 +119,20 @@ _REMEDIES_WITHOUT_BACKUPS: Mapping[Situation, Remedy] = {
         "Terminate nothing, because the cluster has no backups. If instances are stopped, start them."
     ),
     Situation.MAJORITY_TERMINATED: Remedy(
-        "The cluster has no backups, so terminate nothing, and save a member's data by hand.",
-        "etcd-aws explain docs/restore.md#save-a-members-data-by-hand",
+        "The cluster has no backups, so terminate nothing yet, and rebuild it from a surviving voter.",
+        f"{_RUNBOOK}most-members-are-lost",
     ),
     Situation.ALL_TERMINATED: Remedy(
-        "The cluster has no backups. Look for a volume that has outlived its instance.",
-        "etcd-aws explain docs/restore.md#one-volume-is-left",
+        "The cluster has no backups. Look for a volume that has outlived its instance, and then start a new cluster.",
+        f"{_RUNBOOK}all-members-are-lost",
     ),
 }
+
+_COMMANDS_WITHOUT_BACKUPS: Mapping[str, str] = {
+    "`etcd-aws restore {cluster}`": f"`{_RUNBOOK}a-cluster-without-backups`",
+    "`etcd-aws free-space {cluster}`": "`etcd-aws free-space {cluster} --without-snapshot`",
+}
+_COMMANDS_WITHOUT_SIZE: Mapping[str, str] = {"`etcd-aws start {cluster}`": "`etcd-aws start {cluster} --size MEMBERS`"}
 
 _SITUATION_OF_SYMPTOM: Mapping[str | None, Situation] = {
     Symptom.SLOW: Situation.SLOW,
@@ -144,6 +150,23 @@ def remedy_for(situation: Situation, *, cluster: str, has_backups: bool) -> Reme
     remedies = _REMEDIES if has_backups else _REMEDIES_WITHOUT_BACKUPS
     first_step, command = remedies[situation]
     return Remedy(first_step.format(cluster=cluster), command.format(cluster=cluster))
+
+
+def advice_for_stack(advice: str, *, cluster: str, has_backups: bool, has_size: bool) -> str:
+    """Return the advice of an alarm or a reason with the cluster's name, and with commands that work in its stack.
+
+    Args:
+        has_size: Whether the stack knows the cluster's size. The stack of an attached group does not.
+    """
+    replacements: dict[str, str] = {}
+    if not has_backups:
+        replacements |= _COMMANDS_WITHOUT_BACKUPS
+    if not has_size:
+        replacements |= _COMMANDS_WITHOUT_SIZE
+
+    for command, replacement in replacements.items():
+        advice = advice.replace(command, replacement)
+    return advice.format(cluster=cluster)
 
 
 def situation_of_member(state: MemberState, symptom: str | None) -> Situation:

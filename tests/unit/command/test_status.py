@@ -119,7 +119,7 @@ Because:  the instance is terminated"""
 
 
 @pytest.mark.parametrize(
-    ("count", "step_without_backups"), [(2, "#save-a-members-data-by-hand"), (3, "#one-volume-is-left")]
+    ("count", "step_without_backups"), [(2, "#most-members-are-lost"), (3, "#all-members-are-lost")]
 )
 def test_with_most_voters_terminated_the_first_step_is_a_restore(count, step_without_backups, capsys):
     world = formed()
@@ -133,8 +133,9 @@ def test_with_most_voters_terminated_the_first_step_is_a_restore(count, step_wit
     assert "\n  Then:  etcd-aws restore etcd\n" in text
     assert "start them" not in text
 
-    text = printed(capsys, status(world) | {"size_zero_code": "no-backups"})
+    text = printed(capsys, status(world) | {"size_zero_code": "no-backups", "size_zero": "there are no backups"})
     assert step_without_backups in text
+    assert ("Do not set the group's size to 0" in text) is (count < 3)  # the remedy for a total loss does just that
     assert "etcd-aws restore" not in text
 
 
