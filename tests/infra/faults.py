@@ -1,0 +1,297 @@
+"""The faults that an ``Incident`` can have, and the situations that are made of them.
+
+tests/contract/test_partial_failures.py checks that the fake etcd reacts to slow disks and leaks as real etcd does.
+"""
+
+from __future__ import annotations
+
+import itertools
+import math
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from enum import Flag, auto
+from functools import partial
+from typing import NamedTuple
+
+from botocore.exceptions import ClientError
+
+from lab.local_aws.autoscaling.ports import ApiError
+from tests.fakes.etcd_hosts import CONTROLLER
+from tests.infra.incident import Incident
+
+_MAX_INSTANCES = 99
+
+
+class Trait(Flag):
+    """What the rules need to know about a fault."""
+
+    NONE = 0
+    CURABLE = auto()
+    """A new instance is the cure, and the controller has what it needs to see that."""
+    KNOWN_TO_GROUP = auto()
+    """Auto Scaling begins the replacement at once."""
+    SPARES_ETCD = auto()
+    """The member keeps working."""
+    RATIONED = auto()
+    """The controller makes one replacement for such a fault in six hours."""
+    COSTS_NO_VOTER = auto()
+    """A replacement would not help."""
+    SLOWS = auto()
+    """Clients are served, if slowly."""
+    RESTARTS = auto()
+    LEAKS = auto()
+    HIDES = auto()
+    """The functions cannot read a member that works."""
+    STARTS = auto()
+    """The cluster was stopped, and is being started."""
+    OF_AWS = auto()
+    """The fault does nothing to etcd."""
+    STOPS_CONTROLLER = auto()
+    STOPS_LAUNCHES = auto()
+
+
+class Fault(NamedTuple):
+    """A fault.
+
+    Attributes:
+        inject: Begins the fault, given the incident and one member at a time. The member is None without a target.
+        target: ``leader``, ``follower``, ``followers`` or ``all``. Each fault of a situation gets another follower.
+    """
+
+    inject: Callable[[Incident, str | None], None]
+    target: str | None = None
+    traits: Trait = Trait.NONE
+
+
+class Situation(NamedTuple):
+    """Faults that begin together, in a cluster of some size."""
+
+    names: Sequence[str]
+    size: int = 3
+
+    def __str__(self) -> str:
+        return "+".join(self.names) + ("" if self.size == 3 else f"@{self.size}")
+
+    @property
+    def faults(self) -> list[Fault]:
+        return [FAULTS[name] for name in self.names]
+
+    def count(self, traits: Trait) -> int:
+        """Return how many faults have one of these traits."""
+        return sum(bool(fault.traits & traits) for fault in self.faults)
+
+    def has_only(self, traits: Trait) -> bool:
+        """Whether each fault has one of these traits."""
+        return self.count(traits) == len(self.names)
+
+    def begin(self, incident: Incident) -> set[str]:
+        """Begin the faults, and return the members at fault."""
+        leader = incident.world.leader()
+        followers = incident.world.followers()
+
+        at_fault = set()
+        for position, fault in enumerate(self.faults):
+            targets = {
+                None: [None],
+                "leader": [leader],
+                "follower": followers[position : position + 1],
+                "followers": followers,
+                "all": [leader, *followers],
+            }
+            for member in targets[fault.target]:
+                fault.inject(incident, member)
+                at_fault.add(member)
+        return at_fault - {None}
+
+
+# Faults of members
+
+
+def lose_host(incident, member):
+    incident.world.group.lose(member)
+
+
+def stop_etcd(incident, member):
+    incident.world.stop_for_good(member)
+
+
+def mark_unhealthy(incident, member):
+    incident.world.group.mark_unhealthy(member)
+
+
+def slow_disk(sync_s):
+    return lambda incident, member: incident.world.etcd.slow_disk(member, sync_s)
+
+
+def crash_loop(*, down_s, up_s):
+    return lambda incident, member: incident.world.flap(member, down_s=down_s, up_s=up_s)
+
+
+def leak_connections(incident, member):
+    """A client leaks connections until etcd accepts none. Clients keep trying, until the kernel's queue is full too."""
+    etcd = incident.world.etcd
+    etcd.leak_connections(member, share=0.95)
+    incident.after(1, partial(etcd.exhaust_connections, member))
+    incident.after(2, partial(etcd.fill_accept_queue, member))
+
+
+def exhaust_connections(incident, member):
+    incident.world.etcd.exhaust_connections(member)
+
+
+def fill_accept_queue(incident, member):
+    incident.world.etcd.fill_accept_queue(member)
+
+
+def cut_from_leader(incident, member):
+    world = incident.world
+    world.etcd.cut(world.zone(member), world.zone(world.leader()))
+
+
+def cut_from_controller(incident, member):
+    incident.world.etcd.cut(incident.world.zone(member), CONTROLLER)
+
+
+def storm_of_logins(incident, member):
+    incident.gateway.login_queue_s[member] = 10
+
+
+def fill_volume(incident, member):
+    incident.world.etcd.fill_volume(member)
+
+
+# Faults of the cluster
+
+
+def stall(incident, _member):
+    incident.world.etcd.stall(incident.world.cluster())
+
+
+def stop_and_start(incident, _member):
+    group = incident.world.group
+    size = group.desired
+    group.desired = 0
+    incident.live(5)
+    assert not any(instance.is_up for instance in group.instances.values()), "the cluster has not stopped"
+    group.desired = size
+
+
+# Faults of AWS
+
+
+def _unavailable(**_request):
+    raise ClientError({"Error": {"Code": "ServiceUnavailable", "Message": "Please try again."}}, "AnyCall")
+
+
+def fail_auto_scaling(incident, _member):
+    api = incident.world.group.api
+    api.describe_auto_scaling_groups = api.set_instance_health = _unavailable
+    api.complete_lifecycle_action = api.record_lifecycle_action_heartbeat = _unavailable
+
+
+def fail_parameter_writes(incident, _member):
+    incident.world.store.ssm.put_parameter = _unavailable
+
+
+def fail_parameter_store(incident, _member):
+    ssm = incident.world.store.ssm
+    ssm.get_parameters = ssm.put_parameter = _unavailable
+
+
+def run_out_of_capacity(incident, _member):
+    """Let every launch fail, and let the group try one, so that an operator can know."""
+
+    def refuse(*_):
+        raise ApiError("InsufficientInstanceCapacity", "There is no capacity.")
+
+    group = incident.world.group
+    group.instances.launch = refuse
+    group.desired += 1
+    group.advance()
+    group.desired -= 1
+
+
+def break_image(incident, _member):
+    """Let no new host boot."""
+    world = incident.world
+    world.boots |= {f"i-{number:04x}": False for number in range(len(world.group.instances) + 1, _MAX_INSTANCES)}
+
+
+def start_cold(incident, _member):
+    """Let Lambda replace the controller's process when the faults begin, and again while it is timing them."""
+    incident.world.cold_start()
+    incident.after(4, incident.world.cold_start)
+
+
+_SLOW_MEMBER = Trait.CURABLE | Trait.RATIONED | Trait.SLOWS
+_LEAK = Trait.CURABLE | Trait.RATIONED | Trait.LEAKS
+_MARKED = Trait.CURABLE | Trait.KNOWN_TO_GROUP | Trait.SPARES_ETCD
+_LOAD = Trait.COSTS_NO_VOTER | Trait.SLOWS
+_BLOCKED = Trait.COSTS_NO_VOTER | Trait.HIDES
+_CRASH_LOOP = Trait.CURABLE | Trait.RATIONED | Trait.RESTARTS
+
+OF_MEMBERS: Mapping[str, Fault] = {
+    "lost_host": Fault(lose_host, "follower", Trait.CURABLE | Trait.KNOWN_TO_GROUP),
+    "etcd_down": Fault(stop_etcd, "follower", Trait.CURABLE),
+    "marked_unhealthy": Fault(mark_unhealthy, "follower", _MARKED),
+    "slow_follower": Fault(slow_disk(1.5), "follower", _SLOW_MEMBER),
+    "slow_leader": Fault(slow_disk(0.8), "leader", _SLOW_MEMBER),
+    "hanging_follower": Fault(slow_disk(math.inf), "follower", Trait.CURABLE),
+    "leak_at_follower": Fault(leak_connections, "follower", _LEAK),
+    "leak_at_leader": Fault(leak_connections, "leader", _LEAK),
+    "hidden_follower": Fault(cut_from_controller, "follower", _BLOCKED),
+}
+OF_CLUSTER: Mapping[str, Fault] = {
+    "start": Fault(stop_and_start, None, Trait.STARTS),
+    "lost_quorum": Fault(stop_etcd, "followers"),
+    "stall": Fault(stall),
+    "all_crash": Fault(crash_loop(down_s=45, up_s=135), "all", Trait.RESTARTS),
+    "all_marked_unhealthy": Fault(mark_unhealthy, "all", _MARKED),
+    "all_slow": Fault(slow_disk(0.8), "all", _LOAD),
+    "hidden_majority": Fault(cut_from_controller, "followers", _BLOCKED),
+}
+OF_AWS: Mapping[str, Fault] = {
+    "auto_scaling_errors": Fault(fail_auto_scaling, None, Trait.OF_AWS | Trait.STOPS_CONTROLLER),
+    "parameter_errors": Fault(fail_parameter_store, None, Trait.OF_AWS | Trait.STOPS_CONTROLLER),
+    "unwritable_record": Fault(fail_parameter_writes, None, Trait.OF_AWS | Trait.STOPS_CONTROLLER),
+    "no_capacity": Fault(run_out_of_capacity, None, Trait.OF_AWS | Trait.STOPS_LAUNCHES),
+    "broken_image": Fault(break_image, None, Trait.OF_AWS | Trait.STOPS_LAUNCHES),
+    "cold_starts": Fault(start_cold, None, Trait.OF_AWS),
+}
+VARIANTS: Mapping[str, Fault] = {
+    "sluggish_leader": Fault(slow_disk(0.2), "leader", _LOAD),
+    "sluggish_follower": Fault(slow_disk(0.2), "follower", _LOAD),
+    "all_sluggish": Fault(slow_disk(0.2), "all", _LOAD),
+    "barely_working_follower": Fault(slow_disk(4), "follower", Trait.CURABLE),
+    "all_barely_work": Fault(slow_disk(4), "all", _LOAD | Trait.HIDES),
+    "hanging_leader": Fault(slow_disk(math.inf), "leader", Trait.CURABLE),
+    "all_hang": Fault(slow_disk(math.inf), "all"),
+    "follower_mostly_down": Fault(crash_loop(down_s=100, up_s=10), "follower", _CRASH_LOOP),
+    "all_mostly_down": Fault(crash_loop(down_s=100, up_s=10), "all", Trait.RESTARTS),
+    "follower_half_down": Fault(crash_loop(down_s=40, up_s=30), "follower", _CRASH_LOOP),
+    "all_half_down": Fault(crash_loop(down_s=40, up_s=30), "all", Trait.RESTARTS),
+    "followers_crash": Fault(crash_loop(down_s=10, up_s=110), "followers", Trait.RESTARTS),
+    "cut_from_leader": Fault(cut_from_leader, "follower"),
+    "hidden_leader": Fault(cut_from_controller, "leader", _BLOCKED),
+    "all_hidden": Fault(cut_from_controller, "all", _BLOCKED),
+    "exhausted_leader": Fault(exhaust_connections, "leader", _LEAK),
+    "all_exhausted": Fault(exhaust_connections, "all", Trait.LEAKS | Trait.HIDES),
+    # The controller never sees the member run out of files, so it cannot tell this from a blocked network.
+    "sudden_leak": Fault(fill_accept_queue, "follower", Trait.LEAKS),
+    "logins_at_leader": Fault(storm_of_logins, "leader", _LOAD),
+    "logins_at_all": Fault(storm_of_logins, "all", _LOAD),
+    "full_leader": Fault(fill_volume, "leader", Trait.CURABLE),
+    "all_full": Fault(fill_volume, "all"),
+}
+"""These are tried only alone, because they differ little from a fault that is tried in pairs."""
+FAULTS: Mapping[str, Fault] = {**OF_MEMBERS, **OF_CLUSTER, **OF_AWS, **VARIANTS}
+
+
+def situations() -> Iterator[Situation]:
+    """Yield each fault alone, and each pair of faults of which one does not hide the other."""
+    yield from (Situation([name]) for name in FAULTS)
+    yield from (Situation([name], size=5) for name in OF_MEMBERS)
+    yield from map(Situation, itertools.combinations([*OF_MEMBERS, *OF_AWS], 2))
+    yield from map(Situation, itertools.product(OF_CLUSTER, OF_AWS))
+    # A new process that cannot read AWS knows least.
+    for name in ("auto_scaling_errors", "parameter_errors"):
+        yield Situation(["lost_quorum", name, "cold_starts"])
