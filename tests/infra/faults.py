@@ -69,7 +69,7 @@ class Situation(NamedTuple):
     size: int = 3
 
     def __str__(self) -> str:
-        return "+".join(self.names) + ("" if self.size == 3 else f"@{self.size}")
+        return "+".join(self.names) + ("" if self.size == 3 else f"_of_{self.size}")
 
     @property
     def faults(self) -> list[Fault]:
