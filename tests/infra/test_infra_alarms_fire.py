@@ -283,6 +283,17 @@ def test_errors_of_aws_open_a_ticket_and_page_only_if_the_controller_stays_blind
         assert pages(cluster) == {"ControllerNotRunning"}
 
 
+def test_a_new_stack_waits_five_minutes_for_the_controllers_first_run():
+    with Monitored(synthesize(EVERYTHING), MONDAY, watched="ControllerNotRunning") as it:
+        it.runs_controller = False
+        it.alarms = it.make_alarms(it.now, it.points)
+        it.live(4)
+        assert not it.fired
+
+        it.live(1)
+        assert it.fired
+
+
 @pytest.mark.parametrize("context", [EVERYTHING, {"etcd:backup_interval_min": 1440}], ids=["default", "daily backups"])
 def test_no_alarm_fires_for_a_new_cluster_at_any_minute_of_the_hour(context):
     with Monitored(synthesize(context), MONDAY) as it:

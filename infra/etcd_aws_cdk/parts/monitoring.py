@@ -33,7 +33,7 @@ from .controller import Controller
 _SUPPLIED_CERTIFICATE_ALARM_HOURS = 14 * 24
 _NEXT_LAUNCH_MIN = 5  # until a failed instance is gone and the next one launches
 _DAY_MIN = 24 * 60
-_WARM_UP = {"WarmUpPeriodDurationInMinutes": 120, "OnlyStartEvaluatingAfterWarmUpPeriodEnds": True}
+_HOURLY_WARM_UP_MIN = 120
 """Delays the first evaluation of an alarm that covers more than a day.
 
 Such an alarm sees only the data up to the last full hour, and a new cluster has none yet:
@@ -183,7 +183,10 @@ class Monitoring(Construct):
 
         # An alarm that covers more than a day sees no data in a new cluster, so its first evaluation is delayed.
         if periods * period_min > _DAY_MIN:
-            cast("CfnResource", alarm.node.default_child).add_property_override("WarmUpConfiguration", _WARM_UP)
+            _delay_first_evaluation(alarm, _HOURLY_WARM_UP_MIN)
+        # CloudFormation does not wait for the controller's first run, so the alarm would fire before it.
+        if condition.metric is Metric.RUNS_COMPLETED:
+            _delay_first_evaluation(alarm, period_min)
         return alarm
 
     def _mail_topic(self, settings: Settings) -> sns.Topic:
@@ -196,6 +199,15 @@ class Monitoring(Construct):
             topic.add_subscription(subscriptions.EmailSubscription(address))
         acknowledge(topic, "SNS3", "Only CloudWatch publishes to this topic, and it always uses TLS.")
         return topic
+
+
+def _delay_first_evaluation(alarm: cloudwatch.Alarm, minutes: int) -> None:
+    """Give a new alarm a warm-up. It must not end early, because FILL makes an empty window look complete.
+
+    https://docs.aws.amazon.com/AmazonCloudWatch/latest/monitoring/alarm-warm-up.html
+    """
+    warm_up = {"WarmUpPeriodDurationInMinutes": minutes, "OnlyStartEvaluatingAfterWarmUpPeriodEnds": True}
+    cast("CfnResource", alarm.node.default_child).add_property_override("WarmUpConfiguration", warm_up)
 
 
 def _alarm_description(name: str, cluster_name: str) -> str:

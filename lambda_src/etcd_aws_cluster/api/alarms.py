@@ -17,7 +17,7 @@ from .restore import STUCK_AFTER
 MISSED_RUNS = 5
 """How many runs of the controller must be missed before ControllerNotRunning fires."""
 TOLERATED_BLINDNESS_MIN = 90
-"""For how long a run that cannot read AWS does not count as missed."""
+"""For how long a run that cannot read AWS does not count as missed, if the cluster has a quorum or is stopped."""
 MISSED_BACKUPS = 3
 """How many snapshots must be missed before BackupOverdue fires."""
 DATABASE_ALARM_PERCENT = 80
@@ -139,7 +139,7 @@ ALARMS: Mapping[str, Alarm] = {
         # Missing data does not clear the alarm. Only a run that sees a quorum does.
         Condition(Metric.QUORUM_LOST, periods=3, needed=2, missing="IGNORE"),
         # A slow or unreachable cluster raises this alarm too, and may still serve its clients.
-        "the controller cannot confirm a quorum. etcd may be rejecting writes.",
+        "the controller cannot confirm a quorum, or most members keep restarting. etcd may be rejecting writes.",
         "Terminate nothing. If instances are stopped, start them. If most members are permanently lost, run "
         "`etcd-aws restore {cluster}`.",
         "most voting members are healthy again. The controller then replaces the others",
@@ -234,10 +234,10 @@ ALARMS: Mapping[str, Alarm] = {
     "RestoreStuck": Alarm(
         # The metric is published only while it is 1, because each metric costs money.
         Condition(Metric.RESTORE_STUCK, periods=5, needed=3, missing="NOT_BREACHING"),
-        f"a restore has not finished after {STUCK_AFTER.seconds // 60} minutes, and etcd accepts no writes.",
+        f"a restore or a start has not finished after {STUCK_AFTER.seconds // 60} minutes, and etcd accepts no writes.",
         "End a pause, and fix any error that keeps AWS from launching instances. If new instances form no cluster, "
         "read their console output in EC2.",
-        "the restored cluster has formed",
+        "the cluster has formed",
         needs=Feature.BACKUPS,
         in_status=7,
         is_urgent=True,
@@ -318,11 +318,14 @@ ALARMS: Mapping[str, Alarm] = {
     ),
     "ControllerNotRunning": Alarm(
         Condition(Metric.RUNS_COMPLETED, below=True, missing="BREACHING", unless=Metric.TOLERATED_BLIND_RUNS),
-        "the controller is not running, or cannot read AWS. Failed members are not replaced, and new ones cannot join.",
+        "the controller is not running, or cannot read AWS. A lost quorum may go unnoticed, failed members are not "
+        "replaced, and new ones cannot join.",
         "Enable the controller: `etcd-aws enable {cluster}`. If nothing was disabled, read its errors: "
         "`etcd-aws logs {cluster}`.",
         "the controller has run again. It runs every minute",
         is_urgent=True,
+        is_data_at_risk=True,
+        is_risk_certain=False,
     ),
     "BackupOverdue": Alarm(
         Condition(

@@ -72,7 +72,7 @@ def test_no_alarm_claims_that_writes_fail_if_only_the_controller_cannot_reach_th
 
     output = printed(capsys, add_alarms(status(world), ["NoLeader"]))  # only CloudWatch reports NoLeader
 
-    assert "QuorumLost: Data may be at risk: the controller cannot confirm a quorum." in output
+    assert "QuorumLost: Data may be at risk: the controller cannot confirm a quorum" in output
     assert "accepts no writes" not in output
 
 
