@@ -42,7 +42,7 @@ class Stack:
         self.point |= {"notes": [], "doubts": [], "origin": "", "has_quorum": True}
         self.inspections, self.final = {}, {}
         self.member = {"healthy": False, "instance": "i-1", "address": "", "error": "connection refused"}
-        self.member |= {"instance_state": "running", "version": None, "behind": None}
+        self.member |= {"instance_state": "running", "role": "voter", "version": None, "behind": None}
         self.status_error = None
         self.new_cluster = iter([{"state": "existing", "generation": 2}])
         self.calls = []
@@ -90,6 +90,10 @@ class Stack:
         group = {"AutoScalingGroupName": "orders", "AutoScalingGroupARN": "arn", "SuspendedProcesses": []}
         group |= {"MinSize": self.desired, "DesiredCapacity": self.desired, "Instances": [instance] * self.desired}
         return {"AutoScalingGroups": [group]}
+
+    def describe_lifecycle_hooks(self, **_request):
+        hook = {"LifecycleHookName": "etcd-terminate", "LifecycleTransition": "autoscaling:EC2_INSTANCE_TERMINATING"}
+        return {"LifecycleHooks": [hook | {"DefaultResult": "ABANDON"}]}
 
     def update_auto_scaling_group(self, **request):
         if "DesiredCapacity" not in request:

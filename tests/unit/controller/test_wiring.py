@@ -16,6 +16,7 @@ from botocore.awsrequest import AWSResponse
 from botocore.compat import HTTPHeaders
 
 from etcd_aws_cluster.api.backup_operations import TakeSnapshotIfDue, parse
+from etcd_aws_cluster.controller.tasks.hook_check import report_broken_hooks
 from etcd_aws_cluster.controller.wiring import build
 from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.etcd.client import EtcdClient
@@ -126,3 +127,11 @@ def test_the_controller_starts_an_hourly_backup_run_after_a_restore(monkeypatch)
     request = session.client().invoke.call_args.kwargs
     assert (request["FunctionName"], request["InvocationType"]) == ("etcd-backup-etcd", "Event")
     assert parse(json.loads(request["Payload"])) == TakeSnapshotIfDue(is_quick=False)
+
+
+@pytest.mark.parametrize("is_attached", [True, False])
+def test_the_controller_reports_broken_hooks_of_any_group(monkeypatch, is_attached):
+    reconciler = Mock()
+    monkeypatch.setattr("etcd_aws_cluster.controller.wiring.Reconciler", reconciler)
+    build(read(group_is_attached=is_attached), Mock(region_name="eu-west-1"))
+    assert report_broken_hooks in [task.run for task in reconciler.call_args.kwargs["background_tasks"]]
