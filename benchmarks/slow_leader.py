@@ -1,4 +1,4 @@
-"""The clients' write latency while the leader's disk is slow (docs/contributing/benchmarks.md). This needs strace."""
+"""The clients' write latency while a member's disk is slow (docs/contributing/benchmarks.md). This needs strace."""
 
 from __future__ import annotations
 
@@ -8,11 +8,12 @@ import statistics
 import tempfile
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from typing import Final
+from urllib.parse import urlsplit
 
 from benchmarks.by_hand import ByHand, find_leader
 from benchmarks.deployed import Deployed
@@ -29,37 +30,72 @@ _RATIO: Final = "ratio"
 _SYNC_S: Final = 0.3
 _MINUTE_S: Final = 60.0
 _TARGET_S: Final = 300.0
+_FOLLOWER_SYNC_S: Final = 0.8
+_FOLLOWER_TARGET_S: Final = 900.0
 _HEALTHY_S: Final = 30.0
 _WRITES_IN_A_ROW: Final = 20
 
 
 def main() -> None:
-    """Slow down both clusters' leaders at the same time, while clients write to the other members."""
-    argparse.ArgumentParser(prog="python -m benchmarks.slow_leader", description=__doc__).parse_args()
+    """Slow down a member of both clusters at the same time: first the leader, and then a follower."""
+    parts = {"leader": _slow_down_leader, "follower": _slow_down_follower}
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.slow_leader", description=__doc__)
+    parser.add_argument("--only", choices=parts, help="run one part")
+    only = parser.parse_args().only
+
     with ExitStack() as running:
         folder = Path(running.enter_context(tempfile.TemporaryDirectory(prefix="bench-")))
         lab = running.enter_context(Lab(folder / "lab"))
         stack = Deployed(lab)
         stack.deploy()
-        instances = set(lab.instances())
         hand = running.enter_context(ByHand(folder / "by-hand", Path(lab.state.etcd)))
         hand.form()
         running.enter_context(in_background(partial(_run_controller_each_minute, lab)))
 
-        our_leader = stack.member(leader=True)
-        hands_leader_pid = hand.pids()[hand.urls().index(hand.leader_url())]
-        clients = {OURS: _clients_of_followers(stack), BY_HAND: _clients_of_followers(hand)}
-        with clients[OURS], clients[BY_HAND]:
-            time.sleep(_HEALTHY_S)
-            with lab.slow_disk(our_leader, _SYNC_S), slow_syncs(hands_leader_pid, _SYNC_S, folder / "strace.log"):
-                slow_since = time.monotonic()
-                time.sleep(_TARGET_S + _MINUTE_S)
+        for name, slow_down in parts.items():
+            if only in {name, None}:
+                print(slow_down(lab, stack, hand, folder / "strace.log").table(), flush=True)
 
-        if problems := clients[OURS].problems() + clients[BY_HAND].problems():
-            raise LabError("; ".join(problems))
-        if set(lab.instances()) != instances:
-            raise LabError(f"an instance was replaced: {sorted(instances)} became {sorted(lab.instances())}")
-    print(_compare(clients[OURS].history.writes, clients[BY_HAND].history.writes, slow_since).table())
+
+def _slow_down_leader(lab: Lab, stack: Deployed, hand: ByHand, log: Path) -> Results:
+    """Measure the clients of the other members."""
+    instances = set(lab.instances())
+    our_leader = stack.member(leader=True)
+    hands_leader_pid = hand.pids()[hand.urls().index(hand.leader_url())]
+    clients = {OURS: _clients_of_followers(stack), BY_HAND: _clients_of_followers(hand)}
+    with clients[OURS], clients[BY_HAND]:
+        time.sleep(_HEALTHY_S)
+        with lab.slow_disk(our_leader, _SYNC_S), slow_syncs(hands_leader_pid, _SYNC_S, log):
+            slow_since = time.monotonic()
+            time.sleep(_TARGET_S + _MINUTE_S)
+
+    if set(lab.instances()) != instances:
+        raise LabError(f"an instance was replaced: {sorted(instances)} became {sorted(lab.instances())}")
+    return _compare(clients, "leader", slow_since, last_minute_at=slow_since + _TARGET_S)
+
+
+def _slow_down_follower(lab: Lab, stack: Deployed, hand: ByHand, log: Path) -> Results:
+    """Measure the clients of that follower, until a minute after its instance has left."""
+    instances = set(lab.instances())
+    our_follower = stack.member(leader=False)
+    address = next(host["address"] for host in lab.hosts() if host["instance_id"] == our_follower)
+    our_url = next(url for url in stack.urls() if urlsplit(url).hostname == address)
+    hands_url = next(url for url in hand.urls() if url != hand.leader_url())
+    hands_pid = hand.pids()[hand.urls().index(hands_url)]
+
+    clients = {OURS: _clients_of(stack, our_url), BY_HAND: _clients_of(hand, hands_url)}
+    with clients[OURS], clients[BY_HAND]:
+        time.sleep(_HEALTHY_S)
+        with lab.slow_disk(our_follower, _FOLLOWER_SYNC_S), slow_syncs(hands_pid, _FOLLOWER_SYNC_S, log):
+            slow_since = time.monotonic()
+            while our_url in stack.urls() and time.monotonic() - slow_since < _FOLLOWER_TARGET_S:
+                time.sleep(1)
+            last_minute_at = time.monotonic()
+            time.sleep(_MINUTE_S)
+
+    if others := instances - {our_follower} - set(lab.instances()):
+        raise LabError(f"a healthy instance was replaced: {sorted(others)}")
+    return _compare(clients, "follower", slow_since, last_minute_at)
 
 
 def _run_controller_each_minute(lab: Lab, ended: threading.Event) -> None:
@@ -75,12 +111,27 @@ def _clients_of_followers(cluster: Deployed | ByHand) -> Clients:
     return Clients(lambda: followers, cluster.tls, writers=2, timeout_s=(_MINUTE_S, _MINUTE_S))
 
 
-def _compare(ours: Sequence[Write], by_hand: Sequence[Write], slow_since: float) -> Results:
+def _clients_of(cluster: Deployed | ByHand, url: str) -> Clients:
+    """Return clients that stay connected to one member for as long as its host runs."""
+
+    def endpoints() -> Sequence[str]:
+        urls = cluster.urls()
+        return [url] if url in urls else urls
+
+    return Clients(endpoints, cluster.tls, writers=2, timeout_s=(_MINUTE_S, _MINUTE_S))
+
+
+def _compare(clients: Mapping[str, Clients], role: str, slow_since: float, last_minute_at: float) -> Results:
+    if problems := clients[OURS].problems() + clients[BY_HAND].problems():
+        raise LabError("; ".join(problems))
+    ours = clients[OURS].history.writes
+    by_hand = clients[BY_HAND].history.writes
+
     results = Results(OURS, BY_HAND, _RATIO)
     periods = {
-        "median write, healthy leader, ms": (slow_since - _HEALTHY_S, slow_since),
-        "median write, first minute with a slow leader, ms": (slow_since, slow_since + _MINUTE_S),
-        "median write, sixth minute, ms": (slow_since + _TARGET_S, slow_since + _TARGET_S + _MINUTE_S),
+        f"median write, healthy {role}, ms": (slow_since - _HEALTHY_S, slow_since),
+        f"median write, first minute with a slow {role}, ms": (slow_since, slow_since + _MINUTE_S),
+        "median write, last minute, ms": (last_minute_at, last_minute_at + _MINUTE_S),
     }
     for row, period in periods.items():
         our_ms = _median_ms(ours, *period)
