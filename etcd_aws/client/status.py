@@ -122,6 +122,8 @@ class Status:
     recovered_at: str | None
     restarting: Sequence[payloads.RestartingRow]
     restart_replacement: payloads.ReplacementReport | None
+    failing: Sequence[payloads.FailingRow]
+    fault_replacement: payloads.ReplacementReport | None
     leader_moves: Sequence[payloads.LeaderMoveReport]
     resumed_at: str | None
 
@@ -231,6 +233,8 @@ def parse_status(response: payloads.Status) -> Status:
         recovered_at=response.get("recovered_at"),
         restarting=response.get("restarting", ()),
         restart_replacement=response.get("restart_replacement"),
+        failing=response.get("failing", ()),
+        fault_replacement=response.get("fault_replacement"),
         leader_moves=response.get("leader_moves", ()),
         resumed_at=response.get("resumed_at"),
         stop_obstacle=_stop_obstacle(response),

@@ -8,7 +8,7 @@ from rich.text import Text
 
 from etcd_aws_cluster.api.metrics import SLOW_SYNC_S
 from etcd_aws_cluster.api.payloads import MemberRow
-from etcd_aws_cluster.api.symptoms import TOO_MANY_STARTS, Symptom
+from etcd_aws_cluster.api.symptoms import FAULT_DESCRIPTIONS, TOO_MANY_STARTS, Fault, Symptom
 from etcd_aws_cluster.core.releases import downgrade_warning
 from etcd_aws_cluster.core.remedies import Situation, remedy_for, situation_of_member
 
@@ -43,6 +43,7 @@ def describe_member_warnings(status: Status) -> Iterator[Text]:
     """Yield restarts, slow members, leadership moves, members outside the group, open files, and a begun downgrade."""
     members = status.members or ()
     yield from _restarts(status)
+    yield from _failing_members(status)
     yield from _slow_members(members)
     yield from describe_leader_moves(status)
     # Without a quorum, the member list may be out of date, and no member can be removed.
@@ -83,6 +84,23 @@ def _restarts(status: Status) -> Iterator[Text]:
     if replaced := status.restart_replacement:
         when = to_minute(replaced["at"])
         yield Text(f"At {when}, {replaced['instance']} was replaced because it kept restarting", style="yellow")
+
+
+def _failing_members(status: Status) -> Iterator[Text]:
+    for member in status.failing:
+        description = FAULT_DESCRIPTIONS.get(member["fault"], "fails its clients")  # a later stack may know more
+        yield Text(f"{member['instance']} {description}", style="red")
+        if member["obstacle"]:
+            yield Text(f"  No new replacement begins yet, because {member['obstacle']}")
+        else:
+            yield Text("  The controller replaces it, unless it recovers")
+        if member["fault"] == Fault.NO_CONNECTIONS:  # the line on slow disks has their section
+            yield _explain("a-client-leaks-connections")
+
+    if replaced := status.fault_replacement:
+        when = to_minute(replaced["at"])
+        cause = "it had a slow disk or had run out of connections"
+        yield Text(f"At {when}, {replaced['instance']} was replaced because {cause}", style="yellow")
 
 
 def _slow_members(members: Sequence[MemberRow]) -> Iterator[Text]:

@@ -219,6 +219,14 @@ class RestartingRow(TypedDict):
     obstacle: str | None
 
 
+class FailingRow(TypedDict):
+    """A member that fails its clients. ``obstacle`` is why the controller does not start to replace it."""
+
+    instance: str
+    fault: str
+    obstacle: str | None
+
+
 class ReplacementReport(TypedDict):
     """An instance that the controller has replaced."""
 
@@ -411,6 +419,8 @@ class Status(TypedDict):
     recovered_at: NotRequired[str | None]
     restarting: NotRequired[Sequence[RestartingRow]]
     restart_replacement: NotRequired[ReplacementReport | None]
+    failing: NotRequired[Sequence[FailingRow]]
+    fault_replacement: NotRequired[ReplacementReport | None]
     leader_moves: NotRequired[Sequence[LeaderMoveReport]]
     users: bool
     authentication: NotRequired[Authentication]

@@ -26,7 +26,7 @@ def replace_failing_instance(cluster: FormedCluster) -> Decision | None:
 
     for voter in diagnose(cluster.view).voters:
         instance_id = voter.instance
-        if instance_id is None or voter.fault is None or instance_id not in cluster.current.faults:
+        if instance_id is None or voter.fault is None:
             continue
         if obstacle_to_replacing(cluster, instance_id) or not _is_confirmed_now(cluster, instance_id):
             continue
@@ -60,7 +60,7 @@ def _obstacle_in_other_voters(cluster: FormedCluster, instance_id: InstanceId) -
 
 
 def _can_take_more_clients(cluster: FormedCluster, voter: MemberHealth) -> bool:
-    has_signs_of_fault = voter.keeps_restarting or voter.instance in cluster.current.faults or voter.status.slow_for_s
+    has_signs_of_fault = voter.keeps_restarting or voter.instance in cluster.current.faults
     return voter.state is MemberState.HEALTHY and not has_signs_of_fault
 
 
@@ -75,7 +75,8 @@ def _obstacle_in_record(cluster: FormedCluster, instance_id: InstanceId) -> str 
             until = datetime.fromtimestamp(allowed_at, UTC)
             return f"{latest.instance} was replaced recently. The next one must wait until {until:%H:%M} UTC"
 
-    if not _with_note(cluster, instance_id).has_room():
+    has_dropped_timer = instance_id not in cluster.current.faults
+    if has_dropped_timer or not _with_note(cluster, instance_id).has_room():
         return Reason.RECORD_FULL.value
     return None
 

@@ -62,6 +62,7 @@ from ..runtime.observe import Observer
 from ..runtime.settings import FunctionSettings
 from ..runtime.telemetry import Telemetry, logger
 from .backups import report_backups
+from .failing import report_failing
 from .lifecycle import (
     accepts_writes,
     obstacle_to_final_snapshot,
@@ -71,7 +72,7 @@ from .lifecycle import (
     report_stage,
     report_stop_error,
 )
-from .restarts import report_restart_replacement, report_restarting
+from .restarts import report_replacement, report_restarting
 from .window import report_window
 
 if TYPE_CHECKING:
@@ -335,6 +336,7 @@ def describe(view: View, settings: FunctionSettings) -> Status:
     view, decision = _predict_decision(view, settings.policy)
     measured = measure(view, decision, quota_bytes=settings.etcd_quota_bytes)
     diagnosis = diagnose(view)
+    record = view.stored.record
 
     # The alarms that one observation can detect. Each fires when its metric is not 0.
     alarms = [name for _, name, metric in _DETECTABLE_ALARMS if metric and measured.get(metric)]
@@ -357,7 +359,9 @@ def describe(view: View, settings: FunctionSettings) -> Status:
         "instances": _instances(view),
         "members": None if view.stored.error else _members(view, diagnosis),
         "restarting": report_restarting(view, settings.policy),
-        "restart_replacement": report_restart_replacement(view),
+        "restart_replacement": report_replacement(view, record.restart_replacement if record else None),
+        "failing": report_failing(view, settings.policy, diagnosis),
+        "fault_replacement": report_replacement(view, record.fault_replacement if record else None),
         "plan": _describe_plan(decision),
         "paused": _report_pause(view),
         "recovered_at": _time(_recent_recovery(view)),
@@ -380,7 +384,7 @@ def _predict_decision(view: View, policy: Policy) -> tuple[View, Decision]:
     decision = plan(view, policy)
 
     # These notes in the record are only bookkeeping, so show the decision that follows them.
-    for note in (Reason.INSTANCE_TERMINATED, Reason.TIMERS, Reason.KEEPS_RESTARTING):
+    for note in (Reason.INSTANCE_TERMINATED, Reason.TIMERS, Reason.KEEPS_RESTARTING, Reason.FAILS_CLIENTS):
         match decision:
             case Act(action=PublishRecord(record)) if decision.reason is note:
                 view = replace(view, stored=replace(view.stored, record=record))

@@ -6,6 +6,7 @@ from ..api.payloads import ReplacementReport, RestartingRow
 from ..buckets.snapshots import as_time
 from ..core.policy import Policy
 from ..core.publish import current_record
+from ..core.record import Replacement
 from ..core.restarting_members import REPLACEMENT_INTERVAL_S, obstacle_to_replacing
 from ..core.restarts import restarting_instances
 from ..core.view import FormedCluster, View, recorded_membership
@@ -32,10 +33,9 @@ def report_restarting(view: View, policy: Policy) -> Sequence[RestartingRow]:
     ]
 
 
-def report_restart_replacement(view: View) -> ReplacementReport | None:
-    """Report the last member that was removed because it kept restarting, while that prevents another replacement."""
+def report_replacement(view: View, note: Replacement | None) -> ReplacementReport | None:
+    """Report a replacement that the record notes, once its member is removed and while it prevents another one."""
     record = view.stored.record
-    note = record.restart_replacement if record else None
     if record is None or note is None or note.instance in record.member_instances:
         return None
     if view.observed_at - note.at >= REPLACEMENT_INTERVAL_S:

@@ -11,6 +11,7 @@ from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.core.policy import Policy
 from etcd_aws_cluster.core.record import ClusterRecord
 from tests.fakes.etcd_hosts import CONTROLLER, FAST_SYNC_S
+from tests.unit.command.statuses import printed, status
 from tests.unit.controller.troubles import poll_every, refuse_launches
 from tests.world import formed
 
@@ -82,6 +83,35 @@ def test_a_failing_follower_is_replaced_after_five_minutes_despite_a_cold_start(
     assert world.is_as_desired()
     assert member not in world.voters()
     assert world.store.record.restart_replacement is None
+
+
+@pytest.mark.parametrize(
+    ("fail", "description"), [(slow_down, "needs more than 0.5 s for a disk sync"), (leak_slowly, "has run out of")]
+)
+def test_the_status_names_the_member_its_obstacle_and_its_replacement(capsys, fail, description):
+    world = formed()
+    member = world.followers()[0]
+    fail(world, member)
+
+    live(world, 2)
+    response = status(world)
+    assert not response["well"]
+    text = printed(capsys, response)
+    assert f"{member} {description}" in text
+    assert "the fault has not lasted 5 minutes yet" in text
+
+    live(world, 8)
+    response = status(world)
+    assert response["well"]
+    assert f"{member} was replaced because it had a slow disk or" in printed(capsys, response)
+
+
+def test_a_leak_without_evidence_costs_no_voter_and_the_status_names_both_causes(capsys):
+    world = formed()
+    world.etcd.fill_accept_queue(world.followers()[0])
+    live(world, 7)
+    assert not replaced(world)
+    assert "Either the network is blocked, or a client has leaked connections" in printed(capsys, status(world))
 
 
 def test_a_leader_that_is_out_of_connections_is_replaced():
@@ -299,10 +329,6 @@ def hide_another(world):
     blocked_network(world, world.followers()[-1])
 
 
-def slow_down_another(world):
-    world.etcd.slow_disk(world.followers()[-1], 0.065)
-
-
 def let_another_leak(world):
     many_open_files(world, world.followers()[-1])
 
@@ -310,9 +336,9 @@ def let_another_leak(world):
 def let_another_keep_restarting(world):
     other = world.followers()[-1]
     for _ in range(5):
+        world.clock.advance(timedelta(minutes=4))
         for member in (world.followers()[1], other):  # two, so that neither is replaced for its restarts
             world.etcd.restart(member)
-        world.clock.advance(timedelta(minutes=4))
         world.run(run_s=0)
 
 
@@ -325,7 +351,6 @@ def let_another_keep_restarting(world):
         let_another_leave,
         let_another_join,
         hide_another,
-        slow_down_another,
         let_another_leak,
         let_another_keep_restarting,
     ],
@@ -336,13 +361,16 @@ def test_a_failing_member_stays_unless_the_rest_of_the_cluster_is_settled(fail, 
     fail(world, world.followers()[0])
     live(world, 7)
     assert world.store.record.fault_replacement is None
+    assert all(row["obstacle"] for row in status(world)["failing"])
 
 
 def test_the_five_minutes_begin_again_after_a_pause():
     world = formed()
     slow_down(world, world.followers()[0])
     world.pause(minutes=8)
-    live(world, 12)
+    live(world, 7)
+    assert status(world)["failing"][0]["obstacle"] == "the controller is paused"
+    live(world, 5)
     assert not replaced(world)
     live(world, 2)
     assert replaced(world)
