@@ -97,7 +97,8 @@ def _connections_timer(
 
     if status.symptom in _NO_CONNECTION and not status.is_running:
         # One request also hangs if the network is blocked while it is under way. The next one needs a new connection.
-        hangs_again = status.symptom is Symptom.HANGS and instance_id in previous.unresponsive_since
+        has_failed_before = previous.unresponsive_since.get(instance_id, now) < now
+        hangs_again = status.symptom is Symptom.HANGS and has_failed_before
         if fault is not Fault.NO_CONNECTIONS and (hangs_again or fault is Fault.MANY_OPEN_FILES):
             return FaultTimer(Fault.NO_CONNECTIONS, since=now, confirmed_at=now)
         return timer

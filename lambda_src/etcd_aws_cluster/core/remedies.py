@@ -77,7 +77,7 @@ _REMEDIES: Mapping[Situation, Remedy] = {
     Situation.SLOW: Remedy("The members are slow.", f"{_RUNBOOK}a-member-is-slow"),
     Situation.HANGS: Remedy("etcd is frozen or out of connections.", f"{_RUNBOOK}a-client-leaks-connections"),
     Situation.UNREACHABLE: Remedy(
-        "Check the instances, and undo the last change to security groups, routes or network ACLs. If new clients "
+        "Undo the last change to security groups, routes or network ACLs, and check the instances. If new clients "
         "cannot connect either, etcd may be out of connections because a client leaks them."
     ),
     Situation.OUT_OF_REACH: Remedy(Reason.CONTROLLER_CUT_OFF.remedy or "", "etcd-aws status {cluster}"),
