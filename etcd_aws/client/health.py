@@ -31,8 +31,7 @@ def health(status: Status) -> str:
         return "healthy"
     if status.service in _UNAVAILABLE:
         return "unavailable"
-    is_uncertain = status.failure_tolerance is None or lacks_healthy_majority(status)
-    return "unknown" if is_uncertain else "degraded"
+    return "degraded" if has_healthy_majority(status) else "unknown"
 
 
 def lacks_healthy_majority(status: Status) -> bool:
@@ -40,6 +39,17 @@ def lacks_healthy_majority(status: Status) -> bool:
     if status.failure_tolerance is None:  # the voters could not be counted
         return status.members is not None and not status.service.has_quorum
     return status.failure_tolerance < 0
+
+
+def has_healthy_majority(status: Status) -> bool:
+    """Whether a majority of the voters has served a quorum read."""
+    return status.failure_tolerance is not None and not lacks_healthy_majority(status)
+
+
+def can_replace_members(status: Status) -> bool:
+    """Whether all voters serve quorum reads, the cluster commits, and new members would copy the right data."""
+    are_all_serving = bool(status.voters) and status.healthy_voters == status.voters
+    return are_all_serving and status.service is not Service.STALLED and "Corrupt" not in status.alarms
 
 
 def may_have_unconfirmed_quorum(status: Status) -> bool:

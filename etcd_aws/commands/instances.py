@@ -14,7 +14,7 @@ from etcd_aws_cluster.api.group_remedies import cancel_refresh_command
 from etcd_aws_cluster.api.names import ACTIVE_REFRESH_STATES, LAUNCH_AND_TERMINATE
 
 from ..client.group import Group, Size, require_hooks, termination_blockers
-from ..client.health import health, status_hint
+from ..client.health import can_replace_members, has_healthy_majority, health, status_hint
 from ..client.progress import Progress, continues
 from ..client.ready import Readiness, lacks_authentication, require_writable, setup_gaps
 from ..client.retries import make_change
@@ -97,8 +97,7 @@ def _refuse_unsafe_stop(cluster: _Cluster) -> None:
                 message += f"\nTo retain instances: {problem.repair}"
         raise CommandError(message)
 
-    tolerance = cluster.status.failure_tolerance
-    if tolerance is None or tolerance < 0:
+    if not has_healthy_majority(cluster.status):
         raise CommandError(
             f"{cluster.name} was not stopped, because its data cannot be saved without a quorum. "
             f"{status_hint(cluster.name)}"
@@ -244,8 +243,7 @@ def _refuse_unsafe_refresh(cluster: _Cluster) -> None:
     status = cluster.status
     if status.is_restoring:
         raise CommandError(f"nothing was changed, because a restore is replacing the instances of {cluster.name}")
-    all_voters_are_healthy = bool(status.voters) and status.healthy_voters == status.voters
-    if not all_voters_are_healthy or "Corrupt" in status.alarms:
+    if not can_replace_members(status):
         raise CommandError(
             f"nothing was changed, because {cluster.name} is {health(status)}. {status_hint(cluster.name)}"
         )

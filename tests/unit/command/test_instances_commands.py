@@ -50,6 +50,7 @@ def run(monkeypatch, capsys):
         ("start etcd", {"etcd_alarms": [{"kind": "CORRUPT"}]}, {}, "accepts no writes"),
         ("refresh etcd -y", {"healthy_voters": 2, "well": False}, {}, "is degraded"),
         ("refresh etcd -y", {"alarms": ["Corrupt"], "well": False}, {}, "is degraded"),
+        ("refresh etcd -y", {"service": "stalled", "well": False}, {}, "is unavailable"),
         ("refresh etcd -y", PAUSED, {}, "is paused"),
     ],
 )

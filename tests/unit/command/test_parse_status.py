@@ -1,14 +1,18 @@
 """The command understands the status of earlier and later releases as it does that of its own release."""
 
 from dataclasses import replace
+from itertools import combinations_with_replacement
 
 import pytest
 
-from etcd_aws.client.status import parse_status
+from etcd_aws.client.status import parse_status, state_of
 from etcd_aws_cluster.api.stage import StageName, StopObstacle
+from etcd_aws_cluster.status.function import describe
 from tests.unit.command.operated import Operated
 from tests.unit.command.statuses import oldest_status
 from tests.unit.controller.operations import scale
+from tests.unit.core.member_conditions import CONDITIONS, view_of
+from tests.unit.runtime.function_settings import read
 
 NEW_IN_0_6_0 = {"stage", "saving_for", "stop_error", "size_zero_code"}
 
@@ -62,3 +66,21 @@ def test_the_codes_of_a_later_release_are_unknown_and_its_obstacle_still_counts(
     status = parse_status(oldest_status(plan=plan, stage="later", size_zero_code="later", size_zero="of something new"))
     assert (status.stage, status.stop_obstacle, status.plan.decision, status.plan.reason) == (None,) * 4
     assert status.stop_refusal == "of something new"
+
+
+def test_the_diagnosis_that_is_derived_for_an_older_stack_is_the_one_that_the_function_makes():
+    settings = read()
+    for conditions in combinations_with_replacement(CONDITIONS, 3):
+        response = describe(view_of(*conditions), settings)
+        service = response.pop("service")
+        states = [member.pop("state") for member in response["members"]]
+
+        derived = parse_status(response)
+
+        assert derived.service == service, conditions
+        assert [state_of(member) for member in derived.members] == states, conditions
+
+
+def test_a_state_of_a_later_release_counts_as_unknown():
+    assert parse_status(oldest_status(service="new")).service == "unknown"
+    assert state_of({"state": "new"}) == "unknown"

@@ -9,48 +9,15 @@ from etcd_aws_cluster.api.diagnosis import MemberState, Service
 from etcd_aws_cluster.api.symptoms import FAILING_STARTS, Symptom
 from etcd_aws_cluster.core.diagnosis import diagnose
 from etcd_aws_cluster.core.etcd_alarms import write_fence
-from etcd_aws_cluster.core.model import ClusterId, EtcdAlarm, MemberStatus
+from etcd_aws_cluster.core.model import EtcdAlarm
 from etcd_aws_cluster.core.stall import Stall
 from etcd_aws_cluster.core.view import view_without_group
 from tests.builders import NOW, a_cohort_record, a_member, a_record, a_view, an_instance, iid, mid, statuses_of
+from tests.unit.core.member_conditions import CONDITIONS, THREE, view_of
 
-THREE = tuple(a_member(n) for n in (1, 2, 3))
 NO_SPACE = EtcdAlarm(mid(1), "NOSPACE")
-
-
-def responding(**changes):
-    return lambda status: replace(status, **changes)
-
-
-def failing(symptom, version=""):
-    return lambda status: MemberStatus(endpoint=status.endpoint, error="failed", symptom=symptom, version=version)
-
-
-CONDITIONS = {
-    # name: the member's response, the instance's state, and the diagnosis
-    "healthy": (responding(), "running", MemberState.HEALTHY),
-    "slow login": (responding(symptom=Symptom.SLOW), "running", MemberState.SLOW),
-    "slow read": (responding(symptom=Symptom.SLOW, members=None), "running", MemberState.SLOW),
-    "leaderless": (failing(Symptom.NO_LEADER, "3.6.0"), "running", MemberState.NO_LEADER),
-    "crashed": (failing(Symptom.REFUSED), "running", MemberState.DOWN),
-    "stopped": (failing(Symptom.UNREACHABLE), "stopped", MemberState.DOWN),
-    "foreign": (responding(cluster_id=ClusterId(7)), "running", MemberState.DOWN),
-    "terminated": (failing(Symptom.UNREACHABLE), "terminated", MemberState.GONE),
-    "still shutting down": (responding(), "shutting-down", MemberState.HEALTHY),
-    "unreachable": (failing(Symptom.UNREACHABLE), "running", MemberState.UNKNOWN),
-    "hanging": (failing(Symptom.HANGS), "running", MemberState.UNKNOWN),
-    "no credentials": (failing(Symptom.NO_CREDENTIALS), "running", MemberState.UNKNOWN),
-    "login rejected": (failing(Symptom.LOGIN_REJECTED, "3.6.0"), "running", MemberState.UNKNOWN),
-    "bad certificate": (failing(None), "unknown", MemberState.UNKNOWN),
-}
 SERVES_READS = {"healthy", "slow login", "still shutting down"}
 IS_OUT = {"leaderless", "crashed", "stopped", "foreign", "terminated"}
-
-
-def view_of(*conditions):
-    statuses = [CONDITIONS[name][0](status) for name, status in zip(conditions, statuses_of(THREE), strict=True)]
-    instances = [an_instance(n, ec2=CONDITIONS[name][1]) for n, name in enumerate(conditions, start=1)]
-    return a_view(instances, statuses=statuses)
 
 
 def with_first(**changes):
