@@ -59,7 +59,6 @@ class Status:
 
     Attributes:
         response: The function's response as it came, which ``-o json`` prints.
-        service: What the cluster's clients get.
         failure_tolerance: How many more voters can fail. It is negative without a quorum.
         has_etcd_user: Whether the functions log in to etcd.
         can_leave_instances_behind: Whether a restore can finish before all old instances are terminated.
@@ -83,7 +82,6 @@ class Status:
     plan: Plan
     pause: payloads.PauseReport | None
 
-    service: Service
     is_healthy: bool
     accepts_writes: bool
     voters: float | None
@@ -149,6 +147,11 @@ class Status:
         return self.stop_obstacle is not StopObstacle.NO_BACKUPS
 
     @property
+    def service(self) -> Service:
+        """What the cluster's clients get."""
+        return _service(self.response, self.members)
+
+    @property
     def has_etcd_alarm(self) -> bool:
         """Whether etcd has raised an alarm. A write fence does not count."""
         return _has_etcd_alarm(self.response)
@@ -188,7 +191,6 @@ def parse_status(response: payloads.Status) -> Status:
     """Convert the response of any release's status function, and fill in what that release omits."""
     plan = _plan(response["plan"])
     final_snapshot = response.get("final_snapshot")
-    members = None if response["members"] is None else [_member(member) for member in response["members"]]
     return Status(
         response=response,
         cluster=response["cluster"],
@@ -197,14 +199,13 @@ def parse_status(response: payloads.Status) -> Status:
         stage=_stage(response, plan),
         plan=plan,
         pause=response["paused"],
-        service=_service(response, members),
         is_healthy=response["well"],
         accepts_writes=response.get("accepts_writes", True),
         voters=response["voters"],
         healthy_voters=response["healthy_voters"],
         failure_tolerance=response["failure_tolerance"],
         instances=response["instances"],
-        members=members,
+        members=None if response["members"] is None else [_member(member) for member in response["members"]],
         group=response.get("group"),
         group_problems=_group_problems(response),
         hooks_error=response.get("hooks_error", ""),

@@ -11,7 +11,7 @@ THREE = tuple(a_member(n) for n in (1, 2, 3))
 
 
 def responding(**changes):
-    return lambda status: replace(status, **changes)
+    return lambda status: replace(status, version="3.6.0", **changes)
 
 
 def failing(symptom, version=""):
