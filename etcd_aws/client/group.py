@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from boto3.session import Session
 
 from etcd_aws_cluster.api.group_problems import Operation, hook_obstacle
-from etcd_aws_cluster.api.group_remedies import suspension_obstacle
+from etcd_aws_cluster.api.group_remedies import suspension_obstacle, terminate_command
 from etcd_aws_cluster.api.names import LAUNCH_AND_TERMINATE
 
 from ..clock import Clock
@@ -137,11 +137,7 @@ def termination_blockers(group: Mapping[str, Any], processes: Collection[str] = 
                 f"{instance_id} is on standby: aws autoscaling exit-standby {group_option} --instance-ids {instance_id}"
             )
         if state == "Terminating:Retained":
-            yield (
-                f"{instance_id} is retained after an abandoned termination: aws autoscaling "
-                f"terminate-instance-in-auto-scaling-group --instance-id {instance_id} "
-                "--no-should-decrement-desired-capacity"
-            )
+            yield f"{instance_id} is retained after an abandoned termination: {terminate_command(instance_id)}"
         elif instance.get("ProtectedFromScaleIn"):  # the command for a retained instance works despite protection
             yield (
                 f"{instance_id} is protected from scale-in: aws autoscaling set-instance-protection {group_option} "

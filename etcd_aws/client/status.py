@@ -88,6 +88,7 @@ class Status:
     healthy_voters: float | None
     failure_tolerance: float | None
     instances: Sequence[payloads.InstanceRow]
+    empty_retained_instances: Sequence[str]
     members: Sequence[payloads.MemberRow] | None
     group: payloads.GroupReport | None
     group_problems: Sequence[GroupProblem]
@@ -205,6 +206,7 @@ def parse_status(response: payloads.Status) -> Status:
         healthy_voters=response["healthy_voters"],
         failure_tolerance=response["failure_tolerance"],
         instances=response["instances"],
+        empty_retained_instances=response.get("empty_retained_instances", ()),
         members=None if response["members"] is None else [_member(member) for member in response["members"]],
         group=response.get("group"),
         group_problems=_group_problems(response),

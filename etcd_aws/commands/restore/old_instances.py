@@ -3,10 +3,10 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from etcd_aws_cluster.api.group_remedies import terminate_command
 from etcd_aws_cluster.api.payloads import MemberRow
 from etcd_aws_cluster.api.restore import SHUTDOWN_WAIT
 from etcd_aws_cluster.core.model import Ec2State
-from etcd_aws_cluster.core.restoring import terminate_command
 
 from ...client.status import Status
 

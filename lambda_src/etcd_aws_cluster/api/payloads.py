@@ -452,6 +452,7 @@ class Status(TypedDict):
     restore: NotRequired[RestoreReport | None]
     final_snapshot: NotRequired[FinalSnapshotReport | None]
     discarded_until: NotRequired[str | None]
+    empty_retained_instances: NotRequired[Sequence[str]]
     setup: NotRequired[SetupReport | None]
 
 

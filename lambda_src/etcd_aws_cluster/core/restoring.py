@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
 
+from ..api.group_remedies import terminate_command
 from ..api.loss import possible_loss
 from ..api.restore import MAX_WAIT_TO_BEGIN, AcceptedLoss, Phase, RestoreProgress, RestoreRequest
 from ..api.snapshots import name_by_time_or_version
@@ -359,14 +360,6 @@ def _describe_termination(instance: Instance) -> str:
     return (
         f"{instance.instance_id}. If it stays in service, the controller may lack the permission. Then run: "
         f"{terminate_command(instance.instance_id)}"
-    )
-
-
-def terminate_command(instance_id: str) -> str:
-    """Return the command with which an operator has the group terminate and replace an instance."""
-    return (
-        f"aws autoscaling terminate-instance-in-auto-scaling-group --instance-id {instance_id} "
-        "--no-should-decrement-desired-capacity"
     )
 
 

@@ -73,6 +73,7 @@ from .lifecycle import (
     report_stop_error,
 )
 from .restarts import report_replacement, report_restarting
+from .retained import report_empty_retained_instances
 from .window import report_window
 
 if TYPE_CHECKING:
@@ -357,6 +358,7 @@ def describe(view: View, settings: FunctionSettings) -> Status:
         "group_problems": _group_problems(view),
         "hooks_error": view.group.hooks_error,
         "instances": _instances(view),
+        "empty_retained_instances": report_empty_retained_instances(view, diagnosis.service),
         "members": None if view.stored.error else _members(view, diagnosis),
         "restarting": report_restarting(view, settings.policy),
         "restart_replacement": report_replacement(view, record.restart_replacement if record else None),
