@@ -111,4 +111,4 @@ def _report_release(annotations: Annotations, version: str) -> None:
         )
     elif warning := defragmentation_warning(version):
         # The default releases have this defect, so a CDK warning would fail every `cdk deploy --strict`.
-        annotations.add_info_v2("etcd-aws-cluster:etcd_defragmentation", f"Warning: {warning}.")
+        annotations.add_info_v2("etcd-aws-cluster:etcd_defragmentation", f"Warning for etcd {version}: {warning}.")

@@ -47,17 +47,21 @@ def release_dates() -> Mapping[str, date]:
     return {version: date.fromisoformat(day) for version, day in lines}
 
 
+def age_of(version: str, today: date) -> str:
+    """Return a sentence about a release's age."""
+    released_on = release_dates().get(version)
+    if released_on is None:
+        return f"etcd {version} is not in this project's list, so its age is unknown."
+    return f"etcd {version} is {max(0, (today - released_on).days)} d old."
+
+
 def describe_age(version: str, today: date) -> str:
     """Return sentences about a release's age and about newer patch releases.
 
     The list is as old as this installation, so the sentences say where it ends, and never that a release is the newest.
     """
     dates = release_dates()
-    if version in dates:
-        days = max(0, (today - dates[version]).days)
-        sentences = [f"etcd {version} is {days} d old."]
-    else:
-        sentences = [f"etcd {version} is not in this project's list, so its age is unknown."]
+    sentences = [age_of(version, today)]
 
     same_minor = [other for other in dates if release(other)[:2] == release(version)[:2]]
     latest = max([version, *same_minor], key=release)

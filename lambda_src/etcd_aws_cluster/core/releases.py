@@ -179,7 +179,7 @@ def defragmentation_warning(version: str) -> str | None:
         return None
     fixed_in = _format_release(minor, SYNCS_DEFRAGMENTATION_SINCE[minor])
     return (
-        f"With etcd {version}, a member can lose writes if its host crashes just after a defragmentation. "
+        "A member can lose writes if its host crashes just after a defragmentation. "
         f"That is fixed in {fixed_in} (docs/patching.md#pin-a-release)"
     )
 

@@ -13,8 +13,9 @@ def test_status_gives_the_age_of_etcd_and_warns_of_lost_writes_after_a_defragmen
 
     output = printed(capsys, report)
 
-    assert "\netcd 3.7.4 is 44 d old. 3.7." in output
-    assert "just after a defragmentation. That is fixed in 3.7.5 (docs/patching.md#pin-a-release)" in output
+    (line,) = [line for line in output.splitlines()[1:] if "3.7." in line]
+    assert line.startswith("etcd 3.7.4 is 44 d old. A member can lose writes ")
+    assert line.endswith("just after a defragmentation. That is fixed in 3.7.5 (docs/patching.md#pin-a-release)")
     assert report["well"]
 
 
@@ -28,7 +29,7 @@ def test_status_does_not_call_an_unlisted_release_current(capsys):
 def test_status_warns_of_etcd_releases_that_can_corrupt_data(capsys):
     output = printed(capsys, status(formed(version="3.5.22")))
 
-    assert "\netcd 3.5.22 can corrupt its data (docs/patching.md#upgrade-etcd)" in output
+    assert " It can corrupt its data (docs/patching.md#upgrade-etcd)" in output
 
 
 @pytest.mark.parametrize(
