@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -120,6 +120,11 @@ def require_hooks(status: Status, operation: Operation) -> None:
     """Raise an error if the status shows that a lifecycle hook is broken which the operation needs."""
     if obstacle := hook_obstacle(status.group_problems, operation):
         raise CommandError(f"nothing was changed, because {obstacle}")
+
+
+def force_termination_command(instance_ids: Iterable[str]) -> str:
+    """Return the command that terminates instances which stay in the state shutting-down."""
+    return f"aws ec2 terminate-instances --force --skip-os-shutdown --instance-ids {' '.join(instance_ids)}"
 
 
 def termination_blockers(group: Mapping[str, Any], processes: Collection[str] = LAUNCH_AND_TERMINATE) -> Iterator[str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from etcd_aws_cluster.api.diagnosis import Service
 from etcd_aws_cluster.api.payloads import MemberRow
@@ -78,13 +78,13 @@ def is_unreadable(member: MemberRow) -> bool:
     return member["running"] and member["behind"] is None
 
 
-def unhealthy_members(status: Status) -> Iterator[tuple[str, str]]:
+def unhealthy_members(members: Iterable[MemberRow]) -> Iterator[tuple[str, str]]:
     """Group the unhealthy members by cause. For each group, yield the beginning of a sentence, and the cause.
 
     An example is ``("i-1, i-2 are", "timeout")``.
     """
     names_by_cause = defaultdict(list)
-    for member in status.members or ():
+    for member in members:
         error = member["error"]
         if error and not member["healthy"]:
             name = member["instance"] or member["address"] or "?"

@@ -171,5 +171,5 @@ def _reasons(status: Status) -> Iterator[str]:
         yield f"AWS could not launch an instance: {group['launch_error']}"
     if hint := waiting_refresh_hint(status):
         yield hint
-    for members_are, cause in unhealthy_members(status):
+    for members_are, cause in unhealthy_members(status.members or ()):
         yield f"{members_are} not ready: {cause}"

@@ -62,6 +62,8 @@ class Status:
         failure_tolerance: How many more voters can fail. It is negative without a quorum.
         has_etcd_user: Whether the functions log in to etcd.
         can_leave_instances_behind: Whether a restore can finish before all old instances are terminated.
+        lingering_instances: The old instances that a restore has left behind, and that are not terminated yet.
+        alarms_in_cloudwatch: The ``alarms`` that CloudWatch has raised. All of them if the stack does not report that.
         recovered_at: When a lost cluster was recently restored automatically.
         resumed_at: When the cluster was recently restored or started.
         stop_obstacle: The code of ``stop_warning``.
@@ -96,7 +98,9 @@ class Status:
     configured_size: int | None
 
     alarms: Sequence[str]
+    alarms_in_cloudwatch: Sequence[str]
     alarms_error: str
+    has_monitoring: bool
     etcd_alarms: Sequence[payloads.EtcdAlarmRow]
     last_run_at: str | None
     last_run_error: str | None
@@ -117,6 +121,7 @@ class Status:
     continuous_backup: payloads.ContinuousBackupReport | None
     controller_can_restore: bool
     can_leave_instances_behind: bool
+    lingering_instances: Sequence[str]
     restore: payloads.RestoreReport | None
     recovered_at: str | None
     restarting: Sequence[payloads.RestartingRow]
@@ -213,6 +218,8 @@ def parse_status(response: payloads.Status) -> Status:
         hooks_error=response.get("hooks_error", ""),
         configured_size=response.get("size"),
         alarms=response["alarms"],
+        alarms_in_cloudwatch=response.get("alarms_in_cloudwatch", response["alarms"]),
+        has_monitoring=response.get("has_monitoring", True),
         alarms_error=response.get("alarms_error", ""),
         etcd_alarms=response.get("etcd_alarms", ()),
         last_run_at=response.get("last_run_at"),
@@ -231,6 +238,7 @@ def parse_status(response: payloads.Status) -> Status:
         backup=_backup(response["backup"]),
         continuous_backup=response.get("changes"),
         controller_can_restore="restore" in response,
+        lingering_instances=response.get("lingering_instances", ()),
         can_leave_instances_behind="stage" in response,  # both are missing in stacks up to 0.5.0
         restore=response.get("restore"),
         recovered_at=response.get("recovered_at"),

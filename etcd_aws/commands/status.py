@@ -31,7 +31,7 @@ from etcd_aws_cluster.core.remedies import advice_for_stack
 from ..client import lost_quorum
 from ..client.alarm_recipients import describe_missing_recipients
 from ..client.deployment import describe_rollback
-from ..client.group import termination_blockers
+from ..client.group import force_termination_command, termination_blockers
 from ..client.health import (
     SAVE_BY_HAND,
     health,
@@ -48,7 +48,9 @@ from ..clock import Clock
 from ..console import say
 from ..errors import CommandError, NotFoundError
 from ..messages.backup_limits import describe_backup_limits
+from ..messages.failed_launches import FIX_LAUNCHES_FIRST, describe_failed_launch, has_failed_launch
 from ..messages.group_problems import describe_group_problems
+from ..messages.joining import describe_booting, is_adding_members, is_booting
 from ..messages.member_warnings import describe_member_warnings, describe_remedies, describe_slow_watchers
 from ..messages.patching import describe_patching
 from ..messages.restart_notice import restart_notice
@@ -136,8 +138,8 @@ def show_status(status: Status) -> Group:
     status = parse_status(_escaped(status.response))
     table = Table(*_COLUMNS, box=None, pad_edge=False, header_style="bold")
     for instance, member in _rows(status):
-        style = "red" if member is not None and not member["healthy"] else ""
-        table.add_row(*_cells(status, instance, member), style=style)
+        has_failed = member is not None and not member["healthy"] and not is_booting(status, member)
+        table.add_row(*_cells(status, instance, member), style="red" if has_failed else "")
 
     members: list[RenderableType] = [table, ""] if table.rows else []
     return Group(_headline(status), "", *members, *_notes(status))
@@ -171,11 +173,14 @@ def _headline(status: Status) -> Text:
         return Text(f"{status.cluster} is stopped   {status.next_start}".rstrip(), style="bold yellow")
 
     verdict = {"healthy": "is healthy", "unknown": "is of UNKNOWN health"}.get(state, f"is {state.upper()}")
+    style = "bold green" if status.is_healthy else "bold red"
+    if is_adding_members(status):
+        verdict = "is adding members"
+        style = "bold yellow"
+
     parts = [f"{status.cluster} {verdict}", quorum]
     if etcd_versions := versions(status):
         parts.append(f"etcd {' and '.join(etcd_versions)}")
-
-    style = "bold green" if status.is_healthy else "bold red"
     return Text("   ".join(parts), style=style)
 
 
@@ -233,7 +238,7 @@ def _cells(status: Status, instance: InstanceRow, member: MemberRow | None) -> I
     yield ", ".join(filter(None, states)) or "?"
 
     yield member["id"] or "?"
-    yield member["role"] if member["healthy"] else f"unhealthy {member['role']}"
+    yield _role(status, member)
     yield "?" if member["behind"] is None else str(member["behind"])
     sync_ms = member.get("sync_ms")
     yield "?" if sync_ms is None else f"{sync_ms:.1f} ms"
@@ -246,13 +251,22 @@ def _cells(status: Status, instance: InstanceRow, member: MemberRow | None) -> I
     yield "?" if expires_at is None else between(status.observed_at, expires_at)
 
 
+def _role(status: Status, member: MemberRow) -> str:
+    if member["healthy"]:
+        return member["role"]
+    condition = "joining" if is_booting(status, member) else "unhealthy"
+    return f"{condition} {member['role']}"
+
+
 def _notes(status: Status) -> Iterator[Text]:
     """Yield the lines below the table, with the most urgent first."""
     yield from _alarms(status)
     yield from _outage(status)
+    yield from describe_booting(status)
     yield from describe_member_warnings(status)
     yield from _controller(status)
     yield from _restore(status)
+    yield from _lingering_instances(status)
     yield from _setup(status)
     yield from describe_group_problems(status)
     yield from _empty_retained_instances(status)
@@ -352,6 +366,19 @@ def _restore(status: Status) -> Iterator[Text]:
         yield Text(f"  {restore['detail']}", style="yellow")
 
 
+def _lingering_instances(status: Status) -> Iterator[Text]:
+    """Yield the old instances that a restore has not waited for (decision 0037)."""
+    instance_ids = status.lingering_instances
+    if not instance_ids:
+        return
+    yield Text(
+        f"etcd may still run on {', '.join(instance_ids)}, with the data from before the restore. Restart the clients "
+        "that may have stayed connected",
+        style="yellow",
+    )
+    yield Text(f"  If EC2 does not finish the shutdown: {force_termination_command(instance_ids)}")
+
+
 def _setup(status: Status) -> Iterator[Text]:
     """Yield the conflicts and the pending steps in setting up clients, authentication and DNS."""
     setup = status.setup
@@ -441,6 +468,8 @@ def _alarms(status: Status) -> Iterator[Text]:
             continue  # the line "Refusing changes" further down is more specific
         if name == "QuorumAtRisk" and may_be_unavailable:
             continue  # the quorum is already lost
+        if name == "QuorumAtRisk" and is_adding_members(status):
+            continue  # the headline says what is tolerated so far, and there is nothing to repair
 
         command = f"etcd-aws explain {name}"
         if advice := ALARMS.get(name):
@@ -451,6 +480,8 @@ def _alarms(status: Status) -> Iterator[Text]:
             first_step = _fill_in(advice.first, status)
             if name == "QuorumLost":
                 first_step, command = lost_quorum.remedy(status)
+            elif name == "QuorumAtRisk" and has_failed_launch(status):
+                first_step = FIX_LAUNCHES_FIRST
             yield Text(f"  First: {first_step}", style="bold")
         else:  # an alarm of a stack that is newer than this command
             yield Text(name, style="red")
@@ -472,10 +503,10 @@ def _outage(status: Status) -> Iterator[Text]:
     if error := status.last_run_error:
         yield Text(f"The controller's last run ended with an error: {error}", style="red")
 
-    for names, cause in unhealthy_members(status):
+    members = status.members or ()
+    for names, cause in unhealthy_members(member for member in members if not is_booting(status, member)):
         yield Text(f"{names} unhealthy: {cause}", style="red")
     yield from describe_remedies(status)
-    members = status.members or ()
     is_only_unconfirmed = may_have_unconfirmed_quorum(status) and all(member["running"] for member in members)
     # On an unreadable member, etcd responds but does not report its status.
     if lacks_healthy_majority(status) and not is_only_unconfirmed and any(map(is_unreadable, members)):
@@ -519,9 +550,7 @@ def _interventions(status: Status) -> Iterator[Text]:
     for blocker in termination_blockers(api_group):
         yield Text(f"By hand: {blocker}", style="yellow")
 
-    if group["launch_error"]:
-        yield Text(f"AWS could not launch an instance: {group['launch_error']}", style="red")
-        yield Text("  If AWS lacks capacity, deploy another etcd:instance_type. If a quota is reached, raise it.")
+    yield from describe_failed_launch(status)
     if refresh := group["refresh"]:
         since = f" since {to_minute(refresh['since'])}" if refresh["since"] else ""
         reason = f". {refresh['reason']}" if refresh["reason"] else ""
@@ -538,6 +567,9 @@ def _warnings(status: Status) -> Iterator[Text]:
     """Yield risks that exist even if the cluster is healthy."""
     if status.stop_warning and not lost_quorum.must_start_empty(status):
         yield Text(f"Do not set the group's size to 0: {status.stop_warning}", style="yellow")
+
+    if not status.has_monitoring:
+        yield Text("Monitoring is off, so no alarm reports a failure (docs/monitoring.md)", style="yellow")
 
     if status.authentication["enabled"]:
         for version in versions(status):

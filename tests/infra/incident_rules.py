@@ -200,6 +200,8 @@ def the_status_gives_usable_advice(story: Story) -> Iterator[str]:
         is_failing = not story.situation.count(Trait.STARTS) and (answers.failing or answers.can_write is False)
         if is_failing and not answers.is_called_healthy and not _COMMAND.search(status):
             yield "the status has no command to run"
+        if "start no instance refresh" in status and "deploy another" in status:
+            yield "the status forbids a refresh, and advises a deployment that starts one"
 
 
 def a_leak_is_not_blamed_on_the_network_alone(story: Story) -> Iterator[str]:

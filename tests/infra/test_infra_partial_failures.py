@@ -22,20 +22,6 @@ SETTINGS = HTTPS | {"etcd:continuous_backup": True, "etcd:auth": True, "etcd:etc
 MINUTES = 16
 _QUIET_MIN = 4
 
-EXPECTED_FAILURES = {
-    "the remedy for an unconfirmed quorum names only one of two causes": {
-        "etcd_down+leak_at_follower",
-        "etcd_down+leak_at_leader",
-        "hanging_follower+leak_at_follower",
-        "hanging_follower+leak_at_leader",
-        "leak_at_follower+hidden_follower",
-        "leak_at_follower+leak_at_leader",
-        "leak_at_leader+hidden_follower",
-        "slow_follower+leak_at_follower",
-        "slow_follower+leak_at_leader",
-    },
-}
-
 
 @pytest.fixture(scope="module")
 def template():
@@ -95,11 +81,7 @@ def describe(story: Story) -> Iterator[str]:
 
 
 @pytest.mark.parametrize("situation", list(situations()), ids=str)
-def test_actions_and_words_agree_with_what_clients_experience(request, incident, situation):
-    for reason, names in EXPECTED_FAILURES.items():
-        if str(situation) in names:
-            request.applymarker(pytest.mark.xfail(reason=reason, strict=True))
-
+def test_actions_and_words_agree_with_what_clients_experience(incident, situation):
     story = follow(incident, situation)
 
     print(*describe(story), sep="\n")  # noqa: T201 - pytest shows it after a failure

@@ -8,6 +8,7 @@ from etcd_aws_cluster.api.payloads import MemberRow
 from etcd_aws_cluster.api.restore import SHUTDOWN_WAIT
 from etcd_aws_cluster.core.model import Ec2State
 
+from ...client.group import force_termination_command
 from ...client.status import Status
 
 _ENDED = {state.value for state in Ec2State if state.has_ended}
@@ -62,8 +63,8 @@ def describe_waits(group: Mapping[str, Any], status: Status | None, *, is_by_con
     else:
         yield (
             f"Warning: the restore waits until EC2 has terminated {_ids(unresponsive, ', ')}, which on a failed host "
-            "can take hours. If an instance stays in the state shutting-down, run: aws ec2 terminate-instances "
-            f"--force --skip-os-shutdown --instance-ids {_ids(unresponsive, ' ')}"
+            "can take hours. If an instance stays in the state shutting-down, run: "
+            f"{force_termination_command(sorted(member['instance'] or '' for member in unresponsive))}"
         )
 
 

@@ -428,7 +428,9 @@ class Status(TypedDict):
     resumed_at: NotRequired[str | None]
     backup: BackupReport | None
     changes: NotRequired[ContinuousBackupReport | None]
+    alarms_in_cloudwatch: NotRequired[Sequence[str]]
     alarms_error: NotRequired[str]
+    has_monitoring: NotRequired[bool]
     last_run_at: NotRequired[str | None]
     last_run_error: NotRequired[str | None]
     log_group: NotRequired[str]
@@ -450,6 +452,7 @@ class Status(TypedDict):
     maintenance_window: NotRequired[WindowReport | None]
     accepts_writes: NotRequired[bool]
     restore: NotRequired[RestoreReport | None]
+    lingering_instances: NotRequired[Sequence[str]]
     final_snapshot: NotRequired[FinalSnapshotReport | None]
     discarded_until: NotRequired[str | None]
     empty_retained_instances: NotRequired[Sequence[str]]

@@ -79,6 +79,13 @@ def report_restore(view: View) -> RestoreReport | None:
     )
 
 
+def report_lingering_instances(view: View) -> list[str]:
+    """Return the old instances beside which a restore has formed its cluster, as long as they may run."""
+    record = view.stored.record
+    lingering = record.lingering_instances if record else frozenset()
+    return sorted(instance_id for instance_id in lingering if not view.group.ec2_state(instance_id).has_ended)
+
+
 def report_final_snapshot(view: View) -> FinalSnapshotReport | None:
     """Return the final snapshot of a stopped cluster, or None unless the next start will restore that snapshot."""
     record = view.stored.record

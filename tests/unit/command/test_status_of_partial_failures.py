@@ -200,7 +200,7 @@ def test_a_member_that_the_controller_has_added_is_not_called_added_by_hand(caps
 
     output = printed(capsys, status(world))
 
-    assert "unhealthy learner" in output
+    assert "joining learner" in output
     assert "by hand" not in output
 
 

@@ -1,0 +1,62 @@
+"""Tells a member that is joining from one that has failed, so that a normal state asks for no repair."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from rich.text import Text
+
+from etcd_aws_cluster.api.diagnosis import Service
+from etcd_aws_cluster.api.payloads import MemberRow
+from etcd_aws_cluster.api.reasons import Reason
+
+from ..client.health import lacks_healthy_majority, unhealthy_members
+from ..client.status import DecisionKind, Status
+from .failed_launches import has_failed_launch
+
+_ALARMS_OF_OVERDUE_JOINS = frozenset({"JoinTimeout", "RestoreStuck"})
+
+
+def is_booting(status: Status, member: MemberRow) -> bool:
+    """Whether a member does not serve yet because its host is new, and still has time to join."""
+    if member["healthy"] or member["instance_state"] not in {"pending", "running"}:
+        return False
+    is_quorum_in_doubt = status.service is not Service.NO_CLUSTER and lacks_healthy_majority(status)
+    return member["instance"] in _launching_instances(status) and not is_quorum_in_doubt and not _is_overdue(status)
+
+
+def is_adding_members(status: Status) -> bool:
+    """Whether the cluster is not healthy only because new instances have yet to join it.
+
+    The status detects QuorumAtRisk at once. CloudWatch raises it only when the controller has had its time.
+    """
+    if status.is_healthy or status.service is not Service.SERVING or not _launching_instances(status):
+        return False
+    if not all(member["healthy"] or is_booting(status, member) for member in status.members or ()):
+        return False
+    has_other_alarms = bool(set(status.alarms) - {"QuorumAtRisk"})
+    return not (has_other_alarms or status.alarms_in_cloudwatch or _is_overdue(status) or _needs_operator(status))
+
+
+def describe_booting(status: Status) -> Iterator[Text]:
+    """Yield the members that are joining, each with what keeps it from serving so far."""
+    booting = [member for member in status.members or () if is_booting(status, member)]
+    for names, cause in unhealthy_members(booting):
+        yield Text(f"{names} joining, and not ready yet: {cause}")
+
+
+def _launching_instances(status: Status) -> set[str | None]:
+    return {instance["id"] for instance in status.instances if (instance["lifecycle"] or "").startswith("Pending")}
+
+
+def _is_overdue(status: Status) -> bool:
+    return status.plan.reason is Reason.LEARNER_OVERDUE or not _ALARMS_OF_OVERDUE_JOINS.isdisjoint(status.alarms)
+
+
+def _needs_operator(status: Status) -> bool:
+    """Whether the status reports a problem that the new members will not solve."""
+    plan = status.plan
+    is_controller_stuck = plan.decision is DecisionKind.REFUSE or (plan.reason and plan.reason.remedy)
+    has_setup_problems = status.setup and status.setup["problems"]
+    has_problems = has_setup_problems or status.group_problems or status.restarting or has_failed_launch(status)
+    return bool(is_controller_stuck or has_problems or status.pause or status.is_restoring)

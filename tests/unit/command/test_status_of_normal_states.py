@@ -1,0 +1,141 @@
+"""Normal states look normal in the status, and its advice does not contradict itself."""
+
+import pytest
+
+from etcd_aws_cluster.api.restore import AcceptedLoss
+from etcd_aws_cluster.status.function import add_alarms
+from tests.unit.command.statuses import printed, status
+from tests.unit.controller.operations import fail_hosts, request_restore, with_data
+from tests.world import World, formed
+
+GROUP = {"suspended": [], "protected": [], "is_deleting": False, "launch_error": "", "refresh": None}
+NO_CAPACITY = GROUP | {"launch_error": "No capacity."}
+REFRESH = {"status": "InProgress", "percent": 0, "since": None, "reason": ""}
+REPAIR = "Fix what keeps the controller from replacing the voter"
+
+
+@pytest.fixture(autouse=True)
+def _no_wait_for_an_election(monkeypatch):
+    monkeypatch.setattr("etcd_aws_cluster.runtime.members._ELECTION_S", 0)
+
+
+def growing(old_size, new_size):
+    """Return a cluster whose new hosts are still booting."""
+    world = formed(old_size)
+    world.boots |= {f"i-{number:04x}": False for number in range(old_size + 1, new_size + 1)}
+    world.group.desired = new_size
+    world.live(minutes=1)
+    return world
+
+
+@pytest.mark.parametrize(("sizes", "verdict"), [((3, 5), "is healthy"), ((1, 3), "is adding members")])
+def test_healthy_growth_asks_for_no_repair(capsys, sizes, verdict):
+    output = printed(capsys, status(growing(*sizes)))
+
+    assert output.startswith(f"etcd {verdict}   ")
+    assert "joining learner" in output
+    assert " is joining, and not ready yet: " in output
+    assert not any(word in output for word in ("unhealthy", "QuorumAtRisk", "First:"))
+
+
+def test_a_member_that_was_promoted_a_moment_ago_is_joining(capsys):
+    world = growing(3, 5)
+    (learner,) = (member for member in world.cluster().members.values() if member.is_learner)
+    world.boot("i-0004", world.store.record)
+    world.etcd.promote_member(world.endpoint(world.leader()), learner.member_id)
+    world.etcd.hang(world.endpoint("i-0004"))
+
+    output = printed(capsys, status(world))
+
+    assert output.startswith("etcd is adding members   3 of 4 voters healthy")
+    assert "joining voter" in output
+    assert REPAIR not in output
+
+
+def test_the_hosts_of_a_new_cluster_are_joining(capsys):
+    world = World(desired=0)
+    world.boots |= dict.fromkeys(["i-0001", "i-0002", "i-0003"], False)
+    world.group.desired = 3
+    world.live(minutes=1)
+
+    output = printed(capsys, status(world))
+
+    assert output.count("joining voter") == 3
+    assert "unhealthy" not in output
+
+
+@pytest.mark.parametrize(
+    "problem",
+    [
+        {"alarms_in_cloudwatch": ["QuorumAtRisk"]},
+        {"alarms": ["QuorumAtRisk", "MemberCountMismatch"]},
+        {"group": NO_CAPACITY},
+        {"paused": {"until": "2023-11-15T00:00:00+00:00", "reason": "test"}},
+        {"setup": {"pending": [], "problems": ["DNS"]}},
+    ],
+    ids=["paged", "another alarm", "failed launch", "paused", "setup"],
+)
+def test_growth_does_not_hide_a_problem(capsys, problem):
+    output = printed(capsys, status(growing(1, 3)) | problem)
+
+    assert output.startswith("etcd is DEGRADED")
+    assert REPAIR in output
+
+
+def test_growth_does_not_hide_a_failed_voter(capsys):
+    world = growing(3, 5)
+    failed = world.followers()[0]
+    world.stop_for_good(failed)
+
+    output = printed(capsys, status(world))
+
+    assert output.startswith("etcd is DEGRADED")
+    assert f"{failed} is unhealthy" in output
+    assert "i-0004 is joining" in output
+
+
+def test_a_member_that_is_overdue_is_unhealthy(capsys):
+    output = printed(capsys, add_alarms(status(growing(3, 5)), ["JoinTimeout"]))
+
+    assert "i-0004 is unhealthy" in output
+    assert "joining" not in output
+
+
+def test_status_says_when_monitoring_is_off(capsys):
+    world = formed()
+    unreadable_alarms = status(world) | {"alarms_error": "AccessDenied"}
+
+    assert "\nMonitoring is off" in printed(capsys, status(world, has_monitoring=False))
+    assert "Monitoring" not in printed(capsys, unreadable_alarms)
+
+
+def test_status_names_an_old_host_that_may_still_run_after_a_restore(capsys):
+    world = with_data()
+    stuck = fail_hosts(world, ["i-0001"])
+    request_restore(world, accepted_loss=AcceptedLoss.UNREAD_MEMBERS)
+    world.live(minutes=3)
+
+    output = printed(capsys, status(world))
+    assert "etcd may still run on i-0001, with the data from before the restore" in output
+    assert "--skip-os-shutdown --instance-ids i-0001" in output
+
+    stuck.clear()
+    world.live(minutes=1)
+    assert "may still run" not in printed(capsys, status(world))
+
+
+def test_another_instance_type_is_advised_without_forbidding_its_refresh(capsys):
+    world = formed()
+    world.stop_for_good(world.followers()[0])
+
+    output = printed(capsys, status(world) | {"group": NO_CAPACITY})
+
+    assert "deploy another etcd:instance_type" in output
+    assert "start no instance refresh" not in output
+
+
+def test_a_refresh_that_waits_for_capacity_is_cancelled_before_the_next_deployment(capsys):
+    output = printed(capsys, status(formed()) | {"group": NO_CAPACITY | {"refresh": REFRESH}})
+
+    assert "Before you deploy, cancel the instance refresh" in output
+    assert "aws autoscaling cancel-instance-refresh --auto-scaling-group-name etcd" in output
