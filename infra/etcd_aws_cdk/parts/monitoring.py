@@ -22,6 +22,7 @@ from etcd_aws_cluster.api.alarms import ALARMS, MISSED_RUNS, Condition, Feature,
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.names import METRICS_NAMESPACE
 from etcd_aws_cluster.api.parameters import DESCRIPTIONS, Parameter
+from etcd_aws_cluster.core.remedies import advice_for_stack
 
 from ..settings.known_releases import release_dates
 from ..settings.model import Settings
@@ -117,7 +118,7 @@ class Monitoring(Construct):
         conditions = _conditions(settings, metrics)
         special_metrics = _special_metrics(metrics, controller)
         self.alarms = [
-            self._alarm(name, conditions[name], special_metrics.get(name), metrics, settings.cluster_name)
+            self._alarm(name, conditions[name], special_metrics.get(name), metrics, settings)
             for name, alarm in ALARMS.items()
             if has_feature[alarm.needs]
         ]
@@ -161,7 +162,7 @@ class Monitoring(Construct):
         condition: Condition,
         special_metric: cloudwatch.IMetric | None,
         metrics: Metrics,
-        cluster_name: str,
+        settings: Settings,
     ) -> cloudwatch.Alarm:
         """Create an alarm. It evaluates ``special_metric`` if there is one, and otherwise its condition's metric."""
         period_min = metrics.alarm_period_min(condition)
@@ -172,7 +173,7 @@ class Monitoring(Construct):
         alarm = cloudwatch.Alarm(
             self,
             name,
-            alarm_description=_alarm_description(name, cluster_name),
+            alarm_description=_alarm_description(name, settings),
             metric=special_metric or metrics.for_alarm(condition),
             threshold=condition.threshold,
             evaluation_periods=periods,
@@ -210,10 +211,13 @@ def _delay_first_evaluation(alarm: cloudwatch.Alarm, minutes: int) -> None:
     cast("CfnResource", alarm.node.default_child).add_property_override("WarmUpConfiguration", warm_up)
 
 
-def _alarm_description(name: str, cluster_name: str) -> str:
+def _alarm_description(name: str, settings: Settings) -> str:
     """Return an alarm's description."""
     alarm = ALARMS[name]
-    first_step = alarm.first.format(cluster=cluster_name)
+    cluster_name = settings.cluster_name
+    first_step = advice_for_stack(
+        alarm.first, cluster=cluster_name, has_backups=settings.has_backups, has_size=not settings.attach
+    )
     return (
         f"{alarm.notice} {alarm.urgency} First: {first_step} Then run `etcd-aws status {cluster_name}`. For "
         f"the next steps, run `etcd-aws explain {name}` or read {section(name)} {cluster_marker(cluster_name)}."

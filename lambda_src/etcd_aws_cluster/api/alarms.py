@@ -254,7 +254,8 @@ ALARMS: Mapping[str, Alarm] = {
         Condition(Metric.MEMORY_USAGE, threshold=MEMORY_ALARM_PERCENT, periods=5, needed=3),
         f"etcd uses {MEMORY_ALARM_PERCENT} % of a host's memory. All members hold the same data, so "
         "they can run out of memory together.",
-        "Deploy an `etcd:instance_type` with more memory, while all members are healthy.",
+        "Deploy an `etcd:instance_type` with more memory, while all members are healthy. In an attached group, change "
+        "the launch template and replace the instances.",
         f"etcd uses less than {MEMORY_ALARM_PERCENT} % of the memory",
         is_advisory=True,
         is_urgent=True,

@@ -195,8 +195,8 @@ class Reason(StrEnum):
     NOT_ENOUGH_MEMORY = _Obstacle(
         "waiting for enough free memory to defragment a database",
         Polling.NEVER,
-        remedy="Deploy an `etcd:instance_type` with more memory, or delete keys that nobody needs. Then run "
-        "`etcd-aws free-space {cluster}`.",
+        remedy="Deploy an `etcd:instance_type` with more memory (in an attached group, change the launch template and "
+        "replace the instances), or delete keys that nobody needs. Then run `etcd-aws free-space {cluster}`.",
     )
     DEFRAGMENTING = _Obstacle("waiting for the member to defragment its database", Polling.ALWAYS)
     SAVING_DATA = _Obstacle("waiting for a final snapshot before the group scales to zero", Polling.ALWAYS)
