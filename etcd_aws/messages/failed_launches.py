@@ -28,7 +28,10 @@ def describe_failed_launch(status: Status) -> Iterator[Text]:
         return
 
     yield Text(f"AWS could not launch an instance: {group['launch_error']}", style="red")
-    yield Text("  If AWS lacks capacity, deploy another etcd:instance_type. If a quota is reached, raise it.")
+    yield Text(
+        "  If AWS lacks capacity, deploy another etcd:instance_type, or change an attached group's launch template. "
+        "If a quota is reached, raise it."
+    )
     if group["refresh"]:
         cancel = cancel_refresh_command(status.cluster)
         yield Text(f"  Before you deploy, cancel the instance refresh, and let its deployment roll back: {cancel}")
