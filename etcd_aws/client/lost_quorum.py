@@ -14,7 +14,11 @@ def remedy(status: Status) -> Remedy:
     if status.is_restoring:
         return remedy_for(Situation.RESTORE_RUNNING, cluster=status.cluster, has_backups=status.has_backups)
 
-    voters = [Voter(state_of(voter), voter.get("symptom"), voter["healthy"]) for voter in list_voters(status)]
+    restarting = {member["instance"] for member in status.restarting}
+    voters = [
+        Voter(state_of(voter), voter.get("symptom"), voter["healthy"], voter["instance"] in restarting)
+        for voter in list_voters(status)
+    ]
     return quorum_remedy(
         status.service,
         voters,

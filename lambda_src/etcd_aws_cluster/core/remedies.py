@@ -11,7 +11,7 @@ from ..api.group_problems import GroupProblem, ProblemCode
 from ..api.names import LAUNCH_HOOK
 from ..api.reasons import Reason
 from ..api.symptoms import Symptom
-from .quorum import majority
+from .quorum import majority, survives
 
 _EXPLAIN_QUORUM_LOST = "etcd-aws explain QuorumLost"
 _RUNBOOK = "etcd-aws explain docs/runbook.md#"
@@ -33,6 +33,7 @@ class Situation(Enum):
 
     # Of the cluster
     RESTORE_RUNNING = auto()
+    MAJORITY_RESTARTING = auto()
     STALLED = auto()
     QUORUM_RESPONDS = auto()
     QUORUM_MAY_RETURN = auto()
@@ -58,6 +59,7 @@ class Voter(NamedTuple):
     state: MemberState
     symptom: str | None
     serves_reads: bool
+    keeps_restarting: bool = False
 
 
 _RESTORE = Remedy("Terminate nothing, and restore the newest data.", "etcd-aws restore {cluster}")
@@ -89,6 +91,10 @@ _REMEDIES: Mapping[Situation, Remedy] = {
     Situation.LOGIN_REJECTED: Remedy("etcd rejects the controller.", f"{_RUNBOOK}certificates-and-users"),
     Situation.OTHER_ERROR: Remedy("Repair what the errors below name."),
     Situation.RESTORE_RUNNING: Remedy("Wait for the restore that is running.", "etcd-aws status {cluster} --watch"),
+    Situation.MAJORITY_RESTARTING: Remedy(
+        "Most members keep restarting. Terminate nothing, and do not restore. Read etcd's log, and check the memory.",
+        f"{_RUNBOOK}a-member-keeps-restarting",
+    ),
     Situation.STALLED: Remedy(
         "A quorum responds, but writes fail and nothing is committed. Terminate nothing, and check the disks and the "
         "network between the members.",
@@ -191,6 +197,8 @@ def quorum_remedy(
     introduction = ""
     if service is Service.STALLED:
         situation = Situation.STALLED
+    elif _keeps_losing_quorum(voters):
+        situation = Situation.MAJORITY_RESTARTING
     elif is_majority_confirmed:
         situation = Situation.QUORUM_RESPONDS
     elif service in {Service.DOWN, Service.NO_CLUSTER}:
@@ -203,6 +211,12 @@ def quorum_remedy(
 
     first_step, command = remedy_for(situation, cluster=cluster, has_backups=has_backups)
     return Remedy(introduction + first_step, command)
+
+
+def _keeps_losing_quorum(voters: Sequence[Voter]) -> bool:
+    """Whether so many voters keep restarting that the others are no majority. A terminated voter has stopped that."""
+    restarting = sum(voter.keeps_restarting and voter.state is not MemberState.GONE for voter in voters)
+    return restarting > 0 and not survives(voters=len(voters), unresponsive=restarting)
 
 
 def _situation_while_unconfirmed(voters: Sequence[Voter]) -> Situation:

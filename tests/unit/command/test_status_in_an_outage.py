@@ -76,6 +76,19 @@ def test_no_alarm_claims_that_writes_fail_if_only_the_controller_cannot_reach_th
     assert "accepts no writes" not in output
 
 
+def test_the_remedy_for_a_restarting_majority_does_not_promise_that_the_alarm_clears(capsys):
+    world = formed()
+    for _ in range(5):
+        for instance_id in world.followers():
+            world.etcd.stop(instance_id)
+        world.live(minutes=1)
+
+    output = printed(capsys, status(world))
+
+    assert "First: Most members keep restarting." in output
+    assert "the alarm clears" not in output
+
+
 def test_a_lost_quorum_is_not_also_reported_as_at_risk(capsys):
     report = status(without_quorum())
     assert {"QuorumLost", "QuorumAtRisk"} <= set(report["alarms"])
