@@ -1,0 +1,154 @@
+"""Each command in a remedy or an alarm can work in the stack that prints it.
+
+The advice comes from the templates, the tables of alarms, reasons and remedies, and the strings in the status's code.
+So new advice is checked without a change here.
+"""
+
+import ast
+import re
+
+import pytest
+
+from etcd_aws_cdk.settings.recommended import MEMBERSHIP_ONLY, NEW_CLUSTER, PRODUCTION, TRIAL, for_administrator
+from etcd_aws_cluster.api.alarms import ALARMS, REASONS
+from etcd_aws_cluster.api.stage import StopObstacle
+from etcd_aws_cluster.core.remedies import Situation, remedy_for
+from tests.infra.advice import NO_BACKUPS, NO_SIZE, VALUE, Stack, commands_in, explained, parse, unknown_aws_words
+from tests.infra.stacks import ATTACHED, HTTPS, ROOT
+from tests.unit.command.statuses import oldest_status, printed
+
+
+def context(values):
+    return {f"etcd:{name}": value for name, value in values.items()}
+
+
+NEW = HTTPS | context({**NEW_CLUSTER, **for_administrator("Admin"), "dns_zone_name": "etcd.internal"})
+STACKS = {
+    "membership only": Stack(ATTACHED | context(MEMBERSHIP_ONLY)),
+    "membership with alarms": Stack(ATTACHED | context({**MEMBERSHIP_ONLY, "monitoring": True})),
+    "trial": Stack(NEW | context(TRIAL)),
+    "production": Stack(NEW | context(PRODUCTION)),
+}
+
+ALTERNATIVES = {NO_BACKUPS: r"[Ww]ithout backups", NO_SIZE: r"--size"}
+"""What a section of the manual must mention if one of its commands has this obstacle."""
+
+STATUS_CODE = (
+    "etcd_aws/commands/status.py",
+    "etcd_aws/messages/*.py",
+    "etcd_aws/client/alarm_recipients.py",
+    "etcd_aws/client/deployment.py",
+    "etcd_aws/client/group.py",
+    "etcd_aws/client/health.py",
+    "etcd_aws/client/lost_quorum.py",
+    "etcd_aws/client/progress.py",
+    "lambda_src/etcd_aws_cluster/api/*.py",
+    "lambda_src/etcd_aws_cluster/core/*.py",
+    "lambda_src/etcd_aws_cluster/status/*.py",
+)
+TABLES = {"alarms.py", "reasons.py", "remedies.py"}
+"""These modules' strings are checked as each stack prints them."""
+CONDITIONAL = {
+    "To make later changes restorable": "the stack has continuous backup",
+    "Choose another from": "a restore was requested",
+    "To see the snapshots": "the command has listed snapshots",
+    "The last request of etcd-aws restore": "it describes a parameter, and is no advice",
+}
+"""Words from the strings that only some stacks print, each with the condition."""
+
+
+@pytest.fixture(params=STACKS)
+def stack(request):
+    return STACKS[request.param]
+
+
+def problems(advice, stack):
+    """Yield what cannot work in the advice, or in a section of the manual to which it leads."""
+    for setting in stack.refused_settings(advice):
+        yield f"etcd:{setting} is refused: {advice}"
+
+    for command in commands_in(advice):
+        if obstacle := stack.obstacle(command):
+            yield f"{obstacle}: {advice}"
+
+        topic = re.fullmatch(r"etcd-aws explain (\S+)", command)
+        if topic and not topic[1].endswith(VALUE):
+            section = explained(topic[1])
+            for obstacle in set(map(stack.obstacle, commands_in(section))) - {None}:
+                if not re.search(ALTERNATIVES[obstacle], section):
+                    yield f"{obstacle}, and this section has no alternative: {command}"
+
+
+def assert_no_problems(lines, stack):
+    found = sorted({problem for line in lines for problem in problems(line, stack)})
+    assert not found, "\n".join(found)
+
+
+def assert_works(lines, stack):
+    """Assert that these lines of advice have commands, that they are complete, and that they work in the stack."""
+    commands = [command for line in lines for command in commands_in(line) if command.startswith("etcd-aws")]
+    assert commands
+    for command in commands:
+        assert getattr(parse(command), "cluster", stack.cluster) == stack.cluster
+    assert_no_problems(lines, stack)
+
+
+def status_lines(capsys, stack, **changes):
+    obstacle = None if stack.has_backups else StopObstacle.NO_BACKUPS
+    status = oldest_status(cluster=stack.cluster, size=stack.size, size_zero_code=obstacle, well=False, **changes)
+    return printed(capsys, status).splitlines()
+
+
+@pytest.mark.parametrize("name", ["membership with alarms", "production"])
+def test_the_descriptions_of_the_alarms_work(name):
+    assert_works(STACKS[name].alarm_descriptions, STACKS[name])
+
+
+def test_the_alarms_in_the_status_work(stack, capsys):
+    # The status detects alarms without CloudWatch too. Membership only has none of the features that alarms can need.
+    names = [name for name, alarm in ALARMS.items() if stack.has_backups or not alarm.needs]
+    assert_works([line for name in names for line in status_lines(capsys, stack, alarms=[name])], stack)
+
+
+def test_the_remedies_for_the_controllers_reasons_work(stack, capsys):
+    plans = [oldest_status()["plan"] | {"decision": "Refuse", "reason": reason} for reason in REASONS]
+    assert_works([line for plan in plans for line in status_lines(capsys, stack, plan=plan)], stack)
+
+
+def test_the_table_of_remedies_works(stack):
+    remedies = [remedy_for(situation, cluster=stack.cluster, has_backups=stack.has_backups) for situation in Situation]
+    assert_works([line for remedy in remedies for line in remedy], stack)
+
+
+def strings_in(node):
+    """Yield the strings in a module's code, without its docstrings. An f-string's values are made up."""
+    match node:
+        case ast.Expr(value=ast.Constant()):
+            return
+        case ast.Constant(value=str() as text):
+            yield text
+        case ast.JoinedStr(values=parts):
+            yield "".join(part.value if isinstance(part, ast.Constant) else VALUE for part in parts)
+        case _:
+            for child in ast.iter_child_nodes(node):
+                yield from strings_in(child)
+
+
+@pytest.fixture(scope="module")
+def strings():
+    """The strings in the status's code, each with its module's name."""
+    paths = [path for pattern in STATUS_CODE for path in ROOT.glob(pattern)]
+    return [(path.name, text) for path in paths for text in strings_in(ast.parse(path.read_text("utf-8")))]
+
+
+def test_all_other_advice_in_the_status_works(stack, strings):
+    texts = [text for module, text in strings if module not in TABLES]
+    unconditional = [text for text in texts if not any(words in text for words in CONDITIONAL)]
+    assert_no_problems(unconditional, stack)
+    assert [words for words in CONDITIONAL if not any(words in text for text in texts)] == []
+
+
+def test_the_aws_commands_have_operations_and_options_that_exist(strings):
+    commands = [command for _, text in strings for command in commands_in(text) if command.startswith("aws ")]
+    assert commands
+    assert {command: words for command in commands if (words := unknown_aws_words(command))} == {}
