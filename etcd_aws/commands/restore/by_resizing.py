@@ -11,6 +11,7 @@ import json
 from contextlib import suppress
 from typing import NamedTuple
 
+from etcd_aws_cluster.api.group_problems import Operation
 from etcd_aws_cluster.api.parameters import RESTORE_VALIDITY, Parameter
 from etcd_aws_cluster.api.restore import request_time
 from etcd_aws_cluster.core.record import ClusterRecord
@@ -18,7 +19,7 @@ from etcd_aws_cluster.core.restore_checks import recovery_obstacle
 from etcd_aws_cluster.core.stage import has_cluster, is_forming, is_retired
 
 from ...client.backups import BackupClient, RestorePoint
-from ...client.group import Size
+from ...client.group import Size, require_hooks
 from ...client.health import status_hint
 from ...client.progress import continues, unfinished
 from ...client.record import read_parameter
@@ -112,6 +113,7 @@ class ResizingRestore:
         # The verification, the prompts and the snapshot may have taken a long time.
         self._target.require_not_paused()
         self._target.require_same_cluster(record)
+        self._require_hooks()
         record_before_stop = self._target.record()
         group = self._target.group()
         self._target.require_permission_to_resize()  # a leftover request would apply at the next stop
@@ -121,6 +123,16 @@ class ResizingRestore:
             request = self._target.progress.observe(lambda: self._require_request(version))
             self._target.resize(Size(0, 0))
         return self._finish(request, record_before_stop, old_cluster_has_ended=False)
+
+    def _require_hooks(self) -> None:
+        """Raise an error if a lifecycle hook is missing by now. If the status cannot be read, the restore continues."""
+        if self._status is None:
+            return
+        try:
+            status = self._target.read_status()
+        except (CommandError, *FAILED_CALL):
+            return
+        require_hooks(status, Operation.RESTORE_BY_RESIZING)
 
     def _require_no_recovery(self, saw_revision: int) -> None:
         """Raise an error if the cluster has recovered since the operator saw it without a quorum.

@@ -228,9 +228,12 @@ def test_an_unresponsive_or_corrupt_member_is_replaced_without_hooks(cluster, fa
 # Other moments
 
 
-@pytest.mark.parametrize("line", ["refresh etcd", "stop etcd"])
+@pytest.mark.parametrize("line", ["refresh etcd", "stop etcd", "restore etcd"])
 def test_a_hook_that_is_deleted_during_the_prompt_is_noticed(cluster, monkeypatch, line):
-    monkeypatch.setattr("builtins.input", lambda _: delete_hooks(cluster.world.group, TERMINATE) or "yes")
+    answer = "etcd" if line.startswith("restore") else "yes"
+    cluster.back_up()
+    cluster.is_old_stack = True  # so that it restores by resizing, without the controller's last checks
+    monkeypatch.setattr("builtins.input", lambda _: delete_hooks(cluster.world.group, TERMINATE) or answer)
     exit_code, output = cluster.run(line)
     assert (exit_code, "nothing was changed, because the lifecycle hook" in output) == (2, True)
 
