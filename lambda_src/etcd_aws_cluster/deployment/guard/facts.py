@@ -110,7 +110,8 @@ class Facts:
         # This client makes few attempts. If the call fails, the other checks still need their time.
         checker = GroupChecker(self._cluster.group, self._settings.policy, SystemClock())
         if obstacle := hook_obstacle(checker.with_problems(group).problems, operation):
-            yield f"The deployment would terminate members, and {obstacle}"
+            # CloudFormation appends a request ID to the reason, so no command may be on the last line.
+            yield f"The deployment would terminate members, and {obstacle}\nThen deploy again."
 
     def resize_problems(self, size: int) -> Iterator[str]:
         """Yield a problem if a new size would terminate instances while the terminate hook is broken."""
