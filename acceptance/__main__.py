@@ -100,6 +100,7 @@ def try_everything(steps: Acceptance, report: Report, *, keep: bool) -> None:
         steps.lose_an_instance,
         steps.connect,
         steps.end_own_session,
+        steps.repair_the_hooks,
         steps.refresh,
         steps.change,
         steps.patch,

@@ -198,6 +198,10 @@ class Driver:
         states = Counter(each["LifecycleState"] for each in self._group()["Instances"])
         return ", ".join(f"{count} {state}" for state, count in sorted(states.items())) or "no instances"
 
+    def _hooks(self) -> Mapping[str, Any]:
+        hooks = self._autoscaling.describe_lifecycle_hooks(AutoScalingGroupName=NAME)["LifecycleHooks"]
+        return {hook["LifecycleHookName"]: hook for hook in hooks}
+
     def _refreshes(self) -> Any:  # noqa: ANN401
         return self._autoscaling.describe_instance_refreshes(AutoScalingGroupName=NAME)["InstanceRefreshes"]
 
@@ -342,6 +346,12 @@ class Driver:
         """Return the address of a member, for a cluster without a DNS name."""
         found = self._ec2.describe_instances(InstanceIds=self._instances()[:1])
         return str(found["Reservations"][0]["Instances"][0]["PrivateIpAddress"])
+
+
+def printed_repairs(cluster: str) -> list[list[str]]:
+    """Return the commands that ``etcd-aws status`` gives for the group's problems."""
+    done = subprocess.run(["etcd-aws", "status", cluster, "--output=json"], capture_output=True, text=True, check=False)
+    return [shlex.split(problem["repair"]) for problem in json.loads(done.stdout)["group_problems"]]
 
 
 def status_problem(cluster: str, size: int) -> str:

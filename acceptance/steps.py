@@ -32,7 +32,7 @@ from acceptance.constants import (
     SEPARATE_VOLUME,
     SIZE,
 )
-from acceptance.driver import Driver, encoded, put_request
+from acceptance.driver import Driver, encoded, printed_repairs, put_request
 from acceptance.names import CLIENT_STACK, NAME, OPERATOR_ROLE, PLAIN, STACK
 from acceptance.permissions import missing_log_events, use_own_session
 from acceptance.report import NotTriedError
@@ -120,6 +120,30 @@ class Acceptance(Driver):
         self._settle(SIZE, without=lost)
         if any(self._has_fired(name) for name in self._alarms() if "QuorumAtRisk" in name):
             raise RuntimeError("QuorumAtRisk has fired, although the instance was replaced automatically")
+
+    def repair_the_hooks(self) -> Iterator[str]:
+        """Remove the retention policy and the lifecycle hooks, and run the commands that the status prints."""
+        if not shutil.which("aws"):
+            raise NotTriedError("this needs the AWS CLI on the PATH")
+
+        hooks = self._hooks()
+        policy = self._group()["InstanceLifecyclePolicy"]
+        try:
+            self._autoscaling.update_auto_scaling_group(
+                AutoScalingGroupName=NAME,
+                InstanceLifecyclePolicy={"RetentionTriggers": {"TerminateHookAbandon": "terminate"}},
+            )
+            for name in hooks:
+                self._autoscaling.delete_lifecycle_hook(AutoScalingGroupName=NAME, LifecycleHookName=name)
+            problem_count = len(hooks) + 1
+            self._wait(lambda: len(printed_repairs(NAME)) < problem_count and "the status misses a change", EVENT_S)
+        finally:
+            for command in printed_repairs(NAME):
+                self._run(*command)
+
+        self._wait(lambda: self._hooks() != hooks and "the hooks differ from the stack's", EVENT_S)
+        self._wait(lambda: self._group().get("InstanceLifecyclePolicy") != policy and "the policy differs", EVENT_S)
+        yield "the printed commands have recreated the hooks and the retention policy as CloudFormation made them"
 
     def refresh(self) -> None:
         """Replace all instances."""
