@@ -11,7 +11,7 @@ from botocore.config import Config
 
 from etcd_aws_cluster.api import payloads
 from etcd_aws_cluster.api.diagnosis import MemberState, Service
-from etcd_aws_cluster.api.group_problems import GroupProblem
+from etcd_aws_cluster.api.group_problems import GroupProblem, check_processes
 from etcd_aws_cluster.api.loss import GONE_STATES
 from etcd_aws_cluster.api.names import status_name
 from etcd_aws_cluster.api.reasons import Reason
@@ -19,8 +19,7 @@ from etcd_aws_cluster.api.restore import Phase
 from etcd_aws_cluster.api.snapshots import FINAL
 from etcd_aws_cluster.api.stage import StageName, StopObstacle
 from etcd_aws_cluster.api.symptoms import Symptom
-from etcd_aws_cluster.core.diagnosis import is_majority_out
-from etcd_aws_cluster.core.group_check import check_processes
+from etcd_aws_cluster.core.majorities import is_majority_out
 
 from ..clock import Clock
 from .functions import Function

@@ -3,11 +3,17 @@
 ``core/group_check.py`` finds the problems. The status reports them, so that a command needs no permission of its own.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from enum import Enum, StrEnum, auto
 from typing import NamedTuple
 
-from .names import LAUNCH_HOOK, TERMINATE_HOOK
+from .group_remedies import resume_command
+from .names import LAUNCH_AND_TERMINATE, LAUNCH_HOOK, TERMINATE_HOOK
+
+_NEEDED_PROCESSES = frozenset(
+    {*LAUNCH_AND_TERMINATE, "HealthCheck", "ReplaceUnhealthy", "AZRebalance", "InstanceRefresh"}
+)
+"""The processes that replace failed and outdated instances, and spread them over the zones."""
 
 
 class ProblemCode(StrEnum):
@@ -79,3 +85,14 @@ def hook_obstacle(problems: Iterable[GroupProblem], operation: Operation) -> str
     if operation in _RECOVERIES:
         obstacles = [problem for problem in obstacles if problem.code == ProblemCode.HOOK_MISSING]
     return "\n".join(map(str, obstacles)) or None
+
+
+def check_processes(
+    group_name: str, suspended: Collection[str], *, has_working_hours: bool = False
+) -> Iterator[GroupProblem]:
+    """Yield a problem if scaling processes are suspended that the cluster needs."""
+    needed = _NEEDED_PROCESSES | {"ScheduledActions"} if has_working_hours else _NEEDED_PROCESSES
+    processes = needed.intersection(suspended)
+    if processes:
+        repair = resume_command(group_name, processes)
+        yield GroupProblem(ProblemCode.PROCESSES_SUSPENDED, "processes of the group are suspended", repair)

@@ -9,7 +9,6 @@ from ..api.alarms import TOLERATED_BLINDNESS_MIN
 from ..api.symptoms import Symptom
 from ..core.diagnosis import diagnose
 from ..core.errors import AwsError
-from ..core.health import is_quorum_confirmed
 from ..core.ports import InstanceGroup, RecordStore
 from ..core.stage import has_cluster, is_forming
 from ..core.view import View
@@ -37,7 +36,7 @@ def _needs_nobody(view: View, memory: ProcessMemory, group: InstanceGroup) -> bo
     """Whether the cluster has a quorum, or is stopped."""
     record = view.stored.record
     if has_cluster(record):
-        return is_quorum_confirmed(diagnose(view))
+        return diagnose(view).is_quorum_confirmed
 
     # The record does not show a start until the controller has acted on it.
     is_starting = is_forming(record) or memory.start_began_at is not None

@@ -12,6 +12,7 @@ from ..api.diagnosis import MemberState, Service
 from ..api.symptoms import Fault, Symptom
 from .etcd_alarms import is_write_fence
 from .faults import fault_of, track_faults
+from .majorities import is_majority_out, is_majority_restarting
 from .model import Ec2State, EtcdAlarm, InstanceId, Member, MemberId, MemberStatus
 from .quorum import majority
 from .record import ClusterRecord, RecordedMember
@@ -99,6 +100,22 @@ class Diagnosis:
         return any(member.status.leader_id is not None for member in self.members)
 
     @property
+    def has_serving_majority(self) -> bool:
+        """Whether a majority of the voters has served a quorum read."""
+        return self.failure_tolerance >= 0
+
+    @property
+    def is_quorum_confirmed(self) -> bool:
+        """Whether a majority has served a quorum read, and the cluster commits. Whatever is unknown counts as lost."""
+        has_majority = self.membership is not None or self.is_list_changing
+        return has_majority and self.has_leader and self.service is not Service.STALLED
+
+    @property
+    def is_majority_restarting(self) -> bool:
+        """Whether so many voters keep restarting that the others are no majority."""
+        return is_majority_restarting([voter.keeps_restarting for voter in self.voters])
+
+    @property
     def is_healthy(self) -> bool:
         """Whether the cluster serves, all its voters are healthy, and none keeps restarting or fails clients."""
         if self.service is not Service.SERVING or self.membership is None:
@@ -150,11 +167,6 @@ def diagnose(view: View) -> Diagnosis:
         is_list_changing=len(member_lists) > 1,
         stall=stall,
     )
-
-
-def is_majority_out(voter_states: Sequence[MemberState]) -> bool:
-    """Whether so many voters are known to be out of service that the others cannot have a quorum."""
-    return sum(state.may_serve for state in voter_states) < majority(len(voter_states))
 
 
 def _service(voters: Sequence[MemberHealth], alarms: Collection[EtcdAlarm], stall: Stall | None) -> Service:

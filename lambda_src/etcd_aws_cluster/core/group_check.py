@@ -8,17 +8,12 @@ from collections.abc import Collection, Iterator, Mapping
 from datetime import timedelta
 from typing import Any
 
-from ..api.group_problems import GroupProblem, ProblemCode
-from ..api.group_remedies import resume_command
-from ..api.names import LAUNCH_AND_TERMINATE, LAUNCH_HOOK, TERMINATE_HOOK
+from ..api.group_problems import GroupProblem, ProblemCode, check_processes
+from ..api.names import LAUNCH_HOOK, TERMINATE_HOOK
 from .model import Group, LifecycleHook, Result, Transition
 from .policy import Policy
 
 _TRANSITIONS: Mapping[str, Transition] = {LAUNCH_HOOK: Transition.LAUNCHING, TERMINATE_HOOK: Transition.TERMINATING}
-_NEEDED_PROCESSES = frozenset(
-    {*LAUNCH_AND_TERMINATE, "HealthCheck", "ReplaceUnhealthy", "AZRebalance", "InstanceRefresh"}
-)
-"""The processes that replace failed and outdated instances, and spread them over the zones."""
 _RETENTION_POLICY = '{"RetentionTriggers":{"TerminateHookAbandon":"retain"}}'
 
 
@@ -42,17 +37,6 @@ def check_group(group: Group, hooks: Collection[LifecycleHook] | None, policy: P
         )
 
     yield from check_processes(group.name, group.suspended, has_working_hours=policy.has_working_hours)
-
-
-def check_processes(
-    group_name: str, suspended: Collection[str], *, has_working_hours: bool = False
-) -> Iterator[GroupProblem]:
-    """Yield a problem if scaling processes are suspended that the cluster needs."""
-    needed = _NEEDED_PROCESSES | {"ScheduledActions"} if has_working_hours else _NEEDED_PROCESSES
-    processes = needed.intersection(suspended)
-    if processes:
-        repair = resume_command(group_name, processes)
-        yield GroupProblem(ProblemCode.PROCESSES_SUSPENDED, "processes of the group are suspended", repair)
 
 
 def parse_hooks(response: Mapping[str, Any]) -> list[LifecycleHook]:

@@ -5,7 +5,6 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from ..api.diagnosis import Service
 from ..api.metrics import Metric
 from .actions import Decision, Refuse
 from .diagnosis import Diagnosis, diagnose
@@ -91,12 +90,6 @@ def measure_etcd(
     values |= _alarm_metrics(statuses)
     values |= _certificate_metrics(view, certificates)
     return values
-
-
-def is_quorum_confirmed(diagnosis: Diagnosis) -> bool:
-    """Whether a majority has served a quorum read, and the cluster commits. Whatever is unknown counts as lost."""
-    has_majority = diagnosis.membership is not None or diagnosis.is_list_changing
-    return has_majority and diagnosis.has_leader and diagnosis.service is not Service.STALLED
 
 
 def longest_wait(view: View) -> float:
@@ -189,11 +182,9 @@ def _quorum_metrics(diagnosis: Diagnosis, desired: int) -> dict[Metric, float]:
     voters = len(diagnosis.voters)
     healthy = len(diagnosis.serving_voters)
 
-    # Each outage of a crashing majority can be too short for the alarm, so the time between them counts too.
-    restarting = sum(voter.keeps_restarting for voter in diagnosis.voters)
-    is_quorum_unreliable = not survives(voters=voters, unresponsive=restarting)
     values: dict[Metric, float] = {
-        Metric.QUORUM_LOST: is_quorum_unreliable or not is_quorum_confirmed(diagnosis),
+        # Each outage of a crashing majority can be too short for the alarm, so the time between them counts too.
+        Metric.QUORUM_LOST: diagnosis.is_majority_restarting or not diagnosis.is_quorum_confirmed,
         Metric.HAS_LEADER: diagnosis.has_leader,
     }
 

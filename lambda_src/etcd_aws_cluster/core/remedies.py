@@ -11,7 +11,7 @@ from ..api.group_problems import GroupProblem, ProblemCode
 from ..api.names import LAUNCH_HOOK
 from ..api.reasons import Reason
 from ..api.symptoms import Symptom
-from .quorum import majority, survives
+from .majorities import is_majority_gone, is_majority_restarting
 
 _EXPLAIN_QUORUM_LOST = "etcd-aws explain QuorumLost"
 _RUNBOOK = "etcd-aws explain docs/runbook.md#"
@@ -59,7 +59,7 @@ class Voter(NamedTuple):
     state: MemberState
     symptom: str | None
     serves_reads: bool
-    keeps_restarting: bool = False
+    keeps_restarting: bool
 
 
 _RESTORE = Remedy("Terminate nothing, and restore the newest data.", "etcd-aws restore {cluster}")
@@ -194,17 +194,20 @@ def quorum_remedy(
     service: Service, voters: Sequence[Voter], *, is_majority_confirmed: bool, cluster: str, has_backups: bool
 ) -> Remedy:
     """Return the remedy for a quorum that is lost, is not confirmed by a majority, or commits nothing."""
+    states = [voter.state for voter in voters]
     introduction = ""
     if service is Service.STALLED:
         situation = Situation.STALLED
-    elif _keeps_losing_quorum(voters):
+    elif not service.has_quorum and is_majority_gone(states):
+        gone = states.count(MemberState.GONE)
+        situation = Situation.ALL_TERMINATED if gone == len(voters) else Situation.MAJORITY_TERMINATED
+        introduction = f"The quorum cannot return, with {gone} of {len(voters)} voters terminated. "
+    elif is_majority_restarting([voter.keeps_restarting for voter in voters]):
         situation = Situation.MAJORITY_RESTARTING
     elif is_majority_confirmed:
         situation = Situation.QUORUM_RESPONDS
     elif service in {Service.DOWN, Service.NO_CLUSTER}:
-        situation = _situation_after_loss(voters)
-        if situation is not Situation.QUORUM_MAY_RETURN:
-            introduction = f"The quorum cannot return, with {_count_gone(voters)} of {len(voters)} voters terminated. "
+        situation = Situation.QUORUM_MAY_RETURN
     else:
         situation = _situation_while_unconfirmed(voters)
         introduction = "Terminate nothing, and do not restore while clients can write. "
@@ -213,26 +216,9 @@ def quorum_remedy(
     return Remedy(introduction + first_step, command)
 
 
-def _keeps_losing_quorum(voters: Sequence[Voter]) -> bool:
-    """Whether so many voters keep restarting that the others are no majority. A terminated voter has stopped that."""
-    restarting = sum(voter.keeps_restarting and voter.state is not MemberState.GONE for voter in voters)
-    return restarting > 0 and not survives(voters=len(voters), unresponsive=restarting)
-
-
 def _situation_while_unconfirmed(voters: Sequence[Voter]) -> Situation:
     """Return the most common known reason why voters that may serve their clients could not be read."""
     unread = [voter for voter in voters if voter.state.may_serve and not voter.serves_reads]
     situations = Counter(situation_of_member(voter.state, voter.symptom) for voter in unread)
     del situations[Situation.OTHER_ERROR]
     return max(situations, key=situations.__getitem__, default=Situation.OTHER_ERROR)
-
-
-def _situation_after_loss(voters: Sequence[Voter]) -> Situation:
-    remaining = len(voters) - _count_gone(voters)
-    if not voters or remaining >= majority(len(voters)):
-        return Situation.QUORUM_MAY_RETURN
-    return Situation.MAJORITY_TERMINATED if remaining else Situation.ALL_TERMINATED
-
-
-def _count_gone(voters: Sequence[Voter]) -> int:
-    return sum(voter.state is MemberState.GONE for voter in voters)

@@ -76,16 +76,24 @@ def test_no_alarm_claims_that_writes_fail_if_only_the_controller_cannot_reach_th
     assert "accepts no writes" not in output
 
 
-def test_the_remedy_for_a_restarting_majority_does_not_promise_that_the_alarm_clears(capsys):
+@pytest.mark.parametrize(
+    ("terminated", "first_step"),
+    [(0, "Most members keep restarting."), (1, "Most members keep restarting."), (2, "The quorum cannot return")],
+)
+def test_the_remedy_for_a_restarting_majority_does_not_promise_that_the_alarm_clears(capsys, terminated, first_step):
     world = formed()
+    restarting = world.followers()
     for _ in range(5):
-        for instance_id in world.followers():
+        for instance_id in restarting:
             world.etcd.stop(instance_id)
         world.live(minutes=1)
+    for instance_id in restarting[:terminated]:
+        world.group.lose(instance_id)
+        world.etcd.stop(instance_id)
 
     output = printed(capsys, status(world))
 
-    assert "First: Most members keep restarting." in output
+    assert f"First: {first_step}" in output
     assert "the alarm clears" not in output
 
 

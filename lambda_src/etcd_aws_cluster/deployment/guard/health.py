@@ -25,7 +25,7 @@ def health_problems(
             f"when `etcd-aws status {cluster}` no longer reports this. If it persists, see docs/runbook.md#corrupt."
         )
 
-    if diagnosis.service is not Service.NO_CLUSTER and diagnosis.voters and diagnosis.failure_tolerance < 0:
+    if diagnosis.service is not Service.NO_CLUSTER and diagnosis.voters and not diagnosis.has_serving_majority:
         errors = "; ".join(f"{member.instance_id}: {error}" for member, error in failed.items())
         yield f"{_quorum_problem(cluster, diagnosis, has_backups=has_backups)} The members' errors: {errors}"
 
@@ -35,7 +35,9 @@ def health_problems(
 
 
 def _quorum_problem(cluster: str, diagnosis: Diagnosis, *, has_backups: bool) -> str:
-    voters = [Voter(voter.state, voter.symptom, voter.serves_reads) for voter in diagnosis.voters]
+    voters = [
+        Voter(voter.state, voter.symptom, voter.serves_reads, voter.keeps_restarting) for voter in diagnosis.voters
+    ]
     first_step, command = quorum_remedy(
         diagnosis.service, voters, is_majority_confirmed=False, cluster=cluster, has_backups=has_backups
     )
