@@ -3,6 +3,7 @@
 import pytest
 
 from etcd_aws_cluster.api.restore import AcceptedLoss
+from etcd_aws_cluster.api.symptoms import Fault
 from etcd_aws_cluster.status.function import add_alarms
 from tests.unit.command.statuses import printed, status
 from tests.unit.controller.operations import fail_hosts, request_restore, with_data
@@ -72,8 +73,9 @@ def test_the_hosts_of_a_new_cluster_are_joining(capsys):
         {"group": NO_CAPACITY},
         {"paused": {"until": "2023-11-15T00:00:00+00:00", "reason": "test"}},
         {"setup": {"pending": [], "problems": ["DNS"]}},
+        {"failing": [{"instance": "i-0001", "fault": Fault.SLOW_DISK.value, "obstacle": None}]},
     ],
-    ids=["paged", "another alarm", "failed launch", "paused", "setup"],
+    ids=["paged", "another alarm", "failed launch", "paused", "setup", "failing member"],
 )
 def test_growth_does_not_hide_a_problem(capsys, problem):
     output = printed(capsys, status(growing(1, 3)) | problem)
