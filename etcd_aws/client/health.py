@@ -10,6 +10,7 @@ from etcd_aws_cluster.api.diagnosis import Service
 from etcd_aws_cluster.api.payloads import MemberRow
 from etcd_aws_cluster.api.stage import StageName
 from etcd_aws_cluster.api.symptoms import Symptom
+from etcd_aws_cluster.core.majorities import is_majority_restarting
 
 from .status import DecisionKind, Status
 
@@ -50,6 +51,12 @@ def can_replace_members(status: Status) -> bool:
     """Whether all voters serve quorum reads, the cluster commits, and new members would copy the right data."""
     are_all_serving = bool(status.voters) and status.healthy_voters == status.voters
     return are_all_serving and status.service is not Service.STALLED and "Corrupt" not in status.alarms
+
+
+def has_restarting_majority(status: Status) -> bool:
+    """Whether so many voters keep restarting that QuorumLost fires, even while the cluster serves."""
+    restarting = {member["instance"] for member in status.restarting}
+    return is_majority_restarting([voter["instance"] in restarting for voter in list_voters(status)])
 
 
 def may_have_unconfirmed_quorum(status: Status) -> bool:

@@ -13,6 +13,7 @@ from etcd_aws_cluster.core.restore_checks import refresh_obstacle
 
 from ...client.backups import RestorePoint
 from ...client.group import suspension_blocker, termination_blockers
+from ...client.health import has_restarting_majority
 from ...client.status import Status
 from ...console import Consent
 from ...errors import CommandError
@@ -33,9 +34,7 @@ def check_group(
         CommandError: The restore must not begin. Nothing was changed.
     """
     accepts_writes = point.live_cluster_has_quorum and (status is None or status.accepts_writes)
-    # The status of a stack up to 0.6.0 shows no stall, and none shows one that no client has met in the last minute.
-    # The alarm may, and the controller then has the last word.
-    may_be_stalled = is_by_controller and status is not None and "QuorumLost" in status.alarms
+    may_be_stalled = is_by_controller and status is not None and _may_be_stalled(status)
     is_working = accepts_writes and not may_be_stalled
 
     _check_replacement(target, may_be_suspended=is_by_controller and not is_working)
@@ -54,6 +53,14 @@ def check_group(
             "end the running cluster anyway",
             "Fix the launches first. To end the running cluster although no new instance may start, add --force",
         )
+
+
+def _may_be_stalled(status: Status) -> bool:
+    """Whether QuorumLost may be firing for a stall that the status does not show. The controller then decides.
+
+    Stacks up to 0.6.0 report no stall. Later ones report it only while clients try to write.
+    """
+    return "QuorumLost" in status.alarms and not has_restarting_majority(status)
 
 
 def _may_serve_clients(status: Status) -> bool:

@@ -103,6 +103,17 @@ def test_the_controller_judges_the_obstacles_if_the_quorum_may_commit_nothing(cl
     assert "nothing was changed, because processes of the group are suspended" in output
 
 
+def test_a_cluster_that_serves_between_restarts_counts_as_working(cluster):
+    for _ in range(5):
+        for instance_id in cluster.world.followers():
+            cluster.world.etcd.stop(instance_id)
+        cluster.world.live(minutes=1)
+    report_group(cluster, refresh=REFRESH)
+    assert "QuorumLost" in cluster.status()["alarms"]
+
+    assert_refused(cluster, "restore etcd --yes --force", "cancel-instance-refresh")
+
+
 def test_a_refresh_that_waits_for_a_cluster_is_reported_with_the_command_that_cancels_it(cluster):
     advice = "roll it back: aws autoscaling cancel-instance-refresh"
     cluster.at_step(0, lambda: report_group(cluster, refresh=REFRESH))
