@@ -129,6 +129,7 @@ WITHOUT_LEARNERS = Rules(has_learners=False)
 NOTICES_HUNG = Rules(notices_hung=True)
 
 # With discards=1, a group at size 0 has no data to keep: those scopes are about other things.
+# With retains=0, the wait for a replacement ends at the hook's deadline, so a voter also leaves beside a dead one.
 SCOPES = {
     scope.name: scope
     for scope in (
@@ -139,7 +140,7 @@ SCOPES = {
         Scope("adopt-3", _running(3, is_recorded=False, lose=1, lag=1)),
         Scope("replace-3", _running(3, launch=2, lose=2)),
         Scope("replace-3-faults", _running(3, launch=2, lose=1, crash=1, hang=1, lag=1)),
-        Scope("replace-3-lenient", _running(3, launch=2, lose=1, crash=1, terminate=1), LENIENT),
+        Scope("replace-3-lenient", _running(3, launch=2, lose=1, crash=1, terminate=1)._replace(retains=0), LENIENT),
         Scope("replace-3-late", _running(3, launch=2, lose=1, terminate=1, late=1, twin=1)),
         Scope("wipe-3", _running(3, launch=2, crash=1, wipe=1, time_out=1)),
         Scope("refresh-3", _running(3, launch=2, terminate=2, standby=1, hide=1, lag=1)),
@@ -168,7 +169,7 @@ SCOPES = {
         Scope("adopt-1", _running(1, is_recorded=False, launch=2, hide=1, crash=1)._replace(desired=3)),
         Scope("retain-3", _running(3, launch=1, terminate=1, time_out=1)),
         Scope("unreplaced-3", _all_leaving(_running(3, launch=1, time_out=1, crash=1))),
-        Scope("refresh-5", _running(5, launch=1, terminate=1, crash=1)),
+        Scope("refresh-5", _running(5, launch=1, terminate=1, crash=1)._replace(retains=0)),
         Scope("replace-5", _running(5, launch=2, lose=2, crash=1)),
         Scope("silent-5", _running(5, launch=2, terminate=1, hang=1), NOTICES_HUNG),
         Scope("launch-first-5", _running(5, launch=2, hang=1)._replace(launches_first=1), NOTICES_HUNG),
