@@ -18,11 +18,11 @@ from lab import clock, processes
 from lab.control import ControlError
 from lab.local_aws.habits.model import Habit
 from lab.observed import Observed
-from lab.paths import CUT_OFF, LabError
+from lab.paths import CUT_OFF, UNIT_OVERRIDE, LabError
 from lab.slow_disks import slow_syncs
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Mapping
     from contextlib import AbstractContextManager
 
 
@@ -70,6 +70,11 @@ class FaultInjection(Observed):
             LabError: no etcd runs there.
         """
         os.kill(self._etcd_of(instance_id).pid, number)
+
+    def override_unit(self, instance_id: str, variables: Mapping[str, str]) -> None:
+        """Give an instance's etcd these variables from its next start on, in place of those of an earlier call."""
+        lines = "".join(f"{name}={value}\n" for name, value in variables.items())
+        (self.folder(instance_id) / UNIT_OVERRIDE).write_text(lines, encoding="utf-8")
 
     def stop_etcd_at_checks(self, instance_id: str, *, seconds: float, count: int) -> None:
         """Stop an instance's etcd whenever the controller reads the members, and let it serve in between.

@@ -8,9 +8,9 @@ from lab.paths import ROOT
 GUIDE = (ROOT / "docs" / "attach.md").read_text(encoding="utf-8")
 
 
-def blocks(heading, language):
+def blocks(heading, language, page=GUIDE):
     """Return the code blocks of one language in the section with this heading."""
-    section = GUIDE.partition(f"# {heading}\n")[2].partition("\n##")[0]
+    section = page.partition(f"# {heading}\n")[2].partition("\n##")[0]
     found = re.findall(rf"^ *```{language}\n(.*?)^ *```$", section, re.MULTILINE | re.DOTALL)
     return [textwrap.dedent(block) for block in found]
 

@@ -23,6 +23,7 @@ from lab.hosts.user_data import (
     own_unit_environment,
 )
 from lab.loopback_only import sealed, sealed_go
+from lab.paths import UNIT_OVERRIDE
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -238,6 +239,8 @@ class Host(threading.Thread):
         peers = Path(environment["ETCD_PEERS_FILE"])
         written = peers.read_text(encoding="utf-8")
         variables = {**self._own_unit, **unit, "ETCD_DATA_DIR": environment["ETCD_DATA_DIR"]}
+        if (override := self.folder / UNIT_OVERRIDE).exists():
+            variables |= environment_file(override.read_text(encoding="utf-8"))
         variables |= environment_file(written)
         variables |= processes.passed_on()
         if self._site.links and _LISTEN_PEERS in variables:

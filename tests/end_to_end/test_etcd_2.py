@@ -1,6 +1,7 @@
 """Follows docs/attach.md word for word, with a group and a proxy that run etcd 2.3 and the bash container.
 
-The commands, the settings, the policy and the lines for the user data all come from the page.
+The commands, the settings, the policy and the lines for the user data all come from the page. The cluster then has no
+backups, so the test continues with the runbook's section for such clusters.
 """
 
 import itertools
@@ -35,6 +36,7 @@ pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout
 MEMBERS = "legacy-etcd"
 PROXIES = "proxies"
 INSTALL, CHECK, DEPLOY_CAUTIOUSLY, STATUS, DEPLOY, DOWNLOAD, UPLOAD, REFRESH = attach_guide.blocks("Steps", "sh")
+SOME_INSTANCE = "i-0123456789abcdef0"
 
 
 def addresses(lab, group):
@@ -186,7 +188,86 @@ def kill_a_member(lab):
     lab.wait_in_service(3, SETTLE_S)
 
 
-def test_a_group_with_a_proxy_moves_from_the_bash_container_heals_and_loses_no_write(lab, terminal, tmp_path):
+def wait_for_status(lab, pattern):
+    """Wait until the status matches a regular expression, and return the match."""
+
+    def match():
+        status = lab.try_etcd_aws("status").stdout
+        sys.stdout.write(status)  # pytest shows it if the test fails
+        return re.search(pattern, status)
+
+    return lab.wait_for(match, SETTLE_S, f"the status to match {pattern!r}")
+
+
+def advised_commands(lab, terminal, heading):
+    """Wait until the status advises the runbook's section with this heading, and return that section's commands."""
+    anchor = heading.lower().replace(" ", "-")
+    explain = wait_for_status(lab, f"etcd-aws explain \\S+#{anchor}")[0]
+    return attach_guide.blocks(heading, "sh", terminal.run(explain).replace("orders", MEMBERS))
+
+
+def stored_keys(lab, group):
+    response = lab.wait_for(lambda: call_etcd(lab, group, "keys/written?quorum=true"), SETTLE_S, f"a read from {group}")
+    return {node["key"] for node in response["node"]["nodes"]}
+
+
+def wait_until_healthy(lab):
+    wait_for_status(lab, f"{MEMBERS} is healthy +3 of 3 voters")
+    lab.wait_in_service(3, SETTLE_S)
+    assert member_names(lab) == set(lab.instances())
+
+
+def recover_from_a_lost_majority(lab, terminal):
+    keys = stored_keys(lab, MEMBERS)
+    survivor, *others = lab.instances()
+    for instance_id in others:
+        lab.kill(instance_id)
+    pause, _copy_disks, terminate, force, remove_variable, resume = advised_commands(
+        lab, terminal, "Most members are lost"
+    )
+
+    terminal.run(pause)
+    # The lab has no EBS snapshots. test_documented_commands.py checks that command's parameters.
+    terminal.run(terminate.replace(SOME_INSTANCE, " ".join(others)))
+
+    # The lab has no systemd, so it sets and removes the variable itself.
+    name, value, drop_in = re.search(r"Environment=(\w+)=(\w+).* > ([\w/.]+)", force).groups()
+    assert f"rm {drop_in}\n" in remove_variable
+    lab.override_unit(survivor, {name: value})
+    lab.signal_etcd(survivor)
+    wait_for_status(lab, "1 of 1 voters healthy")
+    lab.override_unit(survivor, {})
+
+    terminal.run(resume)
+    wait_until_healthy(lab)
+    assert survivor in lab.instances()
+    assert stored_keys(lab, PROXIES) == keys
+
+    lab.signal_etcd(survivor)  # an ordinary restart keeps the new members
+    wait_until_healthy(lab)
+
+
+def recover_from_the_loss_of_all_members(lab, terminal):
+    for instance_id in lab.instances():
+        lab.kill(instance_id)
+    give_up, start = advised_commands(lab, terminal, "All members are lost")
+
+    terminal.run(f"{{\n{give_up}}} <<<{MEMBERS}")  # discard asks for the cluster's name
+    wait_for_status(lab, f"{MEMBERS} is stopped")
+    lab.wait_for(lambda: not lab.instances(), SETTLE_S, "the instances to be gone")
+    terminal.run(start)
+    wait_until_healthy(lab)
+
+    replace_instances(lab, terminal, PROXIES)
+    lab.wait_for(
+        lambda: call_etcd(lab, PROXIES, "keys/written/again", value="yes"), SETTLE_S, "a write through a proxy"
+    )
+    assert stored_keys(lab, MEMBERS) == {"/written/again"}
+
+
+def test_a_group_moves_from_the_bash_container_without_losing_a_write_and_recovers_without_backups(
+    lab, terminal, tmp_path
+):
     with writing_through_proxies(lab) as acknowledged:
         wait_for_another_write(lab, acknowledged)
         check_group_and_paste_settings(terminal)
@@ -212,7 +293,9 @@ def test_a_group_with_a_proxy_moves_from_the_bash_container_heals_and_loses_no_w
         kill_a_member(lab)
         wait_for_another_write(lab, acknowledged)
 
-    stored = call_etcd(lab, PROXIES, "keys/written?quorum=true")["node"]["nodes"]
-    assert set(acknowledged) <= {node["key"] for node in stored}
+    assert set(acknowledged) <= stored_keys(lab, PROXIES)
     assert member_names(lab) == set(lab.instances())
     assert "QUORUM_LOST" not in {entry["reason"] for entry in Deployed(lab).logged("decision")}
+
+    recover_from_a_lost_majority(lab, terminal)
+    recover_from_the_loss_of_all_members(lab, terminal)
