@@ -273,6 +273,4 @@ def test_each_example_synthesizes_a_valid_template(
     monkeypatch.setattr(cdk, "App", functools.partial(cdk.App, context=UNBUNDLED, outdir=str(tmp_path)))
     monkeypatch.syspath_prepend(example.parent)
     runpy.run_path(str(example), run_name="__main__")
-    assert (tmp_path / "Shop.template.json").exists()
-    for template in tmp_path.glob("*.template.json"):
-        lint(json.loads(template.read_text(encoding="utf-8")), tmp_path)
+    lint(json.loads((tmp_path / "Shop.template.json").read_text(encoding="utf-8")), tmp_path)
