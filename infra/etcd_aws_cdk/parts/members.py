@@ -243,7 +243,7 @@ class Members(Construct):
         # The guard refuses a change of the key, except in a rollback. It recognizes a rollback by the return to an
         # older launch template, so each key needs a launch template of its own.
         if self._settings.kms_key:
-            content.append(self._settings.kms_key)
+            content.append(Stack.of(self).resolve(self._settings.kms_key))  # a token differs in each synthesis
         return hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()[:16]
 
     def _volumes(self) -> list[ec2.BlockDevice]:
