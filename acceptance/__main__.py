@@ -96,6 +96,7 @@ def try_everything(steps: Acceptance, report: Report, *, keep: bool) -> None:
         steps.restore_keys,
         steps.wake_the_controller,
         steps.authenticate,
+        steps.invoke_the_example,
         steps.read_boot_logs,
         steps.lose_an_instance,
         steps.connect,

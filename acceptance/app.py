@@ -1,16 +1,17 @@
-"""What the acceptance test deploys beside the cluster: a client in its VPC, and the operator's permissions."""
+"""What the acceptance test deploys beside the cluster: two clients in its VPC, and the operator's permissions."""
 
 import json
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 import aws_cdk as cdk
 from aws_cdk import aws_ec2 as ec2
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_lambda as lambda_
+from aws_cdk import aws_secretsmanager as secretsmanager
 from constructs import Construct
 
-from acceptance.names import CLIENT_ROLE, CLIENT_STACK, OPERATOR_ROLE, USER
+from acceptance.names import CLIENT_ROLE, CLIENT_STACK, EXAMPLE_USER, OPERATOR_ROLE, USER
 from etcd_aws_cdk.parts.connect import connect_statements
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cdk.settings.rules import read_settings
@@ -18,6 +19,7 @@ from etcd_aws_cdk.support.bundling import SOURCES, function_code
 from etcd_aws_cdk.support.functions import make_function
 from etcd_aws_cluster.api.clients import user_secret_name
 from etcd_aws_cluster.api.names import parameter_prefix, signer_name
+from examples.shop.shop_function import ShopFunction
 
 CLIENT = """
 import json, os, sys, time, urllib.error, urllib.request
@@ -58,11 +60,6 @@ class ClientStack(cdk.Stack):
 
     def __init__(self, scope: Construct, settings: Settings, cluster: Mapping[str, str], env: cdk.Environment) -> None:
         super().__init__(scope, CLIENT_STACK, env=env)
-        self._add_client(settings, cluster)
-        self._allow_operator(settings.cluster_name, cluster["BackupBucket"])
-
-    def _add_client(self, settings: Settings, cluster: Mapping[str, str]) -> None:
-        name = settings.cluster_name
         vpc = ec2.Vpc.from_vpc_attributes(
             self,
             "Vpc",
@@ -70,6 +67,16 @@ class ClientStack(cdk.Stack):
             availability_zones=["any"],
             private_subnet_ids=[cluster["SubnetId"]],
         )
+        security_groups = [
+            ec2.SecurityGroup(self, "Egress", vpc=vpc),
+            ec2.SecurityGroup.from_security_group_id(self, "EtcdClient", cluster["ClientSecurityGroupId"]),
+        ]
+        self._add_client(settings, vpc, security_groups)
+        self._add_example(settings, vpc, security_groups)
+        self._allow_operator(settings.cluster_name, cluster["BackupBucket"])
+
+    def _add_client(self, settings: Settings, vpc: ec2.IVpc, security_groups: Sequence[ec2.ISecurityGroup]) -> None:
+        name = settings.cluster_name
         # The controller's code can get a certificate. This function has it as a layer.
         code = function_code(SOURCES / "lambda_src", "requirements.lock", settings)
         client = make_function(
@@ -82,15 +89,28 @@ class ClientStack(cdk.Stack):
             timeout=cdk.Duration.seconds(30),
             role=iam.Role.from_role_name(self, "ClientRole", CLIENT_ROLE),
             vpc=vpc,
-            security_groups=[
-                ec2.SecurityGroup(self, "Egress", vpc=vpc),
-                ec2.SecurityGroup.from_security_group_id(self, "EtcdClient", cluster["ClientSecurityGroupId"]),
-            ],
+            security_groups=security_groups,
         )
         # A later step encrypts the client's secret with a new key.
         keys = f"arn:{self.partition}:kms:{self.region}:{self.account}:key/*"
         client.add_to_role_policy(iam.PolicyStatement(actions=["kms:Decrypt"], resources=[keys]))
         cdk.CfnOutput(self, "ClientName", value=client.function_name)
+
+    def _add_example(self, settings: Settings, vpc: ec2.IVpc, security_groups: Sequence[ec2.ISecurityGroup]) -> None:
+        """Add the function of ``examples/shop``, as ``other_repository.py`` does there."""
+        function = ShopFunction(
+            self,
+            "Example",
+            vpc=vpc,
+            security_groups=security_groups,
+            runtime=settings.function_runtime,
+            architecture=settings.function_architecture,
+        )
+        secret_name = user_secret_name(settings.cluster_name, EXAMPLE_USER)
+        secret = secretsmanager.Secret.from_secret_name_v2(self, "ExampleSecret", secret_name)
+        secret.grant_read(function)
+        function.add_environment("ETCD_SECRET", secret.secret_name)
+        cdk.CfnOutput(self, "ExampleName", value=function.function_name)
 
     def _allow_operator(self, name: str, bucket_name: str) -> None:
         """Let the operator connect, export, import and clone, with the permissions that the manual lists."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from acceptance.names import CLIENT_ROLE, NAME, OPERATOR_ROLE, USER
+from acceptance.names import CLIENT_ROLE, EXAMPLE_USER, NAME, OPERATOR_ROLE, USER
 from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
 from etcd_aws_cluster.api.names import parameter_prefix
 
@@ -28,11 +28,14 @@ FIXED = {
     "etcd:backup_operator_role": OPERATOR_ROLE,
 }
 CLIENT = {"role": CLIENT_ROLE, "user": USER, "write": ["acceptance/"], "password": True, "secret": True}
+EXAMPLE_CLIENT = {"user": EXAMPLE_USER, "write": ["/shop/"], "secret": True}
 POLL_S, PATIENCE_S, COMMAND_S, SCHEDULE_S, FIRST_EVALUATION_S = 5, 1800, 3600, 10, 300
 QUIET_S = 20
 """The controller counts as idle after this time without a log event."""
 EVENT_S = 120
 """An event must start the controller within this time."""
+EXAMPLE_S = 180
+"""The example's function must succeed within this time."""
 CONSOLE_LINES = 30
 """How much of an instance's console output the report shows."""
 LATER = "acceptance/later"

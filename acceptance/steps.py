@@ -13,12 +13,15 @@ from collections.abc import Iterator
 
 from botocore.exceptions import ClientError
 
+from acceptance import example
 from acceptance.clean_up import delete_each
 from acceptance.constants import (
     CLIENT,
     CLONE,
     COMMAND_S,
     EVENT_S,
+    EXAMPLE_CLIENT,
+    EXAMPLE_S,
     FIRST_EVALUATION_S,
     FIRST_LOG_LINE,
     FIXED,
@@ -56,7 +59,8 @@ class Acceptance(Driver):
         self._run("etcd-aws", "init", NAME, "--production", f"--admin-role={OPERATOR_ROLE}", "--yes")
         written = json.loads((CLONE / "cdk.json").read_bytes())["context"]
         written["etcd:etcd_alarm_days"] = 3650  # otherwise an alarm would fire only because this clone is old
-        self._settings = {**written, **self._overrides, "etcd:clients": [*written["etcd:clients"], CLIENT]}
+        clients = [*written["etcd:clients"], CLIENT, EXAMPLE_CLIENT]
+        self._settings = {**written, **self._overrides, "etcd:clients": clients}
         self._write_settings({})
         if not self._exists("CDKToolkit"):  # an existing one may be customized
             self._run("npx", "cdk", "bootstrap")
@@ -82,6 +86,11 @@ class Acceptance(Driver):
                     raise
             else:
                 raise RuntimeError(f"a client could write {key}, expected that etcd denies it")
+
+    def invoke_the_example(self) -> None:
+        """Invoke the Lambda function of examples/shop, which connects with its secret's name."""
+        function = self._outputs(CLIENT_STACK)["ExampleName"]
+        self._wait(lambda: example.invocation_problem(self._session, function, self._address()), EXAMPLE_S)
 
     def check_alarms(self) -> Iterator[str]:
         """See that no alarm has fired for the new cluster, and that the status knows who would get it."""
