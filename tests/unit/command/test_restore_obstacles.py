@@ -71,6 +71,27 @@ def test_failed_launches_need_force_however_few_members_can_be_reached(cluster, 
     assert_refused(cluster, "restore etcd --yes", "although no new instance may start, add --force")
 
 
+@pytest.mark.parametrize(
+    ("report", "needs_force"),
+    [
+        ({"service": "read_only", "etcd_alarms": []}, True),
+        ({"service": "read_only", "etcd_alarms": [{"kind": "NOSPACE", "member": None}]}, False),
+        ({"service": "stalled"}, False),
+    ],
+    ids=["write fence", "alarm", "stall"],
+)
+def test_failed_launches_need_force_if_only_a_write_fence_blocks_writes(cluster, report, needs_force):
+    fail_launch(cluster, minutes_ago=5)
+    status = cluster.status
+    cluster.status = lambda: status() | report | {"accepts_writes": False}
+    cluster.at_step(0, lambda: setattr(cluster, "status", status))
+
+    exit_code, output = cluster.run("restore etcd --yes")
+
+    assert ("add --force" in output) == needs_force
+    assert (exit_code == 0) != needs_force
+
+
 def test_an_old_launch_failure_is_no_obstacle(cluster):
     fail_launch(cluster, minutes_ago=61)
     assert cluster.run("restore etcd --yes")[0] == 0

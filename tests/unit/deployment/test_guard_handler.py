@@ -15,13 +15,17 @@ import boto3.session
 import pytest
 from botocore.exceptions import ClientError, EndpointConnectionError
 
+from etcd_aws_cluster.api.diagnosis import Service
 from etcd_aws_cluster.api.parameters import timed_request
 from etcd_aws_cluster.api.restore import STUCK_AFTER, Phase, RestoreProgress
 from etcd_aws_cluster.core import stage
+from etcd_aws_cluster.core.diagnosis import Diagnosis
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberId
 from etcd_aws_cluster.core.record import RecordState, Restore
 from etcd_aws_cluster.deployment import guard
+from etcd_aws_cluster.deployment.guard.health import health_problems
+from tests.builders import an_instance
 from tests.deployed import MIB, Deployed
 from tests.fakes.fake_auth import StoredUser
 from tests.unit.deployment.guarded_settings import PLAIN
@@ -212,6 +216,18 @@ def test_members_that_only_the_functions_cannot_reach_are_not_called_lost(deploy
     assert "without a quorum" not in problem
 
 
+def test_a_migration_to_https_diagnoses_the_members_with_the_scheme_that_they_still_have(deployed):
+    deployed.configure(policy={"client_scheme": "https"})  # CloudFormation updates the guard first
+    deployed.kill(0)
+    assert "Deploy when the controller has replaced it" in refusal(deployed, new())
+
+
+def test_no_replacement_is_promised_while_no_majority_confirms_the_members():
+    failed = {an_instance(1): EtcdError("connection refused")}
+    (problem,) = health_problems("orders", failed, Diagnosis(service=Service.UNKNOWN), has_backups=True)
+    assert problem.endswith("run `etcd-aws status orders`.")
+
+
 def test_a_corrupt_cluster_is_refused(deployed):
     deployed.corrupt(0)
     assert "The data of the members differ (etcd has the alarm CORRUPT)" in refusal(deployed, new())
@@ -311,6 +327,19 @@ def test_restarts_stop_the_window_but_not_an_operators_deployment_which_may_cure
 
     assert "keeps restarting on i-0002" in refusal(deployed, with_image(NEW_TEMPLATE, "ami-2"), before)
     assert refusal(deployed, with_image(NEW_TEMPLATE, "ami-2", "more memory"), before) == ACCEPTED
+
+
+def test_the_window_counts_a_restart_that_the_controller_has_not_recorded_yet(deployed):
+    now = int(deployed.clock.now())
+    restarted = deployed.instances[1]
+    deployed.change_record(starts={restarted: (now - 240, now - 180, now - 120, now - 60)})
+    update = with_image(NEW_TEMPLATE, "ami-2"), with_image(CURRENT_TEMPLATE, "ami-1")
+    assert refusal(deployed, *update) == ACCEPTED
+
+    deployed.etcd.time = deployed.clock.now
+    deployed.etcd.processes[restarted].started_at = now
+
+    assert f"keeps restarting on {restarted}" in refusal(deployed, *update)
 
 
 def test_the_window_does_not_update_a_stopped_cluster(deployed):

@@ -8,12 +8,13 @@ import pytest
 
 from etcd_aws.client.status import parse_status
 from etcd_aws.messages.patching import describe_patching
-from etcd_aws_cluster.api.symptoms import FAILING_STARTS, Symptom
+from etcd_aws_cluster.api.symptoms import FAILING_STARTS, FAULT_DESCRIPTIONS, Fault, Symptom
 from etcd_aws_cluster.aws.images import oldest_image
 from etcd_aws_cluster.controller.tasks.image_age import ImageAge
 from etcd_aws_cluster.core.diagnosis import diagnose
 from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.core.model import EtcdAlarm
+from etcd_aws_cluster.core.record import FaultTimer
 from etcd_aws_cluster.deployment import preflight
 from etcd_aws_cluster.deployment.guard.window import is_image_update, window_problems
 from etcd_aws_cluster.status.function import add_alarms
@@ -24,6 +25,7 @@ from tests.unit.command.statuses import oldest_status
 
 THREE = tuple(a_member(n) for n in (1, 2, 3))
 RESTARTS = {iid(2): tuple(int(NOW) - 60 * n for n in range(FAILING_STARTS, 0, -1))}
+SLOW_DISK = {iid(2): FaultTimer(Fault.SLOW_DISK, since=int(NOW) - 60, confirmed_at=int(NOW))}
 
 
 def reporting(**fields):
@@ -42,6 +44,7 @@ def reporting(**fields):
         (reporting(is_stalled=True), "the cluster commits no writes"),
         (reporting(alarms=frozenset({EtcdAlarm(1, "NOSPACE")})), "an alarm of etcd blocks writes"),
         (a_view(record=replace(a_record(THREE), starts=RESTARTS)), "etcd keeps restarting on i-02"),
+        (a_view(record=replace(a_record(THREE), faults=SLOW_DISK)), f"i-02 {FAULT_DESCRIPTIONS[Fault.SLOW_DISK]}"),
     ],
 )
 def test_a_stopped_or_unhealthy_cluster_is_not_patched_but_may_roll_back(view, reason):
