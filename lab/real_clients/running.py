@@ -188,8 +188,8 @@ class RunningClients:
             return all(working_s(each.attempts, 0) for each in self._monitors.values())
 
         lab.wait_for(have_all_worked, SETTLE_S, f"all clients to work (logs: {self.folder})")
-        for each in self.short_lived:
-            each.start_renewal()
+        for credentials in self.short_lived:
+            credentials.start_renewal()
         self.wait_until_working()
 
     def _start_programs(self, afterwards: ExitStack) -> dict[str, Callable[[], None]]:
