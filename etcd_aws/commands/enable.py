@@ -27,6 +27,8 @@ from ..subcommand import CLUSTER, command
 _HANDLERS = frozenset(Handler)
 _CLUSTER_IN_DESCRIPTION = re.compile(r"etcd cluster (\S+)")
 _MAX_READ_RETRY_S = 30
+_KEPT_STACK_NAME_CHARS = 24
+"""CloudFormation shortens a long stack name in the names of functions and rules, but keeps at least this much."""
 
 T = TypeVar("T")
 
@@ -54,11 +56,11 @@ def enable(session: Session, options: Namespace) -> None:
     for part in disabled_parts:
         _enable(part, options.clock, cluster)
 
-    others = _OtherFunctions(session, cluster, options.clock)
+    others = _OtherFunctions(session, cluster, options.clock, rule_prefix=_stack_prefix(controller_name))
     others.enable([function for function in functions if function["FunctionName"] != controller_name])
     for failure in others.failures:
         say(f"Warning: {failure}")
-    if not (disabled_parts or others.has_enabled_any or others.failures):
+    if not (disabled_parts or others.has_found_disabled or others.failures):
         say("Nothing was disabled.")
 
     read_pause = partial(current_pause, session.client("ssm"), cluster, options.clock)
@@ -75,46 +77,65 @@ def _enable(part: _Disabled, clock: Clock, cluster: str) -> None:
     say(f"{part.description}. It is enabled again.")
 
 
+def _stack_prefix(generated_name: str) -> str:
+    """Return how all names begin that CloudFormation generates in the same stack, as STACK-LOGICAL_ID-SUFFIX."""
+    stack = generated_name.rsplit("-", 2)[0]
+    return f"{stack}-"[:_KEPT_STACK_NAME_CHARS]
+
+
 class _OtherFunctions:
     """Enables the functions besides the controller, and their rules. One failed call does not keep it from the rest.
+
+    Args:
+        rule_prefix: How the names of the stack's own rules begin.
 
     Attributes:
         failures: What could not be checked or enabled, and why.
     """
 
-    def __init__(self, session: Session, cluster: str, clock: Clock) -> None:
-        self.has_enabled_any = False
+    def __init__(self, session: Session, cluster: str, clock: Clock, *, rule_prefix: str) -> None:
+        self.has_found_disabled = False
         self.failures: list[str] = []
         self._functions = session.client("lambda")
         self._events = session.client("events")
         self._cluster = cluster
         self._clock = clock
+        self._rule_prefix = rule_prefix
 
     def enable(self, functions: Sequence[Mapping[str, Any]]) -> None:
-        """Enable these functions, and the rules that invoke them."""
+        """Enable these functions, and the stack's rules that invoke them."""
         rules: set[str] = set()  # one rule can invoke several functions
         for function in functions:
             name = function["FunctionName"]
             self._enable_if_disabled(f"the function {name}", partial(_throttled_function, self._functions, name))
 
-            # The repair function changes keys, and has no rule of its own. Somebody else's rule for it must stay off.
+            # The repair function changes keys, and has no rule of its own. A user's rule for it must stay disabled.
             if function["Handler"] != Handler.REPAIR:
                 list_rules = partial(_rules_with_target, self._events, function["FunctionArn"])
                 rules.update(self._read(f"the rules of the function {name}", list_rules) or ())
 
         for rule in sorted(rules):
-            self._enable_if_disabled(f"the rule {rule}", partial(_disabled_rule, self._events, rule))
+            subject = f"the rule {rule}"
+            check = partial(_disabled_rule, self._events, rule)
+            if rule.startswith(self._rule_prefix):
+                self._enable_if_disabled(subject, check)
+            elif self._read(subject, check):  # it may be disabled on purpose, and may have other targets
+                self.has_found_disabled = True
+                say(
+                    f"The rule {rule} stays disabled, because it is not part of the cluster's stack. "
+                    f"To enable it: aws events enable-rule --name {rule}"
+                )
 
     def _enable_if_disabled(self, subject: str, check: Callable[[], _Disabled | None]) -> None:
         part = self._read(subject, check)
         if part is None:
             return
+
+        self.has_found_disabled = True
         try:
             _enable(part, self._clock, self._cluster)
         except FAILED_CALL as error:
             self.failures.append(f"could not enable {subject}: {error}")
-        else:
-            self.has_enabled_any = True
 
     def _read(self, subject: str, read: Callable[[], T]) -> T | None:
         try:

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from etcd_aws.__main__ import main
-from etcd_aws.commands.enable import _disabled_parts, _outcome_of_run
+from etcd_aws.commands.enable import _disabled_parts, _outcome_of_run, _stack_prefix
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.handlers import Handler
 from tests.fakes.fake_clock import FakeClock
@@ -57,9 +57,10 @@ class Account:
             for cluster in ("etcd", "etcd.b")
             for rule, targets in RULES.items()
         }
-        self.targets["my-rule"] = ["mine", "etcd-repair"]
+        self.targets["my-rule"] = ["mine", "etcd-backup"]
+        self.targets["etcd-my-repair"] = ["etcd-repair"]  # the user has put it into the cluster's stack
         self.disabled = {*(function["FunctionName"] for function in self.functions), *self.targets}
-        self.foreign = {name for name in self.disabled if not name.startswith("etcd-")}
+        self.foreign = {name for name in self.disabled if not name.startswith("etcd-")} | {"etcd-my-repair"}
         self.error_of = lambda _operation, _name: None
         self._capsys = capsys
         monkeypatch.setattr("boto3.session.Session", lambda **_: FakeSession(self._respond))
@@ -102,7 +103,27 @@ def test_enable_enables_each_function_and_rule_of_its_cluster_and_nothing_else(a
 
     assert (exit_code, account.disabled) == (0, account.foreign), output
     assert output.count("It is enabled again") == len(Handler) + len(RULES)
+    assert "aws events enable-rule --name my-rule" in output
+
+    account.disabled.remove("my-rule")
     assert "Nothing was disabled" in account.enable()[1]
+
+
+@pytest.mark.parametrize(
+    ("controller", "own_rule", "other_rule"),
+    [
+        ("App-EtcdControllerFunction1A2B3C4D-Ab12Cd34Ef56", "App-EtcdBackupsHourly1A2B3C4D-Gh78Ij90Kl12", "App2-Rule"),
+        (
+            "etcd-aws-cluster-orders-e-EtcdControllerFunction1A2-Ab12Cd34Ef56",
+            "etcd-aws-cluster-orders-europe-EtcdBackupsHourly1A2-Gh78Ij90Kl12",
+            "etcd-aws-cluster-orders2-Rule-Mn34Op56Qr78",
+        ),
+    ],
+    ids=["whole", "shortened"],
+)
+def test_the_stacks_rules_are_known_by_the_names_that_cloudformation_generates(controller, own_rule, other_rule):
+    assert own_rule.startswith(_stack_prefix(controller))
+    assert not other_rule.startswith(_stack_prefix(controller))
 
 
 def test_enable_does_not_say_that_nothing_was_disabled_if_only_the_backups_were(account):
