@@ -20,7 +20,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from etcd_aws_cluster.api.names import PORT_FORWARDING
 
 from ..errors import CommandError
-from .credentials import asks_for_mfa_code, environment_with_keys
+from .credentials import asks_for_mfa_code, current_keys, environment_with_keys
 
 _PROGRAMS = {
     "aws": "https://docs.aws.amazon.com/cli/latest/userguide/getting-started-install.html",
@@ -60,6 +60,8 @@ def tunnel(session: Session, profile: str | None, instance: str, port: int) -> I
     environment = None
     if asks_for_mfa_code(session.profile_name):
         environment = environment_with_keys(session)
+        # After a long session, renewing the credentials would ask for another code, only to close the tunnel.
+        session = Session(*current_keys(session), region_name=session.region_name, profile_name=session.profile_name)
     elif profile:
         command += ["--profile", profile]
 

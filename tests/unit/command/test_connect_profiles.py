@@ -5,6 +5,7 @@ import os
 import re
 import sys
 import threading
+from datetime import UTC, datetime
 from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
@@ -13,6 +14,7 @@ import pytest
 from botocore.credentials import AssumeRoleProvider
 
 from etcd_aws.__main__ import main
+from etcd_aws.commands.connect import _run
 
 CONFIG = """
 [profile user]
@@ -59,6 +61,7 @@ with open(sys.argv[0] + ".json", "w") as file:
     keys = {"key": credentials.access_key, "token": credentials.token}
     json.dump({"profile": session.profile, "source": credentials.method, **keys}, file)
 
+print("Starting session with SessionId: one", flush=True)
 port = re.search("localPortNumber=([0-9]+)", " ".join(sys.argv))[1]
 with socket.create_server(("127.0.0.1", int(port))):
     time.sleep(60)
@@ -70,12 +73,15 @@ STATUS = SimpleNamespace(members=[MEMBER], client_scheme="https", client_port=23
 
 
 class StsAndFunctions(BaseHTTPRequestHandler):
-    """Grants each role, and responds to each invocation as the signer does."""
+    """Grants each role, terminates sessions, and responds to each invocation as the signer does."""
 
     def do_POST(self):
         request = self.rfile.read(int(self.headers["Content-Length"]))
         if b"Action=AssumeRole" in request:
             response = ASSUMED_ROLE
+        elif b"SessionId" in request:
+            self.server.terminated_sessions.append(json.loads(request)["SessionId"])
+            response = "{}"
         else:
             self.server.invoking_keys.add(re.search(r"Credential=(\w+)", self.headers["Authorization"])[1])
             response = json.dumps({"certificate": "signed", "ca": "ca"})
@@ -89,6 +95,7 @@ class StsAndFunctions(BaseHTTPRequestHandler):
 def aws_server(monkeypatch):
     with ThreadingHTTPServer(("127.0.0.1", 0), StsAndFunctions) as server:
         server.invoking_keys = set()
+        server.terminated_sessions = []
         threading.Thread(target=server.serve_forever, args=[0.01]).start()
         monkeypatch.setenv("AWS_ENDPOINT_URL", f"http://127.0.0.1:{server.server_port}")
         yield server
@@ -162,6 +169,18 @@ def test_a_profile_with_mfa_is_asked_for_one_code(connect, monkeypatch, profile,
     assert result.invoking_keys == {"assumed"}
     assert result.tunnel == {"profile": profile, "source": "env", "key": "assumed", "token": "token"}
     assert "=assumed" not in result.program_environment
+
+
+def test_closing_a_long_session_asks_for_no_second_code(connect, aws_server, monkeypatch):
+    def run_until_credentials_expire(*arguments):
+        monkeypatch.setattr("botocore.credentials._local_now", lambda: datetime(2098, 12, 31, 23, 59, tzinfo=UTC))
+        monkeypatch.setattr("botocore.credentials.RefreshableCredentials._seconds_remaining", lambda _: 60)
+        return _run(*arguments)
+
+    monkeypatch.setattr("etcd_aws.commands.connect._run", run_until_credentials_expire)
+
+    assert len(connect("--profile", "mfa").prompts) == 1
+    assert aws_server.terminated_sessions == ["one"]
 
 
 @pytest.mark.parametrize(
