@@ -18,7 +18,9 @@ _ANNOUNCED: Final = re.compile(
     r"will have the data of (\S+) (\S+) UTC.*\n  Snapshot: ([^\s,]+)(?:, with the changes up to revision (\d+))?"
 )
 _REPLACED: Final = re.compile(r"The replaced data is in (\S+)")
-_NEWER_DATA: Final = re.compile(r"(?:The replaced data is in|Took a final snapshot|from before this restore).*")
+_NEWER_DATA: Final = re.compile(
+    r"(?:The replaced data is in|Took a final snapshot|from before (?:this|the earlier) restore).*"
+)
 _SAVED_WITHOUT_QUORUM: Final = re.compile(r"Took a final snapshot of the cluster's data: (\S+)")
 
 

@@ -98,6 +98,12 @@ def test_a_restore_must_itself_name_the_snapshot_with_the_newer_writes(evidence)
     assert has_problem(evidence, "at 20.0 exited with 0, but 1 acknowledged writes, such as b, are in no cluster")
 
 
+def test_a_second_restore_may_name_the_final_snapshot_of_the_first(evidence):
+    evidence.runs[1].keys = frozenset("a")
+    rename_replaced(evidence, f"The data from before the earlier restore is in {REPLACED}")
+    assert checker.judge(evidence) == []
+
+
 def test_a_later_restore_does_not_account_for_the_writes_that_an_earlier_one_has_dropped(evidence):
     evidence.runs[1].keys = frozenset("a")
     rename_replaced(evidence, "")
