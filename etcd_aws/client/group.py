@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from boto3.session import Session
 
 from etcd_aws_cluster.api.group_problems import Operation, hook_obstacle
-from etcd_aws_cluster.api.group_remedies import suspension_obstacle, terminate_command
+from etcd_aws_cluster.api.group_remedies import suspension_obstacle, terminate_command, terminate_loop
 from etcd_aws_cluster.api.names import LAUNCH_AND_TERMINATE
 
 from ..clock import Clock
@@ -127,15 +127,31 @@ def force_termination_command(instance_ids: Iterable[str]) -> str:
     return f"aws ec2 terminate-instances --force --skip-os-shutdown --instance-ids {' '.join(instance_ids)}"
 
 
-def termination_blockers(group: Mapping[str, Any], processes: Collection[str] = LAUNCH_AND_TERMINATE) -> Iterator[str]:
+def termination_blockers(
+    group: Mapping[str, Any],
+    processes: Collection[str] = LAUNCH_AND_TERMINATE,
+    *,
+    empty_instances: Collection[str] = (),
+) -> Iterator[str]:
     """Yield what would keep a group from replacing its instances, each with the command that fixes it.
 
     Args:
         processes: The scaling processes that must not be suspended.
+        empty_instances: The retained instances that are known to hold no needed data. They share one command.
     """
+    retained = [
+        instance["InstanceId"]
+        for instance in group["Instances"]
+        if instance["LifecycleState"] == "Terminating:Retained"
+    ]
+    if empty := sorted(set(retained).intersection(empty_instances)):
+        yield f"these retained instances hold no data that is needed. To terminate them:\n  {terminate_loop(empty)}"
+
     group_option = f"--auto-scaling-group-name {group['AutoScalingGroupName']}"
     for instance in group["Instances"]:
         instance_id = instance["InstanceId"]
+        if instance_id in empty:
+            continue
         state = instance["LifecycleState"]
         if state in {"EnteringStandby", "Standby"}:
             yield (

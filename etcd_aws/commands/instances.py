@@ -308,7 +308,8 @@ class _Cluster:
                 "For the remedy: etcd-aws explain ReconcileErrors"
             )
 
-        blockers = list(termination_blockers(self.group, processes))
+        empty_instances = self.status.empty_retained_instances
+        blockers = list(termination_blockers(self.group, processes, empty_instances=empty_instances))
         if blockers:
             problem = "nothing was changed, because Auto Scaling would be unable to replace or terminate instances:"
             raise CommandError("\n".join([problem, *blockers]))

@@ -20,7 +20,6 @@ from rich.text import Text
 from etcd_aws_cdk.settings.text import printable
 from etcd_aws_cluster.api.alarms import ALARMS
 from etcd_aws_cluster.api.diagnosis import Service
-from etcd_aws_cluster.api.group_remedies import terminate_loop
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.payloads import InstanceRow, MemberRow, RestoreReport
 from etcd_aws_cluster.api.restore import Phase
@@ -269,7 +268,6 @@ def _notes(status: Status) -> Iterator[Text]:
     yield from _lingering_instances(status)
     yield from _setup(status)
     yield from describe_group_problems(status)
-    yield from _empty_retained_instances(status)
     yield from _interventions(status)
     yield from _recent_restart(status)
     yield from _etcd_alarms(status)
@@ -519,13 +517,6 @@ def _outage(status: Status) -> Iterator[Text]:
         yield Text(f"CloudWatch's alarms: unknown. {status.alarms_error}", style="yellow")
 
 
-def _empty_retained_instances(status: Status) -> Iterator[Text]:
-    """Yield one command for all retained instances that are known to hold no data."""
-    if instance_ids := status.empty_retained_instances:
-        yield Text("By hand: these retained instances hold no data that is needed. To terminate them:", style="yellow")
-        yield Text(f"  {terminate_loop(instance_ids)}")
-
-
 def _interventions(status: Status) -> Iterator[Text]:
     """Yield manual changes to the group with the commands that undo them, and the group's current operations."""
     group = status.group
@@ -544,10 +535,9 @@ def _interventions(status: Status) -> Iterator[Text]:
                 "ProtectedFromScaleIn": instance["id"] in protected,
             }
             for instance in status.instances
-            if instance["id"] not in status.empty_retained_instances
         ],
     }
-    for blocker in termination_blockers(api_group):
+    for blocker in termination_blockers(api_group, empty_instances=status.empty_retained_instances):
         yield Text(f"By hand: {blocker}", style="yellow")
 
     yield from describe_failed_launch(status)

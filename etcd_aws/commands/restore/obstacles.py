@@ -37,7 +37,7 @@ def check_group(
     may_be_stalled = is_by_controller and status is not None and _may_be_stalled(status)
     is_working = accepts_writes and not may_be_stalled
 
-    _check_replacement(target, may_be_suspended=is_by_controller and not is_working)
+    _check_replacement(target, status, may_be_suspended=is_by_controller and not is_working)
 
     if status is None or status.group is None:
         return
@@ -70,15 +70,17 @@ def _may_serve_clients(status: Status) -> bool:
     return status.service.accepts_writes or status.service is Service.UNKNOWN
 
 
-def _check_replacement(target: Target, *, may_be_suspended: bool) -> None:
+def _check_replacement(target: Target, status: Status | None, *, may_be_suspended: bool) -> None:
     """Raise an error if Auto Scaling would be unable to replace all instances. An allowed suspension is a warning."""
     group = target.group()
     processes = () if may_be_suspended else LAUNCH_AND_TERMINATE
-    obstacles = "\n".join(termination_blockers(group, processes))
+    empty_instances = status.empty_retained_instances if status else ()
+    obstacles = "\n".join(termination_blockers(group, processes, empty_instances=empty_instances))
     if obstacles:
+        instance = "Any other instance" if empty_instances else "An instance"
         raise CommandError(
             f"nothing was changed, because Auto Scaling cannot replace these instances:\n{obstacles}\n"
-            "An instance may have newer data than the snapshots, so read docs/restore.md before you terminate it"
+            f"{instance} may have newer data than the snapshots, so read docs/restore.md before you terminate it"
         )
     if suspension := suspension_blocker(group):
         target.say(f"Warning: the restore cannot finish while {suspension}")

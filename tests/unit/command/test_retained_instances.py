@@ -102,9 +102,21 @@ def test_the_printed_loop_terminates_the_empty_instances_and_the_cluster_is_heal
     assert has_all_data(world)
 
 
+@pytest.mark.parametrize("command", ["stop", "refresh", "restore"])
+def test_a_command_that_the_empty_instances_block_prints_the_same_loop(cluster, command):
+    cluster.back_up()
+    pile_up_in_running_cluster(cluster.world)
+
+    exit_code, output = cluster.run(f"{command} etcd --yes")
+
+    assert (exit_code, output.count("terminate-instance")) == (2, 1), output
+    assert named_in_loop(output) == retained(cluster.world)
+
+
 def test_the_loop_stays_one_line_for_many_instances(capsys, tmp_path):
     instance_ids = [f"i-{number:017x}" for number in range(100)]
-    output = printed(capsys, oldest_status(empty_retained_instances=instance_ids))
+    rows = [{"id": name, "zone": "a", "address": None, "lifecycle": "Terminating:Retained"} for name in instance_ids]
+    output = printed(capsys, oldest_status(group=GROUP, instances=rows, empty_retained_instances=instance_ids))
     (loop,) = LOOP.findall(output)
     assert run_in_shell(loop, tmp_path) == instance_ids
 
