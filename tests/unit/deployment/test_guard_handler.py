@@ -202,6 +202,13 @@ def test_a_restore_is_advised_only_if_the_deployed_stack_has_backups(deployed, b
     assert ("etcd-aws restore orders" in problem) == bool(bucket)
 
 
+def test_the_advice_to_restore_is_limited_to_the_outage_because_the_status_repeats_it_afterwards(deployed):
+    deployed.kill(0, 1)
+    backups = {"Bucket": "snapshots"}
+    problem = refusal(deployed, new(top=backups), current(top=backups))
+    assert re.search(r"only while `etcd-aws status orders` reports the alarm QuorumLost.*etcd-aws restore", problem)
+
+
 @pytest.mark.parametrize("hidden", [1, 2, 3])
 def test_members_that_only_the_functions_cannot_reach_are_not_called_lost(deployed, hidden):
     statuses = [deployed.etcd.read(endpoint) for endpoint in deployed.endpoints]

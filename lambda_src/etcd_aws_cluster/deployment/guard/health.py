@@ -41,7 +41,9 @@ def _quorum_problem(cluster: str, diagnosis: Diagnosis, *, has_backups: bool) ->
     first_step, command = quorum_remedy(
         diagnosis.service, voters, is_majority_confirmed=False, cluster=cluster, has_backups=has_backups
     )
-    remedy = f"{first_step} Then run `{command}`."
+    # The status repeats a refusal until the next deployment, also after the cluster has recovered.
+    condition = f"This advice applies only while `etcd-aws status {cluster}` reports the alarm QuorumLost."
+    remedy = f"{condition} {first_step} Then run `{command}`."
 
     if diagnosis.service is Service.DOWN:
         return (
