@@ -276,7 +276,7 @@ VARIANTS: Mapping[str, Fault] = {
     "exhausted_leader": Fault(exhaust_connections, "leader", _LEAK),
     "all_exhausted": Fault(exhaust_connections, "all", Trait.LEAKS | Trait.HIDES),
     # The controller never sees the member run out of files, so it cannot tell this from a blocked network.
-    "sudden_leak": Fault(fill_accept_queue, "follower", Trait.LEAKS),
+    "sudden_leak": Fault(fill_accept_queue, "follower", _BLOCKED | Trait.LEAKS),
     "logins_at_leader": Fault(storm_of_logins, "leader", _LOAD),
     "logins_at_all": Fault(storm_of_logins, "all", _LOAD),
     "full_leader": Fault(fill_volume, "leader", Trait.CURABLE),

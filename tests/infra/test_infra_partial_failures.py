@@ -46,7 +46,7 @@ def follow(incident: Incident, situation: Situation) -> Story:
     members = frozenset(world.voters())
     at_fault = situation.begin(incident)
 
-    asked_after_min = (1, 4, MINUTES) if len(situation.names) == 1 else (5,)
+    asked_after_min = times_to_ask(situation)
     minutes = []
     answers = {}
     for number in range(1, MAX_MINUTES + 1):
@@ -57,6 +57,15 @@ def follow(incident: Incident, situation: Situation) -> Story:
         if is_last:
             break
     return Story(situation, members, at_fault, minutes, answers)
+
+
+def times_to_ask(situation: Situation) -> Sequence[int]:
+    """Return after which minutes the operator asks, besides the last. Asking takes longer than a minute's run."""
+    if len(situation.names) > 1:
+        return (5,)
+    if situation.count(Trait.RESTARTS):  # the member may run whenever the operator asks
+        return (1, 2, 3, 4, 5, MINUTES)
+    return (1, 4, MINUTES)
 
 
 def is_over(situation: Situation, minutes: Sequence[Minute], at_fault: set[str]) -> bool:

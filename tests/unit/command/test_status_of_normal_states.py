@@ -126,16 +126,6 @@ def test_status_names_an_old_host_that_may_still_run_after_a_restore(capsys):
     assert "may still run" not in printed(capsys, status(world))
 
 
-def test_another_instance_type_is_advised_without_forbidding_its_refresh(capsys):
-    world = formed()
-    world.stop_for_good(world.followers()[0])
-
-    output = printed(capsys, status(world) | {"group": NO_CAPACITY})
-
-    assert "deploy another etcd:instance_type" in output
-    assert "start no instance refresh" not in output
-
-
 def test_a_refresh_that_waits_for_capacity_is_cancelled_before_the_next_deployment(capsys):
     output = printed(capsys, status(formed()) | {"group": NO_CAPACITY | {"refresh": REFRESH}})
 

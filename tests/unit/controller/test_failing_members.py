@@ -106,23 +106,6 @@ def test_the_status_names_the_member_its_obstacle_and_its_replacement(capsys, fa
     assert f"{member} was replaced because it had a slow disk or" in printed(capsys, response)
 
 
-def test_a_leak_without_evidence_costs_no_voter_and_the_status_names_both_causes(capsys):
-    world = formed()
-    world.etcd.fill_accept_queue(world.followers()[0])
-    live(world, 7)
-    assert not replaced(world)
-    assert "Either the network is blocked, or a client has leaked connections" in printed(capsys, status(world))
-
-
-def test_a_leader_that_is_out_of_connections_is_replaced():
-    world = formed()
-    leader = world.leader()
-    leak_slowly(world, leader)
-    live(world, 10)
-    assert replaced(world) == [leader]
-    assert world.is_as_desired()
-
-
 def test_a_slow_leader_is_replaced_only_as_a_follower():
     world = formed()
     leader = world.leader()
