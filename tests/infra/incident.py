@@ -163,12 +163,13 @@ class Incident(Monitored):
         attempts = len(self._attempts)
         voters = frozenset(voter.name for voter in world.etcd.clusters[-1].voters)
         working = frozenset(filter(self._serves_new_clients, voters))
+        is_complete = world.group.is_steady and len(voters) == world.group.desired
         return Minute(
             outage_share=self._attempts.count(False) / attempts,
             failing=frozenset(name for name, count in self._failures_by_name.items() if count > attempts / 2),
             voters=voters,
             working=working,
-            is_settled=world.group.is_steady and voters == working == world.in_service(),
+            is_settled=is_complete and voters == working == world.in_service(),
             alarms=self._firing_alarms(),
             log="\n".join(call.args[0] for call in log_outage.call_args_list),
         )

@@ -178,6 +178,8 @@ def the_status_admits_failures(story: Story) -> Iterator[str]:
     for number, answers in story.answers.items():
         if answers.is_called_healthy and (story.keep_failing(number) or story.keeps_restarting(number)):
             yield "the status says healthy while clients fail"
+        if story.minutes[number - 1].pages and " is adding members" in answers.status:
+            yield "the status calls normal what somebody is paged for"
 
 
 def the_status_names_the_members_at_fault(story: Story) -> Iterator[str]:
