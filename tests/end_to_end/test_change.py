@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import platform
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,8 +15,10 @@ from lab.clients import Clients
 from lab.deployment import ACCOUNT, REGION, ZONES
 from lab.kv import Kv
 from lab.paths import LabError
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S, Deployed
+from tests.end_to_end.aws_cli import aws_cli
+from tests.end_to_end.conftest import SETTINGS, SETTLE_S, Deployed, wait_for_first_snapshot
 from tests.end_to_end.deployed_roles import DeployedRoles
+from tests.manual_changes import printed_commands
 from tests.permissions import not_granted, unused
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
@@ -150,6 +154,54 @@ def test_without_a_snapshot_etcd_is_not_upgraded_and_the_stack_rolls_back(lab: L
     assert "AccessDenied" in failure(lab)
     after = lab.group()
     assert (after["LaunchTemplate"], after["Instances"]) == (before["LaunchTemplate"], before["Instances"])
+
+
+def hooks(lab):
+    described = lab.autoscaling.describe_lifecycle_hooks(AutoScalingGroupName="etcd")["LifecycleHooks"]
+    return {hook["LifecycleHookName"]: hook for hook in described}
+
+
+def run_aws_cli(lab, command):
+    subprocess.run([aws_cli() / "aws", *command[1:]], env=lab.operator_environment(), check=True)
+
+
+@pytest.mark.skipif(platform.machine() != "x86_64", reason="PyPI has the AWS CLI for no other processor")
+def test_without_hooks_nothing_ends_the_members_and_the_printed_commands_recreate_the_hooks(lab):
+    deployed_hooks = hooks(lab)
+    instances = lab.instances()
+    lab.etcdctl.run("put", "orders", "backed up")
+    lab.etcd_aws("backup")
+    for name in deployed_hooks:
+        lab.autoscaling.delete_lifecycle_hook(AutoScalingGroupName="etcd", LifecycleHookName=name)
+
+    for command in ("refresh", "stop", "restore"):
+        with pytest.raises(LabError, match="nothing was changed, because the lifecycle hook"):
+            lab.etcd_aws(command, "--yes")
+    with pytest.raises(LabError, match="the lifecycle hook etcd-launch is missing"):
+        deploy(lab, imds_hop_limit="3")
+    assert "--lifecycle-hook-name etcd-terminate" in failure(lab)
+    assert lab.instances() == instances
+
+    lab.run_now(SETTLE_S)
+    assert "etcd-terminate is missing" in Deployed(lab).logged("hook check failed")[-1]["error"]
+    status = lab.try_etcd_aws("status")
+    assert status.returncode == 1
+    of_cluster, _of_refused_deployment = status.stdout.split("\nVersions: ")
+    assert len(printed_commands(of_cluster)) == 2, status.stdout
+    repair_launch_hook, repair_terminate_hook = printed_commands(of_cluster)
+
+    # A restore needs only the launch hook.
+    run_aws_cli(lab, repair_launch_hook)
+    lab.etcdctl.run("put", "orders", "written after the backup")
+    lab.etcd_aws("restore", "--yes")
+    assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "backed up"
+    replaced = lab.client("s3").get_object(Bucket=lab.backup_bucket(), Key="replaced.db")
+    assert b"written after the backup" in replaced["Body"].read()
+
+    run_aws_cli(lab, repair_terminate_hook)
+    assert hooks(lab) == deployed_hooks
+    lab.wait_for(lambda: lab.try_etcd_aws("status").returncode == 0, SETTLE_S, "a healthy status")
+    wait_for_first_snapshot(lab)
 
 
 def test_destroy_works_without_the_controller_and_leaves_only_backups_and_parameters(lab: Lab) -> None:
