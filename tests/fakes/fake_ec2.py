@@ -20,6 +20,7 @@ from lab.local_aws.autoscaling.ports import ApiError, Launched, Pace, Subnet
 
 TEMPLATE = {"LaunchTemplateId": "lt-1", "Version": "$Latest"}
 SUBNETS = "subnet-a,subnet-b,subnet-c"
+_FILTERED_ATTRIBUTES = {"instance-state-name": "state", "tag:aws:autoscaling:groupName": "group_name"}
 
 
 @dataclass(slots=True)
@@ -35,6 +36,7 @@ class FakeInstance:
     private_ip: str | None
     launched_at: float
     zone: str = ""
+    group_name: str = ""
     state: str = "pending"
     passes_status_checks: bool = True
     system_status: str = "ok"
@@ -90,9 +92,10 @@ class FakeEc2(dict[InstanceId, FakeInstance], _Client):
     def image(self, _specification: Mapping[str, Any]) -> str:
         return self.image_id
 
-    def launch(self, _group: Group, subnet: Subnet, launch_template: dict[str, str]) -> Launched:
+    def launch(self, group: Group, subnet: Subnet, launch_template: dict[str, str]) -> Launched:
         instance_id, ip = InstanceId(f"i-{len(self) + 1:04x}"), self.next_ip or self._free_ip()
-        self[instance_id], self.next_ip = FakeInstance(instance_id, ip, self._clock.now(), subnet.zone), None
+        self[instance_id] = FakeInstance(instance_id, ip, self._clock.now(), subnet.zone, group.name)
+        self.next_ip = None
         return Launched(instance_id, self.image_id, "t4g.micro", launch_template)
 
     def state(self, instance_id: str) -> str:
@@ -116,7 +119,7 @@ class FakeEc2(dict[InstanceId, FakeInstance], _Client):
         InstanceIds: list[InstanceId] | None = None,  # noqa: N803 - boto3's
         Filters: list[dict[str, Any]] | None = None,  # noqa: N803
     ) -> dict[str, Any]:
-        """Describe instances, by ID, by a filter for IDs, or by a filter for states. All are in the same group.
+        """Describe instances, by ID or by filters for the ID, the state and the group's tag.
 
         An ID that EC2 does not know makes the whole call fail. So does a disrupted zone, if the call names an instance
         in it, or none at all: https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_DescribeInstances.html
@@ -124,9 +127,9 @@ class FakeEc2(dict[InstanceId, FakeInstance], _Client):
         self._refuse_unknown(InstanceIds or [], "DescribeInstances")
         self._refuse_disrupted(InstanceIds, "DescribeInstances")
         filters = {each["Name"]: each["Values"] for each in Filters or []}
-        wanted = InstanceIds or filters.get("instance-id", list(self))
-        if states := filters.get("instance-state-name"):
-            wanted = [i for i in wanted if self[i].state in states]
+        wanted = InstanceIds or filters.pop("instance-id", list(self))
+        for name, values in filters.items():
+            wanted = [i for i in wanted if getattr(self[i], _FILTERED_ATTRIBUTES[name]) in values]
         return {"Reservations": [{"Instances": [_shown(self[i]) for i in wanted if self._knows(i)]}]}
 
     def describe_instance_status(self, *, InstanceIds: list[InstanceId]) -> dict[str, Any]:  # noqa: N803

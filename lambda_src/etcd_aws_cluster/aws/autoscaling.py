@@ -161,14 +161,21 @@ class AutoScalingInstanceGroup:
         """Whether the desired capacity is 0. If Auto Scaling fails, whether EC2 runs no instance of the group."""
         with suppress(AwsError):
             return self._describe_group()["DesiredCapacity"] == 0
+        return not self.has_running_instances()
 
+    def has_running_instances(self) -> bool:
+        """Whether EC2 runs or starts an instance of the group. This does not call Auto Scaling.
+
+        Auto Scaling tags each instance as it creates it:
+        https://docs.aws.amazon.com/autoscaling/ec2/userguide/ec2-auto-scaling-tagging.html#tag-lifecycle
+        """
         filters: list[FilterTypeDef] = [
             {"Name": "tag:aws:autoscaling:groupName", "Values": [self._name]},
             {"Name": "instance-state-name", "Values": [Ec2State.PENDING.value, Ec2State.RUNNING.value]},
         ]
         with aws_call("DescribeInstances", self._name):
             pages = self._ec2.get_paginator("describe_instances").paginate(Filters=filters)
-            return not any(reservation["Instances"] for page in pages for reservation in page["Reservations"])
+            return any(reservation["Instances"] for page in pages for reservation in page["Reservations"])
 
     def is_refreshing(self) -> bool:
         """Whether an instance refresh is in progress."""

@@ -6,11 +6,12 @@ docs/contributing/decisions/0035-pages.md explains the trade-off.
 from contextlib import suppress
 
 from ..api.alarms import TOLERATED_BLINDNESS_MIN
+from ..api.metrics import START_KEY
 from ..api.symptoms import Symptom
 from ..core.diagnosis import diagnose
 from ..core.errors import AwsError
 from ..core.ports import InstanceGroup, RecordStore
-from ..core.stage import has_cluster, is_forming
+from ..core.stage import Forming, Replacing, has_cluster, is_recovering, stage_of
 from ..core.view import View
 from ..runtime.process_memory import ProcessMemory
 
@@ -28,19 +29,28 @@ def is_tolerated(view: View, memory: ProcessMemory, store: RecordStore, group: I
         view: What the members have reported in this run.
     """
     with suppress(AwsError):  # what cannot be checked is not assumed
-        return _needs_nobody(view, memory, group) and _has_read_aws_recently(view, memory, store)
+        return _needs_nobody(view, memory, store, group) and _has_read_aws_recently(view, memory, store)
     return False
 
 
-def _needs_nobody(view: View, memory: ProcessMemory, group: InstanceGroup) -> bool:
+def _needs_nobody(view: View, memory: ProcessMemory, store: RecordStore, group: InstanceGroup) -> bool:
     """Whether the cluster has a quorum, or is stopped."""
-    record = view.stored.record
-    if has_cluster(record):
+    if has_cluster(view.stored.record):
         return diagnose(view).is_quorum_confirmed
+    return not _is_starting(view, memory, store) and group.is_scaled_to_zero()
 
-    # The record does not show a start until the controller has acted on it.
-    is_starting = is_forming(record) or memory.start_began_at is not None
-    return not is_starting and group.is_scaled_to_zero()
+
+def _is_starting(view: View, memory: ProcessMemory, store: RecordStore) -> bool:
+    """Whether a start or a restore is known to have begun. It may not have got any instance."""
+    record = view.stored.record
+    if isinstance(stage_of(record), Forming | Replacing) or is_recovering(record):
+        return True
+
+    # The record does not show a start until the start has instances.
+    is_new_process = memory.observed_at is None
+    if is_new_process and memory.start_began_at is None:
+        memory.start_began_at = store.last_metrics().get(START_KEY)
+    return memory.start_began_at is not None
 
 
 def _has_read_aws_recently(view: View, memory: ProcessMemory, store: RecordStore) -> bool:

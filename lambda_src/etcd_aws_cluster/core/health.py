@@ -86,10 +86,23 @@ def measure_etcd(
     values: dict[Metric, float] = {Metric.QUORUM_LOST: is_recovering(record)}
     if has_cluster(record):
         values |= _quorum_metrics(diagnosis, view.group.desired)
+    elif record is None:
+        values[Metric.QUORUM_LOST] = _is_unrecorded_quorum_lost(view)
     values |= _database_metrics(statuses, quota_bytes)
     values |= _alarm_metrics(statuses)
     values |= _certificate_metrics(view, certificates)
     return values
+
+
+def _is_unrecorded_quorum_lost(view: View) -> bool:
+    """Whether a cluster has no quorum while its record is invalid or missing, so that its voters are unknown."""
+    statuses = view.established()
+    should_be_running = bool(view.stored.error) and view.group.desired > 0
+    if not statuses and not should_be_running:
+        return False
+
+    serving = [status for status in statuses if status.is_linearizable]
+    return not serving or any(status.is_stalled for status in serving)
 
 
 def longest_wait(view: View) -> float:

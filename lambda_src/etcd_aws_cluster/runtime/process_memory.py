@@ -15,7 +15,8 @@ from .recovery import QuorumRecovery
 class ProcessMemory:
     """Lambda keeps this for some hours, but may start a new process at any time. So no safety rule depends on it.
 
-    Each attribute says what a cold start costs.
+    It holds all that a view, a plan or a page takes from earlier runs. A background task keeps what only that task
+    needs, such as the DNS records that it wrote last. Each attribute says what a cold start costs.
 
     Attributes:
         defragmented: The members that were defragmented and have not become smaller, with their number of compactions

@@ -11,7 +11,10 @@ from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.core.model import EtcdAlarm, MemberStatus
 from etcd_aws_cluster.core.policy import Policy
+from etcd_aws_cluster.core.stage import is_retired
 from lab.local_aws.autoscaling.ports import ApiError
+from tests.fakes.fake_ec2 import FakeInstance
+from tests.unit.controller.operations import request_restore, with_data
 from tests.unit.controller.wired import Functions, deny
 from tests.world import RUN_S, formed
 
@@ -46,6 +49,11 @@ def lose_quorum(world):
         world.stop_for_good(instance_id)
 
 
+def lose_all(world):
+    for instance_id in world.group.in_service():
+        world.group.lose(instance_id)
+
+
 def refuse_launches(world, monkeypatch):
     monkeypatch.setattr(world.group.instances, "launch", Mock(side_effect=ApiError("VcpuLimitExceeded", "")))
 
@@ -56,6 +64,13 @@ def stopped(**facts):
     world.live(minutes=5)
     assert not any(instance.is_up for instance in world.group.instances.values())
     return world
+
+
+def stop(functions, monkeypatch):
+    monkeypatch.setattr("etcd_aws_cluster.controller.wiring.BackupFunction", lambda *_: functions.world.backups)
+    functions.start_new_process()
+    functions.world.group.desired = 0
+    functions.live(minutes=4)
 
 
 def gauges_of_next_run(world):
@@ -168,15 +183,85 @@ def test_a_cluster_is_not_known_to_be_stopped_without_auto_scaling_and_ec2(monke
     assert not gauges_of_next_run(world)
 
 
-def test_a_start_without_capacity_is_not_taken_for_a_stop_once_aws_fails(monkeypatch):
+def test_the_instances_of_another_group_are_no_start(monkeypatch):
     world = stopped()
+    world.group.instances["i-other"] = FakeInstance("i-other", "10.0.1.4", 0, group_name="other", state="running")
+    break_service(world, monkeypatch, "Auto Scaling")
+
+    assert gauges_of_next_run(world) == {Metric.TOLERATED_BLIND_RUNS: 1}
+
+
+@pytest.mark.parametrize("is_cold", [False, True], ids=["warm", "cold"])
+def test_a_start_without_capacity_is_not_taken_for_a_stop_once_aws_fails(functions, monkeypatch, is_cold):
+    world = functions.world
+    stop(functions, monkeypatch)
     refuse_launches(world, monkeypatch)
     world.group.desired = 3
-    world.live(minutes=1)
+    functions.live(minutes=1)
 
+    break_service(world, monkeypatch, "Auto Scaling")
+    if is_cold:
+        functions.start_new_process()
+    functions.live(minutes=1)
+
+    assert not world.telemetry.gauges
+
+
+@pytest.mark.parametrize("begin_restore", [request_restore, lose_all])
+def test_a_restore_without_capacity_is_not_taken_for_a_stop_even_if_its_start_was_not_stored(
+    monkeypatch, begin_restore
+):
+    world = with_data(policy=Policy(oldest_recovery=timedelta(hours=1)))
+    world.backups.take_hourly(world.clock.now())
+    refuse_launches(world, monkeypatch)
+    begin_restore(world)
+    world.live(minutes=8)
+    assert is_retired(world.store.read().record)
+    assert not any(instance.is_up for instance in world.group.instances.values())
+    world.store.parameters.now = world.clock.now()
+    world.store.note_run()
+
+    world.cold_start()
     break_service(world, monkeypatch, "Auto Scaling")
 
     assert not gauges_of_next_run(world)
+
+
+# A record that is invalid or missing
+
+
+def damage_record(world, monkeypatch, error):
+    stored = replace(world.store.read(), record=None, error=error)
+    monkeypatch.setattr(world.store, "read", lambda: stored)
+
+
+@pytest.mark.parametrize(
+    ("error", "stopped_members", "is_lost"),
+    [("not JSON", 1, False), ("not JSON", 2, True), ("not JSON", 3, True), ("", 2, True)],
+)
+def test_a_lost_quorum_is_noticed_without_a_valid_record(monkeypatch, error, stopped_members, is_lost):
+    world = formed()
+    for instance_id in [*world.followers(), world.leader()][:stopped_members]:
+        world.stop_for_good(instance_id)
+    damage_record(world, monkeypatch, error)
+
+    assert gauges_of_next_run(world)[Metric.QUORUM_LOST] == is_lost
+
+
+def test_a_stall_is_noticed_without_a_valid_record(monkeypatch):
+    world = formed()
+    damage_record(world, monkeypatch, "not JSON")
+    world.etcd.stall(world.cluster())
+    world.live(minutes=1)
+
+    assert gauges_of_next_run(world)[Metric.QUORUM_LOST]
+
+
+def test_a_stopped_cluster_with_an_invalid_record_has_lost_no_quorum(monkeypatch):
+    world = stopped()
+    damage_record(world, monkeypatch, "not JSON")
+
+    assert not gauges_of_next_run(world)[Metric.QUORUM_LOST]
 
 
 # A start that does not finish
@@ -186,10 +271,7 @@ def test_a_start_without_capacity_is_not_taken_for_a_stop_once_aws_fails(monkeyp
 @pytest.mark.parametrize("fault", ["no capacity", "unwritable parameters"])
 def test_a_start_is_stuck_twenty_minutes_after_it_began(functions, monkeypatch, fault, is_cold):
     world = functions.world
-    monkeypatch.setattr("etcd_aws_cluster.controller.wiring.BackupFunction", lambda *_: world.backups)
-    functions.start_new_process()
-    world.group.desired = 0
-    functions.live(minutes=4)
+    stop(functions, monkeypatch)
     world.clock.advance(timedelta(hours=12))
     functions.live(minutes=1)
     assert Metric.RESTORE_STUCK not in world.telemetry.gauges
