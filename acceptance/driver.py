@@ -38,6 +38,7 @@ from acceptance.names import CLIENT_STACK, NAME, OPERATOR_ROLE, PLAIN, STACK
 from acceptance.permissions import missing_log_events
 from acceptance.stacks import stack_exists
 from etcd_aws_cluster.api.names import backup_name, parameter_prefix, stack_name
+from etcd_aws_cluster.aws.autoscaling import AutoScalingInstanceGroup
 
 
 class Driver:
@@ -163,9 +164,19 @@ class Driver:
         return {each["AlarmName"]: each["StateValue"] for page in pages for each in page["MetricAlarms"]}
 
     def _has_fired(self, alarm: str) -> bool:
+        return "ALARM" in self._evaluated_states(alarm)
+
+    def _evaluated_states(self, alarm: str) -> list[str]:
+        """Return the alarm's changes to OK or ALARM, oldest first."""
         history = self._cloudwatch.describe_alarm_history(AlarmName=alarm, HistoryItemType="StateUpdate")
-        states = (json.loads(each["HistoryData"])["newState"]["stateValue"] for each in history["AlarmHistoryItems"])
-        return "ALARM" in states
+        changes = sorted(history["AlarmHistoryItems"], key=lambda change: change["Timestamp"])
+        states = (json.loads(change["HistoryData"])["newState"]["stateValue"] for change in changes)
+        return [state for state in states if state != "INSUFFICIENT_DATA"]
+
+    def _is_found_by_tag(self) -> bool:
+        """Whether the controller would find the group's instances while Auto Scaling fails."""
+        group = AutoScalingInstanceGroup(autoscaling=self._autoscaling, ec2=self._ec2, name=NAME, hook_names={})
+        return group.has_running_instances()
 
     def _copy_lag(self) -> str:
         answer = self._lambda.invoke(FunctionName=backup_name(NAME), Payload=json.dumps({"copy": True}))

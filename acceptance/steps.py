@@ -230,6 +230,8 @@ class Acceptance(Driver):
 
     def stop_and_start(self) -> Iterator[str]:
         """Stop the cluster with a scheduled action, and start it with another one."""
+        if not self._is_found_by_tag():
+            raise RuntimeError("EC2 finds no instance by the group's tag, so a start could look like a stopped cluster")
         self._schedule(0)
         self._wait(lambda: self._instances() and self._states(), PATIENCE_S)
         final = json.loads(self._ssm.get_parameter(Name=Parameter.FINAL_SNAPSHOT.of(NAME))["Parameter"]["Value"])
@@ -343,8 +345,14 @@ class Acceptance(Driver):
         self._run("etcd-aws", "destroy", PLAIN, "--yes")
 
     def list_alarms(self) -> Iterator[str]:
-        """List the alarms that have fired during all this."""
+        """List the alarms that have fired during all this, and see that ControllerNotRunning began as OK."""
         yield ", ".join(filter(self._has_fired, self._alarms())) or "none"
+
+        # check_alarms comes too early for this alarm, which has a warm-up.
+        (alarm,) = (name for name in self._alarms() if "ControllerNotRunning" in name)
+        self._wait(lambda: not self._evaluated_states(alarm) and f"{alarm} is still warming up", 2 * FIRST_EVALUATION_S)
+        if self._evaluated_states(alarm)[0] == "ALARM":
+            raise RuntimeError(f"{alarm} fired as soon as its warm-up had ended")
 
     def recover(self) -> None:
         """Wait until the cluster is healthy after the failed step."""

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+from contextlib import nullcontext
 from unittest.mock import MagicMock
 
 import pytest
@@ -95,6 +97,27 @@ def test_a_boot_log_counts_only_if_it_has_the_hosts_first_line():
     (line,) = steps.read_boot_logs()
 
     assert line.startswith("1 of 3 members")
+
+
+@pytest.mark.parametrize(
+    ("newest_first", "outcome"),
+    [
+        (["ALARM", "OK", "INSUFFICIENT_DATA"], nullcontext()),
+        (["OK", "ALARM"], pytest.raises(RuntimeError, match="as soon as its warm-up had ended")),
+    ],
+)
+def test_the_alarm_with_a_warm_up_must_begin_as_ok(newest_first, outcome):
+    changes = [
+        {"Timestamp": -age, "HistoryData": json.dumps({"newState": {"stateValue": state}})}
+        for age, state in enumerate(newest_first)
+    ]
+    session = MagicMock()
+    session.client().describe_alarm_history.return_value = {"AlarmHistoryItems": changes}
+    steps = acceptance.Acceptance(session, {})
+    steps._alarms = lambda: {"MonitoringControllerNotRunning1": newest_first[0]}
+
+    with outcome:
+        assert list(steps.list_alarms()) == ["MonitoringControllerNotRunning1"]
 
 
 def test_it_waits_for_members_and_never_for_an_alarm():
