@@ -22,6 +22,8 @@ class Fault(StrEnum):
     NO_CONNECTIONS = "no_connections"
     MANY_OPEN_FILES = "many_open_files"
     """No fault yet, and only in the record. It is the evidence for NO_CONNECTIONS if the next connection fails."""
+    ONE_HANG = "one_hang"
+    """No fault yet, and only in the record. It is the evidence for NO_CONNECTIONS if the next request hangs too."""
 
 
 FAULT_DESCRIPTIONS: Mapping[str, str] = {

@@ -15,7 +15,10 @@ from .releases import minor_of
 from .view import Membership, View
 
 _MANY_OPEN_FILES = 0.9
-"""The share of its limit above which a member may be out of connections by the next run."""
+"""The share of its limit above which a leak can use up a member's connections by the next run."""
+_NEARLY_ALL_OPEN_FILES = 0.99
+_OPEN_FILES_VALIDITY_S = 600
+"""A leak that needs longer than this for the last tenth of the files is seen above ``_NEARLY_ALL_OPEN_FILES``."""
 _MIN_CONFIRMATION_GAP_S = 45
 """A run can observe ten times a second, and each confirmation costs a write."""
 _MAX_CONFIRMATION_GAP_S = 200
@@ -32,7 +35,7 @@ def track_faults(view: View, previous: ClusterRecord, membership: Membership) ->
         if instance is None or instance.lifecycle is Lifecycle.STANDBY:
             continue
         timer = _disk_timer(view, previous.faults.get(instance.instance_id), membership, voter)
-        timer = _connections_timer(view, previous, instance.instance_id, _status_of(view, membership, voter), timer)
+        timer = _connections_timer(_status_of(view, membership, voter), timer, int(view.observed_at))
         if timer:
             faults[instance.instance_id] = timer
     return faults
@@ -41,7 +44,7 @@ def track_faults(view: View, previous: ClusterRecord, membership: Membership) ->
 def fault_of(view: View, record: ClusterRecord, instance_id: InstanceId | None) -> Fault | None:
     """Return how an instance's voter fails its clients; None if it is not known to."""
     timer = record.faults.get(instance_id) if instance_id else None
-    if timer is None or timer.fault is Fault.MANY_OPEN_FILES:
+    if timer is None or timer.fault in {Fault.MANY_OPEN_FILES, Fault.ONE_HANG}:
         return None
     # Unless the member still takes part in the cluster, it may be frozen or dead. Its grace period decides then.
     if timer.fault is Fault.NO_CONNECTIONS and instance_id not in view.out_of_reach:
@@ -86,35 +89,55 @@ def _disk_timer(view: View, timer: FaultTimer | None, membership: Membership, vo
     return timer
 
 
-def _connections_timer(
-    view: View, previous: ClusterRecord, instance_id: InstanceId, status: MemberStatus, timer: FaultTimer | None
-) -> FaultTimer | None:
-    """Return a voter's timer after this attempt to connect to it. A connection that fails is no evidence by itself."""
-    now = int(view.observed_at)
-    fault = timer.fault if timer else None
+def _connections_timer(status: MemberStatus, timer: FaultTimer | None, now: int) -> FaultTimer | None:
+    """Return a voter's timer after this attempt to connect to it."""
     if status.symptom is Symptom.REFUSED:
         return None  # the process has ended
+    if not status.is_running:
+        return _timer_without_response(status, timer, now)
+    if timer and timer.fault is Fault.SLOW_DISK:
+        return timer
+    return _open_files_timer(status, timer, now)
 
-    if status.symptom in _NO_CONNECTION and not status.is_running:
-        # One request also hangs if the network is blocked while it is under way. The next one needs a new connection.
-        has_failed_before = previous.unresponsive_since.get(instance_id, now) < now
-        hangs_again = status.symptom is Symptom.HANGS and has_failed_before
-        if fault is not Fault.NO_CONNECTIONS and (hangs_again or fault is Fault.MANY_OPEN_FILES):
-            return FaultTimer(Fault.NO_CONNECTIONS, since=now, confirmed_at=now)
+
+def _timer_without_response(status: MemberStatus, timer: FaultTimer | None, now: int) -> FaultTimer | None:
+    """Return the timer of a voter that has not responded. A connection that fails is no evidence by itself."""
+    fault = timer.fault if timer else None
+    if status.symptom not in _NO_CONNECTION or fault is Fault.NO_CONNECTIONS:
         return timer
 
-    if not status.is_running or fault is Fault.SLOW_DISK:
-        return timer
-    if fault is Fault.MANY_OPEN_FILES and (status.metrics is None or _has_many_open_files(status)):
-        return timer
-    return FaultTimer(Fault.MANY_OPEN_FILES, since=now, confirmed_at=now) if _has_many_open_files(status) else None
+    exhausted = FaultTimer(Fault.NO_CONNECTIONS, since=now, confirmed_at=now)
+    if timer and fault is Fault.MANY_OPEN_FILES and now - timer.confirmed_at <= _OPEN_FILES_VALIDITY_S:
+        return exhausted
+
+    # One request also hangs if the network is blocked while it is under way. The next one needs a new connection.
+    if timer and fault is Fault.ONE_HANG:
+        if status.symptom is Symptom.UNREACHABLE:
+            return None
+        return exhausted if timer.since < now else timer
+    if status.symptom is Symptom.HANGS:
+        return FaultTimer(Fault.ONE_HANG, since=now, confirmed_at=now)
+    return timer
 
 
-def _has_many_open_files(status: MemberStatus) -> bool:
-    metrics = status.metrics
-    if metrics is None or not metrics.max_open_files:
-        return False
-    return metrics.open_files >= _MANY_OPEN_FILES * metrics.max_open_files
+def _open_files_timer(status: MemberStatus, timer: FaultTimer | None, now: int) -> FaultTimer | None:
+    """Return the timer of a voter that has responded.
+
+    Many open files are evidence of a leak only if their number has just risen, or is close to the limit.
+    """
+    if timer and timer.fault is not Fault.MANY_OPEN_FILES:
+        timer = None
+    if status.metrics is None or not status.metrics.max_open_files:
+        return timer
+
+    share = status.metrics.open_files / status.metrics.max_open_files
+    if share < _MANY_OPEN_FILES:
+        return None
+    if timer is None:
+        return FaultTimer(Fault.MANY_OPEN_FILES, since=now, confirmed_at=now)
+    if share >= _NEARLY_ALL_OPEN_FILES and now - timer.confirmed_at >= _OPEN_FILES_VALIDITY_S / 2:
+        return timer._replace(confirmed_at=now)
+    return timer
 
 
 def _is_occupied(status: MemberStatus) -> bool:

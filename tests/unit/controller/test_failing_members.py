@@ -1,5 +1,6 @@
 """A voter that takes part in the cluster but fails its clients, and similar symptoms that must cost no voter."""
 
+import math
 from dataclasses import replace
 from datetime import timedelta
 from unittest.mock import Mock, patch
@@ -58,7 +59,15 @@ def leak_quickly(world, member):
     world.etcd.fill_accept_queue(member)
 
 
-each_fault = pytest.mark.parametrize("fail", [slow_down, leak_slowly, leak_quickly])
+def leak_for_long(world, member):
+    """The last tenth of the open files lasts for many minutes."""
+    for share in (0.91, 0.995):
+        world.etcd.leak_connections(member, share)
+        live(world, 11)
+    world.etcd.fill_accept_queue(member)
+
+
+each_fault = pytest.mark.parametrize("fail", [slow_down, leak_slowly, leak_quickly, leak_for_long])
 
 
 @each_fault
@@ -191,9 +200,37 @@ def blocked_network_with_ordinary_load(world, member):
     blocked_network(world, member)
 
 
-def blocked_network_during_a_request(world, member):
+def blocked_network_with_steady_high_load(world, member):
+    world.etcd.leak_connections(member, share=0.98)
+    live(world, 11)
+    blocked_network(world, member)
+
+
+def hang_once(world, member):
+    """One request hangs, as it does if the network is blocked while the request is under way."""
     world.etcd.exhaust_connections(member)
     world.run(run_s=0)
+    world.etcd.leak_connections(member, share=0.01)
+    world.clock.advance(timedelta(seconds=5))
+
+
+def blocked_network_during_a_request_to_a_slow_member(world, member):
+    world.etcd.slow_disk(member, math.inf)
+    world.run(run_s=0)
+    world.etcd.slow_disk(member, FAST_SYNC_S)
+    world.clock.advance(timedelta(seconds=5))
+    blocked_network_during_a_request(world, member)
+
+
+def blocked_network_during_two_requests(world, member):
+    for _ in range(2):
+        world.etcd.repair_network()
+        blocked_network_during_a_request(world, member)
+        live(world, 1)
+
+
+def blocked_network_during_a_request(world, member):
+    hang_once(world, member)
     blocked_network(world, member)
 
 
@@ -235,7 +272,10 @@ def standby(world, member):
         another_member_without_metrics,
         blocked_network,
         blocked_network_with_ordinary_load,
+        blocked_network_with_steady_high_load,
         blocked_network_during_a_request,
+        blocked_network_during_a_request_to_a_slow_member,
+        blocked_network_during_two_requests,
         blocked_network_after_a_leak_has_ended,
         blocked_network_after_etcd_has_stopped,
         many_open_files,
