@@ -1,12 +1,13 @@
 """How long a healthy voter stays after its instance has begun to leave.
 
 It waits for its replacement. After ``replacement_wait``, one voter may leave without a replacement, which frees a vCPU
-quota. That takes the cluster below its desired size, so the next voter stays until a replacement votes.
+quota. That takes the cluster below its desired size, so the next voter stays until a replacement votes. Such a
+voter also gets a grace period, because otherwise each missed health check would cost one more voter.
 """
 
 from datetime import timedelta
 
-from .model import Instance, Member
+from .model import Instance, Member, MemberId
 from .policy import Policy
 from .view import Membership, View, recorded_membership
 
@@ -17,13 +18,14 @@ _BEFORE_HOOK_DEADLINE = timedelta(minutes=15)
 def must_stay(view: View, policy: Policy, membership: Membership, voter: Member) -> bool:
     """Whether the voter has waited in vain for its replacement, and stays because the cluster has too few voters."""
     instance = view.group.find(membership.owners[voter.member_id])
-    if instance is None or voter.member_id not in membership.healthy:
+    working_ids = membership.healthy | view.leaving_in_grace
+    if instance is None or voter.member_id not in working_ids:
         return False
     expects_replacement = view.is_leaving(instance) and not instance.is_replacing_root_volume
     if not expects_replacement or not has_wait_expired(view, policy, instance):
         return False
 
-    has_desired_size = len(membership.healthy) >= view.group.desired
+    has_desired_size = len(membership.healthy | {voter.member_id}) >= view.group.desired
     is_ending = view.group.ec2_state(instance.instance_id).is_ending
     return not (has_desired_size or is_ending or is_about_to_be_terminated(view, policy, instance))
 
@@ -32,6 +34,19 @@ def is_any_voter_held(view: View, policy: Policy) -> bool:
     """Whether a voter ``must_stay``. That needs an operator, also while new instances keep trying to join."""
     membership = recorded_membership(view)
     return membership is not None and any(must_stay(view, policy, membership, voter) for voter in membership.voters)
+
+
+def unhealthy_leaving_voters(view: View) -> frozenset[MemberId]:
+    """Return the voters of leaving instances that a quorum does not confirm as healthy; none without a quorum."""
+    membership = recorded_membership(view)
+    if membership is None:
+        return frozenset()
+
+    leaving = {instance.instance_id for instance in view.group.instances if view.is_leaving(instance)}
+    voter_ids = frozenset(
+        voter.member_id for voter in membership.voters if membership.owners[voter.member_id] in leaving
+    )
+    return voter_ids - membership.healthy
 
 
 def has_wait_expired(view: View, policy: Policy, instance: Instance) -> bool:

@@ -154,7 +154,9 @@ def remove_leaving_voters(cluster: FormedCluster) -> Decision | None:
     leaving = [
         voter
         for voter in cluster.membership.voters
-        if cluster.is_leaving(voter) and _has_reached_terminate_hook(cluster, voter)
+        if cluster.is_leaving(voter)
+        and _has_reached_terminate_hook(cluster, voter)
+        and not _stays_for_grace_period(cluster, voter)
     ]
     if not leaving:
         return None
@@ -423,6 +425,10 @@ def _waits_for_replacement(cluster: FormedCluster, member: Member) -> bool:
 
 def _must_stay(cluster: FormedCluster, voter: Member) -> bool:
     return must_stay(cluster.view, cluster.policy, cluster.membership, voter)
+
+
+def _stays_for_grace_period(cluster: FormedCluster, voter: Member) -> bool:
+    return voter.member_id not in cluster.membership.healthy and _must_stay(cluster, voter)
 
 
 def _is_at_hook_deadline(cluster: FormedCluster, member: Member) -> bool:

@@ -95,6 +95,8 @@ def _is_any_instance_in_grace_period(view: View, policy: Policy) -> bool:
     record = view.stored.record
     if record is None or view.is_paused:
         return False
+    if view.leaving_in_grace:
+        return True
 
     for instance_id in record.unresponsive_since:
         instance = view.group.find(instance_id)

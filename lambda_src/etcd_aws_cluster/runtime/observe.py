@@ -12,6 +12,7 @@ from ..core.errors import AwsError, EtcdError
 from ..core.etcd_alarms import is_corruption
 from ..core.formation import can_host
 from ..core.health import longest_wait
+from ..core.leaving import unhealthy_leaving_voters
 from ..core.model import (
     HELD_BY,
     Ec2State,
@@ -149,6 +150,7 @@ class Observer:
         view = replace(view, quorum_age_s=self.process_memory.recovery.age_s(view, self._clock.monotonic()))
         view = self._with_member_metrics(view)
         view = replace(view, out_of_reach=self._peer_traffic.working_out_of_reach(view))
+        view = self._with_leaving_in_grace(view)
 
         # The following details are expensive to read, so they are added only when a decision may depend on them.
         if any(may_need_defragmentation(status) for status in view.statuses):
@@ -208,6 +210,17 @@ class Observer:
         for status in view.statuses:
             if status.member_id and status.is_linearizable and not may_need_defragmentation(status):
                 self.process_memory.defragmented.pop(status.member_id, None)
+
+    def _with_leaving_in_grace(self, view: View) -> View:
+        """Time the leaving voters that are unhealthy, and return the view with those whose grace period still runs."""
+        now = self._clock.monotonic()
+        previous = self.process_memory.leaving_unhealthy_since
+        timers = {member_id: previous.get(member_id, now) for member_id in unhealthy_leaving_voters(view)}
+        self.process_memory.leaving_unhealthy_since = timers
+
+        grace_s = self._policy.unresponsive_grace.total_seconds()
+        in_grace = frozenset(member_id for member_id, since in timers.items() if now - since < grace_s)
+        return replace(view, leaving_in_grace=in_grace)
 
     def _with_member_metrics(self, view: View) -> View:
         """Return the view with the metrics of every member that runs, healthy or not.

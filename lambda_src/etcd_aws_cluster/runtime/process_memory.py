@@ -23,6 +23,8 @@ class ProcessMemory:
             at that time. If forgotten, such a member is defragmented once more.
         metrics_history: The members' earlier metrics. If forgotten, a slow disk is timed from zero again.
         recovery: When the quorum last returned. If forgotten, the quorum counts as long established.
+        leaving_unhealthy_since: The monotonic time since which each leaving voter has been unhealthy. If forgotten, its
+            grace period begins again.
         first_metrics: For each endpoint, the first reading since the member restarted or received a database copy. If
             forgotten, the members' data is compared one compaction later.
         latest_metrics: For each endpoint, the reading at the previous comparison. If forgotten, the data is compared
@@ -41,6 +43,7 @@ class ProcessMemory:
     defragmented: dict[MemberId, float] = field(default_factory=dict)
     metrics_history: MetricsHistory = field(default_factory=MetricsHistory)
     recovery: QuorumRecovery = field(default_factory=QuorumRecovery)
+    leaving_unhealthy_since: Mapping[MemberId, float] = field(default_factory=dict)
     first_metrics: Mapping[str, MemberMetrics] = field(default_factory=dict)
     latest_metrics: Mapping[str, MemberMetrics] = field(default_factory=dict)
     matching_lineages: Mapping[MemberId, str] = field(default_factory=dict)

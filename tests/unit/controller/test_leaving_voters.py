@@ -1,5 +1,6 @@
 """A timeout lets one working voter leave without a replacement, and never a second."""
 
+import math
 from dataclasses import replace
 
 import pytest
@@ -9,9 +10,12 @@ from etcd_aws_cluster.core.actions import RemoveMember
 from etcd_aws_cluster.core.errors import InvariantViolationError
 from etcd_aws_cluster.core.invariants import check
 from etcd_aws_cluster.core.leaving import is_any_voter_held
+from etcd_aws_cluster.core.planner import plan
 from etcd_aws_cluster.core.policy import Policy
+from etcd_aws_cluster.core.polling import PollIntervals
 from etcd_aws_cluster.core.record import Pause
 from tests.builders import NOW, POLICY, a_member, a_record, a_view, an_instance, decide, mid
+from tests.fakes.etcd_hosts import FAST_SYNC_S
 from tests.unit.controller.troubles import refuse_launches
 from tests.world import formed
 
@@ -70,7 +74,7 @@ def test_an_unresponsive_voter_does_not_count_towards_the_size():
     assert decide(view).startswith(REFUSES)
 
 
-def test_an_unresponsive_voter_is_never_held():
+def test_a_voter_that_is_unresponsive_beyond_its_grace_period_is_not_held():
     view = leaving(voters=4, desired=5)
     view = replace(view, statuses=tuple(status for status in view.statuses if status.member_id != mid(2)))
     assert decide(view).startswith(REMOVES)
@@ -123,6 +127,47 @@ def test_without_replacements_the_cluster_loses_one_voter_and_reports_a_refusal_
         world.live(minutes=1)
         assert len(world.voters()) == size - 1
         assert world.telemetry.gauges[Metric.CHANGES_REFUSED] == 1
+
+
+def with_held_voters(fault):
+    """Return a cluster of five that has lost one voter to the timeout, and one of its followers."""
+    world = formed(5)
+    fault(world)
+    mark_all_unhealthy(world)
+    world.live(minutes=12)
+    assert len(world.voters()) == 4
+    return world, world.followers()[0]
+
+
+@pytest.mark.parametrize("fault", [refuse_launches, break_image])
+def test_a_held_voter_survives_missed_health_checks_and_a_cold_start(fault):
+    world, member = with_held_voters(fault)
+    for _ in range(3):
+        world.etcd.slow_disk(member, math.inf)
+        world.run()
+        world.cold_start()
+        world.run()
+        assert world.telemetry.gauges[Metric.CHANGES_REFUSED] == 1
+        world.etcd.slow_disk(member, FAST_SYNC_S)
+        world.live(minutes=1)
+    assert len(world.voters()) == 4
+
+
+def test_a_run_keeps_observing_a_held_voter_that_stalls_whenever_a_run_begins():
+    view = leaving(voters=4, desired=5)
+    statuses = tuple(status for status in view.statuses if status.member_id != mid(2))
+    view = replace(view, statuses=statuses, leaving_in_grace=frozenset({mid(2)}))
+    assert PollIntervals().after(view, POLICY, plan(view, POLICY)) is not None
+
+
+def test_a_held_voter_that_has_failed_is_removed_after_its_grace_period():
+    world, member = with_held_voters(refuse_launches)
+    world.stop_for_good(member)
+    world.live(minutes=1)
+    assert member in world.voters()
+    world.live(minutes=3)
+    assert member not in world.voters()
+    assert len(world.voters()) == 3
 
 
 def test_at_a_vcpu_quota_all_voters_are_replaced_one_by_one():
