@@ -88,6 +88,7 @@ class RealEtcd:
         flags: For every member.
         tls: Gives a member's TLS options, by name, from its own name and address. With it all URLs are https.
         plain_peers: Members whose peer URLs are http all the same.
+        listen_peer_port: Another port than the advertised one leaves room for a proxy between the members.
     """
 
     binary: Path
@@ -95,6 +96,7 @@ class RealEtcd:
     flags: Sequence[str] = ()
     tls: Callable[[str, str], Mapping[str, str]] | None = None
     plain_peers: Collection[str] = ()
+    listen_peer_port: int = PEER_PORT
     _processes: dict[str, subprocess.Popen[bytes]] = field(default_factory=dict)
     _addresses: dict[str, str] = field(default_factory=dict)
 
@@ -186,7 +188,7 @@ class RealEtcd:
             str(self.binary),
             *("--name", name),
             *("--data-dir", str(self.directory / f"{name}.data")),
-            *("--listen-peer-urls", peer),
+            *("--listen-peer-urls", peer.replace(f":{PEER_PORT}", f":{self.listen_peer_port}")),
             *("--initial-advertise-peer-urls", peer),
             *("--listen-client-urls", client),
             *("--advertise-client-urls", client),

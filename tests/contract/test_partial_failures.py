@@ -1,4 +1,4 @@
-"""The fake etcd and real etcd react in the same way to slow disks, hanging disks and exhausted connections.
+"""The fake etcd and real etcd react in the same way to slow disks, hanging disks, exhausted connections and a stall.
 
 Cut links and full volumes need a lab. The torture runs compare those with the same rules as the fakes.
 """
@@ -19,10 +19,11 @@ from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
 from lab.slow_disks import HANGS_S, slow_syncs
+from tests.contract.peer_proxy import PeerProxy
 from tests.contract.worlds import FakeHosts, World
 from tests.fakes.etcd_hosts import FAST_SYNC_S
 from tests.fakes.fake_membership import READ_TIMEOUT_S, FakeEtcd
-from tests.real_etcd import V3, WAIT_S, RealEtcd, eventually, find_binary
+from tests.real_etcd import PEER_PORT, V3, WAIT_S, RealEtcd, eventually, find_binary
 
 TIMEOUT = timedelta(seconds=READ_TIMEOUT_S)
 
@@ -58,6 +59,9 @@ class Fake:
 
     def restart(self, name):
         self.etcd.restart(name)
+
+    def stall(self):
+        self.etcd.stall(self.etcd.clusters[-1])
 
 
 class Real:
@@ -108,6 +112,34 @@ class Real:
         self._client.call(endpoint, "/maintenance/hash", {}, timeout)  # it commits before it reads
 
 
+class ProxiedEtcd(RealEtcd):
+    """Real members that reach each other through proxies."""
+
+    def __init__(self, binary, directory):
+        super().__init__(binary, directory, listen_peer_port=PEER_PORT + 1)
+        self.proxies = {}
+
+    def form(self, names, **options):
+        for name in names:
+            self.proxies[name] = PeerProxy(urlsplit(self.peer_url(name)).hostname, PEER_PORT, self.listen_peer_port)
+        super().form(names, **options)
+
+    def close(self):
+        for proxy in self.proxies.values():
+            proxy.close()
+        super().close()
+
+
+class Proxied(Real):
+    """A real cluster that can be stalled, once."""
+
+    def stall(self):
+        proxies = self._hosts.proxies.values()
+        eventually(lambda: all(len(proxy.entry_streams) == len(proxies) - 1 for proxy in proxies))
+        for proxy in proxies:
+            proxy.drops_entries = True
+
+
 def new_client(timeout=TIMEOUT):
     return EtcdClient(connect_timeout=timeout, read_timeout=timeout)
 
@@ -128,6 +160,31 @@ def etcd(shared):
     """The cluster, once it has recovered from the previous test."""
     eventually(lambda: all(shared.write(name) and shared.read(name).is_linearizable for name in shared.cluster.names))
     return shared
+
+
+@pytest.fixture(params=["fake", pytest.param("real", marks=pytest.mark.real_etcd)])
+def stallable(request, tmp_path):
+    if request.param == "fake":
+        yield Fake()
+        return
+    hosts = ProxiedEtcd(find_binary(V3[-1]), tmp_path)
+    with closing(hosts), new_client() as client:
+        yield Proxied(hosts, client)
+
+
+def test_a_stalled_cluster_serves_quorum_reads_but_commits_nothing_and_counts_failed_writes(stallable):
+    etcd = stallable
+    eventually(lambda: all(map(etcd.write, etcd.cluster.names)))
+    leader = etcd.cluster.leader()
+
+    etcd.stall()
+
+    eventually(lambda: not etcd.write(leader))
+    before = etcd.metrics(leader)
+    assert not etcd.write(leader)
+    eventually(lambda: etcd.metrics(leader).failed_proposals > before.failed_proposals)
+    eventually(lambda: etcd.read(leader).is_linearizable)
+    assert etcd.metrics(leader).committed_index == before.committed_index
 
 
 def test_a_member_with_a_slow_disk_serves_clients_and_counts_its_slow_syncs(etcd):
