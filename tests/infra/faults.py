@@ -85,10 +85,20 @@ class Situation(NamedTuple):
 
     def begin(self, incident: Incident) -> set[str]:
         """Begin the faults, and return the members at fault."""
+        targets = list(self._targets(incident))
+        for fault, member in targets:
+            fault.inject(incident, member)
+        return {member for _, member in targets if member}
+
+    def replaceable(self, incident: Incident) -> set[str]:
+        """Return the members that the faults may cost. Call this before they begin."""
+        targets = self._targets(incident)
+        return {member for fault, member in targets if member and Trait.COSTS_NO_VOTER not in fault.traits}
+
+    def _targets(self, incident: Incident) -> Iterator[tuple[Fault, str | None]]:
         leader = incident.world.leader()
         followers = incident.world.followers()
 
-        at_fault = set()
         for position, fault in enumerate(self.faults):
             targets = {
                 None: [None],
@@ -98,9 +108,7 @@ class Situation(NamedTuple):
                 "all": [leader, *followers],
             }
             for member in targets[fault.target]:
-                fault.inject(incident, member)
-                at_fault.add(member)
-        return at_fault - {None}
+                yield fault, member
 
 
 # Faults of members
@@ -120,6 +128,19 @@ def mark_unhealthy(incident, member):
 
 def slow_disk(sync_s):
     return lambda incident, member: incident.world.etcd.slow_disk(member, sync_s)
+
+
+def slow_disk_and_replacement(incident, member):
+    """The cause is not the instance, so each member that joins later is slow too."""
+    world = incident.world
+    unaffected = world.voters() - {member}
+
+    def slow_down():
+        for voter in world.voters() - unaffected:
+            world.etcd.slow_disk(voter, 0.6)
+        incident.after(1, slow_down)
+
+    slow_down()
 
 
 def crash_loop(*, down_s, up_s):
@@ -260,6 +281,7 @@ OF_AWS: Mapping[str, Fault] = {
 VARIANTS: Mapping[str, Fault] = {
     "sluggish_leader": Fault(slow_disk(0.2), "leader", _LOAD),
     "sluggish_follower": Fault(slow_disk(0.2), "follower", _LOAD),
+    "slow_replacements": Fault(slow_disk_and_replacement, "follower", Trait.RATIONED | Trait.SLOWS),
     "all_sluggish": Fault(slow_disk(0.2), "all", _LOAD),
     "barely_working_follower": Fault(slow_disk(4), "follower", Trait.CURABLE),
     "all_barely_work": Fault(slow_disk(4), "all", _LOAD | Trait.HIDES),

@@ -33,12 +33,14 @@ class Story(NamedTuple):
     Attributes:
         members: The voters before the faults began.
         at_fault: The members that got a fault.
+        replaceable: The members whose fault may cost their place in the cluster.
         answers: What an operator was told, by the number of minutes that had passed.
     """
 
     situation: Situation
     members: frozenset[str]
     at_fault: set[str]
+    replaceable: set[str]
     minutes: Sequence[Minute]
     answers: Mapping[int, Answers]
 
@@ -135,7 +137,7 @@ def failing_clients_are_reported(story: Story) -> Iterator[str]:
 def working_voters_stay(story: Story) -> Iterator[str]:
     if story.situation.count(Trait.STARTS):
         return
-    if story.situation.has_only(Trait.COSTS_NO_VOTER | Trait.OF_AWS) and story.minutes[-1].voters != story.members:
+    if story.members - story.replaceable - story.minutes[-1].voters:
         yield "a voter was replaced, although that cannot help"
 
     for before, after in itertools.pairwise(story.minutes):
@@ -145,7 +147,8 @@ def working_voters_stay(story: Story) -> Iterator[str]:
 
 
 def replacements_are_rationed(story: Story) -> Iterator[str]:
-    if story.situation.has_only(Trait.SLOWS) and len(story.members - story.minutes[-1].voters) > 1:
+    all_voters = story.members.union(*(minute.voters for minute in story.minutes))
+    if story.situation.has_only(Trait.SLOWS) and len(all_voters - story.minutes[-1].voters) > 1:
         yield "two slow members were replaced within six hours"
 
 

@@ -44,6 +44,7 @@ def follow(incident: Incident, situation: Situation) -> Story:
     while not world.is_as_desired():
         incident.live(2)
     members = frozenset(world.voters())
+    replaceable = situation.replaceable(incident)
     at_fault = situation.begin(incident)
 
     asked_after_min = times_to_ask(situation)
@@ -56,7 +57,7 @@ def follow(incident: Incident, situation: Situation) -> Story:
             answers[number] = current_answers
         if is_last:
             break
-    return Story(situation, members, at_fault, minutes, answers)
+    return Story(situation, members, at_fault, replaceable, minutes, answers)
 
 
 def times_to_ask(situation: Situation) -> Sequence[int]:
