@@ -6,13 +6,13 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 
-from etcd_aws_cluster.api.diagnosis import Service
+from etcd_aws_cluster.api.diagnosis import MemberState, Service
 from etcd_aws_cluster.api.payloads import MemberRow
 from etcd_aws_cluster.api.stage import StageName
 from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.core.majorities import is_majority_restarting
 
-from .status import DecisionKind, Status
+from .status import DecisionKind, Status, state_of
 
 _REQUEST_PREFIX = re.compile(r"(?:https?://\S+: )?(?:GET|POST) \S+: ")
 _SHORT_CAUSES = {"ConnectionRefusedError": "connection refused", "Timeout": "timeout"}
@@ -62,6 +62,12 @@ def has_restarting_majority(status: Status) -> bool:
 def may_have_unconfirmed_quorum(status: Status) -> bool:
     """Whether no majority has confirmed a quorum, although the cluster may have one and serve its clients."""
     return lacks_healthy_majority(status) and status.service not in _UNAVAILABLE
+
+
+def are_unhealthy_voters_out_of_reach(status: Status) -> bool:
+    """Whether some voters are unhealthy, and all of them take part in the cluster although no connection opens."""
+    states = {state_of(voter) for voter in list_voters(status) if not voter["healthy"]}
+    return states == {MemberState.OUT_OF_REACH}
 
 
 def list_voters(status: Status) -> list[MemberRow]:

@@ -23,6 +23,7 @@ from etcd_aws_cluster.api.diagnosis import Service
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.payloads import InstanceRow, MemberRow, RestoreReport
 from etcd_aws_cluster.api.restore import Phase
+from etcd_aws_cluster.api.stage import StopObstacle
 from etcd_aws_cluster.api.version import VERSION
 from etcd_aws_cluster.core.releases import permissions_warning
 from etcd_aws_cluster.core.remedies import advice_for_stack
@@ -33,6 +34,7 @@ from ..client.deployment import describe_rollback
 from ..client.group import force_termination_command, termination_blockers
 from ..client.health import (
     SAVE_BY_HAND,
+    are_unhealthy_voters_out_of_reach,
     health,
     is_unreadable,
     lacks_healthy_majority,
@@ -59,6 +61,9 @@ from ..times import between, to_minute
 _POLL_S = 2
 _RESTORE_SHOWN_FOR = timedelta(days=1)
 _MAX_FAILED_OBJECTS = 5
+_MAKE_VOTER_REACHABLE = (
+    "Terminate nothing, and start no instance refresh. The voter still takes part in the cluster, so make it reachable."
+)
 _RESTORE_STEPS: Mapping[str, str] = {
     "requested": "waiting for the controller",
     Phase.SAVING: "taking the old cluster's final snapshot",
@@ -291,14 +296,15 @@ def _controller(status: Status) -> Iterator[Text]:
 
     yield from _next_action(status.plan)
     # A remedy can be the name of an alarm, whose own remedy is printed with the alarm.
-    advice = status.plan.reason.remedy if status.plan.reason else None
-    if advice and advice not in ALARMS:
-        yield Text(f"  First: {_fill_in(advice, status)}", style="bold")
+    reason = status.plan.reason
+    if reason and reason.remedy and reason.remedy not in ALARMS:
+        yield Text(f"  First: {_first_step(reason.name, status)}", style="bold")
 
 
-def _fill_in(advice: str, status: Status) -> str:
+def _first_step(name: str, status: Status) -> str:
+    """Return the first step for an alarm or a reason."""
     has_size = status.configured_size is not None
-    return advice_for_stack(advice, cluster=status.cluster, has_backups=status.has_backups, has_size=has_size)
+    return advice_for_stack(name, cluster=status.cluster, has_backups=status.has_backups, has_size=has_size)
 
 
 def _recent_restart(status: Status) -> Iterator[Text]:
@@ -475,9 +481,11 @@ def _alarms(status: Status) -> Iterator[Text]:
             notice = advice.notice_without_reassurance if is_data_at_risk else advice.notice
             style = "yellow" if advice.is_advisory else "red"
             yield Text(f"{name}: {notice}", style=style)
-            first_step = _fill_in(advice.first, status)
+            first_step = _first_step(name, status)
             if name == "QuorumLost":
                 first_step, command = lost_quorum.remedy(status)
+            elif name == "QuorumAtRisk" and are_unhealthy_voters_out_of_reach(status):
+                first_step = _MAKE_VOTER_REACHABLE
             elif name == "QuorumAtRisk" and has_failed_launch(status):
                 first_step = FIX_LAUNCHES_FIRST
             yield Text(f"  First: {first_step}", style="bold")
@@ -555,8 +563,7 @@ def _interventions(status: Status) -> Iterator[Text]:
 
 def _warnings(status: Status) -> Iterator[Text]:
     """Yield risks that exist even if the cluster is healthy."""
-    if status.stop_warning and not lost_quorum.must_start_empty(status):
-        yield Text(f"Do not set the group's size to 0: {status.stop_warning}", style="yellow")
+    yield from _size_warning(status)
 
     if not status.has_monitoring:
         yield Text("Monitoring is off, so no alarm reports a failure (docs/monitoring.md)", style="yellow")
@@ -571,6 +578,16 @@ def _warnings(status: Status) -> Iterator[Text]:
         despite_user = ", although the controller has an etcd user" if status.has_etcd_user else ""
         text = f"Authentication is disabled{despite_user}. Every client can read and write everything (docs/users.md)"
         yield Text(text, style="yellow")
+
+
+def _size_warning(status: Status) -> Iterator[Text]:
+    """Yield why a running cluster must not be scaled to 0, or why a stopped one cannot start."""
+    if not status.stop_warning or lost_quorum.must_start_empty(status):
+        return
+    if health(status) != "stopped":
+        yield Text(f"Do not set the group's size to 0: {status.stop_warning}", style="yellow")
+    elif status.next_start and status.stop_obstacle is StopObstacle.HOSTS_CANNOT_RESTORE:
+        yield Text(f"Do not start the cluster yet: {status.stop_warning}", style="yellow")
 
 
 def _is_authentication_disabled(status: Status) -> bool:

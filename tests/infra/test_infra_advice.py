@@ -115,6 +115,13 @@ def test_the_remedies_for_the_controllers_reasons_work(stack, capsys):
     assert_works([line for plan in plans for line in status_lines(capsys, stack, plan=plan)], stack)
 
 
+def test_without_backups_an_old_restore_request_can_be_given_up(capsys):
+    stack = STACKS["membership only"]
+    plan = oldest_status()["plan"] | {"decision": "Refuse", "reason": "RESTORE_UNUSABLE"}
+    (advice,) = [line for line in status_lines(capsys, stack, plan=plan) if "First:" in line]
+    assert commands_in(advice) == [f"aws ssm delete-parameter --name /etcd-aws-cluster/{stack.cluster}/restore"]
+
+
 def test_the_table_of_remedies_works(stack):
     remedies = [remedy_for(situation, cluster=stack.cluster, has_backups=stack.has_backups) for situation in Situation]
     assert_works([line for remedy in remedies for line in remedy], stack)

@@ -216,7 +216,7 @@ def _alarm_description(name: str, settings: Settings) -> str:
     alarm = ALARMS[name]
     cluster_name = settings.cluster_name
     first_step = advice_for_stack(
-        alarm.first, cluster=cluster_name, has_backups=settings.has_backups, has_size=not settings.attach
+        name, cluster=cluster_name, has_backups=settings.has_backups, has_size=not settings.attach
     )
     return (
         f"{alarm.notice} {alarm.urgency} First: {first_step} Then run `etcd-aws status {cluster_name}`. For "

@@ -161,7 +161,7 @@ ALARMS: Mapping[str, Alarm] = {
         # The maximum, because an election takes a second or two. QuorumLost sends the page.
         Condition(Metric.HAS_LEADER, below=True, periods=5, needed=3),
         "the controller finds no leader. QuorumLost pages for this.",
-        "Undo the last change to security groups, network ACLs or instance types.",
+        "Follow the advice for QuorumLost, which depends on why the members are unhealthy.",
         "one member has the role `leader`",
     ),
     "LeaderChanges": Alarm(

@@ -5,10 +5,11 @@ from collections.abc import Mapping, Sequence
 from enum import Enum, auto
 from typing import NamedTuple
 
-from ..api.alarms import ALARMS
+from ..api.alarms import ALARMS, REASONS
 from ..api.diagnosis import MemberState, Service
 from ..api.group_problems import GroupProblem, ProblemCode
 from ..api.names import LAUNCH_HOOK
+from ..api.parameters import Parameter
 from ..api.reasons import Reason
 from ..api.symptoms import Symptom
 from .majorities import is_majority_gone, is_majority_restarting
@@ -119,12 +120,36 @@ _REMEDIES: Mapping[Situation, Remedy] = {
     ),
 }
 
+_ADVICE: Mapping[str, str] = {**REASONS, **{name: alarm.first for name, alarm in ALARMS.items()}}
+"""The usual first step, by the name of the alarm or the reason. The next two tables have the exceptions."""
+
+_FREE_SPACE_WITHOUT_SNAPSHOT = "Run `etcd-aws free-space {cluster} --without-snapshot`, which deletes no keys."
+
+_ADVICE_WITHOUT_BACKUPS: Mapping[str, str] = {
+    "QuorumLost": (
+        "Terminate nothing, because the cluster has no backups. If instances are stopped, start them. If most members "
+        f"are permanently lost, read `{_RUNBOOK}a-cluster-without-backups`."
+    ),
+    "NoSpace": _FREE_SPACE_WITHOUT_SNAPSHOT,
+    "DatabaseAlmostFull": _FREE_SPACE_WITHOUT_SNAPSHOT,
+    Reason.NOT_ENOUGH_MEMORY.name: (
+        "Deploy an `etcd:instance_type` with more memory (in an attached group, change the launch template and replace "
+        "the instances), or delete keys that nobody needs. Then run `etcd-aws free-space {cluster} --without-snapshot`."
+    ),
+    Reason.RESTORE_UNUSABLE.name: (
+        "The cluster has no backups. Either deploy with backups and restore again, or give up the restore: "
+        f"`aws ssm delete-parameter --name {Parameter.RESTORE.of('{cluster}')}`."
+    ),
+}
+
+_ADVICE_WITHOUT_SIZE: Mapping[str, str] = {
+    "DataNotSaved": "Cancel the stop: `etcd-aws start {cluster} --size MEMBERS`. Then nothing is lost.",
+}
+
 _REMEDIES_WITHOUT_BACKUPS: Mapping[Situation, Remedy] = {
     **_REMEDIES,
     Situation.NO_TERMINATE_HOOK: _without_terminate_hook("all data"),
-    Situation.QUORUM_MAY_RETURN: Remedy(
-        "Terminate nothing, because the cluster has no backups. If instances are stopped, start them."
-    ),
+    Situation.QUORUM_MAY_RETURN: Remedy(_ADVICE_WITHOUT_BACKUPS["QuorumLost"]),
     Situation.MAJORITY_TERMINATED: Remedy(
         "The cluster has no backups, so terminate nothing yet, and rebuild it from a surviving voter.",
         f"{_RUNBOOK}most-members-are-lost",
@@ -134,12 +159,6 @@ _REMEDIES_WITHOUT_BACKUPS: Mapping[Situation, Remedy] = {
         f"{_RUNBOOK}all-members-are-lost",
     ),
 }
-
-_COMMANDS_WITHOUT_BACKUPS: Mapping[str, str] = {
-    "`etcd-aws restore {cluster}`": f"`{_RUNBOOK}a-cluster-without-backups`",
-    "`etcd-aws free-space {cluster}`": "`etcd-aws free-space {cluster} --without-snapshot`",
-}
-_COMMANDS_WITHOUT_SIZE: Mapping[str, str] = {"`etcd-aws start {cluster}`": "`etcd-aws start {cluster} --size MEMBERS`"}
 
 _SITUATION_OF_SYMPTOM: Mapping[str | None, Situation] = {
     Symptom.SLOW: Situation.SLOW,
@@ -159,20 +178,19 @@ def remedy_for(situation: Situation, *, cluster: str, has_backups: bool) -> Reme
     return Remedy(first_step.format(cluster=cluster), command.format(cluster=cluster))
 
 
-def advice_for_stack(advice: str, *, cluster: str, has_backups: bool, has_size: bool) -> str:
-    """Return the advice of an alarm or a reason with the cluster's name, and with commands that work in its stack.
+def advice_for_stack(name: str, *, cluster: str, has_backups: bool, has_size: bool) -> str:
+    """Return the first step for an alarm or a reason, with commands that work in this stack.
 
     Args:
+        name: The name of the alarm, or of a reason that has a remedy.
         has_size: Whether the stack knows the cluster's size. The stack of an attached group does not.
     """
-    replacements: dict[str, str] = {}
-    if not has_backups:
-        replacements |= _COMMANDS_WITHOUT_BACKUPS
-    if not has_size:
-        replacements |= _COMMANDS_WITHOUT_SIZE
-
-    for command, replacement in replacements.items():
-        advice = advice.replace(command, replacement)
+    if not has_backups and name in _ADVICE_WITHOUT_BACKUPS:
+        advice = _ADVICE_WITHOUT_BACKUPS[name]
+    elif not has_size and name in _ADVICE_WITHOUT_SIZE:
+        advice = _ADVICE_WITHOUT_SIZE[name]
+    else:
+        advice = _ADVICE[name]
     return advice.format(cluster=cluster)
 
 

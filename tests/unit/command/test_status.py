@@ -214,6 +214,19 @@ def test_status_warns_if_scaling_to_0_would_lose_the_data(capsys: pytest.Capture
     assert "Do not set the group's size to 0: the cluster has no backups" in shown
 
 
+def test_a_stopped_cluster_is_warned_about_its_start_and_not_about_size_0(capsys):
+    world = formed()
+    world.write()
+    world.group.desired = 0
+    world.live(minutes=5)
+
+    def printed_with(obstacle):
+        return printed(capsys, status(world) | {"size_zero_code": obstacle, "size_zero": "the reason"})
+
+    assert "the reason" not in printed_with("no-backups")
+    assert "Do not start the cluster yet: the reason" in printed_with("hosts-cannot-restore")
+
+
 def test_the_plan_predicts_the_replacement_of_an_unresponsive_voter() -> None:
     world = formed()
     hung = world.group.in_service()[0]

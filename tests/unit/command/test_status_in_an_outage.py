@@ -64,6 +64,17 @@ def test_a_survivor_that_can_be_read_needs_no_manual_rescue(capsys):
     assert "by hand" not in printed(capsys, status(without_quorum()))
 
 
+def test_no_alarm_blames_the_network_if_the_lost_members_are_known_to_be_down(capsys):
+    world = formed()
+    for instance_id in world.followers():
+        world.etcd.stop(instance_id)
+
+    output = printed(capsys, add_alarms(status(world), ["NoLeader"]))
+
+    assert "NoLeader: " in output
+    assert "security groups" not in output
+
+
 def test_no_alarm_claims_that_writes_fail_if_only_the_controller_cannot_reach_the_members(capsys):
     world = formed()
     for instance in world.group.in_service():

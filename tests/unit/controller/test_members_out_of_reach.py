@@ -51,7 +51,10 @@ def test_a_voter_that_the_other_members_hear_is_kept(capsys: pytest.CaptureFixtu
     assert world.voters() == world.in_service() == voters
     assert write.call_count == 0
     assert world.telemetry.gauges[Metric.QUORUM_AT_RISK] == world.telemetry.gauges[Metric.MEMBER_COUNT_MISMATCH] == 1
-    assert f"{member} (CONTROLLER_CUT_OFF)\n  First: Terminate nothing." in printed(capsys, status(world))
+    output = printed(capsys, status(world))
+    assert f"{member} (CONTROLLER_CUT_OFF)\n  First: Terminate nothing." in output
+    assert "QuorumAtRisk: " in output
+    assert "replacing the voter" not in output
 
 
 def test_a_voter_that_nobody_hears_any_more_is_replaced() -> None:
