@@ -12,12 +12,13 @@ from botocore.exceptions import ClientError
 from etcd_aws_cluster.api.group_problems import Operation, ProblemCode, hook_obstacle
 from etcd_aws_cluster.api.group_remedies import cancel_refresh_command
 from etcd_aws_cluster.api.names import ACTIVE_REFRESH_STATES, LAUNCH_AND_TERMINATE
+from etcd_aws_cluster.api.stage import StageName
 
 from ..client.group import Group, Size, require_hooks, termination_blockers
 from ..client.health import can_replace_members, has_healthy_majority, health, status_hint
 from ..client.progress import Progress, continues
 from ..client.ready import Readiness, lacks_authentication, require_writable, setup_gaps
-from ..client.retries import make_change
+from ..client.retries import FAILED_CALL, make_change
 from ..client.status import Status, status_reader
 from ..clock import Clock
 from ..console import Consent, say
@@ -47,6 +48,8 @@ def stop(session: Session, options: Namespace) -> None:
                 f"This stores a final snapshot of {cluster.name} and terminates its instances. "
                 "etcd is then unavailable."
             )
+        if obstacle := hook_obstacle(cluster.status.group_problems, Operation.START):
+            say(f"Warning: {cluster.name} cannot be started again while {obstacle}")
         Consent(cluster.name, ask=not options.yes).agree()
 
         cluster.status = cluster.read_status()  # the operator may have taken a long time to confirm
@@ -172,11 +175,18 @@ def start(session: Session, options: Namespace) -> None:
 
     if was_stopped:
         cluster.require_no_pause()
-        require_hooks(cluster.status, Operation.START)
+        # A stop may be blocking writes because its snapshot fails. The old members can resume without any hook.
+        cancels_stop = cluster.status.stage in {StageName.RUNNING, StageName.SAVING}
+        if not cancels_stop:
+            require_hooks(cluster.status, Operation.START)
+
         size = options.size or cluster.status.configured_size
         if not size:
             raise CommandError(f"the stack of {cluster.name} does not report its size. Add --size, such as --size 3")
         cluster.resize(size)
+
+        if obstacle := hook_obstacle(cluster.status.group_problems, Operation.START):
+            raise CommandError(f"the group's size is {size} again, but no new instance can join, because {obstacle}")
 
     require_writable(cluster.status)  # no member can join a corrupt cluster, so the wait might never end
     with continues("start", cluster.name):
@@ -261,14 +271,23 @@ def _refresh_progress(cluster: _Cluster, refresh_id: str) -> str:
             "If a new instance did not join: etcd-aws explain JoinTimeout"
         )
 
-    if obstacle := hook_obstacle(cluster.read_status().group_problems, Operation.REFRESH):
+    _require_hooks_during_refresh(cluster)
+    percent = min(instance_refresh.get("PercentageComplete", 0), 99)
+    return f"{percent} %"
+
+
+def _require_hooks_during_refresh(cluster: _Cluster) -> None:
+    """Raise an error if a lifecycle hook is broken by now. If the status cannot be read, the wait continues."""
+    try:
+        status = cluster.read_status()
+    except (CommandError, *FAILED_CALL):
+        return
+
+    if obstacle := hook_obstacle(status.group_problems, Operation.REFRESH):
         raise CommandError(
             f"the instance refresh can destroy the cluster, because {obstacle}\n"
             f"Or cancel the refresh at once: {cancel_refresh_command(cluster.name)}"
         )
-
-    percent = min(instance_refresh.get("PercentageComplete", 0), 99)
-    return f"{percent} %"
 
 
 class _Cluster:

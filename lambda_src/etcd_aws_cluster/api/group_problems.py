@@ -70,7 +70,9 @@ NEEDED_HOOKS: Mapping[Operation, frozenset[str]] = {
     Operation.RESTORE_BY_CONTROLLER: frozenset({LAUNCH_HOOK}),
     Operation.START: frozenset({LAUNCH_HOOK}),
 }
-_RECOVERIES = frozenset({Operation.RESTORE_BY_RESIZING, Operation.RESTORE_BY_CONTROLLER, Operation.START})
+_RECOVERIES = frozenset(
+    {Operation.RESTORE_BY_RESIZING, Operation.RESTORE_BY_CONTROLLER, Operation.START, Operation.REPLACE_SERVING_MEMBER}
+)
 """These can end an outage, so a wrong default result does not hold them up. It applies only if a hook times out."""
 
 

@@ -57,7 +57,7 @@ def obstacle_to_sparing(cluster: FormedCluster, instance_id: InstanceId) -> str 
     if not instance.is_healthy_in_group:
         return "its instance is marked unhealthy, and waits for Auto Scaling to replace it"
     if hook_obstacle(cluster.view.group.problems, Operation.REPLACE_SERVING_MEMBER):
-        return "a lifecycle hook is broken"
+        return "a lifecycle hook is missing"
     if not survives(voters=len(cluster.membership.voters), unresponsive=1):
         return "the cluster has fewer than three voters"
     if _is_changing(cluster):

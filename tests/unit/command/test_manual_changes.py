@@ -209,6 +209,18 @@ def test_a_member_that_still_serves_is_replaced_only_with_both_hooks(cluster, mo
     assert has_all_data(world)
 
 
+def test_a_wrong_default_result_keeps_no_failing_member_in_service(cluster, monkeypatch):
+    poll_every(monkeypatch, 20)
+    world = cluster.world
+    member, _ = world.followers()
+    change_hooks(world.group, LAUNCH, TERMINATE, DefaultResult="CONTINUE")
+    keep_restarting(world, member)
+    world.live(minutes=12)
+
+    assert member not in world.voters()
+    assert has_all_data(world)
+
+
 @pytest.mark.parametrize("fault", ["stop_for_good", "damage"])
 def test_an_unresponsive_or_corrupt_member_is_replaced_without_hooks(cluster, fault):
     world = cluster.world
@@ -246,6 +258,44 @@ def test_refresh_says_how_to_cancel_if_a_hook_is_deleted_meanwhile(cluster):
     follow(output, cluster.world.group)
     cluster.world.live(minutes=5)
     assert has_all_data(cluster.world)
+
+
+def test_refresh_keeps_watching_while_the_status_cannot_be_read(cluster):
+    read_status = cluster.status
+
+    def fail_during_the_refresh():
+        cluster.may_read_status = not cluster.world.group.is_refreshing()
+        return read_status()
+
+    cluster.status = fail_during_the_refresh
+    exit_code, output = refresh(cluster)
+    assert exit_code == 0, output
+
+
+def test_stop_warns_if_no_start_could_follow(cluster):
+    delete_hooks(cluster.world.group, LAUNCH)
+    exit_code, output = stop(cluster)
+    assert (exit_code, "Warning: etcd cannot be started again" in output) == (0, True)
+
+    follow(output, cluster.world.group)
+    assert cluster.run("start etcd")[0] == 0
+
+
+def test_start_cancels_a_stop_without_the_launch_hook(cluster):
+    """That is the first step for DataNotSaved, and etcd accepts no writes until then."""
+    world = cluster.world
+    delete_hooks(world.group, LAUNCH)
+    world.backups.failures = [RuntimeError("S3 refuses")] * 20
+    scale(world, 0, minutes=1)
+
+    exit_code, output = cluster.run("start etcd")
+    assert (exit_code, cluster.resizes) == (2, [3])
+    world.live(minutes=1)
+    assert world.write()
+
+    follow(output, world.group)
+    world.live(minutes=10)
+    assert has_all_data(world)
 
 
 def test_start_needs_the_launch_hook_and_the_status_frees_a_scheduled_start(cluster):
