@@ -117,6 +117,9 @@ pytest() { [ -e "$ROOT/$1" ]; }
 # tests/terraform runs OpenTofu in its place.
 terraform() { :; }
 
+# test_etcd_2.py runs it, with etcd 2.
+curl() { :; }
+
 # test_package.py installs the package.
 pip() { :; }
 .venv/bin/pip() { :; }

@@ -222,11 +222,14 @@ def recover_from_a_lost_majority(lab, terminal):
     survivor, *others = lab.instances()
     for instance_id in others:
         lab.kill(instance_id)
-    pause, _copy_disks, terminate, force, remove_variable, resume = advised_commands(
+    pause, read_index, _copy_disks, terminate, force, remove_variable, resume = advised_commands(
         lab, terminal, "Most members are lost"
     )
 
     terminal.run(pause)
+    (address,) = [host["address"] for host in lab.hosts() if host["instance_id"] == survivor]
+    header = terminal.run("no_proxy='*' " + read_index.replace("ADDRESS", address))
+    assert int(header.removeprefix("X-Raft-Index:")) > len(keys)
     # The lab has no EBS snapshots. test_documented_commands.py checks that command's parameters.
     terminal.run(terminate.replace(SOME_INSTANCE, " ".join(others)))
 
@@ -250,9 +253,10 @@ def recover_from_a_lost_majority(lab, terminal):
 def recover_from_the_loss_of_all_members(lab, terminal):
     for instance_id in lab.instances():
         lab.kill(instance_id)
-    give_up, start = advised_commands(lab, terminal, "All members are lost")
+    discard, scale_to_zero, start = advised_commands(lab, terminal, "All members are lost")
 
-    terminal.run(f"{{\n{give_up}}} <<<{MEMBERS}")  # discard asks for the cluster's name
+    terminal.run(f"echo {MEMBERS} | {discard}")  # it asks for the cluster's name
+    terminal.run(scale_to_zero)
     wait_for_status(lab, f"{MEMBERS} is stopped")
     lab.wait_for(lambda: not lab.instances(), SETTLE_S, "the instances to be gone")
     terminal.run(start)
