@@ -18,6 +18,8 @@ _INJECTED: Final = (
     r"Signature (expired|not yet current): | failed: (RequestTimeTooSkewed|AuthFailure): ",
     # The failures of STS. The signer calls it without botocore.
     r"GetCallerIdentity failed: (400 Throttling|500 InternalFailure|ProtocolError|(Read|Connect)TimeoutError)",
+    # A late read: EC2 does not know a new instance yet. The signer fails then, and the instance's agent asks again.
+    r"DescribeInstances for i-[0-9a-f]+ failed: InvalidInstanceID\.NotFound: ",
     # The lab has killed the signer. If the signer has raised an error instead, its own traceback is judged.
     rf"(?<!for )(?<!\S){signer_name('')}\S+ failed: ",
 )

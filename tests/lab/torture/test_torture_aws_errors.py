@@ -53,6 +53,7 @@ def is_accepted(function, error):
         ConnectionClosedError(endpoint_url="url"),
         ReadTimeoutError(endpoint_url="url"),
         AwsError("GetCallerIdentity failed: 400 Throttling"),
+        AwsError("DescribeInstances for i-0a1 failed: InvalidInstanceID.NotFound: The instance ID does not exist"),
         AwsError(f"{SIGNER} failed: the process has ended"),
     ],
 )
