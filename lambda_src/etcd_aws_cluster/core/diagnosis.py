@@ -169,6 +169,17 @@ def diagnose(view: View) -> Diagnosis:
     )
 
 
+def is_unrecorded_quorum_lost(view: View) -> bool:
+    """Whether a cluster has no quorum while its record is invalid or missing, so that its voters are unknown."""
+    statuses = view.established()
+    should_be_running = bool(view.stored.error) and view.group.desired > 0
+    if not statuses and not should_be_running:
+        return False
+
+    serving = [status for status in statuses if status.is_linearizable]
+    return not serving or any(status.is_stalled for status in serving)
+
+
 def _service(voters: Sequence[MemberHealth], alarms: Collection[EtcdAlarm], stall: Stall | None) -> Service:
     if not any(voter.serves_reads for voter in voters):
         return Service.DOWN if is_majority_out([voter.state for voter in voters]) else Service.UNKNOWN

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from ..api.metrics import Metric
 from .actions import Decision, Refuse
-from .diagnosis import Diagnosis, diagnose
+from .diagnosis import Diagnosis, diagnose, is_unrecorded_quorum_lost
 from .etcd_alarms import is_corruption
 from .model import LAUNCHING, Instance, Lifecycle, MemberStatus
 from .quorum import survives
@@ -87,22 +87,11 @@ def measure_etcd(
     if has_cluster(record):
         values |= _quorum_metrics(diagnosis, view.group.desired)
     elif record is None:
-        values[Metric.QUORUM_LOST] = _is_unrecorded_quorum_lost(view)
+        values[Metric.QUORUM_LOST] = is_unrecorded_quorum_lost(view)
     values |= _database_metrics(statuses, quota_bytes)
     values |= _alarm_metrics(statuses)
     values |= _certificate_metrics(view, certificates)
     return values
-
-
-def _is_unrecorded_quorum_lost(view: View) -> bool:
-    """Whether a cluster has no quorum while its record is invalid or missing, so that its voters are unknown."""
-    statuses = view.established()
-    should_be_running = bool(view.stored.error) and view.group.desired > 0
-    if not statuses and not should_be_running:
-        return False
-
-    serving = [status for status in statuses if status.is_linearizable]
-    return not serving or any(status.is_stalled for status in serving)
 
 
 def longest_wait(view: View) -> float:
