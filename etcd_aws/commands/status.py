@@ -62,7 +62,7 @@ _POLL_S = 2
 _RESTORE_SHOWN_FOR = timedelta(days=1)
 _MAX_FAILED_OBJECTS = 5
 _MAKE_VOTER_REACHABLE = (
-    "Terminate nothing, and start no instance refresh. The voter still takes part in the cluster, so make it reachable."
+    "Terminate nothing. The voter still takes part in the cluster, so make it reachable before you deploy or refresh."
 )
 _RESTORE_STEPS: Mapping[str, str] = {
     "requested": "waiting for the controller",
