@@ -24,7 +24,7 @@ from etcd_aws_cluster.backup.continuous.capture import capture
 from etcd_aws_cluster.buckets.changes import ChangeBucket
 from etcd_aws_cluster.buckets.metadata import Owner
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
-from etcd_aws_cluster.core.revisions import first_revision
+from etcd_aws_cluster.core.stored.revisions import first_revision
 from lab import Lab
 from lab.clients import Clients
 from lab.history import lost_writes

@@ -15,10 +15,10 @@ from etcd_aws_cluster.backup.inspection import Inspector, has_checksum
 from etcd_aws_cluster.backup.saving import Saver, Storage
 from etcd_aws_cluster.buckets.metadata import Owner
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
-from etcd_aws_cluster.core.etcd_alarms import write_fence
-from etcd_aws_cluster.core.policy import Policy
-from etcd_aws_cluster.core.record import ClusterRecord, RecordState
-from etcd_aws_cluster.core.stage import Saving
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
+from etcd_aws_cluster.core.facts.policy import Policy
+from etcd_aws_cluster.core.stored.record import ClusterRecord, RecordState
+from etcd_aws_cluster.core.stored.stage import Saving
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 from etcd_aws_cluster.runtime.telemetry import logger
 from lab import Lab

@@ -31,7 +31,7 @@ from etcd_aws_cluster.backup.continuous.verify import verify
 from etcd_aws_cluster.buckets.changes import ChangeBucket
 from etcd_aws_cluster.buckets.metadata import Owner
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
-from etcd_aws_cluster.core.defragmentation_memory import memory_needed
+from etcd_aws_cluster.core.rules.defragmentation_memory import memory_needed
 from etcd_aws_cluster.history.keys import Keys
 from etcd_aws_cluster.repair.function import Repair
 from etcd_aws_cluster.runtime.defragmentation import with_metrics, with_recounted_size

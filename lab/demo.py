@@ -16,7 +16,7 @@ from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
 from etcd_aws_cdk.settings.known_releases import newest
 from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cluster.api.parameters import Parameter
-from etcd_aws_cluster.core.releases import permissions_problem
+from etcd_aws_cluster.core.facts.releases import permissions_problem
 from lab.clients import Clients
 from lab.lab import Lab
 from lab.paths import CACHE, LabError

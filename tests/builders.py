@@ -10,10 +10,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import fields, replace
 from enum import Enum
 
-from etcd_aws_cluster.core.actions import Act, Action
-from etcd_aws_cluster.core.etcd_alarms import write_fence
-from etcd_aws_cluster.core.invariants import check
-from etcd_aws_cluster.core.model import (
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
+from etcd_aws_cluster.core.facts.model import (
     ClusterId,
     Ec2State,
     Group,
@@ -25,11 +23,20 @@ from etcd_aws_cluster.core.model import (
     MemberStatus,
     Transition,
 )
+from etcd_aws_cluster.core.facts.policy import Policy
+from etcd_aws_cluster.core.invariants import check
+from etcd_aws_cluster.core.observation.view import View
 from etcd_aws_cluster.core.planner import plan
-from etcd_aws_cluster.core.policy import Policy
 from etcd_aws_cluster.core.polling import PollIntervals
-from etcd_aws_cluster.core.record import ClusterRecord, FinalSnapshot, RecordedMember, RecordState, Restore, Stored
-from etcd_aws_cluster.core.view import View
+from etcd_aws_cluster.core.rules.actions import Act, Action
+from etcd_aws_cluster.core.stored.record import (
+    ClusterRecord,
+    FinalSnapshot,
+    RecordedMember,
+    RecordState,
+    Restore,
+    Stored,
+)
 from tests.stage_diagram import check_against_diagram
 
 NOW = 1_000_000.0

@@ -16,8 +16,8 @@ from unittest.mock import Mock
 
 from etcd_aws_cluster.certificates.ca import CaGeneration, Subject, pem, requested_key
 from etcd_aws_cluster.core.errors import NO_USER
-from etcd_aws_cluster.core.model import EtcdAlarm, MemberId, Result, Transition
-from etcd_aws_cluster.core.record import RecordState, Restore
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId, Result, Transition
+from etcd_aws_cluster.core.stored.record import RecordState, Restore
 from etcd_aws_cluster.deployment import rehearsal
 from etcd_aws_cluster.etcd.protobuf import encode
 from etcd_aws_cluster.etcd.wire import parse_versions

@@ -5,10 +5,10 @@ import re
 from pathlib import Path
 from typing import NamedTuple
 
-from etcd_aws_cluster.core.actions import Action
-from etcd_aws_cluster.core.record import ClusterRecord
-from etcd_aws_cluster.core.stage import stage_of
-from etcd_aws_cluster.core.view import View
+from etcd_aws_cluster.core.observation.view import View
+from etcd_aws_cluster.core.rules.actions import Action
+from etcd_aws_cluster.core.stored.record import ClusterRecord
+from etcd_aws_cluster.core.stored.stage import stage_of
 
 _PAGE = Path(__file__).parents[1] / "docs" / "contributing" / "stages.md"
 _ARROW = re.compile(r"^(\w*) +[─┬├└]+ (.+?) ─+> (\w+)$", re.MULTILINE)
@@ -16,7 +16,7 @@ NO_RECORD = "NoRecord"
 
 
 class Arrow(NamedTuple):
-    """``transition`` is the name of a function in core/stage.py."""
+    """``transition`` is the name of a function in core/stored/stage.py."""
 
     source: str
     transition: str

@@ -24,15 +24,23 @@ from etcd_aws_cluster.controller import reconcile
 from etcd_aws_cluster.controller.reconcile import BackgroundTask, Reconciler, RunReport
 from etcd_aws_cluster.controller.tasks.hash_check import HashCheck
 from etcd_aws_cluster.controller.tasks.member_metrics import MetricsReader
-from etcd_aws_cluster.core.actions import Action
 from etcd_aws_cluster.core.errors import AwsError, SnapshotError
-from etcd_aws_cluster.core.health import CertificateEnds
-from etcd_aws_cluster.core.model import EtcdAlarm, InstanceId, MemberId, MemberMetrics, MemberStatus, Result, Transition
-from etcd_aws_cluster.core.policy import Policy
+from etcd_aws_cluster.core.facts.model import (
+    EtcdAlarm,
+    InstanceId,
+    MemberId,
+    MemberMetrics,
+    MemberStatus,
+    Result,
+    Transition,
+)
+from etcd_aws_cluster.core.facts.policy import Policy
+from etcd_aws_cluster.core.metrics import CertificateEnds
+from etcd_aws_cluster.core.observation.view import View
 from etcd_aws_cluster.core.polling import PollIntervals
-from etcd_aws_cluster.core.record import ClusterRecord, FinalSnapshot, RecordedMember
-from etcd_aws_cluster.core.stage import has_cluster, is_forming, is_retired, stage_of
-from etcd_aws_cluster.core.view import View
+from etcd_aws_cluster.core.rules.actions import Action
+from etcd_aws_cluster.core.stored.record import ClusterRecord, FinalSnapshot, RecordedMember
+from etcd_aws_cluster.core.stored.stage import has_cluster, is_forming, is_retired, stage_of
 from etcd_aws_cluster.runtime.process_memory import ProcessMemory
 from etcd_aws_cluster.runtime.telemetry import Telemetry
 from tests.fakes.etcd_hosts import Cluster, Process, endpoint_of

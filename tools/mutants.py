@@ -35,7 +35,7 @@ class Area(NamedTuple):
 
 AREAS: Final = {
     "core": Area(
-        ["etcd_aws_cluster/core/*.py"],
+        ["etcd_aws_cluster/core/**/*.py"],
         [
             "core",
             "controller/test_scale_to_zero.py",
@@ -82,7 +82,7 @@ AREAS: Final = {
         ["deployment/test_guard_handler.py", "deployment/test_deployment_guard.py", "deployment/test_quota.py"],
     ),
     "users": Area(
-        ["etcd_aws_cluster/core/users.py", "etcd_aws_cluster/controller/tasks/users.py"],
+        ["etcd_aws_cluster/core/access/users.py", "etcd_aws_cluster/controller/tasks/users.py"],
         ["controller/test_user_sync.py"],
     ),
     "repair": Area(["etcd_aws_cluster/history/*.py", "etcd_aws_cluster/repair/*.py"], ["repair"]),
@@ -102,8 +102,8 @@ AREAS: Final = {
             "etcd_aws/commands/restore/*.py",
             "etcd_aws_cluster/api/loss.py",
             "etcd_aws_cluster/api/restore.py",
-            "etcd_aws_cluster/core/restore_checks.py",
-            "etcd_aws_cluster/core/restoring.py",
+            "etcd_aws_cluster/core/rules/restore_checks.py",
+            "etcd_aws_cluster/core/rules/restoring.py",
         ],
         [
             "command/test_ending_a_cluster.py",

@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 from etcd_aws_cluster.api.alarms import ALARMS, REASONS
-from etcd_aws_cluster.core.actions import Reason
+from etcd_aws_cluster.core.rules.actions import Reason
 
 _FLAGS = re.MULTILINE | re.DOTALL
 DOCUMENT = Path(__file__).parents[1] / "docs" / "runbook.md"

@@ -10,7 +10,7 @@ from etcd_aws_cluster.api.diagnosis import MemberState, Service
 from etcd_aws_cluster.api.payloads import MemberRow
 from etcd_aws_cluster.api.stage import StageName
 from etcd_aws_cluster.api.symptoms import Symptom
-from etcd_aws_cluster.core.majorities import is_majority_restarting
+from etcd_aws_cluster.core.observation.majorities import is_majority_restarting
 
 from .status import DecisionKind, Status, state_of
 

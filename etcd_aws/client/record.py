@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 from etcd_aws_cluster.api.parameters import Parameter
 from etcd_aws_cluster.core.errors import RecordError
-from etcd_aws_cluster.core.record import ClusterRecord, skip_stale_writes
+from etcd_aws_cluster.core.stored.record import ClusterRecord, skip_stale_writes
 
 from ..errors import CommandError
 

@@ -19,7 +19,7 @@ from etcd_aws_cluster.api.restore import Phase
 from etcd_aws_cluster.api.snapshots import FINAL
 from etcd_aws_cluster.api.stage import StageName, StopObstacle
 from etcd_aws_cluster.api.symptoms import Symptom
-from etcd_aws_cluster.core.majorities import is_majority_out
+from etcd_aws_cluster.core.observation.majorities import is_majority_out
 
 from ..clock import Clock
 from .functions import Function

@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from etcd_aws_cluster.api.stage import StageName, StopObstacle
-from etcd_aws_cluster.core.record import ClusterRecord
-from etcd_aws_cluster.core.stage import current_attempt, is_retired
+from etcd_aws_cluster.core.stored.record import ClusterRecord
+from etcd_aws_cluster.core.stored.stage import current_attempt, is_retired
 
 from ..clock import Clock
 from ..errors import CommandError, TentativeError

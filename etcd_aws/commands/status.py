@@ -25,8 +25,8 @@ from etcd_aws_cluster.api.payloads import InstanceRow, MemberRow, RestoreReport
 from etcd_aws_cluster.api.restore import Phase
 from etcd_aws_cluster.api.stage import StopObstacle
 from etcd_aws_cluster.api.version import VERSION
-from etcd_aws_cluster.core.releases import permissions_warning
-from etcd_aws_cluster.core.remedies import advice_for_stack
+from etcd_aws_cluster.core.facts.releases import permissions_warning
+from etcd_aws_cluster.core.observation.remedies import advice_for_stack
 
 from ..client import lost_quorum
 from ..client.alarm_recipients import describe_missing_recipients

@@ -8,7 +8,7 @@ from etcd_aws_cluster.api.group_problems import GroupProblem
 from etcd_aws_cluster.api.group_remedies import terminate_command
 from etcd_aws_cluster.api.reasons import Reason
 from etcd_aws_cluster.api.stage import StageName
-from etcd_aws_cluster.core.remedies import Situation, remedy_for, situation_of_hook
+from etcd_aws_cluster.core.observation.remedies import Situation, remedy_for, situation_of_hook
 
 from ..client.status import Status
 

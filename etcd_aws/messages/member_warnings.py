@@ -9,8 +9,8 @@ from rich.text import Text
 from etcd_aws_cluster.api.metrics import SLOW_SYNC_S
 from etcd_aws_cluster.api.payloads import MemberRow
 from etcd_aws_cluster.api.symptoms import FAULT_DESCRIPTIONS, TOO_MANY_STARTS, Fault, Symptom
-from etcd_aws_cluster.core.releases import downgrade_warning
-from etcd_aws_cluster.core.remedies import Situation, remedy_for, situation_of_member
+from etcd_aws_cluster.core.facts.releases import downgrade_warning
+from etcd_aws_cluster.core.observation.remedies import Situation, remedy_for, situation_of_member
 
 from ..client.health import lacks_healthy_majority
 from ..client.status import Status, state_of

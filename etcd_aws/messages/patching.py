@@ -8,7 +8,7 @@ from datetime import datetime
 from rich.text import Text
 
 from etcd_aws_cdk.settings.known_releases import age_of, describe_age
-from etcd_aws_cluster.core.releases import can_corrupt_data, defragmentation_warning
+from etcd_aws_cluster.core.facts.releases import can_corrupt_data, defragmentation_warning
 
 from ..client.health import versions
 from ..client.status import Status

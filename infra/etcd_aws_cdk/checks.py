@@ -6,7 +6,7 @@ from typing import cast
 from aws_cdk import Annotations, Stack, Token
 from constructs import Construct
 
-from etcd_aws_cluster.core.releases import can_corrupt_data, defragmentation_warning
+from etcd_aws_cluster.core.facts.releases import can_corrupt_data, defragmentation_warning
 
 from .parts.network import has_environment
 from .settings.etcd_versions import DEFAULT, RECOMMENDED

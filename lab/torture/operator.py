@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from botocore.exceptions import BotoCoreError, ClientError
 
 from etcd_aws_cluster.api.parameters import Parameter
-from etcd_aws_cluster.core.etcd_alarms import is_corruption
-from etcd_aws_cluster.core.model import MemberStatus
+from etcd_aws_cluster.core.facts.etcd_alarms import is_corruption
+from etcd_aws_cluster.core.facts.model import MemberStatus
 from etcd_aws_cluster.etcd.wire import parse_status
 from lab.control import ControlError
 from lab.history import Restore

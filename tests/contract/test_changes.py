@@ -18,7 +18,7 @@ from etcd_aws_cluster.backup.continuous.restore_points import RestorePoints
 from etcd_aws_cluster.backup.continuous.verify import verify
 from etcd_aws_cluster.buckets.changes import VERIFICATION
 from etcd_aws_cluster.core.errors import EtcdError, SnapshotError
-from etcd_aws_cluster.core.model import EtcdAlarm, MemberId
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId
 from etcd_aws_cluster.etcd.watch import watch
 from lab import Lab
 from tests.contract.backed_up import ALL, Cluster, backed_up, text

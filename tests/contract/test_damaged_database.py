@@ -12,8 +12,8 @@ import pytest
 from etcd_aws_cdk.settings.etcd_flags import with_hash_check
 from etcd_aws_cdk.settings.etcd_versions import TESTED
 from etcd_aws_cluster.controller.tasks.hash_check import HashCheck
-from etcd_aws_cluster.core.corruption import corrupt_voter_ids
-from etcd_aws_cluster.core.model import EtcdAlarm, MemberId, MemberStatus
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId, MemberStatus
+from etcd_aws_cluster.core.rules.corruption import corrupt_voter_ids
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.runtime.observe import with_hash
 from etcd_aws_cluster.runtime.process_memory import ProcessMemory

@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 import requests
 
-from etcd_aws_cluster.core.defragmentation import has_room, is_due
-from etcd_aws_cluster.core.defragmentation_memory import memory_needed, memory_shortage
 from etcd_aws_cluster.core.errors import EtcdError
+from etcd_aws_cluster.core.rules.defragmentation import has_room, is_due
+from etcd_aws_cluster.core.rules.defragmentation_memory import memory_needed, memory_shortage
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.repair.function import RefusedError, Repair
 from etcd_aws_cluster.runtime.defragmentation import with_metrics, with_recounted_size

@@ -8,7 +8,7 @@ import pytest
 
 from etcd_aws.clock import SYSTEM_CLOCK
 from etcd_aws.commands.backup import backup
-from etcd_aws_cluster.core.etcd_alarms import write_fence
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from lab.etcdctl import Etcdctl
 from lab.kv import Kv
 from lab.paths import LabError

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from etcd_aws_cluster.core.access.users import Call, Permission, Step
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.users import Call, Permission, Step
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.etcd.users import UserApi

@@ -12,7 +12,7 @@ from etcd_aws.files.unpack import as_snapshot
 from etcd_aws_cdk.settings.etcd_versions import TESTED
 from etcd_aws_cluster.backup.inspection import Inspector
 from etcd_aws_cluster.buckets.metadata import Owner
-from etcd_aws_cluster.core.etcd_alarms import write_fence
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from etcd_aws_cluster.snapshot import bolt
 from etcd_aws_cluster.snapshot.bolt_meta import read_meta
 from etcd_aws_cluster.snapshot.mvcc import Database

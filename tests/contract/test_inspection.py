@@ -14,7 +14,7 @@ from etcd_aws_cdk.settings.etcd_versions import TESTED
 from etcd_aws_cluster.backup.inspection import Inspector, UnusableSnapshotError
 from etcd_aws_cluster.buckets.metadata import Owner
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
-from etcd_aws_cluster.core.etcd_alarms import write_fence
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from etcd_aws_cluster.etcd.login import User
 from etcd_aws_cluster.snapshot.mvcc import Database, Size
 from tests.contract.backed_up import backed_up

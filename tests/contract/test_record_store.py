@@ -17,8 +17,8 @@ from botocore.stub import Stubber
 
 from etcd_aws_cluster.aws.parameter_store import SsmRecordStore
 from etcd_aws_cluster.core.errors import AwsError, RecordError
-from etcd_aws_cluster.core.model import InstanceId
-from etcd_aws_cluster.core.record import ClusterRecord, Pause, RecordedMember, RecordState, Stored
+from etcd_aws_cluster.core.facts.model import InstanceId
+from etcd_aws_cluster.core.stored.record import ClusterRecord, Pause, RecordedMember, RecordState, Stored
 from lab import Lab
 from tests.fakes.fake_store import Parameters
 from tests.unit.aws.stubs import ARN, SESSION

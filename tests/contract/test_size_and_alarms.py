@@ -13,7 +13,7 @@ import pytest
 from urllib3 import HTTPResponse
 
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.model import EtcdAlarm, MemberStatus
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberStatus
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.transport import Answer, Transport
 from tests.real_etcd import V3, RealEtcd, eventually, find_binary

@@ -23,7 +23,7 @@ from etcd_aws_agent.settings import Settings
 from etcd_aws_cluster.backup.trial_restore import CannotRunError, install_etcd
 from etcd_aws_cluster.buckets.metadata import metadata_of
 from etcd_aws_cluster.core.errors import EtcdError, SnapshotError
-from etcd_aws_cluster.core.etcd_alarms import write_fence
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.etcd.streams import blobs_of_gateway

@@ -17,11 +17,11 @@ from etcd_aws_cluster.api.restore import Phase, RestoreProgress, RestoreRequest
 from etcd_aws_cluster.backup.snapshot_users import describe_users, foreign_users
 from etcd_aws_cluster.certificates.ca import Subject
 from etcd_aws_cluster.controller.tasks.users import UserSync
+from etcd_aws_cluster.core.access.users import plan_users
 from etcd_aws_cluster.core.errors import AwsError, EtcdError, UserError
-from etcd_aws_cluster.core.etcd_alarms import write_fence
-from etcd_aws_cluster.core.record import Pause
-from etcd_aws_cluster.core.releases import permissions_problem, permissions_warning
-from etcd_aws_cluster.core.users import plan_users
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
+from etcd_aws_cluster.core.facts.releases import permissions_problem, permissions_warning
+from etcd_aws_cluster.core.stored.record import Pause
 from etcd_aws_cluster.etcd import grpc
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User

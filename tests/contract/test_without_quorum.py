@@ -9,7 +9,7 @@ import pytest
 
 from etcd_aws_cluster.certificates.ca import Subject
 from etcd_aws_cluster.core.errors import AwsError, EtcdError, LoginUnavailableError
-from etcd_aws_cluster.core.model import EtcdAlarm, MemberId
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.grpc_status import read_member_list
 from etcd_aws_cluster.etcd.login import Login, User

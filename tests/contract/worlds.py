@@ -13,7 +13,7 @@ from typing import Protocol
 import pytest
 
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.model import Member, MemberStatus
+from etcd_aws_cluster.core.facts.model import Member, MemberStatus
 from etcd_aws_cluster.core.ports import EtcdApi
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.v2 import V2Api

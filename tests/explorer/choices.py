@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from typing import NamedTuple, cast
 
 from etcd_aws_cluster.core import invariants, planner
-from etcd_aws_cluster.core.actions import Act, AddMember, Decision, RequestLastSnapshot
-from etcd_aws_cluster.core.model import Result, Transition
+from etcd_aws_cluster.core.facts.model import Result, Transition
+from etcd_aws_cluster.core.observation.view import View
 from etcd_aws_cluster.core.polling import PollIntervals
-from etcd_aws_cluster.core.record import ClusterRecord
-from etcd_aws_cluster.core.view import View
+from etcd_aws_cluster.core.rules.actions import Act, AddMember, Decision, RequestLastSnapshot
+from etcd_aws_cluster.core.stored.record import ClusterRecord
 from tests.explorer.convert import POLICY, RECOVERING, Names, entries_of, head_of, number_of
 from tests.explorer.executor import call_of
 from tests.explorer.observation import LINEARIZABLE, SILENT, Age, Fact, Observation, observation_of, view_of

@@ -9,9 +9,18 @@ from typing import NamedTuple
 
 from etcd_aws_cluster.api.restore import MAX_WAIT_TO_BEGIN, AcceptedLoss, Phase, RestoreProgress, RestoreRequest
 from etcd_aws_cluster.api.snapshots import REPLACED
-from etcd_aws_cluster.core.model import ClusterId, Ec2State, Group, Instance, InstanceId, Lifecycle, Member, MemberId
-from etcd_aws_cluster.core.policy import Policy
-from etcd_aws_cluster.core.record import ClusterRecord, RecordedMember, RecordState, Restore
+from etcd_aws_cluster.core.facts.model import (
+    ClusterId,
+    Ec2State,
+    Group,
+    Instance,
+    InstanceId,
+    Lifecycle,
+    Member,
+    MemberId,
+)
+from etcd_aws_cluster.core.facts.policy import Policy
+from etcd_aws_cluster.core.stored.record import ClusterRecord, RecordedMember, RecordState, Restore
 from tests.explorer.state import (
     CUT,
     DONE,

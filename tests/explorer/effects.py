@@ -6,7 +6,7 @@ import itertools
 from collections.abc import Iterator
 from typing import cast
 
-from etcd_aws_cluster.core.stage import as_successor_of
+from etcd_aws_cluster.core.stored.stage import as_successor_of
 from tests.explorer import store, world
 from tests.explorer.choices import choices, choices_of
 from tests.explorer.controller import called, decide, forget, with_at

@@ -11,10 +11,10 @@ from unittest.mock import Mock
 
 from etcd_aws_cluster.aws.autoscaling import AutoScalingInstanceGroup
 from etcd_aws_cluster.controller.execute import ActionExecutor
-from etcd_aws_cluster.core.actions import Act
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.model import InstanceId
-from etcd_aws_cluster.core.view import View
+from etcd_aws_cluster.core.facts.model import InstanceId
+from etcd_aws_cluster.core.observation.view import View
+from etcd_aws_cluster.core.rules.actions import Act
 from etcd_aws_cluster.runtime.observe import Observer
 from tests.explorer.convert import POLICY
 

@@ -6,10 +6,10 @@ from dataclasses import replace
 from typing import NamedTuple, cast
 
 from etcd_aws_cluster.api.snapshots import MANUAL, REPLACED
-from etcd_aws_cluster.core.etcd_alarms import write_fence
-from etcd_aws_cluster.core.model import ClusterId, DataHash, EtcdAlarm, MemberId, MemberStatus, Transition
-from etcd_aws_cluster.core.record import FinalSnapshot, Pause, Stored
-from etcd_aws_cluster.core.view import View, add_recorded_addresses, endpoints_to_query
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
+from etcd_aws_cluster.core.facts.model import ClusterId, DataHash, EtcdAlarm, MemberId, MemberStatus, Transition
+from etcd_aws_cluster.core.observation.view import View, add_recorded_addresses, endpoints_to_query
+from etcd_aws_cluster.core.stored.record import FinalSnapshot, Pause, Stored
 from etcd_aws_cluster.runtime.observe import RunMemory
 from tests.explorer.convert import (
     NOW,

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from urllib.parse import urlsplit
 
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.model import Member, MemberId
+from etcd_aws_cluster.core.facts.model import Member, MemberId
 from tests.explorer import hosts
 from tests.explorer.convert import Names
 from tests.explorer.etcd import change

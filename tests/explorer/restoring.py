@@ -5,8 +5,8 @@ from __future__ import annotations
 import functools
 from collections.abc import Iterator
 
-from etcd_aws_cluster.core.record import ClusterRecord
-from etcd_aws_cluster.core.restoring import forming_generation
+from etcd_aws_cluster.core.rules.restoring import forming_generation
+from etcd_aws_cluster.core.stored.record import ClusterRecord
 from tests.explorer.choices import choices
 from tests.explorer.convert import Names, record_of
 from tests.explorer.state import (

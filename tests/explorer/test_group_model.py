@@ -9,7 +9,7 @@ from functools import partial
 import pytest
 
 from etcd_aws_cluster.core.errors import GroupGoneError
-from etcd_aws_cluster.core.model import InstanceId, Result, Transition
+from etcd_aws_cluster.core.facts.model import InstanceId, Result, Transition
 from tests.explorer import world
 from tests.explorer.effects import EFFECTS
 from tests.explorer.state import (

@@ -6,7 +6,7 @@ import math
 from collections import Counter
 from dataclasses import dataclass, field
 
-from etcd_aws_cluster.core.model import Histogram, MemberId
+from etcd_aws_cluster.core.facts.model import Histogram, MemberId
 
 WRITES_PER_S = 1
 _BUCKET_BOUNDS_S = (*(0.001 * 2**exponent for exponent in range(14)), math.inf)

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 from urllib.parse import urlsplit
 
-from etcd_aws_cluster.core.model import ClusterId, DataHash, Member, MemberId
+from etcd_aws_cluster.core.facts.model import ClusterId, DataHash, Member, MemberId
 from etcd_aws_cluster.core.ports import Clock
 from tests.fakes.etcd_counters import WRITES_PER_S, Counters
 

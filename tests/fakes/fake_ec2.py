@@ -11,7 +11,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from etcd_aws_cluster.core.model import InstanceId
+from etcd_aws_cluster.core.facts.model import InstanceId
 from etcd_aws_cluster.core.ports import Clock
 from lab.local_aws.autoscaling.machine import AutoScaling
 from lab.local_aws.autoscaling.model import Group

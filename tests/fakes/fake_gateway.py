@@ -12,7 +12,7 @@ from typing import Any
 from unittest.mock import patch, sentinel
 
 from etcd_aws_cluster.core.errors import NO_USER, EtcdError
-from etcd_aws_cluster.core.model import Member, MemberStatus
+from etcd_aws_cluster.core.facts.model import Member, MemberStatus
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.etcd.protobuf import encode

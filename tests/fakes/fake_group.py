@@ -16,7 +16,7 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from etcd_aws_cluster.aws.autoscaling import AutoScalingInstanceGroup
-from etcd_aws_cluster.core.model import Group, InstanceId, LifecycleAction, Result, Transition
+from etcd_aws_cluster.core.facts.model import Group, InstanceId, LifecycleAction, Result, Transition
 from lab.local_aws.autoscaling.model import Group as ModelGroup
 from lab.local_aws.autoscaling.model import State
 from lab.local_aws.autoscaling.ports import Pace

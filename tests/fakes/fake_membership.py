@@ -18,7 +18,7 @@ from dataclasses import replace
 from etcd_aws_cluster.api.metrics import SLOW_SYNC_S
 from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.model import DataHash, EtcdAlarm, Member, MemberId, MemberMetrics, MemberStatus
+from etcd_aws_cluster.core.facts.model import DataHash, EtcdAlarm, Member, MemberId, MemberMetrics, MemberStatus
 from etcd_aws_cluster.core.ports import Clock
 from etcd_aws_cluster.etcd.v3 import NO_LEADER
 from etcd_aws_cluster.etcd.wire import with_error

@@ -10,7 +10,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.aws.parameter_store import SsmRecordStore
-from etcd_aws_cluster.core.record import ClusterRecord
+from etcd_aws_cluster.core.stored.record import ClusterRecord
 
 from .failures import Failures
 

@@ -31,7 +31,7 @@ from etcd_aws_cluster.aws.route53 import Domain, wanted_records
 from etcd_aws_cluster.backup import function as backup_function
 from etcd_aws_cluster.controller.reconcile import BackgroundTask
 from etcd_aws_cluster.core.errors import AwsError
-from etcd_aws_cluster.core.model import Transition
+from etcd_aws_cluster.core.facts.model import Transition
 from etcd_aws_cluster.deployment import guard
 from etcd_aws_cluster.runtime.connect import shared_session
 from etcd_aws_cluster.status import function as status_function

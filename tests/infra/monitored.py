@@ -34,7 +34,7 @@ from etcd_aws_cluster.controller.tasks.member_metrics import MetricsReader
 from etcd_aws_cluster.controller.tasks.performance import Performance
 from etcd_aws_cluster.controller.tasks.users import UserSync
 from etcd_aws_cluster.core.errors import AwsError, ClusterError
-from etcd_aws_cluster.core.health import CertificateEnds
+from etcd_aws_cluster.core.metrics import CertificateEnds
 from etcd_aws_cluster.runtime.telemetry import Telemetry, logger
 from lab.local_aws.alarm_rules import ALARM, Alarm
 from tests.fakes.fake_membership import FakeEtcd

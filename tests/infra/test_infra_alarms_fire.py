@@ -17,8 +17,8 @@ import pytest
 from etcd_aws_cluster.api.alarms import ALARMS
 from etcd_aws_cluster.controller.reconcile import BackgroundTask
 from etcd_aws_cluster.core.errors import AwsError
-from etcd_aws_cluster.core.health import CertificateEnds
-from etcd_aws_cluster.core.model import EtcdAlarm
+from etcd_aws_cluster.core.facts.model import EtcdAlarm
+from etcd_aws_cluster.core.metrics import CertificateEnds
 from lab.local_aws.alarm_rules import ALARM, OK, UNKNOWN, Alarm, decide
 from lab.local_aws.autoscaling.ports import ApiError
 from tests.infra.monitored import DAY_S, LONG_RUN_S, Monitored

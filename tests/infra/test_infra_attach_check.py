@@ -24,7 +24,7 @@ from etcd_aws_cdk.attach.report import Report, check
 from etcd_aws_cdk.parts.network import Network
 from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
-from etcd_aws_cluster.core.trust import only_ec2_may_assume
+from etcd_aws_cluster.core.access.trust import only_ec2_may_assume
 from tests import attach_guide
 from tests.fakes.fake_session import Failure, FakeSession, aws_error
 from tests.infra.stacks import ATTACHED, SOMEWHERE, make_stack

@@ -6,7 +6,7 @@ from typing import Any
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cdk.support.environment import function_environment
 from etcd_aws_cluster.api.handlers import Handler
-from etcd_aws_cluster.core.policy import Policy
+from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 from tests.infra.stacks import function, of_type, only, settings_of, synthesize, text
 

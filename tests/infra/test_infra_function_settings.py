@@ -12,7 +12,7 @@ from etcd_aws_cdk.settings.model import Settings, marked
 from etcd_aws_cdk.support import environment
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.certificates.signer import SignerSettings
-from etcd_aws_cluster.core.policy import Policy
+from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.deployment.guard.rules import GuardedSettings
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 from tests.infra.stacks import function, of_type, synthesize, text

@@ -14,7 +14,7 @@ from etcd_aws_cdk.parts.guard import GUARD
 from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED, TESTED
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.api.names import stack_name
-from etcd_aws_cluster.core.releases import minor_change_obstacle, minor_of
+from etcd_aws_cluster.core.facts.releases import minor_change_obstacle, minor_of
 from tests.fakes.fake_session import FakeSession, aws_error
 from tests.infra.stacks import ATTACHED, ENDPOINTS, HTTPS, SOMEWHERE, make_stack, of_type, only, synthesize
 from tests.printed_steps import follow_steps

@@ -19,7 +19,7 @@ from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cdk.user_data import MAX_BYTES, host_files, render_user_data
 from etcd_aws_cdk.user_data.cloud_config import render_cloud_config
-from etcd_aws_cluster.core.policy import Policy
+from etcd_aws_cluster.core.facts.policy import Policy
 from lab.paths import ROOT
 from tests.infra.hosts import KILOBYTE_OF_FLAGS, KINDS, SCHEMES, SYSTEMS, UNKNOWN, VOLUMES, read_files, settings_of
 from tests.infra.stacks import TOOLS

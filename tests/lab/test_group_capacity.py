@@ -2,7 +2,7 @@
 
 import pytest
 
-from etcd_aws_cluster.core.model import InstanceId
+from etcd_aws_cluster.core.facts.model import InstanceId
 from lab.local_aws.autoscaling.ports import ApiError
 from tests.fakes.fake_ec2 import SUBNETS
 from tests.lab.simulated import LAUNCH_HOOK, RETAIN, TERMINATE_HOOK, SimulatedGroup

@@ -10,7 +10,7 @@ JOINING_BUGS = (
         "a second member is added before the first has joined",
         "Bayer#24: member count is unequal",
         core(
-            "membership.py",
+            "rules/membership.py",
             "joining = [member for member in cluster.membership.members if member.is_learner or not member.is_started]",
             "joining = ()",
         ),
@@ -21,7 +21,9 @@ JOINING_BUGS = (
     Bug(
         "a new member votes at once",
         "bash container L148, crewjam, etcd-cloud-operator: voters, not learners",
-        core("membership.py", "    as_learner = cluster.membership.supports_learners\n", "    as_learner = False\n"),
+        core(
+            "rules/membership.py", "    as_learner = cluster.membership.supports_learners\n", "    as_learner = False\n"
+        ),
         "replace-3",
         (DECISIONS,),
         without_check=True,
@@ -30,7 +32,7 @@ JOINING_BUGS = (
         "a learner is promoted before it has started",
         "etcd before 3.4.24 and 3.5.7; kubeadm#3269",
         core(
-            "membership.py",
+            "rules/membership.py",
             "is_ready = learner.is_started and learner.member_id in cluster.membership.answering",
             "is_ready = True",
         ),
@@ -41,7 +43,7 @@ JOINING_BUGS = (
         "the list is published before the member is added",
         "bash container L137",
         core(
-            "membership.py",
+            "rules/membership.py",
             "    return Act(\n        action=actions.AddMember(",
             "    if all(m.instance != instance.instance_id for m in cluster.record.members):\n"
             "        from dataclasses import replace\n"
@@ -67,7 +69,7 @@ JOINING_BUGS = (
         "members that have not started vanish from the list",
         "etcd-aws-cluster in Go: skips those without client URLs",
         core(
-            "publish.py",
+            "rules/publish.py",
             "_entry(view, previous, membership, member) for member in membership.members)",
             "_entry(view, previous, membership, member) for member in membership.members if member.is_started)",
         ),
@@ -90,14 +92,14 @@ JOINING_BUGS = (
     Bug(
         "a new instance uses the member of a terminated one",
         "bash container L152; etcd#9616",
-        core("membership.py", "    if holder:\n", "    if False:\n"),
+        core("rules/membership.py", "    if holder:\n", "    if False:\n"),
         tests=(DECISIONS,),
     ),
     Bug(
         "the controller waits forever for a learner",
         "KubeadmControlPlane: any learner blocks every operation",
         core(
-            "membership.py",
+            "rules/membership.py",
             "    return waited_s >= cluster.policy.join_timeout.total_seconds()",
             "    return False",
         ),
@@ -114,21 +116,23 @@ JOINING_BUGS = (
         "an instance with an etcd of its own blocks the whole cluster",
         "etcd-druid#1022: several clusters behind one service",
         core(
-            "view.py", "if urlsplit(status.endpoint).hostname not in ignored_addresses", "if ignored_addresses or True"
+            "observation/view.py",
+            "if urlsplit(status.endpoint).hostname not in ignored_addresses",
+            "if ignored_addresses or True",
         ),
         tests=(TROUBLED,),
     ),
     Bug(
         "a voter for which the quorum waits is published only in a cluster of one",
         "seen on etcd 2.3.8: a voter died as another was added",
-        core("view.py", "len(statuses) < majority(len(recorded_ids))", "len(recorded_ids) != 1"),
+        core("observation/view.py", "len(statuses) < majority(len(recorded_ids))", "len(recorded_ids) != 1"),
         "learnerless-grow",
         (TROUBLED,),
     ),
     Bug(
         "a second voter is added before its host is up",
         "bash container L148; etcd#3505",
-        core("membership.py", "if adds_second_voter and", "if False and"),
+        core("rules/membership.py", "if adds_second_voter and", "if False and"),
         tests=(DECISIONS,),
     ),
     Bug(

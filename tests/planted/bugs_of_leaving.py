@@ -24,7 +24,7 @@ LEAVING_BUGS = (
     Bug(
         "an unreachable member counts as gone",
         "bash container L85, L102; etcd-bootstrap; crewjam",
-        core("view.py", "            and self.view.group.ec2_state(owner).is_ending\n", ""),
+        core("observation/view.py", "            and self.view.group.ec2_state(owner).is_ending\n", ""),
         "replace-3-faults",
         (DECISIONS,),
         without_check=True,
@@ -32,7 +32,7 @@ LEAVING_BUGS = (
     Bug(
         "an unreachable member counts as gone, and the second check notices",
         "the same bug",
-        core("view.py", "            and self.view.group.ec2_state(owner).is_ending\n", ""),
+        core("observation/view.py", "            and self.view.group.ec2_state(owner).is_ending\n", ""),
         "replace-3-faults",
         (DECISIONS,),
     ),
@@ -40,7 +40,7 @@ LEAVING_BUGS = (
         "a member outside the group is removed",
         "bash container L67: each instance that is not InService is a bad peer",
         core(
-            "view.py",
+            "observation/view.py",
             "            and self.view.group.ec2_state(owner).is_ending\n"
             "            and member.member_id not in self.membership.answering",
             "            and getattr(self.view.group.find(owner), 'lifecycle', None) != 'InService'",
@@ -53,7 +53,7 @@ LEAVING_BUGS = (
         "a member on standby is removed",
         "bash container L67 (c)",
         core(
-            "view.py",
+            "observation/view.py",
             "return instance.lifecycle in LEAVING | POOL or",
             "return instance.lifecycle in LEAVING | POOL | {'Standby'} or",
         ),
@@ -65,7 +65,7 @@ LEAVING_BUGS = (
         "the member of a retained instance is removed",
         "the instance is retained so that a person can examine it",
         core(
-            "model.py",
+            "facts/model.py",
             "Lifecycle.TERMINATING_WAIT, Lifecycle.TERMINATING_PROCEED})",
             "Lifecycle.TERMINATING_WAIT, Lifecycle.TERMINATING_PROCEED, Lifecycle.TERMINATING_RETAINED})",
         ),
@@ -75,14 +75,14 @@ LEAVING_BUGS = (
     Bug(
         "a member that answers is removed because of EC2's state",
         "cluster-etcd-operator: leaves a healthy member without a machine to a person",
-        core("view.py", "            and member.member_id not in self.membership.answering\n", ""),
+        core("observation/view.py", "            and member.member_id not in self.membership.answering\n", ""),
         tests=(DECISIONS,),
     ),
     Bug(
         "members without a name are removed",
         "etcd-bootstrap: removes the first without a name",
         core(
-            "view.py",
+            "observation/view.py",
             "        owner = self.owner(member)\n        return (\n            owner is not None",
             "        owner = self.owner(member)\n        return not member.is_started "
             "or (\n            owner is not None",
@@ -95,7 +95,7 @@ LEAVING_BUGS = (
         "a member is identified by its address",
         "bash container L106: a dead member whose address was reused is not bad",
         core(
-            "view.py",
+            "observation/view.py",
             "    if INSTANCE_ID.fullmatch(member.name):",
             "    at = {urlsplit(url).hostname for url in member.peer_urls}\n"
             "    here = next((i.instance_id for i in view.group.instances if i.private_ip in at), None)\n"
@@ -120,7 +120,7 @@ LEAVING_BUGS = (
         "a removal is not checked for quorum",
         "bash container L116: evictions in a loop",
         core(
-            "view.py",
+            "observation/view.py",
             "return voters > 0 and survives(voters=voters, unresponsive=unresponsive)",
             "return voters > 0",
         ),
@@ -132,7 +132,7 @@ LEAVING_BUGS = (
         "an addition is not checked for quorum",
         "bash container L148; stups: a new member cost the quorum",
         core(
-            "quorum.py",
+            "facts/quorum.py",
             "return voters == 1 or survives(voters=voters + 1, unresponsive=unresponsive + 1)",
             "return True",
         ),
@@ -143,7 +143,7 @@ LEAVING_BUGS = (
     Bug(
         "half of the voters counts as a majority",
         "off by one",
-        core("quorum.py", "return voters // 2 + 1", "return (voters + 1) // 2"),
+        core("facts/quorum.py", "return voters // 2 + 1", "return (voters + 1) // 2"),
         "learnerless-lenient",
         ("tests/unit/core/test_quorum.py",),
         without_check=True,
@@ -152,7 +152,7 @@ LEAVING_BUGS = (
         "the last voter is removed",
         "etcd-cloud-operator, crewjam: no such check",
         core(
-            "view.py",
+            "observation/view.py",
             "return voters > 0 and survives(voters=voters, unresponsive=unresponsive)",
             "return voters == 0 or survives(voters=voters, unresponsive=unresponsive)",
         ),
@@ -164,7 +164,7 @@ LEAVING_BUGS = (
         "a leaving voter does not wait for its replacement",
         "k0smotron: two voters went before the first replacement voted",
         core(
-            "membership.py",
+            "rules/membership.py",
             "if _waits_for_replacement(cluster, first):",
             "if False:",
         ),
@@ -173,7 +173,7 @@ LEAVING_BUGS = (
     Bug(
         "one voter after another leaves without a replacement",
         "this project's 0.6.0",
-        core("membership.py", "if cluster.can_remove(first) and _must_stay(cluster, first):", "if False:"),
+        core("rules/membership.py", "if cluster.can_remove(first) and _must_stay(cluster, first):", "if False:"),
         "unreplaced-3",
         ("tests/unit/controller/test_leaving_voters.py",),
         without_check=True,
@@ -181,7 +181,7 @@ LEAVING_BUGS = (
     Bug(
         "a leaving leader does not transfer leadership",
         "etcd-manager: a TODO",
-        core("membership.py", "    if first.member_id == leader and target and", "    if False and"),
+        core("rules/membership.py", "    if first.member_id == leader and target and", "    if False and"),
         tests=(DECISIONS, SCENARIOS),
     ),
     Bug(
@@ -189,7 +189,7 @@ LEAVING_BUGS = (
         "etcd stops all writes for a second",
         (
             *core(
-                "membership.py",
+                "rules/membership.py",
                 "    eligible_ids = caught_up_ids -",
                 "    voters = cluster.staying_voters()\n    eligible_ids = {voter.member_id for voter in voters} -",
             ),
@@ -201,20 +201,20 @@ LEAVING_BUGS = (
     Bug(
         "the controller waits forever for an unresponsive new voter",
         "found by the explorer",
-        core("publish.py", "if instance.lifecycle is Lifecycle.PENDING_WAIT and", "if False and"),
+        core("rules/publish.py", "if instance.lifecycle is Lifecycle.PENDING_WAIT and", "if False and"),
         "form-3-wipe",
         (DECISIONS,),
     ),
     Bug(
         "an unresponsive new voter counts as a replacement",
         "found by the explorer",
-        core("membership.py", "len(_healthy_staying_voters(cluster)) >=", "len(cluster.staying_voters()) >="),
+        core("rules/membership.py", "len(_healthy_staying_voters(cluster)) >=", "len(cluster.staying_voters()) >="),
         tests=(DECISIONS,),
     ),
     Bug(
         "a voter that was slow in two observations is replaced",
         "cron jobs begin when the scheduled run does",
-        core("grace.py", " and view.run_age_s >= _BRIEF_STALL_S", ""),
+        core("observation/grace.py", " and view.run_age_s >= _BRIEF_STALL_S", ""),
         "slow-3",
         (DECISIONS,),
     ),
@@ -222,7 +222,7 @@ LEAVING_BUGS = (
         "an unresponsive voter stays until its replacement is in service",
         "a group that launches before it terminates, and an etcd that adds no member beside a dead voter",
         core(
-            "membership.py",
+            "rules/membership.py",
             "return _remove_voter_to_replace(cluster) or _add(cluster, instance)",
             "return _add(cluster, instance)",
         ),
@@ -240,7 +240,7 @@ LEAVING_BUGS = (
         "several unresponsive voters are replaced at once",
         "kube-aws: the next is replaced before the last is back",
         core(
-            "membership.py",
+            "rules/membership.py",
             "        if _waits_for_its_turn(cluster, instance):\n",
             "        if False:\n",
         ),
@@ -250,7 +250,7 @@ LEAVING_BUGS = (
         "two unresponsive voters wait for each other in a group that launches first",
         "this project's 0.2.0, found by the explorer",
         core(
-            "membership.py",
+            "rules/membership.py",
             "any(member and member.member_id not in membership.healthy for member in other_members)",
             "bool(other_members)",
         ),
@@ -261,14 +261,14 @@ LEAVING_BUGS = (
     Bug(
         "a silent member has no grace period, although EC2 finds nothing wrong",
         "silence alone is taken for death",
-        core("grace.py", " and instance.instance_id in view.failed_hosts", ""),
+        core("observation/grace.py", " and instance.instance_id in view.failed_hosts", ""),
         "impaired-3",
         (DEAD,),
     ),
     Bug(
         "a member that answers has no grace period, because of a status check",
         "EC2's result can be a minute old",
-        core("grace.py", "if is_etcd_down and ", "if "),
+        core("observation/grace.py", "if is_etcd_down and ", "if "),
         "impaired-3",
         (DEAD,),
     ),
@@ -281,7 +281,7 @@ LEAVING_BUGS = (
     Bug(
         "an instance that EC2 does not show is replaced as if it were terminated",
         "AWS is eventually consistent",
-        core("membership.py", "and group.ec2_state(instance.instance_id).is_", "and instance.ec2_state.is_"),
+        core("rules/membership.py", "and group.ec2_state(instance.instance_id).is_", "and instance.ec2_state.is_"),
         "impaired-3",
         (DEAD,),
     ),

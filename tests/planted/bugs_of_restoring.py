@@ -19,7 +19,7 @@ def _explored(name: str, origin: str, edits: tuple[Edit, ...], scope: str, test:
 
 
 def _rule(old: str, new: str) -> tuple[Edit, ...]:
-    return core("restoring.py", old, new)
+    return core("rules/restoring.py", old, new)
 
 
 RESTORING_BUGS = (
@@ -57,13 +57,13 @@ RESTORING_BUGS = (
     _explored(
         "a later stop carries out the restore of an earlier command",
         _ON_A_LAPTOP,
-        core("publish.py", "_abandoned_request_time(view) or previous.ignored_at", "previous.ignored_at"),
+        core("rules/publish.py", "_abandoned_request_time(view) or previous.ignored_at", "previous.ignored_at"),
         "earlier-stop",
     ),
     Bug(
         "the next generation forgets that the restore of an earlier command is void",
         "this project",
-        core("stage.py", "ignored_at=previous.ignored_at", "ignored_at=0"),
+        core("stored/stage.py", "ignored_at=previous.ignored_at", "ignored_at=0"),
         tests=(_REQUESTED, "-k", "stays_ignored"),
     ),
     # Acknowledged writes
@@ -126,13 +126,13 @@ RESTORING_BUGS = (
     _explored(
         "a restore ends a cluster during a pause",
         _DELETED_CHECK,
-        core("restore_checks.py", "    _pause,\n", ""),
+        core("rules/restore_checks.py", "    _pause,\n", ""),
         "request-pause",
     ),
     Bug(
         "a restore ends a cluster that has recovered since the question",
         _DELETED_CHECK,
-        core("restore_checks.py", "    _recovered_cluster,\n", ""),
+        core("rules/restore_checks.py", "    _recovered_cluster,\n", ""),
         tests=("tests/unit/command/test_restore_last_checks.py", "-k", "recovers"),
     ),
     # The end of a restore
@@ -157,19 +157,19 @@ RESTORING_BUGS = (
     _explored(
         "a restore ends a cluster whose detached member it cannot terminate",
         _DELETED_CHECK,
-        core("restore_checks.py", "    _unterminable_instance,\n", ""),
+        core("rules/restore_checks.py", "    _unterminable_instance,\n", ""),
         "request-aside",
     ),
     _explored(
         "a restore waits for ever for an instance without a member",
         _DELETED_CHECK,
-        core("stage.py", " | frozenset(progress.strays)", ""),
+        core("stored/stage.py", " | frozenset(progress.strays)", ""),
         "request-stray",
     ),
     _explored(
         "an earlier claim overwrites a restore that has begun",
         _EXPLORER,
-        core("stage.py", "if not is_retired(previous) or", "if True or"),
+        core("stored/stage.py", "if not is_retired(previous) or", "if True or"),
         "request-second",
     ),
     Bug(
@@ -181,7 +181,7 @@ RESTORING_BUGS = (
     _explored(
         "a restore is done although its cluster has other data",
         _ON_A_LAPTOP,
-        core("stage.py", " and next_snapshot.requested_at == progress.requested_at", ""),
+        core("stored/stage.py", " and next_snapshot.requested_at == progress.requested_at", ""),
         "request-earlier",
     ),
     # The second check
@@ -207,25 +207,25 @@ RESTORING_BUGS = (
     _explored(
         "a restore does not wait for an old majority",
         _DELETED_CHECK,
-        core("lingering.py", "are_all_accepted and _are_minority(record, members)", "are_all_accepted"),
+        core("rules/lingering.py", "are_all_accepted and _are_minority(record, members)", "are_all_accepted"),
         "lingering-majority",
     ),
     _explored(
         "an old majority that returns is taken for the cluster",
         _DELETED_CHECK,
-        core("view.py", "if instance.instance_id in lingering:", "if False:"),
+        core("observation/view.py", "if instance.instance_id in lingering:", "if False:"),
         "lingering-majority",
     ),
     _explored(
         "an old instance is forgotten once the new cluster has formed",
         _DELETED_CHECK,
-        core("publish.py", "without_terminated(view, previous.lingering_since)", "{}"),
+        core("rules/publish.py", "without_terminated(view, previous.lingering_since)", "{}"),
         "lingering-minority",
     ),
     _explored(
         "a restore waits for a failed host to terminate",
         "EC2 can keep an instance on a failed host in shutting-down for hours",
-        core("formation.py", "if may_form_early(view, record):", "if False:"),
+        core("rules/formation.py", "if may_form_early(view, record):", "if False:"),
         "lingering-minority",
     ),
 )

@@ -25,7 +25,7 @@ OTHER_BUGS = (
         "an instance terminates before its member is removed",
         "crewjam: 30 s, whatever has happened",
         core(
-            "membership.py",
+            "rules/membership.py",
             "        if cluster.membership.of(instance.instance_id) is None:\n           "
             " return complete(instance, Transition.TERMINATING",
             "        if True:\n            return complete(instance, Transition.TERMINATING",
@@ -38,7 +38,7 @@ OTHER_BUGS = (
         "an instance goes into service as a learner",
         "an instance refresh waits for InService, not for etcd",
         core(
-            "membership.py",
+            "rules/membership.py",
             "        if member and not member.is_learner and member.is_started and "
             "member.member_id in cluster.membership.healthy:",
             "        if member:",
@@ -51,7 +51,7 @@ OTHER_BUGS = (
         "an instance goes into service without a confirmed member list",
         "kube-aws: insufficient wait signals",
         core(
-            "membership.py",
+            "rules/membership.py",
             "        if member and not member.is_learner and member.is_started and "
             "member.member_id in cluster.membership.healthy:",
             "        if member and not member.is_learner:",
@@ -89,7 +89,7 @@ OTHER_BUGS = (
         "a group that is scaled to zero loses its data",
         "this project's 0.1.0: off at night, and empty in the morning",
         core(
-            "scale_to_zero.py",
+            "rules/scale_to_zero.py",
             "    if request:\n        return Act(action=retire(record, request)",
             "    if True:\n        return Act(action=retire(record, request)",
         ),
@@ -101,7 +101,7 @@ OTHER_BUGS = (
         "a snapshot counts although something was written after it",
         "a snapshot that is taken before the writers have stopped",
         core(
-            "scale_to_zero.py",
+            "rules/scale_to_zero.py",
             "    if attempt and snapshot.key and not obstacle and is_saved(membership, snapshot):",
             "    if snapshot.key:",
         ),
@@ -113,7 +113,7 @@ OTHER_BUGS = (
         "etcd accepts writes again before the record says so",
         "a controller that is late ends the cluster",
         core(
-            "final_snapshot.py",
+            "rules/final_snapshot.py",
             "    if not has_announced_resume(cluster.record, attempt):",
             "    if False:",
         ),
@@ -125,7 +125,7 @@ OTHER_BUGS = (
         "an attempt to form that fails loses the data",
         "after a failed wake-up the last generation never had data",
         core(
-            "formation.py",
+            "rules/formation.py",
             "        action=retire(record, record.next_snapshot),",
             "        action=retire(record, None),",
         ),
@@ -137,7 +137,9 @@ OTHER_BUGS = (
     Bug(
         "an instance that EC2 does not know counts as terminated",
         "etcd-cloud-operator: forms a new cluster automatically",
-        core("lost_cluster.py", "ec2_state(instance_id) is Ec2State.TERMINATED", "ec2_state(instance_id).has_ended"),
+        core(
+            "rules/lost_cluster.py", "ec2_state(instance_id) is Ec2State.TERMINATED", "ec2_state(instance_id).has_ended"
+        ),
         "lost-1",
         (LOST,),
         without_check=True,
@@ -145,7 +147,11 @@ OTHER_BUGS = (
     Bug(
         "a cluster is restored although a member is left",
         "etcd-cloud-operator: forms a new cluster automatically",
-        core("record.py", "and all(member.instance in self.terminated", "and any(member.instance in self.terminated"),
+        core(
+            "stored/record.py",
+            "and all(member.instance in self.terminated",
+            "and any(member.instance in self.terminated",
+        ),
         "lost-2",
         (LOST,),
         without_check=True,
@@ -155,7 +161,7 @@ OTHER_BUGS = (
         "a generation begins while instances of the last one shut down",
         "etcd can still run while its instance shuts down",
         core(
-            "formation.py",
+            "rules/formation.py",
             "elif not view.group.ec2_state(member.instance).has_ended",
             "elif not view.group.ec2_state(member.instance).is_ending",
         ),
@@ -167,7 +173,7 @@ OTHER_BUGS = (
         "a generation begins before the last one has ended",
         "etcd-backup-restore: `new` when in doubt",
         core(
-            "formation.py",
+            "rules/formation.py",
             "    if not is_retired(record):\n        return None\n    survivors",
             "    if record is None or record:\n        return None\n    survivors",
         ),
@@ -179,7 +185,9 @@ OTHER_BUGS = (
         "a snapshot is restored again after the group was scaled to zero",
         "a request that stays in Parameter Store",
         core(
-            "stage.py", "restored_at = record.next_snapshot.requested_at if record.next_snapshot else", "restored_at ="
+            "stored/stage.py",
+            "restored_at = record.next_snapshot.requested_at if record.next_snapshot else",
+            "restored_at =",
         ),
         "restored-1",
     ),
@@ -199,7 +207,7 @@ OTHER_BUGS = (
         "a cluster without a quorum is formed again",
         "etcd-cloud-operator: forms a new cluster automatically",
         core(
-            "formation.py",
+            "rules/formation.py",
             "    record = view.stored.record\n    if record and not is_retired(record):"
             "\n        return None\n\n    with_data",
             "    record = view.stored.record\n    if record and view.answering():\n"
@@ -212,7 +220,11 @@ OTHER_BUGS = (
     Bug(
         "an instance that does not answer counts as empty",
         "bash container L102: a network fault is a new cluster",
-        core("formation.py", "        Lifecycle.IN_SERVICE,\n        Lifecycle.ENTERING", "        Lifecycle.ENTERING"),
+        core(
+            "rules/formation.py",
+            "        Lifecycle.IN_SERVICE,\n        Lifecycle.ENTERING",
+            "        Lifecycle.ENTERING",
+        ),
         "adopt-1",
         (DECISIONS,),
     ),
@@ -220,7 +232,7 @@ OTHER_BUGS = (
         "a group that looks empty counts as scaled to zero",
         "a stale read is believed",
         core(
-            "scale_to_zero.py",
+            "rules/scale_to_zero.py",
             "return all(instance_id and group.ec2_state(instance_id).is_ending for instance_id in unlisted_ids)",
             "return True",
         ),
@@ -229,7 +241,7 @@ OTHER_BUGS = (
     Bug(
         "the first instance forms a cluster alone",
         "bash container L180; rabbitmq-autocluster#43: two instances each started a cluster",
-        core("formation.py", "bool(chosen) and len(chosen) == view.group.desired", "bool(chosen)"),
+        core("rules/formation.py", "bool(chosen) and len(chosen) == view.group.desired", "bool(chosen)"),
         tests=(DECISIONS,),
     ),
     Bug(
@@ -254,7 +266,7 @@ OTHER_BUGS = (
         "the end of a formation is recorded without its outcome",
         "seven of eight similar projects have no lock",
         core(
-            "publish.py",
+            "rules/publish.py",
             "return actions.ConcludeFormation(retired)",
             "return actions.PublishRecord(retired)",
         ),
@@ -290,7 +302,7 @@ OTHER_BUGS = (
         "instances that EC2 does not show yet count as ended",
         "AWS is eventually consistent",
         core(
-            "model.py",
+            "facts/model.py",
             "if listed.ec2_state is Ec2State.ABSENT:",
             "if False:",
         ),
@@ -299,7 +311,7 @@ OTHER_BUGS = (
     Bug(
         "a member of another cluster is not noticed",
         "etcd-druid#1022: several clusters behind one service",
-        core("formation.py", "    if not foreign:\n        return None", "    if True:\n        return None"),
+        core("rules/formation.py", "    if not foreign:\n        return None", "    if True:\n        return None"),
         tests=(DECISIONS,),
     ),
     # After an answer that never came
@@ -391,7 +403,7 @@ OTHER_BUGS = (
         "members that have copied the leader's database count as independent",
         "a repair by a plain majority vote",
         core(
-            "corruption.py",
+            "rules/corruption.py",
             "return status.lineage == record.matching_lineages.get(status.member_id)",
             "return True",
         ),
@@ -402,7 +414,7 @@ OTHER_BUGS = (
         "a member is replaced before its data is saved",
         "guides that begin with the deletion of the member's data",
         core(
-            "corruption.py",
+            "rules/corruption.py",
             "return _save_all_data(cluster) or _replace_voter(",
             "return _replace_voter(",
         ),
@@ -412,7 +424,7 @@ OTHER_BUGS = (
     Bug(
         "etcd accepts writes again while members' data differ",
         "runbooks that begin with etcdctl alarm disarm",
-        core("corruption.py", "if len(groups) == 1 and not unhashed and", "if"),
+        core("rules/corruption.py", "if len(groups) == 1 and not unhashed and", "if"),
         "damaged-3",
         (TROUBLED,),
     ),

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import hashlib
+import importlib
 import inspect
 import itertools
 import json
@@ -19,6 +20,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from io import StringIO
 from pathlib import Path
+from types import ModuleType
 from typing import Any, TypeAlias, get_args
 from unittest.mock import MagicMock, Mock, patch
 
@@ -220,7 +222,6 @@ def answers() -> Promises:
     from etcd_aws.__main__ import main  # noqa: PLC0415
     from etcd_aws.client.functions import Function  # noqa: PLC0415
     from etcd_aws_cluster.buckets.snapshots import list_snapshots  # noqa: PLC0415
-    from etcd_aws_cluster.core.record import Pause  # noqa: PLC0415
     from etcd_aws_cluster.runtime.settings import FunctionSettings  # noqa: PLC0415
     from etcd_aws_cluster.status.backups import last_backup  # noqa: PLC0415
     from etcd_aws_cluster.status.function import describe  # noqa: PLC0415
@@ -231,7 +232,8 @@ def answers() -> Promises:
     s3.get_paginator.return_value.paginate.return_value = [{"Versions": [version]}]
     backups = list_snapshots(s3, "bucket")
     view = a_view()
-    view = replace(view, stored=replace(view.stored, pause=Pause(until=NOW + 60, reason="disk test")))
+    pause = _import_from_core("stored", "record").Pause(until=NOW + 60, reason="disk test")
+    view = replace(view, stored=replace(view.stored, pause=pause))
     policy = {"launch_hook_name": "", "terminate_hook_name": "", "policy": {}}
     function = FunctionSettings.from_environment(
         {"SETTINGS": json.dumps({"cluster_name": "etcd", "parameter_prefix": "/etcd", **policy})}
@@ -251,18 +253,19 @@ def stored() -> Promises:
     from etcd_aws_agent.render import peers_file  # noqa: PLC0415
     from etcd_aws_agent.settings import Settings  # noqa: PLC0415
     from etcd_aws_cluster.aws.route53 import Domain, wanted_records  # noqa: PLC0415
-    from etcd_aws_cluster.core.record import ClusterRecord, RecordState  # noqa: PLC0415
     from tests.builders import a_member, a_record, a_view  # noqa: PLC0415
 
+    record_module = _import_from_core("stored", "record")
     existing = replace(a_record([a_member(n) for n in (1, 2, 3)]), previous_version=1, restored_at=1)
     # Read from JSON, because the names of the record's fields differ between releases.
     snapshot = {"key": "hourly.db", "version": "1", "requested_at": 1, "revision": 1}
     document = json.loads(existing.to_json()) | {"state": "restoring", "snapshot": snapshot}
-    restoring = ClusterRecord.from_json(json.dumps(document))
+    restoring = record_module.ClusterRecord.from_json(json.dumps(document))
     parsed = [json.loads(record.to_json()) for record in (existing, restoring)]
     yield "parameter record", sorted({key for record in parsed for key in _keys(record)})
     yield "closed", [f"record.schema={parsed[0]['schema']}"]
-    yield "closed", [f"record.state={'+'.join(sorted({parsed[1]['state'], *RecordState}))}"]
+    states = sorted({parsed[1]["state"], *record_module.RecordState})
+    yield "closed", [f"record.state={'+'.join(states)}"]
 
     me = Identity(instance_id=str(existing.members[0].instance), private_ip="10.0.0.1", region=_REGION)
     environ = {"CLUSTER_NAME": "etcd", "CERTIFICATE_SIGNER": "signer", "ETCD_PEER_CN_CHECK": "on"}
@@ -271,6 +274,14 @@ def stored() -> Promises:
     yield "peers-file", (line.partition("=")[0] for line in lines)
     records = wanted_records(a_view(), Domain("Z1", "etcd.internal", "owner"), ["http", "https"], 2379)
     yield "dns", (f"{each['Name']}{each['Type']}" for each in records)
+
+
+def _import_from_core(folder: str, name: str) -> ModuleType:
+    """Import a module of the core. Up to 0.6.0, the core has no folders."""
+    try:
+        return importlib.import_module(f"etcd_aws_cluster.core.{folder}.{name}")
+    except ModuleNotFoundError:
+        return importlib.import_module(f"etcd_aws_cluster.core.{name}")
 
 
 def _keys(value: object, path: str = "") -> Iterator[str]:
@@ -289,10 +300,9 @@ def metrics() -> Promises:
     """What users' own alarms and dashboards show."""
     from etcd_aws_cluster.api.metrics import Metric  # noqa: PLC0415
     from etcd_aws_cluster.api.names import METRICS_NAMESPACE  # noqa: PLC0415
-    from etcd_aws_cluster.core.actions import Reason  # noqa: PLC0415
 
     yield f"metric {METRICS_NAMESPACE}", Metric
-    yield "reason", (reason.name for reason in Reason)
+    yield "reason", (reason.name for reason in _import_from_core("rules", "actions").Reason)
 
 
 def thresholds() -> Promises:

@@ -10,10 +10,15 @@ from datetime import timedelta
 
 from etcd_aws_cluster.api.restore import RestoreRequest
 from etcd_aws_cluster.core.errors import SnapshotError
-from etcd_aws_cluster.core.policy import Policy
-from etcd_aws_cluster.core.record import ClusterRecord
 from tests.fakes.fake_store import FakeStore
 from tests.world import formed
+
+try:
+    from etcd_aws_cluster.core.facts.policy import Policy
+    from etcd_aws_cluster.core.stored.record import ClusterRecord
+except ModuleNotFoundError:  # up to 0.6.0, the core has no folders
+    from etcd_aws_cluster.core.policy import Policy
+    from etcd_aws_cluster.core.record import ClusterRecord
 
 
 def stop_and_start(world):

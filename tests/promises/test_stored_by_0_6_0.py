@@ -14,7 +14,7 @@ import pytest
 from etcd_aws_cluster.api.restore import RestoreRequest
 from etcd_aws_cluster.api.symptoms import Fault
 from etcd_aws_cluster.buckets.metadata import SnapshotInfo
-from etcd_aws_cluster.core.record import ClusterRecord, FaultTimer, Replacement
+from etcd_aws_cluster.core.stored.record import ClusterRecord, FaultTimer, Replacement
 from etcd_aws_cluster.status.function import add_metrics
 from tests.fakes.fake_store import FakeStore
 from tests.promises.lifecycles import rewrite

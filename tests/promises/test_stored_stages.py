@@ -9,8 +9,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from etcd_aws_cluster.core.record import ClusterRecord, LeaderMove
-from etcd_aws_cluster.core.stage import Saving, stage_of
+from etcd_aws_cluster.core.stored.record import ClusterRecord, LeaderMove
+from etcd_aws_cluster.core.stored.stage import Saving, stage_of
 from tests.builders import a_member, a_record, iid
 from tests.promises import lifecycles
 from tests.promises.releases import check_out, run_with

@@ -17,9 +17,9 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from etcd_aws_cluster.api.names import TERMINATE_HOOK
 from etcd_aws_cluster.api.snapshots import REPLACED
-from etcd_aws_cluster.core.group_check import find_hook, parse_hooks
-from etcd_aws_cluster.core.record import ClusterRecord
-from etcd_aws_cluster.core.stage import has_cluster, is_retired
+from etcd_aws_cluster.core.observation.group_check import find_hook, parse_hooks
+from etcd_aws_cluster.core.stored.record import ClusterRecord
+from etcd_aws_cluster.core.stored.stage import has_cluster, is_retired
 
 from ...client.backups import BackupClient, ReplacedData, RestorePoint
 from ...client.group import Group, Size, is_launched_and_staying

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from etcd_aws_cdk.settings.etcd_versions import TESTED
 from etcd_aws_cluster.api.names import UPDATABLE_STATES, stack_name
-from etcd_aws_cluster.core.releases import MIN_PATCH, format_minor, is_newer, next_minor, parse_release
+from etcd_aws_cluster.core.facts.releases import MIN_PATCH, format_minor, is_newer, next_minor, parse_release
 
 from .existing_stack import DeployedCluster, ExistingStack
 from .questions import PREFIX, validate

@@ -11,8 +11,8 @@ from rich.filesize import decimal
 from etcd_aws_cluster.api.clients import ROOT
 from etcd_aws_cluster.api.payloads import Inspection, SnapshotUsers
 from etcd_aws_cluster.api.restore import AcceptedLoss
-from etcd_aws_cluster.core.record import ClusterRecord
-from etcd_aws_cluster.core.stage import has_cluster, is_forming
+from etcd_aws_cluster.core.stored.record import ClusterRecord
+from etcd_aws_cluster.core.stored.stage import has_cluster, is_forming
 
 from ...client.backups import BackupClient, ReplacedData, RestorePoint, Snapshot
 from ...client.status import Status

@@ -9,9 +9,9 @@ from typing import NamedTuple
 
 from etcd_aws_cluster.api.parameters import RESTORE_VALIDITY, Parameter, overwrite
 from etcd_aws_cluster.api.restore import MAX_WAIT_TO_BEGIN, AcceptedLoss, Phase, RestoreProgress, RestoreRequest
-from etcd_aws_cluster.core.record import ClusterRecord
-from etcd_aws_cluster.core.restoring import covers_cluster, forming_generation, has_formed_since
-from etcd_aws_cluster.core.stage import has_cluster, is_forming
+from etcd_aws_cluster.core.rules.restoring import covers_cluster, forming_generation, has_formed_since
+from etcd_aws_cluster.core.stored.record import ClusterRecord
+from etcd_aws_cluster.core.stored.stage import has_cluster, is_forming
 
 from ...client.backups import RestorePoint
 from ...client.health import status_hint

@@ -14,9 +14,9 @@ from typing import NamedTuple
 from etcd_aws_cluster.api.group_problems import Operation
 from etcd_aws_cluster.api.parameters import RESTORE_VALIDITY, Parameter
 from etcd_aws_cluster.api.restore import request_time
-from etcd_aws_cluster.core.record import ClusterRecord
-from etcd_aws_cluster.core.restore_checks import recovery_obstacle
-from etcd_aws_cluster.core.stage import has_cluster, is_forming, is_retired
+from etcd_aws_cluster.core.rules.restore_checks import recovery_obstacle
+from etcd_aws_cluster.core.stored.record import ClusterRecord
+from etcd_aws_cluster.core.stored.stage import has_cluster, is_forming, is_retired
 
 from ...client.backups import BackupClient, RestorePoint
 from ...client.group import Size, require_hooks

@@ -14,7 +14,7 @@ from etcd_aws_cluster.api.parameters import Parameter
 from etcd_aws_cluster.api.payloads import Selection
 from etcd_aws_cluster.api.snapshots import NoSuchSnapshotError
 from etcd_aws_cluster.api.stage import StopObstacle
-from etcd_aws_cluster.core.record import ClusterRecord
+from etcd_aws_cluster.core.stored.record import ClusterRecord
 
 from ...client.backups import BackupClient, RestorePoint
 from ...client.functions import FunctionFailedError

@@ -2,14 +2,14 @@
 
 A cluster that accepts writes is not ended if its successor may be unable to start. If the cluster is down anyway, the
 same facts are only warnings. If its state is unknown, failed launches need ``--force``, but nothing is refused, because
-dead hosts look like unreachable ones. The controller repeats the checks that it can (``core/restore_checks.py``).
+dead hosts look like unreachable ones. The controller repeats the checks that it can (``core/rules/restore_checks.py``).
 """
 
 from datetime import datetime, timedelta
 
 from etcd_aws_cluster.api.diagnosis import Service
 from etcd_aws_cluster.api.names import LAUNCH_AND_TERMINATE
-from etcd_aws_cluster.core.restore_checks import refresh_obstacle
+from etcd_aws_cluster.core.rules.restore_checks import refresh_obstacle
 
 from ...client.backups import RestorePoint
 from ...client.group import suspension_blocker, termination_blockers

@@ -6,7 +6,7 @@ from typing import Any
 from etcd_aws_cluster.api.group_remedies import terminate_command
 from etcd_aws_cluster.api.payloads import MemberRow
 from etcd_aws_cluster.api.restore import SHUTDOWN_WAIT
-from etcd_aws_cluster.core.model import Ec2State
+from etcd_aws_cluster.core.facts.model import Ec2State
 
 from ...client.group import force_termination_command
 from ...client.status import Status

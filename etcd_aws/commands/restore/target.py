@@ -12,8 +12,8 @@ from botocore.exceptions import BotoCoreError
 from etcd_aws_cluster.api.parameters import Parameter
 from etcd_aws_cluster.api.payloads import SetupReport
 from etcd_aws_cluster.api.restore import Phase
-from etcd_aws_cluster.core.record import ClusterRecord
-from etcd_aws_cluster.core.stage import has_cluster, is_forming, is_retired
+from etcd_aws_cluster.core.stored.record import ClusterRecord
+from etcd_aws_cluster.core.stored.stage import has_cluster, is_forming, is_retired
 
 from ...client.group import Group, Size
 from ...client.health import status_hint

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from etcd_aws_cluster.api.clients import clients_path
-from etcd_aws_cluster.core.releases import Minor, minor_change_obstacle, minor_of
+from etcd_aws_cluster.core.facts.releases import Minor, minor_change_obstacle, minor_of
 
 from .content import GROUP, GUARD, LAUNCH_TEMPLATE, Template, of_type, own_metadata
 

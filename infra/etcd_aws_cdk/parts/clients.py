@@ -25,7 +25,7 @@ from etcd_aws_cluster.api.clients import (
 from etcd_aws_cluster.api.names import signer_name
 from etcd_aws_cluster.api.payloads import RENEW_SECRETS_REQUEST
 from etcd_aws_cluster.api.settings import MORE_SETTINGS
-from etcd_aws_cluster.core.releases import minor_of, permissions_warning
+from etcd_aws_cluster.core.facts.releases import minor_of, permissions_warning
 
 from ..settings.clients import WithoutPermissions, conflicts, prefix_warnings, role_with_path
 from ..settings.model import KEY_PREFIX, Settings, SettingsError

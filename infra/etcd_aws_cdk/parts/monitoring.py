@@ -22,7 +22,7 @@ from etcd_aws_cluster.api.alarms import ALARMS, MISSED_RUNS, Condition, Feature,
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.names import METRICS_NAMESPACE
 from etcd_aws_cluster.api.parameters import DESCRIPTIONS, Parameter
-from etcd_aws_cluster.core.remedies import advice_for_stack
+from etcd_aws_cluster.core.observation.remedies import advice_for_stack
 
 from ..settings.known_releases import release_dates
 from ..settings.model import Settings

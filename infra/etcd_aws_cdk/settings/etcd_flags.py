@@ -7,7 +7,7 @@ have no effect, and only etcd's log would show that.
 import difflib
 from collections.abc import Iterator, Mapping
 
-from etcd_aws_cluster.core.releases import HASH_CHECK_SINCE
+from etcd_aws_cluster.core.facts.releases import HASH_CHECK_SINCE
 
 Minor = tuple[int, int]
 

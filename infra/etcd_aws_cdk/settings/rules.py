@@ -7,7 +7,7 @@ from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from etcd_aws_cluster.api.names import domain
-from etcd_aws_cluster.core.releases import LOSE_WRITES, RESTORABLE_SINCE, SERVES_BOTH_SINCE, permissions_problem
+from etcd_aws_cluster.core.facts.releases import LOSE_WRITES, RESTORABLE_SINCE, SERVES_BOTH_SINCE, permissions_problem
 
 from .etcd_flags import flag_problems
 from .etcd_versions import TESTED

@@ -9,8 +9,8 @@ from __future__ import annotations
 import itertools
 from typing import TYPE_CHECKING, Final
 
-from etcd_aws_cluster.core.actions import MoveLeadership
-from etcd_aws_cluster.core.quorum import majority
+from etcd_aws_cluster.core.facts.quorum import majority
+from etcd_aws_cluster.core.rules.actions import MoveLeadership
 from lab.history import some
 from lab.torture.incidents import GRACE_S, SLOW_SYNC_S, Failure, Quorum, Remedy, Target
 from lab.truth import denies_writes, names_member

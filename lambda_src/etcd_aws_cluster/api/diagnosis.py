@@ -1,4 +1,7 @@
-"""The states that ``core/diagnosis.py`` tells apart. The status reports these codes, so they must not change."""
+"""The states that ``core/observation/diagnosis.py`` tells apart.
+
+The status reports these codes, so they must not change.
+"""
 
 from enum import StrEnum
 

@@ -1,6 +1,7 @@
 """What can be wrong with the Auto Scaling group, and which lifecycle hooks each operation needs.
 
-``core/group_check.py`` finds the problems. The status reports them, so that a command needs no permission of its own.
+``core/observation/group_check.py`` finds the problems. The status reports them, so that a command needs no permission
+of its own.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping

@@ -1,4 +1,4 @@
-"""The codes with which the status reports a cluster's lifecycle. ``core/stage.py`` describes each stage."""
+"""The codes with which the status reports a cluster's lifecycle. ``core/stored/stage.py`` describes each stage."""
 
 from collections.abc import Mapping
 from enum import StrEnum

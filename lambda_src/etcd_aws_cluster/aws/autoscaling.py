@@ -13,8 +13,7 @@ from botocore.exceptions import ClientError
 from ..api.names import ACTIVE_REFRESH_STATES
 from ..api.payloads import GroupReport, RefreshReport
 from ..core.errors import AwsError, GroupGoneError
-from ..core.group_check import parse_hooks
-from ..core.model import (
+from ..core.facts.model import (
     HELD_BY,
     Ec2State,
     Group,
@@ -26,6 +25,7 @@ from ..core.model import (
     Result,
     Transition,
 )
+from ..core.observation.group_check import parse_hooks
 from .errors import aws_call, expect
 
 if TYPE_CHECKING:

@@ -13,9 +13,17 @@ from ..api.parameters import Parameter, description_of, overwrite, read_discard,
 from ..api.payloads import SetupReport, Snapshot
 from ..api.restore import RestoreRequest, request_time
 from ..core.errors import AwsError, RecordError
-from ..core.record import ClusterRecord, FinalSnapshot, Pause, Restore, Stored, skip_stale_writes, snapshot_to_restore
-from ..core.stage import as_successor_of, has_cluster, is_forming
-from ..core.stall import Stall
+from ..core.facts.stall import Stall
+from ..core.stored.record import (
+    ClusterRecord,
+    FinalSnapshot,
+    Pause,
+    Restore,
+    Stored,
+    skip_stale_writes,
+    snapshot_to_restore,
+)
+from ..core.stored.stage import as_successor_of, has_cluster, is_forming
 from .errors import aws_call, expect
 
 if TYPE_CHECKING:

@@ -12,9 +12,9 @@ from itertools import chain
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from ..core.errors import NameTakenError
-from ..core.model import INSTANCE_ID, InstanceId
-from ..core.stage import has_cluster
-from ..core.view import View, recorded_membership
+from ..core.facts.model import INSTANCE_ID, InstanceId
+from ..core.observation.view import View, recorded_membership
+from ..core.stored.stage import has_cluster
 from .errors import aws_call
 
 if TYPE_CHECKING:

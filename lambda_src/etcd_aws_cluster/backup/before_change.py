@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, cast
 from ..api.payloads import Snapshot, TakenSnapshot
 from ..aws.custom_resource import respond_to
 from ..core.errors import ClusterError
-from ..core.releases import is_newer
+from ..core.facts.releases import is_newer
 from ..runtime.telemetry import logger
 
 if TYPE_CHECKING:

@@ -7,13 +7,13 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from ..core.corruption import are_comparable
 from ..core.errors import EtcdError
-from ..core.model import DataHash, MemberStatus
+from ..core.facts.model import DataHash, MemberStatus
+from ..core.facts.quorum import majority
+from ..core.facts.releases import remembers_checksums
 from ..core.ports import EtcdApi
-from ..core.quorum import majority
-from ..core.record import ClusterRecord
-from ..core.releases import remembers_checksums
+from ..core.rules.corruption import are_comparable
+from ..core.stored.record import ClusterRecord
 from .divergence import find_divergence
 from .unfenced import best_remaining
 

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from ..api.snapshots import REPLACED
-from ..core.corruption import correct_data_hash
-from ..core.etcd_alarms import is_corruption
-from ..core.model import MemberStatus
+from ..core.facts.etcd_alarms import is_corruption
+from ..core.facts.model import MemberStatus
+from ..core.observation.view import alarms_of
 from ..core.ports import EtcdApi
-from ..core.record import ClusterRecord
-from ..core.view import alarms_of
+from ..core.rules.corruption import correct_data_hash
+from ..core.stored.record import ClusterRecord
 from ..runtime.observe import with_hash
 
 

@@ -8,10 +8,10 @@ from dataclasses import replace
 
 from ..api.restore import Phase
 from ..core.errors import AwsError
-from ..core.final_snapshot import with_unfinished_verification
 from ..core.ports import RecordStore
-from ..core.record import ClusterRecord, FinalSnapshot, Stored
-from ..core.stage import current_attempt, is_saving
+from ..core.rules.final_snapshot import with_unfinished_verification
+from ..core.stored.record import ClusterRecord, FinalSnapshot, Stored
+from ..core.stored.stage import current_attempt, is_saving
 from ..runtime.telemetry import logger
 
 OnUnverified = Callable[[FinalSnapshot], None]

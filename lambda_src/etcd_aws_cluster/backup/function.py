@@ -19,11 +19,11 @@ from ..aws.clients import read_clients
 from ..buckets.changes import ChangeBucket
 from ..buckets.metadata import Owner, SnapshotInfo, owner_name
 from ..buckets.snapshots import SnapshotBucket
-from ..core.diagnosis import diagnose
 from ..core.errors import AwsError, ClusterError
-from ..core.record import FinalSnapshot
-from ..core.stage import Saving, has_cluster, stage_of
-from ..core.view import view_without_group
+from ..core.observation.diagnosis import diagnose
+from ..core.observation.view import view_without_group
+from ..core.stored.record import FinalSnapshot
+from ..core.stored.stage import Saving, has_cluster, stage_of
 from ..runtime.connect import CLIENT_CONFIG, connect, shared_session
 from ..runtime.members import best_member, read_members, voter_endpoints
 from ..runtime.rollback import is_rolling_back_from_vpc
@@ -51,7 +51,7 @@ if TYPE_CHECKING:
     from mypy_boto3_s3.client import S3Client
 
     from ..api.clients import Client
-    from ..core.record import ClusterRecord
+    from ..core.stored.record import ClusterRecord
     from ..runtime.connect import Connections
 
 

@@ -23,8 +23,8 @@ from ..api.clients import FUNCTIONS_USER, Client
 from ..api.payloads import Inspection, Snapshot, TakenSnapshot
 from ..api.snapshots import WRITTEN_MEANWHILE
 from ..core.errors import AwsError, EtcdError, SnapshotError
-from ..core.releases import is_older_minor
-from ..core.revisions import SHORT_BELOW
+from ..core.facts.releases import is_older_minor
+from ..core.stored.revisions import SHORT_BELOW
 from ..etcd.client import EtcdClient
 from ..etcd.login import Login, User, read_users
 from ..runtime.telemetry import logger
@@ -36,7 +36,7 @@ from .trial_restore import CannotRunError, install_etcd, running_etcd, work_fold
 
 if TYPE_CHECKING:
     from ..buckets.snapshots import SnapshotBucket
-    from ..core.model import MemberStatus
+    from ..core.facts.model import MemberStatus
     from ..runtime.settings import FunctionSettings
 
 _MIB = 1024**2

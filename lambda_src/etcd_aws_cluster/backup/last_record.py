@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING
 
 from ..api.snapshots import DAILY, FINAL, HOURLY, REPLACED
 from ..core.errors import AwsError, RecordError
-from ..core.etcd_alarms import is_write_fence
-from ..core.stage import Running, stage_of
-from ..core.view import alarms_of
+from ..core.facts.etcd_alarms import is_write_fence
+from ..core.observation.view import alarms_of
+from ..core.stored.stage import Running, stage_of
 from ..runtime.members import read_members, voter_endpoints
 from ..runtime.telemetry import logger
 from .divergence import data_differs
@@ -23,9 +23,9 @@ from .source import existing_record
 
 if TYPE_CHECKING:
     from ..buckets.snapshots import SnapshotBucket
-    from ..core.policy import Policy
+    from ..core.facts.policy import Policy
     from ..core.ports import EtcdApi
-    from ..core.record import ClusterRecord
+    from ..core.stored.record import ClusterRecord
     from ..runtime.connect import Connections
 
 _MAX_READ_LAG_S = 60

@@ -17,7 +17,7 @@ from .trial_restore import CannotRunError
 
 if TYPE_CHECKING:
     from ..buckets.snapshots import SnapshotBucket
-    from ..core.record import ClusterRecord
+    from ..core.stored.record import ClusterRecord
     from .continuous.restore_points import RestorePoints
     from .inspection import Findings, Inspector
 

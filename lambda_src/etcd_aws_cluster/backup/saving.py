@@ -19,11 +19,11 @@ from ..api.payloads import Snapshot, TakenSnapshot
 from ..api.snapshots import FINAL, MANUAL, REPLACED, name_by_time_or_version, seconds_of
 from ..api.stage import Purpose
 from ..core.errors import ClusterError, EtcdError, SnapshotError
-from ..core.etcd_alarms import is_write_fence, write_fence
-from ..core.model import InstanceId, MemberStatus
+from ..core.facts.etcd_alarms import is_write_fence, write_fence
+from ..core.facts.model import InstanceId, MemberStatus
 from ..core.ports import EtcdApi
-from ..core.record import ClusterRecord, FinalSnapshot
-from ..core.stage import Saving
+from ..core.stored.record import ClusterRecord, FinalSnapshot
+from ..core.stored.stage import Saving
 from ..etcd.client import EtcdClient
 from ..runtime.members import NoQuorumError, best_member, read_members, retry_while
 from ..runtime.telemetry import logger

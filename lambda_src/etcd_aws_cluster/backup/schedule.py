@@ -23,8 +23,8 @@ from .source import same_zone
 
 if TYPE_CHECKING:
     from ..buckets.snapshots import SnapshotBucket
-    from ..core.model import MemberStatus
-    from ..core.policy import Policy
+    from ..core.facts.model import MemberStatus
+    from ..core.facts.policy import Policy
     from ..runtime.connect import Connections
 
 QUICK_S = 50

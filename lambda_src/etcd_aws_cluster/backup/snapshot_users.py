@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from ..api.clients import ROOT, Client
 from ..api.payloads import SnapshotUsers
-from ..core.users import OWNED, managed_users
+from ..core.access.users import OWNED, managed_users
 
 if TYPE_CHECKING:
     from ..snapshot.mvcc import Database, StoredUser

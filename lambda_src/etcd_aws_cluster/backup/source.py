@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 from aws_lambda_powertools.utilities.metadata import LambdaMetadataError, get_lambda_metadata
 
 from ..core.errors import AwsError, RecordError
-from ..core.record import ClusterRecord
-from ..core.stage import has_cluster, is_forming
+from ..core.stored.record import ClusterRecord
+from ..core.stored.stage import has_cluster, is_forming
 from ..runtime.telemetry import logger
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 from ..api.payloads import TakenSnapshot
 from ..core.errors import EtcdError
-from ..core.model import InstanceId, MemberStatus
+from ..core.facts.model import InstanceId, MemberStatus
 from ..runtime.members import NoQuorumError, best_member
 from ..runtime.telemetry import logger
 from .divergence import data_differs

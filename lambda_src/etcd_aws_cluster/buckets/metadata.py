@@ -10,8 +10,8 @@ from ..api.snapshots import IMPORTED_FROM, OWNER, UPLOAD, seconds_of
 from ..core.errors import EtcdError
 
 if TYPE_CHECKING:
-    from ..core.model import MemberStatus
-    from ..core.record import ClusterRecord
+    from ..core.facts.model import MemberStatus
+    from ..core.stored.record import ClusterRecord
     from ..etcd.client import EtcdClient
 
 MEMBER = "member-id"

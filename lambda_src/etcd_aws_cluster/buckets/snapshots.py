@@ -24,7 +24,7 @@ from .metadata import COMPLETE, FENCED, MEMBER, Owner, SnapshotInfo, metadata_of
 if TYPE_CHECKING:
     from mypy_boto3_s3.client import S3Client
 
-    from ..core.model import MemberStatus
+    from ..core.facts.model import MemberStatus
     from ..etcd.client import EtcdClient
 
 _MIB = 1024 * 1024

@@ -16,8 +16,8 @@ from aws_lambda_powertools import Logger
 from botocore.exceptions import ClientError
 
 from ..aws.errors import aws_call, expect
+from ..core.access.trust import only_ec2_may_assume
 from ..core.errors import AwsError
-from ..core.trust import only_ec2_may_assume
 
 if TYPE_CHECKING:
     from mypy_boto3_secretsmanager.client import SecretsManagerClient

@@ -36,7 +36,7 @@ from ..api.settings import from_known, read_settings
 from ..aws.clients import read_clients
 from ..aws.errors import aws_call
 from ..core.errors import AwsError, CertificateError
-from ..core.model import INSTANCE_ID
+from ..core.facts.model import INSTANCE_ID
 from .ca import CaSecret, Subject, member, pem, requested_key
 from .client_secrets import renew_secret
 from .member_role import MemberRole

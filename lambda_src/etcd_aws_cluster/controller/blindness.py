@@ -8,11 +8,11 @@ from contextlib import suppress
 from ..api.alarms import TOLERATED_BLINDNESS_MIN
 from ..api.metrics import START_KEY
 from ..api.symptoms import Symptom
-from ..core.diagnosis import diagnose
 from ..core.errors import AwsError
+from ..core.observation.diagnosis import diagnose
+from ..core.observation.view import View
 from ..core.ports import InstanceGroup, RecordStore
-from ..core.stage import Forming, Replacing, has_cluster, is_recovering, stage_of
-from ..core.view import View
+from ..core.stored.stage import Forming, Replacing, has_cluster, is_recovering, stage_of
 from ..runtime.process_memory import ProcessMemory
 
 

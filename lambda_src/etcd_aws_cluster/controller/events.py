@@ -4,8 +4,8 @@ import json
 import math
 from typing import Any
 
+from ..core.observation.view import View
 from ..core.ports import Clock
-from ..core.view import View
 
 _REMEMBER_S = 90
 """How long the remembered instances count as current.

@@ -5,14 +5,14 @@ from dataclasses import dataclass, field, replace
 from typing import assert_never
 
 from ..api.metrics import Metric
-from ..core import actions
-from ..core.actions import Reason, Refuse, Wait
 from ..core.errors import AwsError, EtcdError
-from ..core.final_snapshot import must_keep_requesting
-from ..core.model import LifecycleAction, Result
+from ..core.facts.model import LifecycleAction, Result
+from ..core.observation.view import View, recorded_membership
 from ..core.ports import EtcdApi, InstanceGroup, RecordStore, SnapshotRequests
-from ..core.record import ClusterRecord, FinalSnapshot
-from ..core.view import View, recorded_membership
+from ..core.rules import actions
+from ..core.rules.actions import Reason, Refuse, Wait
+from ..core.rules.final_snapshot import must_keep_requesting
+from ..core.stored.record import ClusterRecord, FinalSnapshot
 from ..runtime.observe import Observer
 from ..runtime.telemetry import Telemetry
 

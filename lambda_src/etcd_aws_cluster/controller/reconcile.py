@@ -9,18 +9,18 @@ from datetime import timedelta
 from typing import NamedTuple
 
 from ..api.metrics import Metric
-from ..core.actions import Act, Decision, MarkUnhealthy, Reason
-from ..core.diagnosis import diagnose
 from ..core.errors import AwsError, GroupGoneError, RecordError
-from ..core.health import DEFAULT_QUOTA_BYTES, CertificateEnds, measure, measure_etcd
+from ..core.facts.model import MemberStatus
+from ..core.facts.policy import Policy
 from ..core.invariants import check
-from ..core.leaving import is_any_voter_held
-from ..core.model import MemberStatus
+from ..core.metrics import DEFAULT_QUOTA_BYTES, CertificateEnds, measure, measure_etcd
+from ..core.observation.diagnosis import diagnose
+from ..core.observation.leaving import is_any_voter_held
+from ..core.observation.view import View
 from ..core.planner import plan
-from ..core.policy import Policy
 from ..core.polling import PollIntervals
 from ..core.ports import Clock, EtcdApi, InstanceGroup, RecordStore, SnapshotRequests
-from ..core.view import View
+from ..core.rules.actions import Act, Decision, MarkUnhealthy, Reason
 from ..runtime.observe import Observer
 from ..runtime.process_memory import ProcessMemory
 from ..runtime.telemetry import Telemetry

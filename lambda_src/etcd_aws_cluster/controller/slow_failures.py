@@ -6,13 +6,13 @@ from dataclasses import replace
 from ..api.diagnosis import Service
 from ..api.metrics import START_KEY
 from ..api.restore import STUCK_AFTER
-from ..core.diagnosis import diagnose
 from ..core.errors import AwsError
-from ..core.health import longest_wait
+from ..core.metrics import longest_wait
+from ..core.observation.diagnosis import diagnose
+from ..core.observation.restarts import count_starts
+from ..core.observation.view import View, recorded_membership
 from ..core.ports import RecordStore
-from ..core.restarts import count_starts
-from ..core.stage import is_recovering
-from ..core.view import View, recorded_membership
+from ..core.stored.stage import is_recovering
 from ..runtime.process_memory import ProcessMemory
 
 

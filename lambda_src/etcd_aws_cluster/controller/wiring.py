@@ -17,9 +17,9 @@ from ..aws.backup_function import BackupFunction
 from ..aws.clients import read_clients
 from ..aws.images import oldest_image
 from ..core.errors import AwsError, RecordError
-from ..core.health import CertificateEnds
+from ..core.metrics import CertificateEnds
+from ..core.observation.view import View
 from ..core.polling import PollIntervals
-from ..core.view import View
 from ..runtime.connect import CLIENT_CONFIG, Connections, SystemClock, connect, read_user
 from ..runtime.process_memory import ProcessMemory
 from ..runtime.settings import FunctionSettings

@@ -6,9 +6,9 @@ A run keeps observing until a failed member is back. Its last observation alone 
 from collections.abc import Callable, Mapping
 
 from ..api.metrics import Metric
-from ..core.actions import Decision
-from ..core.health import DEFAULT_QUOTA_BYTES, measure
-from ..core.view import View
+from ..core.metrics import DEFAULT_QUOTA_BYTES, measure
+from ..core.observation.view import View
+from ..core.rules.actions import Decision
 
 _WORSE_OF: Mapping[Metric, Callable[[float, float], float]] = {
     Metric.QUORUM_LOST: max,

@@ -28,22 +28,22 @@ from typing import assert_never
 from ..api.metrics import SLOW_SYNC_S
 from ..api.restore import SHUTDOWN_WAIT, AcceptedLoss, Phase
 from ..api.symptoms import FAILING_SYNC_S, MIN_FAULT_S, Fault
-from . import actions
-from .corruption import corrupt_voter_ids, have_same_data
 from .errors import InvariantViolationError
-from .etcd_alarms import is_corruption, is_write_fence, write_fence
-from .formation import can_have_data
-from .leadership import LIMIT_PERIOD, MAX_MOVES
-from .lost_cluster import MIN_RECOVERY_INTERVAL
-from .membership import caught_up
-from .model import POOL, Ec2State, EtcdAlarm, InstanceId, Lifecycle, MemberId, Result, Transition
-from .publish import discards_data
-from .quorum import allows_add, survives
-from .record import ClusterRecord, FinalSnapshot, RecordState
-from .restarting_members import REPLACEMENT_INTERVAL_S
-from .restarts import has_restarted_often
-from .restoring import old_instances, pending_request
-from .view import Membership, View, read_membership, read_unstarted_voter
+from .facts.etcd_alarms import is_corruption, is_write_fence, write_fence
+from .facts.model import POOL, Ec2State, EtcdAlarm, InstanceId, Lifecycle, MemberId, Result, Transition
+from .facts.quorum import allows_add, survives
+from .observation.restarts import has_restarted_often
+from .observation.view import Membership, View, read_membership, read_unstarted_voter
+from .rules import actions
+from .rules.corruption import corrupt_voter_ids, have_same_data
+from .rules.formation import can_have_data
+from .rules.leadership import LIMIT_PERIOD, MAX_MOVES
+from .rules.lost_cluster import MIN_RECOVERY_INTERVAL
+from .rules.membership import caught_up
+from .rules.publish import discards_data
+from .rules.restarting_members import REPLACEMENT_INTERVAL_S
+from .rules.restoring import old_instances, pending_request
+from .stored.record import ClusterRecord, FinalSnapshot, RecordState
 
 
 def check(view: View, action: actions.Action) -> None:

@@ -6,15 +6,15 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from ..api.metrics import Metric
-from .actions import Decision, Refuse
-from .diagnosis import Diagnosis, diagnose, is_unrecorded_quorum_lost
-from .etcd_alarms import is_corruption
-from .model import LAUNCHING, Instance, Lifecycle, MemberStatus
-from .quorum import survives
-from .restarts import has_restarted_often
-from .restoring import is_stuck
-from .stage import has_cluster, is_recovering
-from .view import Membership, View, alarms_of
+from .facts.etcd_alarms import is_corruption
+from .facts.model import LAUNCHING, Instance, Lifecycle, MemberStatus
+from .facts.quorum import survives
+from .observation.diagnosis import Diagnosis, diagnose, is_unrecorded_quorum_lost
+from .observation.restarts import has_restarted_often
+from .observation.view import Membership, View, alarms_of
+from .rules.actions import Decision, Refuse
+from .rules.restoring import is_stuck
+from .stored.stage import has_cluster, is_recovering
 
 DEFAULT_QUOTA_BYTES = 2 * 1024**3
 """The default quota of etcd's database: https://etcd.io/docs/v3.5/dev-guide/limit/"""

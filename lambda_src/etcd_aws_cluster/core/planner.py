@@ -10,7 +10,11 @@ from datetime import UTC, datetime
 from typing import NamedTuple
 
 from ..api.stage import Purpose
-from . import (
+from .facts.etcd_alarms import is_corruption
+from .facts.model import MemberStatus
+from .facts.policy import Policy
+from .observation.view import FormedCluster, View, read_membership, read_unstarted_voter
+from .rules import (
     actions,
     corruption,
     final_snapshot,
@@ -21,17 +25,13 @@ from . import (
     restoring,
     scale_to_zero,
 )
-from .actions import Act, Decision, Reason, Refuse, Settled, Wait
-from .defragmentation import defragment, disarm_no_space
-from .etcd_alarms import is_corruption
-from .failing_members import replace_failing_instance
-from .model import MemberStatus
-from .policy import Policy
-from .publish import current_record
-from .record import ClusterRecord
-from .restarting_members import replace_restarting_instance
-from .stage import begin_saving, current_attempt
-from .view import FormedCluster, View, read_membership, read_unstarted_voter
+from .rules.actions import Act, Decision, Reason, Refuse, Settled, Wait
+from .rules.defragmentation import defragment, disarm_no_space
+from .rules.failing_members import replace_failing_instance
+from .rules.publish import current_record
+from .rules.restarting_members import replace_restarting_instance
+from .stored.record import ClusterRecord
+from .stored.stage import begin_saving, current_attempt
 
 
 class _Rule(NamedTuple):

@@ -4,14 +4,14 @@ from datetime import timedelta
 from typing import NamedTuple, assert_never
 
 from ..api.reasons import Polling
-from .actions import Act, Decision, Refuse, Settled
-from .formation import can_host
-from .grace import is_grace_over
-from .model import Transition
-from .policy import Policy
-from .restarts import restarting_instances
-from .restoring import running_restore
-from .view import View
+from .facts.model import Transition
+from .facts.policy import Policy
+from .observation.grace import is_grace_over
+from .observation.restarts import restarting_instances
+from .observation.view import View
+from .rules.actions import Act, Decision, Refuse, Settled
+from .rules.formation import can_host
+from .rules.restoring import running_restore
 
 _DELAY_AS_SHARE_OF_WAIT = 1 / 16
 _RESTART_WATCH_DELAY = timedelta(seconds=2)

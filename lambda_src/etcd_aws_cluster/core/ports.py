@@ -6,7 +6,7 @@ Each interface has one adapter, which documents the behaviour, and one fake for 
 from collections.abc import Collection, Mapping
 from typing import Protocol
 
-from .model import (
+from .facts.model import (
     DataHash,
     EtcdAlarm,
     Group,
@@ -19,7 +19,7 @@ from .model import (
     Result,
     Transition,
 )
-from .record import ClusterRecord, FinalSnapshot, Stored
+from .stored.record import ClusterRecord, FinalSnapshot, Stored
 
 
 class EtcdApi(Protocol):

@@ -3,7 +3,7 @@
 import ssl
 from typing import Any
 
-from ..core.model import Member, MemberStatus
+from ..core.facts.model import Member, MemberStatus
 from . import grpc, wire
 from .protobuf import decode, encode
 from .v3 import check_same_member

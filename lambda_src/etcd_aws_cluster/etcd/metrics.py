@@ -4,7 +4,7 @@ import re
 from collections import defaultdict
 
 from ..api.metrics import SLOW_SYNC_S
-from ..core.model import Histogram, MemberId, MemberMetrics
+from ..core.facts.model import Histogram, MemberId, MemberMetrics
 
 _SAMPLE = re.compile(r"^([a-z_]+)(?:{(.*)})? (-?\d\S*)$", re.MULTILINE)
 _UPPER_BOUND = re.compile(r'(?:^|,)le="([^"]+)"')

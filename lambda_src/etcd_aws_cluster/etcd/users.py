@@ -8,8 +8,8 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 from ..api.clients import ROOT
+from ..core.access.users import OWNED, Call, Permission, Step, Users
 from ..core.errors import EtcdError
-from ..core.users import OWNED, Call, Permission, Step, Users
 from . import grpc
 from .protobuf import decode, encode
 

@@ -7,7 +7,7 @@ from functools import partial
 from urllib.parse import urlsplit
 
 from ..core.errors import EtcdError
-from ..core.model import ClusterId, Member, MemberId, MemberStatus
+from ..core.facts.model import ClusterId, Member, MemberId, MemberStatus
 from . import wire
 from .login import Login
 from .transport import Answer, Transport

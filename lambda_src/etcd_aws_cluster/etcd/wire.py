@@ -7,8 +7,8 @@ from typing import Any, NamedTuple
 
 from ..api.symptoms import Symptom
 from ..core.errors import LOCKED_OUT, EtcdError
-from ..core.model import ClusterId, DataHash, EtcdAlarm, Member, MemberId, MemberStatus
-from ..core.releases import format_minor, minor_of
+from ..core.facts.model import ClusterId, DataHash, EtcdAlarm, Member, MemberId, MemberStatus
+from ..core.facts.releases import format_minor, minor_of
 
 MALFORMED = (ValueError, TypeError, LookupError, AttributeError)
 

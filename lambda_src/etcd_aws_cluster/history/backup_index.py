@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from ..buckets.snapshots import SnapshotBucket
 
 _MIN_RESTORED_REVISION = 10**12
-"""A restore derives the revision from the time (``core/revisions.py``). A cluster below this started empty."""
+"""A restore derives the revision from the time (``core/stored/revisions.py``). A cluster below this started empty."""
 
 
 class Position(NamedTuple):

@@ -10,8 +10,8 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..api.key_names import KeyPattern
+from ..core.access.users import prefix_range
 from ..core.errors import EtcdError, ResponseTooLongError
-from ..core.users import prefix_range
 from ..etcd.watch import watch
 from .events import Change, Event, Kind, Listing, Value
 

@@ -34,12 +34,12 @@ from ..api.payloads import (
 from ..buckets.changes import ChangeBucket
 from ..buckets.metadata import Owner, owner_name
 from ..buckets.snapshots import SnapshotBucket
-from ..core.defragmentation_memory import memory_shortage
 from ..core.errors import AwsError, ClusterError, EtcdError
-from ..core.health import DEFAULT_QUOTA_BYTES
-from ..core.model import MemberId
-from ..core.stage import has_cluster, is_retired
-from ..core.view import alarms_of
+from ..core.facts.model import MemberId
+from ..core.metrics import DEFAULT_QUOTA_BYTES
+from ..core.observation.view import alarms_of
+from ..core.rules.defragmentation_memory import memory_shortage
+from ..core.stored.stage import has_cluster, is_retired
 from ..history.keys import COMPACTED, Keys
 from ..history.search import HistorySearch
 from ..runtime.connect import CLIENT_CONFIG, Connections, connect, shared_session
@@ -56,7 +56,7 @@ from .space import DefragmentStep, DisarmStep, defragmentation_problem, history_
 if TYPE_CHECKING:
     from aws_lambda_powertools.utilities.typing import LambdaContext
 
-    from ..core.model import MemberStatus
+    from ..core.facts.model import MemberStatus
     from ..etcd.client import EtcdClient
 
 _T = TypeVar("_T")

@@ -11,8 +11,8 @@ from ..api.parameters import Parameter
 from ..api.payloads import RecordReport
 from ..aws.errors import aws_call, expect
 from ..core.errors import RecordError
-from ..core.record import ClusterRecord
-from ..core.stage import has_cluster, is_forming
+from ..core.stored.record import ClusterRecord
+from ..core.stored.stage import has_cluster, is_forming
 
 if TYPE_CHECKING:
     from mypy_boto3_ssm.client import SSMClient

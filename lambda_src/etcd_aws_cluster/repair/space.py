@@ -4,10 +4,10 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from ..core.etcd_alarms import is_corruption, is_write_fence
-from ..core.model import EtcdAlarm, MemberId, MemberStatus
-from ..core.releases import can_corrupt_data
-from ..core.view import alarms_of
+from ..core.facts.etcd_alarms import is_corruption, is_write_fence
+from ..core.facts.model import EtcdAlarm, MemberId, MemberStatus
+from ..core.facts.releases import can_corrupt_data
+from ..core.observation.view import alarms_of
 
 _PREFIX_PARTS = 2
 

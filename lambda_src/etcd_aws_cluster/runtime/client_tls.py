@@ -24,7 +24,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from ..aws.errors import aws_call
 from ..core.errors import AwsError, CertificateError, ClusterError
-from ..core.health import CertificateEnds
+from ..core.metrics import CertificateEnds
 from ..etcd.login import CREDENTIALS_RETRY_DELAY
 
 if TYPE_CHECKING:

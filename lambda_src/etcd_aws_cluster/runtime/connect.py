@@ -17,7 +17,7 @@ from ..aws.autoscaling import AutoScalingInstanceGroup
 from ..aws.parameter_store import SsmRecordStore
 from ..aws.secrets import SecretReader
 from ..core.errors import ClusterError
-from ..core.model import Transition
+from ..core.facts.model import Transition
 from ..etcd.client import EtcdClient
 from ..etcd.login import Login, User, parse_user
 from .settings import FunctionSettings

@@ -3,11 +3,11 @@
 from dataclasses import replace
 from urllib.parse import urlsplit
 
-from ..core.defragmentation import has_room, is_full
 from ..core.errors import AwsError, EtcdError
-from ..core.model import Group, MemberMetrics, MemberStatus
+from ..core.facts.model import Group, MemberMetrics, MemberStatus
+from ..core.facts.releases import can_recount_free_pages
 from ..core.ports import EtcdApi, InstanceGroup
-from ..core.releases import can_recount_free_pages
+from ..core.rules.defragmentation import has_room, is_full
 from .telemetry import logger
 
 

@@ -1,4 +1,4 @@
-"""Reads the lifecycle hooks, and adds the result of ``core/group_check.py`` to the group."""
+"""Reads the lifecycle hooks, and adds the result of ``core/observation/group_check.py`` to the group."""
 
 import math
 from collections.abc import Collection
@@ -6,9 +6,9 @@ from dataclasses import replace
 
 from ..api.group_problems import broken_hooks
 from ..core.errors import AwsError
-from ..core.group_check import check_group
-from ..core.model import Group, LifecycleHook
-from ..core.policy import Policy
+from ..core.facts.model import Group, LifecycleHook
+from ..core.facts.policy import Policy
+from ..core.observation.group_check import check_group
 from ..core.ports import Clock, InstanceGroup
 
 _MAX_AGE_S = 10

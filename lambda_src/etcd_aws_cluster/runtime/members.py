@@ -11,12 +11,12 @@ from urllib.parse import urlsplit
 
 from ..api.symptoms import Symptom
 from ..core.errors import EtcdError
-from ..core.membership import caught_up
-from ..core.model import InstanceId, MemberStatus
-from ..core.policy import Policy
+from ..core.facts.model import InstanceId, MemberStatus
+from ..core.facts.policy import Policy
+from ..core.facts.quorum import majority
 from ..core.ports import Clock, EtcdApi
-from ..core.quorum import majority
-from ..core.record import ClusterRecord
+from ..core.rules.membership import caught_up
+from ..core.stored.record import ClusterRecord
 from ..etcd.login import CREDENTIALS_RETRY_DELAY
 
 _ELECTION_S = 5

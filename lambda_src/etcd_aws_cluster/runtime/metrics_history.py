@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from ..api.metrics import SLOW_SYNC_S
-from ..core.model import MemberMetrics, MemberStatus
+from ..core.facts.model import MemberMetrics, MemberStatus
 
 MIN_INTERVAL_S = 30
 """Runs can follow each other closely, and a shorter interval would have too few samples."""

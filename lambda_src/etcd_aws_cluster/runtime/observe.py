@@ -7,13 +7,9 @@ from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from functools import partial
 
-from ..core.defragmentation import is_due, is_full, may_need_defragmentation
 from ..core.errors import AwsError, EtcdError
-from ..core.etcd_alarms import is_corruption
-from ..core.formation import can_host
-from ..core.health import longest_wait
-from ..core.leaving import unhealthy_leaving_voters
-from ..core.model import (
+from ..core.facts.etcd_alarms import is_corruption
+from ..core.facts.model import (
     HELD_BY,
     Ec2State,
     Group,
@@ -24,12 +20,16 @@ from ..core.model import (
     MemberStatus,
     Transition,
 )
-from ..core.policy import Policy
+from ..core.facts.policy import Policy
+from ..core.facts.releases import can_recount_free_pages
+from ..core.metrics import longest_wait
+from ..core.observation.leaving import unhealthy_leaving_voters
+from ..core.observation.view import View, add_recorded_addresses, alarms_of, endpoints_to_query, owner_of
 from ..core.ports import Clock, EtcdApi, InstanceGroup, RecordStore
-from ..core.record import Stored
-from ..core.releases import can_recount_free_pages
-from ..core.restoring import may_end_cluster
-from ..core.view import View, add_recorded_addresses, alarms_of, endpoints_to_query, owner_of
+from ..core.rules.defragmentation import is_due, is_full, may_need_defragmentation
+from ..core.rules.formation import can_host
+from ..core.rules.restoring import may_end_cluster
+from ..core.stored.record import Stored
 from .defragmentation import host_memory, needs_recount, with_metrics, with_recounted_size
 from .group_checker import GroupChecker
 from .members import may_be_electing, retry_while

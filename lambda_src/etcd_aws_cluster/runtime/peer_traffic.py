@@ -5,9 +5,9 @@ from urllib.parse import urlsplit
 
 from ..api.symptoms import Symptom
 from ..core.errors import EtcdError
-from ..core.model import InstanceId, MemberId
+from ..core.facts.model import InstanceId, MemberId
+from ..core.observation.view import Membership, View, recorded_membership
 from ..core.ports import Clock, EtcdApi
-from ..core.view import Membership, View, recorded_membership
 
 _SAMPLE_S = 1
 """A follower responds to each of the leader's heartbeats, by default ten times a second."""

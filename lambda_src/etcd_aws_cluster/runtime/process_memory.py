@@ -4,9 +4,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from ..api.metrics import START_KEY
-from ..core.model import Group, InstanceId, MemberId, MemberMetrics
-from ..core.record import Stored
-from ..core.stall import Stall
+from ..core.facts.model import Group, InstanceId, MemberId, MemberMetrics
+from ..core.facts.stall import Stall
+from ..core.stored.record import Stored
 from .metrics_history import MetricsHistory
 from .recovery import QuorumRecovery
 

@@ -2,7 +2,7 @@
 
 import math
 
-from ..core.view import View, recorded_membership
+from ..core.observation.view import View, recorded_membership
 
 
 class QuorumRecovery:

@@ -11,8 +11,8 @@ from ..api.alarms import DASHBOARD_ONLY
 from ..api.metrics import Metric
 from ..api.settings import from_known, read_settings
 from ..aws.route53 import Domain
-from ..core.health import DEFAULT_QUOTA_BYTES
-from ..core.policy import Policy
+from ..core.facts.policy import Policy
+from ..core.metrics import DEFAULT_QUOTA_BYTES
 
 _VARIABLES = (
     "BACKUP_BUCKET",

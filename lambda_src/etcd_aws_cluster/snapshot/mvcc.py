@@ -15,8 +15,8 @@ from struct import Struct
 from typing import IO, Any, NamedTuple
 
 from ..core.errors import SnapshotError
-from ..core.etcd_alarms import is_corruption, is_write_fence
-from ..core.model import EtcdAlarm, MemberId
+from ..core.facts.etcd_alarms import is_corruption, is_write_fence
+from ..core.facts.model import EtcdAlarm, MemberId
 from ..etcd.protobuf import BYTES, ProtobufError, decode, encode, read_number
 from . import bolt
 from .bolt import DamagedError, Pair

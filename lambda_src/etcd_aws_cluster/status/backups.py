@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from mypy_boto3_s3.client import S3Client
 
     from ..aws.parameter_store import SsmRecordStore
-    from ..core.record import ClusterRecord
+    from ..core.stored.record import ClusterRecord
     from ..runtime.settings import FunctionSettings
 
 

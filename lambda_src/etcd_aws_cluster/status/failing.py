@@ -3,12 +3,12 @@
 from collections.abc import Sequence
 
 from ..api.payloads import FailingRow
-from ..core.diagnosis import Diagnosis
-from ..core.failing_members import obstacle_to_replacing
-from ..core.model import InstanceId
-from ..core.policy import Policy
-from ..core.publish import current_record
-from ..core.view import FormedCluster, View
+from ..core.facts.model import InstanceId
+from ..core.facts.policy import Policy
+from ..core.observation.diagnosis import Diagnosis
+from ..core.observation.view import FormedCluster, View
+from ..core.rules.failing_members import obstacle_to_replacing
+from ..core.rules.publish import current_record
 
 
 def report_failing(view: View, policy: Policy, diagnosis: Diagnosis) -> Sequence[FailingRow]:

@@ -39,21 +39,21 @@ from ..aws.alarms import firing_alarms
 from ..aws.clients import read_clients
 from ..aws.images import oldest_image
 from ..buckets.snapshots import as_time
-from ..core.actions import Act, Decision, PublishRecord, Reason
-from ..core.diagnosis import Diagnosis, MemberHealth, diagnose
+from ..core.access.tokens import password_clients
 from ..core.errors import LOCKED_OUT, NO_USER, AwsError, EtcdError
-from ..core.etcd_alarms import is_write_fence
-from ..core.health import measure
-from ..core.lost_cluster import is_recent_recovery, known_state
-from ..core.model import MemberId, MemberStatus
+from ..core.facts.etcd_alarms import is_write_fence
+from ..core.facts.model import MemberId, MemberStatus
+from ..core.facts.policy import Policy
+from ..core.metrics import measure
+from ..core.observation.diagnosis import Diagnosis, MemberHealth, diagnose
+from ..core.observation.view import View, alarms_of, recorded_membership
 from ..core.planner import plan
-from ..core.policy import Policy
 from ..core.ports import Clock, EtcdApi, InstanceGroup, RecordStore
-from ..core.publish import discards_data
-from ..core.restoring import running_restore
-from ..core.stage import has_cluster
-from ..core.tokens import password_clients
-from ..core.view import View, alarms_of, recorded_membership
+from ..core.rules.actions import Act, Decision, PublishRecord, Reason
+from ..core.rules.lost_cluster import is_recent_recovery, known_state
+from ..core.rules.publish import discards_data
+from ..core.rules.restoring import running_restore
+from ..core.stored.stage import has_cluster
 from ..etcd.login import CREDENTIALS_RETRY_DELAY
 from ..runtime.connect import CLIENT_CONFIG, SystemClock, connect, shared_session
 from ..runtime.keep_active import ignore_keep_active

@@ -9,13 +9,13 @@ from ..api.payloads import FinalSnapshotReport, RestoreReport
 from ..api.snapshots import FINAL, name_by_time_or_version
 from ..api.stage import Purpose, StageName, StopObstacle
 from ..buckets.snapshots import as_time
-from ..core.actions import Act, Decision, Reason
-from ..core.etcd_alarms import is_corruption
-from ..core.formation import can_have_data
-from ..core.publish import discards_data, requested_restore
-from ..core.restoring import pending_request, running_restore
-from ..core.stage import Replacing, Saving, Stopped, is_retired, is_saving, stage_of
-from ..core.view import View, alarms_of
+from ..core.facts.etcd_alarms import is_corruption
+from ..core.observation.view import View, alarms_of
+from ..core.rules.actions import Act, Decision, Reason
+from ..core.rules.formation import can_have_data
+from ..core.rules.publish import discards_data, requested_restore
+from ..core.rules.restoring import pending_request, running_restore
+from ..core.stored.stage import Replacing, Saving, Stopped, is_retired, is_saving, stage_of
 
 
 def report_stage(view: View) -> StageName | None:

@@ -4,12 +4,12 @@ from collections.abc import Sequence
 
 from ..api.payloads import ReplacementReport, RestartingRow
 from ..buckets.snapshots import as_time
-from ..core.policy import Policy
-from ..core.publish import current_record
-from ..core.record import Replacement
-from ..core.restarting_members import REPLACEMENT_INTERVAL_S, obstacle_to_replacing
-from ..core.restarts import restarting_instances
-from ..core.view import FormedCluster, View, recorded_membership
+from ..core.facts.policy import Policy
+from ..core.observation.restarts import restarting_instances
+from ..core.observation.view import FormedCluster, View, recorded_membership
+from ..core.rules.publish import current_record
+from ..core.rules.restarting_members import REPLACEMENT_INTERVAL_S, obstacle_to_replacing
+from ..core.stored.record import Replacement
 
 
 def report_restarting(view: View, policy: Policy) -> Sequence[RestartingRow]:

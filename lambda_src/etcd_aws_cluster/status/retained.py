@@ -4,11 +4,11 @@ from collections.abc import Collection
 from urllib.parse import urlsplit
 
 from ..api.diagnosis import Service
-from ..core.etcd_alarms import is_corruption
-from ..core.model import Instance, InstanceId, Lifecycle
-from ..core.record import ClusterRecord
-from ..core.stage import has_cluster
-from ..core.view import View, recorded_membership
+from ..core.facts.etcd_alarms import is_corruption
+from ..core.facts.model import Instance, InstanceId, Lifecycle
+from ..core.observation.view import View, recorded_membership
+from ..core.stored.record import ClusterRecord
+from ..core.stored.stage import has_cluster
 from .lifecycle import report_final_snapshot
 
 

@@ -23,7 +23,7 @@ from etcd_aws_cluster.buckets.metadata import Owner, owner_name
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket, as_time
 from etcd_aws_cluster.certificates.ca import CaGeneration, Subject, new_key
 from etcd_aws_cluster.core.errors import SnapshotError
-from etcd_aws_cluster.core.health import CertificateEnds
+from etcd_aws_cluster.core.metrics import CertificateEnds
 from etcd_aws_cluster.snapshot.mvcc import Database
 from lab.local_aws.alarm_rules import ALARM
 from tests.fakes.expiring_buckets import ExpiringBuckets

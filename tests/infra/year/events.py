@@ -6,8 +6,8 @@ from unittest.mock import Mock, patch
 
 from botocore.exceptions import ClientError
 
-from etcd_aws_cluster.core.diagnosis import diagnose
-from etcd_aws_cluster.core.view import view_without_group
+from etcd_aws_cluster.core.observation.diagnosis import diagnose
+from etcd_aws_cluster.core.observation.view import view_without_group
 from etcd_aws_cluster.deployment.guard.window import window_problems
 from tests.fakes.etcd_hosts import FAST_SYNC_S
 from tests.infra.monitored import DAY_S

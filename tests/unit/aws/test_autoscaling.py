@@ -14,7 +14,7 @@ from botocore.stub import Stubber
 
 from etcd_aws_cluster.aws.autoscaling import AutoScalingInstanceGroup
 from etcd_aws_cluster.core.errors import AwsError, GroupGoneError
-from etcd_aws_cluster.core.model import Ec2State, Instance, InstanceId, Lifecycle, Result, Transition
+from etcd_aws_cluster.core.facts.model import Ec2State, Instance, InstanceId, Lifecycle, Result, Transition
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_group import FakeGroup
 from tests.unit.aws.stubs import SESSION, asg, asg_instance, ec2, ec2_instance, scripted

@@ -6,7 +6,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.core.errors import AwsError
-from etcd_aws_cluster.core.model import InstanceId, Result, Transition
+from etcd_aws_cluster.core.facts.model import InstanceId, Result, Transition
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_group import FakeGroup
 

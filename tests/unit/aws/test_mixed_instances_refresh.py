@@ -11,7 +11,7 @@ import pytest
 from botocore.validate import validate_parameters
 
 from etcd_aws_cluster.aws.autoscaling import AutoScalingInstanceGroup
-from etcd_aws_cluster.core.model import Result, Transition
+from etcd_aws_cluster.core.facts.model import Result, Transition
 from tests.fakes.fake_group import HOOKS
 from tests.fakes.fake_session import FakeSession
 

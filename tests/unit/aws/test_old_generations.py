@@ -9,7 +9,7 @@ import pytest
 
 from etcd_aws_cluster.aws.parameter_store import SsmRecordStore
 from etcd_aws_cluster.core.errors import RecordError
-from etcd_aws_cluster.core.record import RecordState
+from etcd_aws_cluster.core.stored.record import RecordState
 from etcd_aws_cluster.repair.record import look
 from tests.builders import a_member, a_record
 from tests.fakes.fake_store import Parameters

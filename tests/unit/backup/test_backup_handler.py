@@ -24,8 +24,8 @@ from etcd_aws_cluster.buckets.chain import Segment
 from etcd_aws_cluster.buckets.changes import ChangeBucket
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.errors import AwsError, EtcdError, RecordError, SnapshotError
-from etcd_aws_cluster.core.model import MemberStatus
-from etcd_aws_cluster.core.record import RecordState, Restore
+from etcd_aws_cluster.core.facts.model import MemberStatus
+from etcd_aws_cluster.core.stored.record import RecordState, Restore
 from tests.deployed import MIB, Deployed, put_events, snapshot_file, with_damaged_page
 from tests.fakes.fake_auth import FakeAuth
 

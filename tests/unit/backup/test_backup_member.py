@@ -13,7 +13,7 @@ from aws_lambda_powertools.utilities.metadata import LambdaMetadata
 from etcd_aws_cluster.backup import source as members
 from etcd_aws_cluster.backup.source import same_zone
 from etcd_aws_cluster.core.errors import AwsError, EtcdError
-from etcd_aws_cluster.core.model import MemberStatus
+from etcd_aws_cluster.core.facts.model import MemberStatus
 from etcd_aws_cluster.runtime.members import best_member, read_members
 from tests.builders import a_member, iid, mid, statuses_of
 

@@ -9,7 +9,7 @@ import pytest
 
 from etcd_aws_cluster.backup.source import existing_record
 from etcd_aws_cluster.core.errors import RecordError
-from etcd_aws_cluster.core.record import ClusterRecord
+from etcd_aws_cluster.core.stored.record import ClusterRecord
 from tests.builders import a_member, a_record
 from tests.fakes.fake_store import FakeStore
 

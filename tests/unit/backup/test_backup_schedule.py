@@ -21,8 +21,8 @@ from etcd_aws_cluster.backup.interval import MONTH_MIN, interval_s, price
 from etcd_aws_cluster.buckets.metadata import MEMBER, SnapshotInfo, metadata_of
 from etcd_aws_cluster.buckets.snapshots import HOUR_S, as_time
 from etcd_aws_cluster.core.errors import AwsError, EtcdError
-from etcd_aws_cluster.core.model import DataHash, EtcdAlarm, MemberId, MemberStatus
-from etcd_aws_cluster.core.policy import Policy
+from etcd_aws_cluster.core.facts.model import DataHash, EtcdAlarm, MemberId, MemberStatus
+from etcd_aws_cluster.core.facts.policy import Policy
 from tests.builders import a_member, a_record, iid, statuses_of
 from tests.fakes.fake_store import FakeStore
 from tests.world import OneAfterTheOther

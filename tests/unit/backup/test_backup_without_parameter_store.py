@@ -9,8 +9,8 @@ from botocore.exceptions import ClientError
 from etcd_aws_cluster.api import backup_operations as operations
 from etcd_aws_cluster.backup import function, last_record, schedule
 from etcd_aws_cluster.core.errors import AwsError, RecordError
-from etcd_aws_cluster.core.etcd_alarms import write_fence
-from etcd_aws_cluster.core.record import RecordState
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
+from etcd_aws_cluster.core.stored.record import RecordState
 from tests.deployed import Deployed, put_events, snapshot_file
 
 pytestmark = pytest.mark.filterwarnings("ignore:No application metrics to publish")

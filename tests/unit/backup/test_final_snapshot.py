@@ -11,9 +11,9 @@ from etcd_aws_cluster.backup.continuous.capture import capture
 from etcd_aws_cluster.backup.inspection import UnusableSnapshotError
 from etcd_aws_cluster.backup.saving import Saver, Storage
 from etcd_aws_cluster.core.errors import AwsError, EtcdError, SnapshotError
-from etcd_aws_cluster.core.etcd_alarms import write_fence
-from etcd_aws_cluster.core.model import DataHash, EtcdAlarm, MemberId, MemberStatus
-from etcd_aws_cluster.core.stage import Saving
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
+from etcd_aws_cluster.core.facts.model import DataHash, EtcdAlarm, MemberId, MemberStatus
+from etcd_aws_cluster.core.stored.stage import Saving
 from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.etcd.wire import with_error
 from etcd_aws_cluster.runtime import members

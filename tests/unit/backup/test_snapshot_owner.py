@@ -17,7 +17,7 @@ from etcd_aws_cluster.backup.trial_restore import CannotRunError
 from etcd_aws_cluster.buckets.metadata import Owner, SnapshotInfo
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.errors import AwsError, SnapshotError
-from etcd_aws_cluster.core.record import Restore
+from etcd_aws_cluster.core.stored.record import Restore
 from etcd_aws_cluster.snapshot.mvcc import StoredUser
 from etcd_aws_cluster.status.backups import oldest_and_newest
 from tests.builders import CLUSTER, SAVING, a_member, a_record, iid

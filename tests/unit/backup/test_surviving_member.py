@@ -6,7 +6,7 @@ import pytest
 
 from etcd_aws_cluster.backup.unfenced import best_remaining, take_of_best_remaining
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.model import MemberStatus
+from etcd_aws_cluster.core.facts.model import MemberStatus
 
 
 def test_the_survivor_with_the_highest_revision_is_chosen():

@@ -20,7 +20,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from etcd_aws_cluster.certificates.ca import CaGeneration, Subject, key_pem, member, new_key, pem
 from etcd_aws_cluster.core.errors import AwsError, CertificateError, ClusterError
-from etcd_aws_cluster.core.health import CertificateEnds
+from etcd_aws_cluster.core.metrics import CertificateEnds
 from etcd_aws_cluster.runtime.client_tls import ClientTls, TlsCredentials, given_credentials, signed_credentials
 from tests.fakes.fake_clock import FakeClock
 from tests.pki import credentials

@@ -8,7 +8,7 @@ from urllib.parse import parse_qs, quote
 import pytest
 
 from etcd_aws_cluster.certificates.signer import Caller, RefusedError, checked_query, role_session
-from etcd_aws_cluster.core.trust import only_ec2_may_assume
+from etcd_aws_cluster.core.access.trust import only_ec2_may_assume
 from tests.unit.certificates.callers import ACCOUNT, FIELDS, NOW, TRUST_POLICIES, identity, query
 
 

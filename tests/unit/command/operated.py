@@ -21,8 +21,8 @@ from etcd_aws_cluster.api.snapshots import choose
 from etcd_aws_cluster.api.stage import STOP_OBSTACLES
 from etcd_aws_cluster.backup.unfenced import take_of_best_remaining
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.record import RecordState
-from etcd_aws_cluster.core.stage import has_cluster
+from etcd_aws_cluster.core.stored.record import RecordState
+from etcd_aws_cluster.core.stored.stage import has_cluster
 from etcd_aws_cluster.runtime.members import voter_endpoints
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 from etcd_aws_cluster.status import function as status_function

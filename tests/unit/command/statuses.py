@@ -9,8 +9,8 @@ import pytest
 
 from etcd_aws.client.status import parse_status
 from etcd_aws.commands.status import show, show_status
-from etcd_aws_cluster.core.model import InstanceId
-from etcd_aws_cluster.core.view import View
+from etcd_aws_cluster.core.facts.model import InstanceId
+from etcd_aws_cluster.core.observation.view import View
 from etcd_aws_cluster.status.function import describe, observe
 from tests.unit.runtime.function_settings import read
 from tests.world import World

@@ -139,4 +139,4 @@ def test_a_reader_that_stops_early_causes_no_traceback():
 def test_the_command_starts_without_modules_that_few_subcommands_need():
     code = "import sys, etcd_aws.__main__; print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
-    assert not {"aws_cdk", "pydantic", "rich.progress", "etcd_aws_cluster.core.model"} & set(modules)
+    assert not {"aws_cdk", "pydantic", "rich.progress", "etcd_aws_cluster.core.facts.model"} & set(modules)

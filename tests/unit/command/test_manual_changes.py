@@ -13,7 +13,7 @@ from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.restore import Phase
 from etcd_aws_cluster.controller.reconcile import BackgroundTask
 from etcd_aws_cluster.controller.tasks.hook_check import report_broken_hooks
-from etcd_aws_cluster.core.policy import Policy
+from etcd_aws_cluster.core.facts.policy import Policy
 from tests.manual_changes import (
     BROKEN_HOOK,
     BROKEN_TERMINATE_HOOK,

@@ -8,7 +8,7 @@ from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
 from etcd_aws.commands import connect
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.record import RecordState
+from etcd_aws_cluster.core.stored.record import RecordState
 from etcd_aws_cluster.repair import function as repair_function
 from etcd_aws_cluster.status import function as status_function
 from tests.deployed import Deployed

@@ -11,7 +11,7 @@ from etcd_aws.client.functions import Function
 from etcd_aws.client.status import parse_status
 from etcd_aws.messages.restart_notice import restart_notice
 from etcd_aws_cluster.api.clients import Client, clients_path
-from etcd_aws_cluster.core.tokens import password_clients
+from etcd_aws_cluster.core.access.tokens import password_clients
 from etcd_aws_cluster.status.function import describe, read_password_clients
 from tests.fakes.fake_store import Parameters
 from tests.unit.command.statuses import observed, oldest_status, printed, status

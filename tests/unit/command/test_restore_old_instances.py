@@ -5,7 +5,7 @@ from botocore.exceptions import ClientError
 
 from etcd_aws.client.ready import require_writable
 from etcd_aws.client.status import parse_status
-from etcd_aws_cluster.core.stage import is_retired
+from etcd_aws_cluster.core.stored.stage import is_retired
 from tests.unit.command.operated import Operated
 from tests.unit.controller.operations import fail_hosts, request_restore, stored_record
 

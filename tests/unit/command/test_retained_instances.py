@@ -9,8 +9,8 @@ from datetime import timedelta
 import pytest
 
 from etcd_aws_cluster.api.diagnosis import Service
-from etcd_aws_cluster.core.model import Lifecycle
-from etcd_aws_cluster.core.stage import is_forming, is_retired
+from etcd_aws_cluster.core.facts.model import Lifecycle
+from etcd_aws_cluster.core.stored.stage import is_forming, is_retired
 from etcd_aws_cluster.status.retained import report_empty_retained_instances
 from tests.unit.command.operated import Operated
 from tests.unit.command.statuses import hang, observed, oldest_status, printed

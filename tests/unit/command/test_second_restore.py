@@ -7,7 +7,7 @@ import re
 import pytest
 
 from etcd_aws_cluster.api.restore import Phase
-from etcd_aws_cluster.core.stage import has_cluster, is_forming, is_retired, stage_of
+from etcd_aws_cluster.core.stored.stage import has_cluster, is_forming, is_retired, stage_of
 from tests.unit.command.operated import Operated
 from tests.unit.controller.operations import boot_slowly
 

@@ -18,8 +18,8 @@ from etcd_aws_cluster.api.alarms import REASONS
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.version import VERSION
 from etcd_aws_cluster.buckets.snapshots import list_snapshots
-from etcd_aws_cluster.core.actions import Reason
-from etcd_aws_cluster.core.model import EtcdAlarm, InstanceId, MemberId
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, InstanceId, MemberId
+from etcd_aws_cluster.core.rules.actions import Reason
 from etcd_aws_cluster.status.backups import last_backup
 from etcd_aws_cluster.status.function import (
     add_alarms,

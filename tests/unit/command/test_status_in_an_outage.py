@@ -9,7 +9,7 @@ from etcd_aws.client.status import parse_status
 from etcd_aws.commands.log import ControllerLog
 from etcd_aws.commands.status import show, show_status
 from etcd_aws_cluster.api.alarms import ALARMS
-from etcd_aws_cluster.core.model import MemberStatus
+from etcd_aws_cluster.core.facts.model import MemberStatus
 from etcd_aws_cluster.status.function import add_alarms, describe, obstacle_to_final_snapshot
 from tests.fakes.fake_clock import FakeClock
 from tests.unit.aws.stubs import SESSION

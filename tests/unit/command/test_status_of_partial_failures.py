@@ -10,7 +10,7 @@ from etcd_aws.client.health import health
 from etcd_aws.client.status import parse_status
 from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.controller.tasks.performance import Performance
-from etcd_aws_cluster.core.model import MemberStatus
+from etcd_aws_cluster.core.facts.model import MemberStatus
 from etcd_aws_cluster.etcd.wire import parse_versions
 from etcd_aws_cluster.status.function import add_alarms, add_metrics
 from tests.fakes.etcd_hosts import CONTROLLER

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import pytest
 
 from etcd_aws.errors import CommandError
-from etcd_aws_cluster.core.etcd_alarms import write_fence
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from etcd_aws_cluster.etcd.protobuf import encode
 from etcd_aws_cluster.snapshot import bolt
 from tests.unit.command.transfer_stack import TransferStack, export, snapshot_of

@@ -9,7 +9,7 @@ from etcd_aws.commands.destroy.final_data import FinalData
 from etcd_aws.console import Consent
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.core.errors import RecordError
-from etcd_aws_cluster.core.record import ClusterRecord
+from etcd_aws_cluster.core.stored.record import ClusterRecord
 from tests.unit.command.operated import Operated
 
 LATER_RELEASE = [{"new_key": {"a": 1}, "saving_for": "new-purpose"}, {"schema": 2, "new_key": 1}]

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from etcd_aws_cluster.core.record import Restore
+from etcd_aws_cluster.core.stored.record import Restore
 from tests.builders import a_member, a_record
 
 EMPTY = a_record([a_member(1)], state="new", generation=2)

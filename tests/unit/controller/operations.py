@@ -11,9 +11,9 @@ from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.restore import RestoreRequest
 from etcd_aws_cluster.aws.errors import aws_call
-from etcd_aws_cluster.core.policy import Policy
-from etcd_aws_cluster.core.record import ClusterRecord
-from etcd_aws_cluster.core.restoring import forming_generation
+from etcd_aws_cluster.core.facts.policy import Policy
+from etcd_aws_cluster.core.rules.restoring import forming_generation
+from etcd_aws_cluster.core.stored.record import ClusterRecord
 from tests.world import World, formed
 
 _ids = itertools.count(1)

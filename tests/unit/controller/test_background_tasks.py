@@ -3,7 +3,7 @@
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.controller.reconcile import BackgroundTask
 from etcd_aws_cluster.core.errors import AwsError
-from etcd_aws_cluster.core.view import View
+from etcd_aws_cluster.core.observation.view import View
 from tests.world import World
 
 

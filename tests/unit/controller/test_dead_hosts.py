@@ -11,7 +11,7 @@ from unittest.mock import patch
 
 import pytest
 
-from etcd_aws_cluster.core.model import InstanceId, MemberStatus
+from etcd_aws_cluster.core.facts.model import InstanceId, MemberStatus
 from tests.fakes.fake_ec2 import FakeInstance
 from tests.unit.controller.troubles import answer, endpoint
 from tests.world import World, formed

@@ -12,7 +12,7 @@ from etcd_aws_cluster.aws.route53 import Domain, shorten_negative_caching, wante
 from etcd_aws_cluster.controller.tasks.dns import DnsSync
 from etcd_aws_cluster.controller.tasks.setup import Missing
 from etcd_aws_cluster.core.errors import AwsError, NameTakenError
-from etcd_aws_cluster.core.view import View
+from etcd_aws_cluster.core.observation.view import View
 from etcd_aws_cluster.deployment import dns_cleanup
 from etcd_aws_cluster.deployment.dns_cleanup import delete_records
 from tests.builders import a_cohort_record, a_member, a_view, an_instance, iid, ip

@@ -11,7 +11,7 @@ from collections.abc import Callable
 
 import pytest
 
-from etcd_aws_cluster.core.model import InstanceId, Lifecycle, Result, Transition
+from etcd_aws_cluster.core.facts.model import InstanceId, Lifecycle, Result, Transition
 from tests.world import World, formed
 
 Event = Callable[[World, InstanceId], object]

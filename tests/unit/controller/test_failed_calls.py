@@ -10,7 +10,7 @@ import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.errors import AwsError, GroupGoneError
-from etcd_aws_cluster.core.model import InstanceId, Result, Transition
+from etcd_aws_cluster.core.facts.model import InstanceId, Result, Transition
 from tests.world import RUN_S, World, formed
 
 RESERVE_S = 10

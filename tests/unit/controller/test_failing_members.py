@@ -9,8 +9,8 @@ import pytest
 
 from etcd_aws_cluster.api.symptoms import Fault
 from etcd_aws_cluster.core.errors import AwsError
-from etcd_aws_cluster.core.policy import Policy
-from etcd_aws_cluster.core.record import ClusterRecord
+from etcd_aws_cluster.core.facts.policy import Policy
+from etcd_aws_cluster.core.stored.record import ClusterRecord
 from tests.fakes.etcd_hosts import CONTROLLER, FAST_SYNC_S
 from tests.unit.command.statuses import printed, status
 from tests.unit.controller.troubles import poll_every, refuse_launches

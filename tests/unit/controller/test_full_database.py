@@ -4,9 +4,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from etcd_aws_cluster.core.defragmentation import disarm_no_space
 from etcd_aws_cluster.core.errors import AwsError, EtcdError
-from etcd_aws_cluster.core.model import EtcdAlarm, MemberId, MemberStatus
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId, MemberStatus
+from etcd_aws_cluster.core.rules.defragmentation import disarm_no_space
 from etcd_aws_cluster.status.function import describe, observe
 from tests.unit.command.statuses import printed
 from tests.unit.controller.troubles import REVISION, Full, endpoint

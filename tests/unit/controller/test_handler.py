@@ -19,7 +19,7 @@ from etcd_aws_cluster.controller.function import handle, reconcile
 from etcd_aws_cluster.controller.reconcile import Reconciler, RunReport
 from etcd_aws_cluster.controller.wiring import Controller
 from etcd_aws_cluster.core.errors import GroupGoneError, InvariantViolationError, RecordError
-from etcd_aws_cluster.core.policy import Policy
+from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.runtime.telemetry import Telemetry, logger, metrics
 from tests.deployed import Deployed
 from tests.fakes.fake_clock import FakeClock

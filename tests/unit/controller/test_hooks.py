@@ -8,8 +8,8 @@ import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.errors import AwsError, InvariantViolationError
-from etcd_aws_cluster.core.model import Transition
-from etcd_aws_cluster.core.record import Stored
+from etcd_aws_cluster.core.facts.model import Transition
+from etcd_aws_cluster.core.stored.record import Stored
 from tests.fakes.fake_group import HOOKS
 from tests.world import World
 

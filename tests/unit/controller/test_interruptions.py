@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 from etcd_aws_cluster.core.errors import AwsError
-from etcd_aws_cluster.core.model import Transition
-from etcd_aws_cluster.core.policy import Policy
+from etcd_aws_cluster.core.facts.model import Transition
+from etcd_aws_cluster.core.facts.policy import Policy
 from tests.world import World
 
 AWS_CALLS = ("read", "complete", "heartbeat", "mark_unhealthy")

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from etcd_aws_cluster.core.model import Transition
-from etcd_aws_cluster.core.record import ClusterRecord, RecordState
+from etcd_aws_cluster.core.facts.model import Transition
+from etcd_aws_cluster.core.stored.record import ClusterRecord, RecordState
 from tests.world import World, formed
 
 

@@ -6,14 +6,14 @@ from dataclasses import replace
 import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
-from etcd_aws_cluster.core.actions import RemoveMember
 from etcd_aws_cluster.core.errors import InvariantViolationError
+from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.core.invariants import check
-from etcd_aws_cluster.core.leaving import is_any_voter_held
+from etcd_aws_cluster.core.observation.leaving import is_any_voter_held
 from etcd_aws_cluster.core.planner import plan
-from etcd_aws_cluster.core.policy import Policy
 from etcd_aws_cluster.core.polling import PollIntervals
-from etcd_aws_cluster.core.record import Pause
+from etcd_aws_cluster.core.rules.actions import RemoveMember
+from etcd_aws_cluster.core.stored.record import Pause
 from tests.builders import NOW, POLICY, a_member, a_record, a_view, an_instance, decide, mid
 from tests.fakes.etcd_hosts import FAST_SYNC_S
 from tests.unit.controller.troubles import refuse_launches

@@ -4,9 +4,9 @@ import pytest
 
 from etcd_aws_cluster.api.restore import AcceptedLoss, Phase
 from etcd_aws_cluster.aws.route53 import Domain, wanted_records
-from etcd_aws_cluster.core.actions import Reason
 from etcd_aws_cluster.core.planner import plan
-from etcd_aws_cluster.core.stage import is_retired
+from etcd_aws_cluster.core.rules.actions import Reason
+from etcd_aws_cluster.core.stored.stage import is_retired
 from etcd_aws_cluster.status.function import observe
 from tests.unit.controller.operations import (
     fail_hosts,

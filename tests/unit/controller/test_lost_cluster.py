@@ -8,9 +8,9 @@ from datetime import timedelta
 import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
-from etcd_aws_cluster.core.lost_cluster import recover_lost_cluster
-from etcd_aws_cluster.core.model import InstanceId
-from etcd_aws_cluster.core.policy import Policy
+from etcd_aws_cluster.core.facts.model import InstanceId
+from etcd_aws_cluster.core.facts.policy import Policy
+from etcd_aws_cluster.core.rules.lost_cluster import recover_lost_cluster
 from tests.unit.controller.operations import ask, discard, running, with_data
 from tests.unit.core.lost_views import LOST_BESIDE_ANOTHER, lost
 from tests.world import World

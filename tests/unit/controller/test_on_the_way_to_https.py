@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.policy import Policy
+from etcd_aws_cluster.core.facts.policy import Policy
 from tests.fakes.etcd_hosts import Cluster, Process
 from tests.fakes.fake_membership import FakeEtcd
 from tests.world import World

@@ -9,9 +9,9 @@ from botocore.exceptions import ReadTimeoutError
 
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.symptoms import Symptom
-from etcd_aws_cluster.core.model import EtcdAlarm, MemberStatus
-from etcd_aws_cluster.core.policy import Policy
-from etcd_aws_cluster.core.stage import is_retired
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberStatus
+from etcd_aws_cluster.core.facts.policy import Policy
+from etcd_aws_cluster.core.stored.stage import is_retired
 from lab.local_aws.autoscaling.ports import ApiError
 from tests.fakes.fake_ec2 import FakeInstance
 from tests.unit.controller.operations import request_restore, with_data

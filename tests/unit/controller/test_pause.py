@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from etcd_aws_cluster.api.metrics import Metric
-from etcd_aws_cluster.core.model import Transition
+from etcd_aws_cluster.core.facts.model import Transition
 from tests.world import formed
 
 

@@ -13,7 +13,7 @@ from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.controller.tasks.member_metrics import MetricsReader
 from etcd_aws_cluster.controller.tasks.performance import Performance, percentile
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.model import MemberMetrics, MemberStatus
+from etcd_aws_cluster.core.facts.model import MemberMetrics, MemberStatus
 from etcd_aws_cluster.etcd.client import EtcdClient
 from tests.builders import a_view
 from tests.unit.etcd.scripted_server import ok, serving_paths

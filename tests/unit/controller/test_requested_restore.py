@@ -9,9 +9,9 @@ from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.restore import AcceptedLoss, Phase
 from etcd_aws_cluster.backup.inspection import UnusableSnapshotError
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.model import Transition
-from etcd_aws_cluster.core.record import ClusterRecord, RecordState
-from etcd_aws_cluster.core.stage import is_forming
+from etcd_aws_cluster.core.facts.model import Transition
+from etcd_aws_cluster.core.stored.record import ClusterRecord, RecordState
+from etcd_aws_cluster.core.stored.stage import is_forming
 from tests.unit.controller.operations import (
     ask,
     discard,

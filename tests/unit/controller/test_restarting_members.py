@@ -10,8 +10,8 @@ import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.errors import AwsError
-from etcd_aws_cluster.core.model import InstanceId
-from etcd_aws_cluster.core.record import MAX_BYTES, ClusterRecord, Replacement
+from etcd_aws_cluster.core.facts.model import InstanceId
+from etcd_aws_cluster.core.stored.record import MAX_BYTES, ClusterRecord, Replacement
 from tests.fakes.fake_group import FakeGroup
 from tests.unit.command.statuses import printed, status
 from tests.unit.controller.troubles import answer, poll_every

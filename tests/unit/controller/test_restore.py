@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 
-from etcd_aws_cluster.core.model import EtcdAlarm, MemberId
-from etcd_aws_cluster.core.record import RecordState
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId
+from etcd_aws_cluster.core.stored.record import RecordState
 from tests.unit.controller.operations import ask
 from tests.world import World, formed
 

@@ -7,8 +7,8 @@ import pytest
 
 from etcd_aws_cluster.api.restore import AcceptedLoss, Phase
 from etcd_aws_cluster.core.errors import AwsError
-from etcd_aws_cluster.core.model import EtcdAlarm, MemberId, Result, Transition
-from etcd_aws_cluster.core.stage import is_forming, is_saving
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId, Result, Transition
+from etcd_aws_cluster.core.stored.stage import is_forming, is_saving
 from tests.unit.controller.operations import (
     deploy,
     has_all_data,

@@ -8,7 +8,7 @@ import pytest
 
 from etcd_aws_cluster.api.restore import AcceptedLoss, Phase
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.etcd_alarms import write_fence
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from tests.fakes.etcd_hosts import FAST_SYNC_S
 from tests.unit.controller.operations import (
     deploy,

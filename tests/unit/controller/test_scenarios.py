@@ -9,9 +9,9 @@ import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.errors import EtcdError, InvariantViolationError
-from etcd_aws_cluster.core.model import MemberId, Result, Transition
+from etcd_aws_cluster.core.facts.model import MemberId, Result, Transition
 from etcd_aws_cluster.core.polling import PollIntervals
-from etcd_aws_cluster.core.record import RecordState
+from etcd_aws_cluster.core.stored.record import RecordState
 from etcd_aws_cluster.repair.record import Text, newest_good, record_problem
 from tests.fakes.etcd_hosts import endpoint_of
 from tests.fakes.fake_membership import FakeEtcd
@@ -370,7 +370,7 @@ def test_a_voter_counts_even_if_an_outdated_record_lacks_it() -> None:
 def test_an_action_that_would_break_a_safety_rule_stops_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
     """The planner is replaced by one that removes any member: the second check must stop it."""
     from etcd_aws_cluster.controller import reconcile  # noqa: PLC0415
-    from etcd_aws_cluster.core.actions import Act, Reason, RemoveMember  # noqa: PLC0415
+    from etcd_aws_cluster.core.rules.actions import Act, Reason, RemoveMember  # noqa: PLC0415
 
     world = formed()
     victim = world.cluster().voters[0].member_id

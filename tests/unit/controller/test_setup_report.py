@@ -10,7 +10,7 @@ from etcd_aws_cluster.api.payloads import SetupReport
 from etcd_aws_cluster.controller.reconcile import BackgroundTask
 from etcd_aws_cluster.controller.tasks.setup import Missing, SetupReporter
 from etcd_aws_cluster.controller.wiring import build
-from etcd_aws_cluster.core.record import Pause
+from etcd_aws_cluster.core.stored.record import Pause
 from tests.builders import NOW, SAVING, a_cohort_record, a_member, a_record, a_view
 from tests.fakes.fake_store import FakeStore
 from tests.unit.runtime.function_settings import read

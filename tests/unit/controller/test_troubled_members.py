@@ -8,9 +8,9 @@ import pytest
 
 from etcd_aws_cluster.backup.divergence import choose_source
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.grace import is_grace_over
-from etcd_aws_cluster.core.model import DataHash, InstanceId, MemberStatus, Result, Transition
-from etcd_aws_cluster.core.record import MAX_BYTES, ClusterRecord, FinalSnapshot
+from etcd_aws_cluster.core.facts.model import DataHash, InstanceId, MemberStatus, Result, Transition
+from etcd_aws_cluster.core.observation.grace import is_grace_over
+from etcd_aws_cluster.core.stored.record import MAX_BYTES, ClusterRecord, FinalSnapshot
 from etcd_aws_cluster.status.function import observe
 from tests.fakes.fake_membership import FakeEtcd
 from tests.unit.controller.troubles import answer, endpoint

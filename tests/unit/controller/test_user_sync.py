@@ -16,10 +16,10 @@ from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.restore import Phase, RestoreProgress, RestoreRequest
 from etcd_aws_cluster.controller.tasks.setup import Missing
 from etcd_aws_cluster.controller.tasks.users import UserSync
+from etcd_aws_cluster.core.access.users import prefix_range
 from etcd_aws_cluster.core.errors import AwsError, EtcdError, UserError
-from etcd_aws_cluster.core.model import ClusterId
-from etcd_aws_cluster.core.record import Pause, RecordState
-from etcd_aws_cluster.core.users import prefix_range
+from etcd_aws_cluster.core.facts.model import ClusterId
+from etcd_aws_cluster.core.stored.record import Pause, RecordState
 from etcd_aws_cluster.etcd.users import UserApi
 from tests.builders import NOW, SAVING, a_member, a_record, a_view, statuses_of
 from tests.fakes.fake_auth import FakeAuth, StoredUser

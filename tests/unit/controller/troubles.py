@@ -8,7 +8,7 @@ from datetime import timedelta
 
 import pytest
 
-from etcd_aws_cluster.core.model import EtcdAlarm, InstanceId, MemberStatus
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, InstanceId, MemberStatus
 from lab.local_aws.autoscaling.ports import ApiError
 from tests.world import POLL_INTERVALS, World, formed
 

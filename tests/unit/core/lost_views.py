@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from etcd_aws_cluster.core.view import View
+from etcd_aws_cluster.core.observation.view import View
 from tests.builders import SAVING, a_member, a_record, a_view, an_instance, iid, saving
 
 THREE = (a_member(1), a_member(2), a_member(3))

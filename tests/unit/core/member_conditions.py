@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from etcd_aws_cluster.api.diagnosis import MemberState
 from etcd_aws_cluster.api.symptoms import Symptom
-from etcd_aws_cluster.core.model import ClusterId, MemberStatus
+from etcd_aws_cluster.core.facts.model import ClusterId, MemberStatus
 from tests.builders import a_member, a_view, an_instance, statuses_of
 
 THREE = tuple(a_member(n) for n in (1, 2, 3))

@@ -9,8 +9,8 @@ from itertools import zip_longest
 
 import pytest
 
-from etcd_aws_cluster.core.etcd_alarms import write_fence
-from etcd_aws_cluster.core.model import (
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
+from etcd_aws_cluster.core.facts.model import (
     ClusterId,
     DataHash,
     EtcdAlarm,
@@ -20,9 +20,9 @@ from etcd_aws_cluster.core.model import (
     MemberStatus,
     Transition,
 )
-from etcd_aws_cluster.core.policy import Policy
-from etcd_aws_cluster.core.record import ClusterRecord, FinalSnapshot, Pause, Restore
-from etcd_aws_cluster.core.view import View
+from etcd_aws_cluster.core.facts.policy import Policy
+from etcd_aws_cluster.core.observation.view import View
+from etcd_aws_cluster.core.stored.record import ClusterRecord, FinalSnapshot, Pause, Restore
 from tests.builders import (
     ARN,
     CLUSTER,

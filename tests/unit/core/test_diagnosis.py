@@ -7,11 +7,11 @@ import pytest
 
 from etcd_aws_cluster.api.diagnosis import MemberState, Service
 from etcd_aws_cluster.api.symptoms import FAILING_STARTS, Symptom
-from etcd_aws_cluster.core.diagnosis import diagnose
-from etcd_aws_cluster.core.etcd_alarms import write_fence
-from etcd_aws_cluster.core.model import EtcdAlarm
-from etcd_aws_cluster.core.stall import Stall
-from etcd_aws_cluster.core.view import view_without_group
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
+from etcd_aws_cluster.core.facts.model import EtcdAlarm
+from etcd_aws_cluster.core.facts.stall import Stall
+from etcd_aws_cluster.core.observation.diagnosis import diagnose
+from etcd_aws_cluster.core.observation.view import view_without_group
 from tests.builders import NOW, a_cohort_record, a_member, a_record, a_view, an_instance, iid, mid, statuses_of
 from tests.unit.core.member_conditions import CONDITIONS, THREE, view_of
 

@@ -7,7 +7,12 @@ from dataclasses import replace
 import pytest
 
 from etcd_aws_cluster.api.restore import AcceptedLoss, Phase, RestoreProgress, RestoreRequest
-from etcd_aws_cluster.core.actions import (
+from etcd_aws_cluster.core.errors import InvariantViolationError
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, Instance, MemberId, Result, Transition
+from etcd_aws_cluster.core.invariants import check
+from etcd_aws_cluster.core.observation.view import View
+from etcd_aws_cluster.core.rules.actions import (
     Action,
     AddMember,
     AdoptCluster,
@@ -24,12 +29,7 @@ from etcd_aws_cluster.core.actions import (
     RemoveMember,
     TerminateInstance,
 )
-from etcd_aws_cluster.core.errors import InvariantViolationError
-from etcd_aws_cluster.core.etcd_alarms import write_fence
-from etcd_aws_cluster.core.invariants import check
-from etcd_aws_cluster.core.model import EtcdAlarm, Instance, MemberId, Result, Transition
-from etcd_aws_cluster.core.record import ClusterRecord, RecordState, Restore
-from etcd_aws_cluster.core.view import View
+from etcd_aws_cluster.core.stored.record import ClusterRecord, RecordState, Restore
 from tests.builders import (
     ARN,
     LAST,

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from etcd_aws_cluster.core.actions import MarkUnhealthy, PublishRecord
 from etcd_aws_cluster.core.errors import InvariantViolationError
 from etcd_aws_cluster.core.invariants import check
-from etcd_aws_cluster.core.record import Replacement
+from etcd_aws_cluster.core.rules.actions import MarkUnhealthy, PublishRecord
+from etcd_aws_cluster.core.stored.record import Replacement
 from tests.builders import NOW, a_member, a_record, a_view, iid
 
 NOTE = Replacement(iid(1), int(NOW))

@@ -6,17 +6,17 @@ from datetime import timedelta
 import pytest
 
 from etcd_aws_cluster.api.symptoms import Symptom
-from etcd_aws_cluster.core import leadership
-from etcd_aws_cluster.core.actions import Reason
 from etcd_aws_cluster.core.errors import InvariantViolationError
-from etcd_aws_cluster.core.etcd_alarms import write_fence
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId, MemberStatus
+from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.core.invariants import check
-from etcd_aws_cluster.core.model import EtcdAlarm, MemberId, MemberStatus
+from etcd_aws_cluster.core.observation.view import FormedCluster, recorded_membership
 from etcd_aws_cluster.core.planner import plan
-from etcd_aws_cluster.core.policy import Policy
-from etcd_aws_cluster.core.publish import current_record
-from etcd_aws_cluster.core.record import MAX_BYTES, ClusterRecord, LeaderMove, Pause
-from etcd_aws_cluster.core.view import FormedCluster, recorded_membership
+from etcd_aws_cluster.core.rules import leadership
+from etcd_aws_cluster.core.rules.actions import Reason
+from etcd_aws_cluster.core.rules.publish import current_record
+from etcd_aws_cluster.core.stored.record import MAX_BYTES, ClusterRecord, LeaderMove, Pause
 from tests.builders import NOW, POLICY, SAVING, a_member, a_record, a_view, an_instance, decide, iid, ip, mid
 
 GRACE_S = POLICY.unresponsive_grace.total_seconds()

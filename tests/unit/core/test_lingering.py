@@ -5,15 +5,15 @@ from dataclasses import replace
 import pytest
 
 from etcd_aws_cluster.api.restore import Phase, RestoreProgress
-from etcd_aws_cluster.core.actions import Act, AdoptCluster, FormCluster, PublishRecord
 from etcd_aws_cluster.core.errors import InvariantViolationError
+from etcd_aws_cluster.core.facts.model import MemberStatus
+from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.core.invariants import check
-from etcd_aws_cluster.core.model import MemberStatus
+from etcd_aws_cluster.core.observation.view import endpoints_to_query
 from etcd_aws_cluster.core.planner import plan
-from etcd_aws_cluster.core.policy import Policy
-from etcd_aws_cluster.core.publish import initial_record
-from etcd_aws_cluster.core.record import Restore
-from etcd_aws_cluster.core.view import endpoints_to_query
+from etcd_aws_cluster.core.rules.actions import Act, AdoptCluster, FormCluster, PublishRecord
+from etcd_aws_cluster.core.rules.publish import initial_record
+from etcd_aws_cluster.core.stored.record import Restore
 from tests.builders import NOW, a_member, a_record, a_view, an_instance, iid, ip
 
 POLICY = Policy()

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from etcd_aws_cluster.core.model import Ec2State, Lifecycle
-from etcd_aws_cluster.core.policy import Policy
+from etcd_aws_cluster.core.facts.model import Ec2State, Lifecycle
+from etcd_aws_cluster.core.facts.policy import Policy
 from tests.builders import a_member, a_view, an_instance
 
 

@@ -7,9 +7,9 @@ from datetime import timedelta
 
 import pytest
 
-from etcd_aws_cluster.core.actions import Act, Decision, PromoteMember, Reason, Refuse, Settled, Wait
-from etcd_aws_cluster.core.model import MemberId
+from etcd_aws_cluster.core.facts.model import MemberId
 from etcd_aws_cluster.core.polling import PollIntervals
+from etcd_aws_cluster.core.rules.actions import Act, Decision, PromoteMember, Reason, Refuse, Settled, Wait
 from tests.builders import POLICY, a_view
 
 EXPECTED = Wait(reason=Reason.MEMBER_STARTING)

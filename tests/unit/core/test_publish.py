@@ -7,11 +7,11 @@ from dataclasses import replace
 
 import pytest
 
-from etcd_aws_cluster.core.actions import Act, AdoptCluster, ConcludeFormation, FormCluster, PublishRecord
+from etcd_aws_cluster.core.observation.view import View, read_membership
 from etcd_aws_cluster.core.planner import plan
-from etcd_aws_cluster.core.publish import current_record
-from etcd_aws_cluster.core.record import ClusterRecord, RecordState
-from etcd_aws_cluster.core.view import View, read_membership
+from etcd_aws_cluster.core.rules.actions import Act, AdoptCluster, ConcludeFormation, FormCluster, PublishRecord
+from etcd_aws_cluster.core.rules.publish import current_record
+from etcd_aws_cluster.core.stored.record import ClusterRecord, RecordState
 from tests.builders import CLUSTER, NOW, POLICY, a_cohort_record, a_member, a_record, a_view, an_instance
 
 VOTERS = [a_member(n) for n in (1, 2, 3)]

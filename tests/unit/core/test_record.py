@@ -9,9 +9,9 @@ import pytest
 
 from etcd_aws_cluster.api.restore import AcceptedLoss, Phase, RestoreProgress
 from etcd_aws_cluster.core.errors import RecordError
-from etcd_aws_cluster.core.model import ClusterId, InstanceId, MemberId
-from etcd_aws_cluster.core.publish import retire
-from etcd_aws_cluster.core.record import MAX_BYTES, MAX_ENTRY_BYTES, ClusterRecord, RecordState, Restore
+from etcd_aws_cluster.core.facts.model import ClusterId, InstanceId, MemberId
+from etcd_aws_cluster.core.rules.publish import retire
+from etcd_aws_cluster.core.stored.record import MAX_BYTES, MAX_ENTRY_BYTES, ClusterRecord, RecordState, Restore
 from tests.builders import a_cohort_record, a_member, a_record, a_recorded
 
 

@@ -7,11 +7,11 @@ from dataclasses import replace
 import pytest
 
 from etcd_aws_agent.record import parse_record
-from etcd_aws_cluster.core.policy import Policy
-from etcd_aws_cluster.core.publish import current_record, initial_record
-from etcd_aws_cluster.core.record import ClusterRecord, FinalSnapshot, RecordState, Restore
-from etcd_aws_cluster.core.revisions import SHORT_BELOW, first_revision, lead_of, restored_lead
-from etcd_aws_cluster.core.view import recorded_membership
+from etcd_aws_cluster.core.facts.policy import Policy
+from etcd_aws_cluster.core.observation.view import recorded_membership
+from etcd_aws_cluster.core.rules.publish import current_record, initial_record
+from etcd_aws_cluster.core.stored.record import ClusterRecord, FinalSnapshot, RecordState, Restore
+from etcd_aws_cluster.core.stored.revisions import SHORT_BELOW, first_revision, lead_of, restored_lead
 from tests.builders import a_member, a_record, a_view, an_instance
 
 NOW = 1_798_000_000

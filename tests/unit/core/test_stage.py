@@ -10,12 +10,12 @@ import pytest
 
 from etcd_aws_cluster.api.restore import Phase, RestoreProgress
 from etcd_aws_cluster.api.stage import Purpose, StageName
-from etcd_aws_cluster.core import stage
-from etcd_aws_cluster.core.etcd_alarms import write_fence
-from etcd_aws_cluster.core.model import EtcdAlarm, MemberId
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId
+from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.core.planner import plan
-from etcd_aws_cluster.core.policy import Policy
-from etcd_aws_cluster.core.record import MAX_BYTES, ClusterRecord, Restore
+from etcd_aws_cluster.core.stored import stage
+from etcd_aws_cluster.core.stored.record import MAX_BYTES, ClusterRecord, Restore
 from lab.paths import ROOT
 from tests.builders import ARN, CLUSTER, SAVING, a_cohort_record, a_member, a_record, a_view, iid
 from tests.stage_diagram import NO_RECORD, Arrow, arrows, node_of
@@ -141,7 +141,7 @@ def test_a_repair_continues_the_attempt_of_a_cancelled_stop():
 
 
 CORE = ROOT / "lambda_src" / "etcd_aws_cluster" / "core"
-MAY_READ_RAW_FIELDS = {CORE / "stage.py", CORE / "invariants.py", CORE / "record.py"}
+MAY_READ_RAW_FIELDS = {CORE / "stored" / "stage.py", CORE / "invariants.py", CORE / "stored" / "record.py"}
 RAW_FIELDS = {"snapshot_attempt", "snapshot_purpose", "unfencing_attempt"}
 STORED_STATES = {"new", "restoring", "existing", "retired"}
 
@@ -180,4 +180,4 @@ def test_only_the_stage_module_works_out_the_stage():
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8")))
         if uses_raw_stage(node)
     ]
-    assert uses == [], "use stage_of or a transition from core/stage.py instead"
+    assert uses == [], "use stage_of or a transition from core/stored/stage.py instead"

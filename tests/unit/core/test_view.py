@@ -7,10 +7,9 @@ from dataclasses import replace
 
 import pytest
 
-from etcd_aws_cluster.core.model import ClusterId, Member, MemberStatus
-from etcd_aws_cluster.core.policy import Policy
-from etcd_aws_cluster.core.record import ClusterRecord
-from etcd_aws_cluster.core.view import (
+from etcd_aws_cluster.core.facts.model import ClusterId, Member, MemberStatus
+from etcd_aws_cluster.core.facts.policy import Policy
+from etcd_aws_cluster.core.observation.view import (
     Membership,
     View,
     endpoints_to_query,
@@ -18,6 +17,7 @@ from etcd_aws_cluster.core.view import (
     read_membership,
     read_unstarted_voter,
 )
+from etcd_aws_cluster.core.stored.record import ClusterRecord
 from tests.builders import (
     CLUSTER,
     POLICY,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from etcd_aws_cluster.core.users import Users
+from etcd_aws_cluster.core.access.users import Users
 from etcd_aws_cluster.deployment.guard.auth import UserSettings, auth_problems
 
 NOTHING = UserSettings()

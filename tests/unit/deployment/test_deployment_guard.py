@@ -15,7 +15,7 @@ from botocore.exceptions import ConnectTimeoutError
 
 from etcd_aws_cluster.aws.errors import aws_call
 from etcd_aws_cluster.core.errors import AwsError, EtcdError
-from etcd_aws_cluster.core.model import MemberStatus, Result, Transition
+from etcd_aws_cluster.core.facts.model import MemberStatus, Result, Transition
 from etcd_aws_cluster.deployment.guard.checks import problems, refuse_taken_name
 from etcd_aws_cluster.deployment.guard.facts import check_member, persistent_signer_error
 from etcd_aws_cluster.deployment.guard.handler import check

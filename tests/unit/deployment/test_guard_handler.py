@@ -18,11 +18,11 @@ from botocore.exceptions import ClientError, EndpointConnectionError
 from etcd_aws_cluster.api.diagnosis import Service
 from etcd_aws_cluster.api.parameters import timed_request
 from etcd_aws_cluster.api.restore import STUCK_AFTER, Phase, RestoreProgress
-from etcd_aws_cluster.core import stage
-from etcd_aws_cluster.core.diagnosis import Diagnosis
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.model import EtcdAlarm, MemberId
-from etcd_aws_cluster.core.record import RecordState, Restore
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId
+from etcd_aws_cluster.core.observation.diagnosis import Diagnosis
+from etcd_aws_cluster.core.stored import stage
+from etcd_aws_cluster.core.stored.record import RecordState, Restore
 from etcd_aws_cluster.deployment import guard
 from etcd_aws_cluster.deployment.guard.health import health_problems
 from tests.builders import an_instance

@@ -11,10 +11,10 @@ from etcd_aws.messages.patching import describe_patching
 from etcd_aws_cluster.api.symptoms import FAILING_STARTS, FAULT_DESCRIPTIONS, Fault, Symptom
 from etcd_aws_cluster.aws.images import oldest_image
 from etcd_aws_cluster.controller.tasks.image_age import ImageAge
-from etcd_aws_cluster.core.diagnosis import diagnose
 from etcd_aws_cluster.core.errors import AwsError
-from etcd_aws_cluster.core.model import EtcdAlarm
-from etcd_aws_cluster.core.record import FaultTimer
+from etcd_aws_cluster.core.facts.model import EtcdAlarm
+from etcd_aws_cluster.core.observation.diagnosis import diagnose
+from etcd_aws_cluster.core.stored.record import FaultTimer
 from etcd_aws_cluster.deployment import preflight
 from etcd_aws_cluster.deployment.guard.window import is_image_update, window_problems
 from etcd_aws_cluster.status.function import add_alarms

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from etcd_aws_cluster.core.model import EtcdAlarm, MemberId
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId
 from etcd_aws_cluster.deployment.guard.quota import quota_problems
 from tests.builders import a_member, statuses_of
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.model import MemberId
+from etcd_aws_cluster.core.facts.model import MemberId
 from etcd_aws_cluster.etcd.client import EtcdClient
 from tests.unit.etcd import recorded as r
 from tests.unit.etcd.scripted_server import http, ok, serving, serving_paths

@@ -11,7 +11,7 @@ from itertools import count
 import pytest
 
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.model import MemberId
+from etcd_aws_cluster.core.facts.model import MemberId
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.transport import MAX_BODY_BYTES
 from etcd_aws_cluster.history.keys import Keys

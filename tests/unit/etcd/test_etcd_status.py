@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from etcd_aws_cluster.core.model import EtcdAlarm, MemberId, MemberStatus
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId, MemberStatus
 from etcd_aws_cluster.etcd.client import EtcdClient
 from tests.unit.etcd import recorded as r
 from tests.unit.etcd.scripted_server import ok, serving, serving_paths

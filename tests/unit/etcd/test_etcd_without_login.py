@@ -8,7 +8,7 @@ import pytest
 
 from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.core.errors import AwsError, EtcdError
-from etcd_aws_cluster.core.model import Member
+from etcd_aws_cluster.core.facts.model import Member
 from etcd_aws_cluster.etcd import grpc
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login

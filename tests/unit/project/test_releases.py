@@ -9,7 +9,12 @@ import pytest
 
 from etcd_aws_cdk.settings import known_releases as releases
 from etcd_aws_cdk.settings.etcd_flags import flag_problems, with_hash_check
-from etcd_aws_cluster.core.releases import SAFE_SINCE, can_corrupt_data, defragmentation_warning, remembers_checksums
+from etcd_aws_cluster.core.facts.releases import (
+    SAFE_SINCE,
+    can_corrupt_data,
+    defragmentation_warning,
+    remembers_checksums,
+)
 
 
 def test_the_list_has_two_checksums_for_each_release_in_order() -> None:

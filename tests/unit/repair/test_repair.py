@@ -9,9 +9,9 @@ import pytest
 
 from etcd_aws_cluster.api.key_names import show
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.etcd_alarms import write_fence
-from etcd_aws_cluster.core.model import EtcdAlarm, MemberId, MemberStatus
-from etcd_aws_cluster.core.record import RecordState
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId, MemberStatus
+from etcd_aws_cluster.core.stored.record import RecordState
 from etcd_aws_cluster.history.events import Change, Event, Kind, Value, batches, changed_keys, runs
 from etcd_aws_cluster.repair.function import _problem
 from etcd_aws_cluster.repair.record import Text, newest_good, record_problem

@@ -11,10 +11,10 @@ import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.errors import AwsError
-from etcd_aws_cluster.core.health import NO_CERTIFICATES, CertificateEnds, measure
-from etcd_aws_cluster.core.model import ClusterId, EtcdAlarm, InstanceId, MemberId
+from etcd_aws_cluster.core.facts.model import ClusterId, EtcdAlarm, InstanceId, MemberId
+from etcd_aws_cluster.core.metrics import NO_CERTIFICATES, CertificateEnds, measure
+from etcd_aws_cluster.core.observation.view import View
 from etcd_aws_cluster.core.planner import plan
-from etcd_aws_cluster.core.view import View
 from etcd_aws_cluster.runtime.telemetry import Telemetry, metrics
 from tests.builders import (
     NOW,

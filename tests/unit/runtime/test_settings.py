@@ -7,7 +7,7 @@ from datetime import timedelta
 
 from etcd_aws_cluster.aws.route53 import Domain
 from etcd_aws_cluster.certificates import signer
-from etcd_aws_cluster.core.policy import Policy
+from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 from tests.unit.runtime.function_settings import REQUIRED, read
 

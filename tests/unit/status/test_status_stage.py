@@ -6,8 +6,8 @@ import pytest
 
 from etcd_aws_cluster.api.restore import Phase, RestoreProgress
 from etcd_aws_cluster.api.stage import Purpose
-from etcd_aws_cluster.core import stage
-from etcd_aws_cluster.core.record import FinalSnapshot, Restore, Stored
+from etcd_aws_cluster.core.stored import stage
+from etcd_aws_cluster.core.stored.record import FinalSnapshot, Restore, Stored
 from etcd_aws_cluster.status.function import describe
 from tests.builders import SAVING, a_cohort_record, a_member, a_record, a_view, an_instance, iid, saving
 from tests.unit.runtime.function_settings import read

@@ -14,7 +14,7 @@ from ...api.snapshots import FINAL, MANUAL
 from ...buckets.chain import Segment, has_gap
 from ...buckets.metadata import SnapshotInfo, auth_revision_of, metadata_of
 from ...core.errors import AwsError, ClusterError, EtcdError
-from ...core.releases import can_lose_deletions
+from ...core.facts.releases import can_lose_deletions
 from ...etcd.watch import watch
 from ...runtime.members import best_member, read_members
 from ...runtime.telemetry import logger
@@ -26,7 +26,7 @@ from .limits import MAX_BYTES, WriteCounters, Written, has_survived
 if TYPE_CHECKING:
     from ...buckets.changes import ChangeBucket
     from ...buckets.snapshots import SnapshotBucket
-    from ...core.model import MemberStatus
+    from ...core.facts.model import MemberStatus
     from ...etcd.client import EtcdClient
 
 MAX_REVISIONS = 50_000

@@ -10,7 +10,7 @@ from ...core.errors import EtcdError
 
 if TYPE_CHECKING:
     from ...buckets.changes import ChangeBucket
-    from ...core.model import MemberStatus
+    from ...core.facts.model import MemberStatus
     from ...etcd.client import EtcdClient
 
 MAX_BYTES = 128 * 1024**2

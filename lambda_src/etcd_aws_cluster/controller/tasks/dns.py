@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from ...aws.route53 import Domain, wanted_records, write_records
 from ...core.errors import ClusterError, NameTakenError
-from ...core.view import View
+from ...core.observation.view import View
 from .setup import Missing
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 from ...api.metrics import Metric
 from ...core.errors import AwsError
-from ...core.view import View
+from ...core.observation.view import View
 from ...runtime.telemetry import Telemetry, logger
 
 _READ_AGAIN_S = 600

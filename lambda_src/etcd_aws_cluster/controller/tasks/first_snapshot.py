@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from ...core.record import ClusterRecord
-from ...core.stage import has_cluster, is_forming
-from ...core.view import View
+from ...core.observation.view import View
+from ...core.stored.record import ClusterRecord
+from ...core.stored.stage import has_cluster, is_forming
 
 
 @dataclass(kw_only=True)

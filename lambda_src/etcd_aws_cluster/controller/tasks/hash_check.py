@@ -2,10 +2,10 @@
 
 from collections.abc import Mapping
 
-from ...core.model import MemberId, MemberMetrics
+from ...core.facts.model import MemberId, MemberMetrics
+from ...core.facts.releases import remembers_checksums
+from ...core.observation.view import View
 from ...core.ports import EtcdApi
-from ...core.releases import remembers_checksums
-from ...core.view import View
 from ...runtime.process_memory import ProcessMemory
 
 

@@ -2,7 +2,7 @@
 
 from ...api.group_problems import broken_hooks
 from ...core.errors import ClusterError
-from ...core.view import View
+from ...core.observation.view import View
 
 
 def report_broken_hooks(view: View) -> None:

@@ -7,7 +7,7 @@ from datetime import datetime
 from ...api.metrics import Metric
 from ...api.payloads import ImageReport
 from ...core.errors import AwsError
-from ...core.view import View
+from ...core.observation.view import View
 from ...runtime.telemetry import Telemetry, logger
 
 _READ_AGAIN_S = 3600

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Mapping, Sequence
 
 from ...core.errors import EtcdError
-from ...core.model import MemberMetrics
-from ...core.view import View
+from ...core.facts.model import MemberMetrics
+from ...core.observation.view import View
 
 Consumer = Callable[[View, Mapping[str, MemberMetrics]], None]
 """Receives the metrics of the running members, by endpoint."""

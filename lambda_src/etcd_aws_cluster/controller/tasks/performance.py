@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from urllib.parse import urlsplit
 
 from ...api.metrics import MEMBER_SYNC_PREFIX, Metric
-from ...core.model import Histogram, MemberMetrics
-from ...core.view import View
+from ...core.facts.model import Histogram, MemberMetrics
+from ...core.observation.view import View
 from ...runtime.metrics_history import MIN_INTERVAL_S
 from ...runtime.telemetry import Telemetry
 

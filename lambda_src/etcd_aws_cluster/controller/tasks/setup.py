@@ -10,8 +10,8 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from ...api.payloads import SetupReport
-from ...core.stage import has_cluster, is_saving
-from ...core.view import View, recorded_membership
+from ...core.observation.view import View, recorded_membership
+from ...core.stored.stage import has_cluster, is_saving
 
 _NEW_CLUSTER_S = 3600
 _MAX_EXTRA_RUN_S = 30

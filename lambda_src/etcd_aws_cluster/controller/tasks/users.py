@@ -12,13 +12,13 @@ from urllib.parse import urlsplit
 from ...api.clients import FUNCTIONS_USER, Client
 from ...api.metrics import Metric
 from ...api.restore import Phase
-from ...core.diagnosis import diagnose
+from ...core.access.users import Call, plan_recovery, plan_users
 from ...core.errors import LOCKED_OUT, ClusterError, EtcdError, UserError
-from ...core.model import MemberStatus
-from ...core.record import ClusterRecord
-from ...core.stage import is_forming, is_retired, is_saving
-from ...core.users import Call, plan_recovery, plan_users
-from ...core.view import View
+from ...core.facts.model import MemberStatus
+from ...core.observation.diagnosis import diagnose
+from ...core.observation.view import View
+from ...core.stored.record import ClusterRecord
+from ...core.stored.stage import is_forming, is_retired, is_saving
 from ...etcd.users import RootApi, UserApi
 from ...runtime.telemetry import Telemetry, logger
 from .setup import Missing

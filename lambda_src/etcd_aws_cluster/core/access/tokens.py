@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from ..api.clients import Client
+from ...api.clients import Client
 
 
 def password_clients(clients: Iterable[Client]) -> list[str]:

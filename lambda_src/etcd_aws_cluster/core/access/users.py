@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from enum import Enum
 from typing import NamedTuple
 
-from ..api.clients import FUNCTIONS_USER, ROOT, Client
+from ...api.clients import FUNCTIONS_USER, ROOT, Client
 
 OWNED = f"{FUNCTIONS_USER}:"
 """The prefix of the role that marks a user as owned by the controller."""

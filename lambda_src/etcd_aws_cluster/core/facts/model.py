@@ -12,9 +12,9 @@ from enum import StrEnum
 from typing import NewType
 from urllib.parse import urlsplit
 
-from ..api.group_problems import GroupProblem
-from ..api.symptoms import Symptom
-from .errors import AwsError
+from ...api.group_problems import GroupProblem
+from ...api.symptoms import Symptom
+from ..errors import AwsError
 
 InstanceId = NewType("InstanceId", str)
 """Such as ``i-0abc``. It is also the name of the instance's etcd member."""

@@ -8,17 +8,17 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
-from ..api.diagnosis import MemberState, Service
-from ..api.symptoms import Fault, Symptom
-from .etcd_alarms import is_write_fence
+from ...api.diagnosis import MemberState, Service
+from ...api.symptoms import Fault, Symptom
+from ..facts.etcd_alarms import is_write_fence
+from ..facts.model import Ec2State, EtcdAlarm, InstanceId, Member, MemberId, MemberStatus
+from ..facts.quorum import majority
+from ..facts.stall import Stall
+from ..stored.record import ClusterRecord, RecordedMember
+from ..stored.stage import has_cluster, is_retired
 from .faults import fault_of, track_faults
 from .majorities import is_majority_out, is_majority_restarting
-from .model import Ec2State, EtcdAlarm, InstanceId, Member, MemberId, MemberStatus
-from .quorum import majority
-from .record import ClusterRecord, RecordedMember
 from .restarts import count_starts, restarting_instances
-from .stage import has_cluster, is_retired
-from .stall import Stall
 from .view import Membership, View, alarms_of, owner_of, recorded_membership
 
 _NO_RESPONSE = MemberStatus(endpoint="")

@@ -7,11 +7,11 @@ Such a voter never exceeds a grace period: it responds now and then, or it looks
 from collections.abc import Mapping
 from urllib.parse import urlsplit
 
-from ..api.metrics import SLOW_SYNC_S
-from ..api.symptoms import FAILING_SYNC_S, MIN_FAULT_S, Fault, Symptom
-from .model import InstanceId, Lifecycle, Member, MemberStatus
-from .record import ClusterRecord, FaultTimer
-from .releases import minor_of
+from ...api.metrics import SLOW_SYNC_S
+from ...api.symptoms import FAILING_SYNC_S, MIN_FAULT_S, Fault, Symptom
+from ..facts.model import InstanceId, Lifecycle, Member, MemberStatus
+from ..facts.releases import minor_of
+from ..stored.record import ClusterRecord, FaultTimer
 from .view import Membership, View
 
 _MANY_OPEN_FILES = 0.9

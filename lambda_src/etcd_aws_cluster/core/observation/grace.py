@@ -6,9 +6,9 @@ shortened only if etcd does not respond at all and EC2 reports that the instance
 
 from urllib.parse import urlsplit
 
-from .model import Instance
-from .policy import Policy
-from .record import ClusterRecord
+from ..facts.model import Instance
+from ..facts.policy import Policy
+from ..stored.record import ClusterRecord
 from .view import View
 
 _BUSY_FACTOR = 5

@@ -8,10 +8,10 @@ from collections.abc import Collection, Iterator, Mapping
 from datetime import timedelta
 from typing import Any
 
-from ..api.group_problems import GroupProblem, ProblemCode, check_processes
-from ..api.names import LAUNCH_HOOK, TERMINATE_HOOK
-from .model import Group, LifecycleHook, Result, Transition
-from .policy import Policy
+from ...api.group_problems import GroupProblem, ProblemCode, check_processes
+from ...api.names import LAUNCH_HOOK, TERMINATE_HOOK
+from ..facts.model import Group, LifecycleHook, Result, Transition
+from ..facts.policy import Policy
 
 _TRANSITIONS: Mapping[str, Transition] = {LAUNCH_HOOK: Transition.LAUNCHING, TERMINATE_HOOK: Transition.TERMINATING}
 _RETENTION_POLICY = '{"RetentionTriggers":{"TerminateHookAbandon":"retain"}}'

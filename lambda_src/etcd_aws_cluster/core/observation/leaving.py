@@ -7,8 +7,8 @@ voter also gets a grace period, because otherwise each missed health check would
 
 from datetime import timedelta
 
-from .model import Instance, Member, MemberId
-from .policy import Policy
+from ..facts.model import Instance, Member, MemberId
+from ..facts.policy import Policy
 from .view import Membership, View, recorded_membership
 
 _BEFORE_HOOK_DEADLINE = timedelta(minutes=15)

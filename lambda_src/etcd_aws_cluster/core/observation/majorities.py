@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from ..api.diagnosis import MemberState
-from .quorum import survives
+from ...api.diagnosis import MemberState
+from ..facts.quorum import survives
 
 
 def is_majority_out(voter_states: Sequence[MemberState]) -> bool:

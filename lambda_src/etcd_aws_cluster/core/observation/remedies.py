@@ -5,13 +5,13 @@ from collections.abc import Mapping, Sequence
 from enum import Enum, auto
 from typing import NamedTuple
 
-from ..api.alarms import ALARMS, REASONS
-from ..api.diagnosis import MemberState, Service
-from ..api.group_problems import GroupProblem, ProblemCode
-from ..api.names import LAUNCH_HOOK
-from ..api.parameters import Parameter
-from ..api.reasons import Reason
-from ..api.symptoms import Symptom
+from ...api.alarms import ALARMS, REASONS
+from ...api.diagnosis import MemberState, Service
+from ...api.group_problems import GroupProblem, ProblemCode
+from ...api.names import LAUNCH_HOOK
+from ...api.parameters import Parameter
+from ...api.reasons import Reason
+from ...api.symptoms import Symptom
 from .majorities import is_majority_gone, is_majority_restarting
 
 _EXPLAIN_QUORUM_LOST = "etcd-aws explain QuorumLost"

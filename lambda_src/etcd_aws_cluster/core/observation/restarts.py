@@ -7,9 +7,9 @@ from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from statistics import median
 
-from ..api.symptoms import FAILING_STARTS, STARTS_WINDOW_MIN
-from .model import InstanceId, Lifecycle
-from .record import ClusterRecord
+from ...api.symptoms import FAILING_STARTS, STARTS_WINDOW_MIN
+from ..facts.model import InstanceId, Lifecycle
+from ..stored.record import ClusterRecord
 from .view import Membership, View
 
 _MIN_UPTIME_S = 5

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
-from .model import (
+from ..facts.model import (
     HELD_BY,
     INSTANCE_ID,
     LAUNCHING,
@@ -24,10 +24,10 @@ from .model import (
     MemberStatus,
     Transition,
 )
-from .policy import Policy
-from .quorum import allows_add, majority, survives
-from .record import ClusterRecord, Stored
-from .stage import Stopped, has_cluster, stage_of
+from ..facts.policy import Policy
+from ..facts.quorum import allows_add, majority, survives
+from ..stored.record import ClusterRecord, Stored
+from ..stored.stage import Stopped, has_cluster, stage_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

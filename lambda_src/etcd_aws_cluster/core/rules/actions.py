@@ -2,9 +2,9 @@
 
 from dataclasses import dataclass, field
 
-from ..api.reasons import Reason as Reason  # noqa: PLC0414 - each decision has one, so the rules import it from here
-from .model import EtcdAlarm, InstanceId, MemberId, Result, Transition
-from .record import ClusterRecord
+from ...api.reasons import Reason as Reason  # noqa: PLC0414 - each decision has one, so the rules import it from here
+from ..facts.model import EtcdAlarm, InstanceId, MemberId, Result, Transition
+from ..stored.record import ClusterRecord
 
 
 @dataclass(frozen=True, slots=True)

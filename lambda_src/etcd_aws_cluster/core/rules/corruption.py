@@ -3,16 +3,16 @@
 from collections import Counter
 from collections.abc import Collection, Iterable
 
-from ..api.stage import Purpose
+from ...api.stage import Purpose
+from ..facts.etcd_alarms import is_corruption
+from ..facts.model import POOL_WAIT, DataHash, Instance, Lifecycle, Member, MemberId, MemberStatus, Transition
+from ..facts.quorum import majority
+from ..observation.view import FormedCluster, Membership
+from ..stored.record import ClusterRecord
 from . import actions
 from .actions import Act, Decision, Reason, Refuse, Wait
-from .etcd_alarms import is_corruption
 from .final_snapshot import final_snapshot_error, final_snapshot_result, request_final_snapshot
 from .membership import give_up_learner, is_being_replaced, next_leader
-from .model import POOL_WAIT, DataHash, Instance, Lifecycle, Member, MemberId, MemberStatus, Transition
-from .quorum import majority
-from .record import ClusterRecord
-from .view import FormedCluster, Membership
 
 
 def repair_corruption(cluster: FormedCluster) -> Decision | None:

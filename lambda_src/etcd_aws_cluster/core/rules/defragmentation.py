@@ -2,15 +2,15 @@
 
 from collections.abc import Mapping
 
-from ..api.alarms import DATABASE_ALARM_PERCENT
+from ...api.alarms import DATABASE_ALARM_PERCENT
+from ..facts.model import LAUNCHING, LEAVING, Member, MemberId, MemberStatus
+from ..facts.quorum import survives
+from ..facts.releases import can_corrupt_data
+from ..observation.view import FormedCluster
 from . import actions
 from .actions import Act, Decision, Reason, Wait
 from .defragmentation_memory import memory_shortage
 from .membership import move_leadership, next_leader
-from .model import LAUNCHING, LEAVING, Member, MemberId, MemberStatus
-from .quorum import survives
-from .releases import can_corrupt_data
-from .view import FormedCluster
 
 _MIN_FREE_BYTES = 100 * 1024**2
 """Freeing less space is not worth blocking the member."""

@@ -4,7 +4,7 @@ etcd copies 10,000 consecutive entries in one transaction, whatever their size (
 reclaim that memory. tests/contract/test_defragmentation.py checks the estimate under a real limit.
 """
 
-from .model import MemberStatus
+from ..facts.model import MemberStatus
 
 _MIB = 1024**2
 _BATCH_ENTRIES = 10_000

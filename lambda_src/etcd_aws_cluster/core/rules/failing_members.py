@@ -3,16 +3,16 @@
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from ..api.diagnosis import MemberState
-from ..api.symptoms import FAULT_DESCRIPTIONS, MIN_FAULT_S, Fault
+from ...api.diagnosis import MemberState
+from ...api.symptoms import FAULT_DESCRIPTIONS, MIN_FAULT_S, Fault
+from ..facts.model import InstanceId
+from ..observation.diagnosis import MemberHealth, diagnose
+from ..observation.faults import has_failing_disk
+from ..observation.view import FormedCluster
+from ..stored.record import ClusterRecord, Replacement
 from . import actions
 from .actions import Act, Decision, Reason
-from .diagnosis import MemberHealth, diagnose
-from .faults import has_failing_disk
-from .model import InstanceId
-from .record import ClusterRecord, Replacement
 from .restarting_members import NOTE_VALIDITY_S, REPLACEMENT_INTERVAL_S, obstacle_to_sparing
-from .view import FormedCluster
 
 
 def replace_failing_instance(cluster: FormedCluster) -> Decision | None:

@@ -10,13 +10,13 @@
 from dataclasses import replace
 from datetime import timedelta
 
-from ..api.stage import Purpose
+from ...api.stage import Purpose
+from ..facts.etcd_alarms import is_write_fence
+from ..observation.view import FormedCluster, View
+from ..stored.record import ClusterRecord, FinalSnapshot
+from ..stored.stage import Saving, announce_resume, begin_saving, current_attempt, has_announced_resume, stage_of
 from . import actions
 from .actions import Act, Decision, Reason
-from .etcd_alarms import is_write_fence
-from .record import ClusterRecord, FinalSnapshot
-from .stage import Saving, announce_resume, begin_saving, current_attempt, has_announced_resume, stage_of
-from .view import FormedCluster, View
 
 SNAPSHOT_TIMEOUT = timedelta(minutes=16)
 """The backup function runs for 15 minutes at most."""

@@ -7,10 +7,7 @@ EC2 can confirm that the previous cluster is gone. ``lingering.py`` has the exce
 from datetime import timedelta
 from urllib.parse import urlsplit
 
-from . import actions
-from .actions import Act, Decision, Reason, Refuse, Wait
-from .lingering import is_termination_accepted, may_form_early, time_shutdowns
-from .model import (
+from ..facts.model import (
     LAUNCHING,
     POOL,
     POOL_WAIT,
@@ -22,12 +19,15 @@ from .model import (
     Result,
     Transition,
 )
-from .policy import Policy
+from ..facts.policy import Policy
+from ..facts.quorum import majority
+from ..observation.view import Membership, View, read_membership
+from ..stored.record import ClusterRecord
+from ..stored.stage import Replacing, has_cluster, is_forming, is_retired, stage_of
+from . import actions
+from .actions import Act, Decision, Reason, Refuse, Wait
+from .lingering import is_termination_accepted, may_form_early, time_shutdowns
 from .publish import adoption_record, current_record, initial_record, requested_restore, retire, unfulfilled_request
-from .quorum import majority
-from .record import ClusterRecord
-from .stage import Replacing, has_cluster, is_forming, is_retired, stage_of
-from .view import Membership, View, read_membership
 
 _CAN_HAVE_DATA = frozenset(
     {

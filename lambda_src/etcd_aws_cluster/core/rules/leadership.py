@@ -8,15 +8,15 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
 
-from ..api.symptoms import Symptom
+from ...api.symptoms import Symptom
+from ..facts.model import LAUNCHING, InstanceId, Member, MemberStatus
+from ..facts.releases import minor_of
+from ..observation.view import FormedCluster
+from ..stored.record import LeaderMove
+from ..stored.stage import Running, stage_of
 from . import actions
 from .actions import Act, Decision, Reason, Wait
 from .membership import next_leader, replace_unresponsive_instances
-from .model import LAUNCHING, InstanceId, Member, MemberStatus
-from .record import LeaderMove
-from .releases import minor_of
-from .stage import Running, stage_of
-from .view import FormedCluster
 
 MAX_MOVES = 3
 """In ``LIMIT_PERIOD``. That is too few to raise the alarm LeaderChanges."""

@@ -11,12 +11,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from urllib.parse import urlsplit
 
-from ..api.restore import SHUTDOWN_WAIT
+from ...api.restore import SHUTDOWN_WAIT
+from ..facts.model import Ec2State, InstanceId, Lifecycle
+from ..observation.view import View
+from ..stored.record import ClusterRecord, RecordedMember
 from . import actions
 from .actions import Act, Reason
-from .model import Ec2State, InstanceId, Lifecycle
-from .record import ClusterRecord, RecordedMember
-from .view import View
 
 
 def is_termination_accepted(view: View, instance_id: InstanceId) -> bool:

@@ -2,17 +2,17 @@
 
 from datetime import UTC, datetime, timedelta
 
-from ..api.stage import Purpose
+from ...api.stage import Purpose
+from ..facts.model import Ec2State, InstanceId
+from ..facts.policy import Policy
+from ..observation.view import View
+from ..stored.record import ClusterRecord, Restore
+from ..stored.stage import note_terminations, recover
 from . import actions
 from .actions import Act, Decision, Reason, Refuse, Wait
 from .final_snapshot import final_snapshot_error, final_snapshot_result, request_final_snapshot
 from .formation import can_have_data
-from .model import Ec2State, InstanceId
-from .policy import Policy
 from .publish import discards_data, requested_restore
-from .record import ClusterRecord, Restore
-from .stage import note_terminations, recover
-from .view import View
 
 MIN_RECOVERY_INTERVAL = timedelta(days=1)
 """If a cluster is lost again within this time, another restore would not fix the cause."""

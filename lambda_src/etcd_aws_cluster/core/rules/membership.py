@@ -12,14 +12,14 @@ So a healthy voter is removed after its replacement has joined, and a dead voter
 from collections.abc import Collection, Sequence
 from datetime import UTC, datetime
 
+from ..facts.model import Instance, Lifecycle, Member, MemberId, MemberStatus, Result, Transition
+from ..observation.grace import is_grace_over
+from ..observation.leaving import has_wait_expired, is_about_to_be_terminated, must_stay
+from ..observation.restarts import has_restarted_often
+from ..observation.view import FormedCluster
 from . import actions
 from .actions import Act, Decision, Reason, Refuse, Wait
 from .formation import can_host, complete
-from .grace import is_grace_over
-from .leaving import has_wait_expired, is_about_to_be_terminated, must_stay
-from .model import Instance, Lifecycle, Member, MemberId, MemberStatus, Result, Transition
-from .restarts import has_restarted_often
-from .view import FormedCluster
 
 _MAX_LAG = 1000
 """A member counts as caught up if it lags by at most this many log entries. A busy etcd applies them in 0.1 s."""

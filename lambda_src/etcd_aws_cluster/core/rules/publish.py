@@ -5,18 +5,19 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from types import MappingProxyType
 
-from ..api.parameters import RESTORE_VALIDITY
-from ..api.restore import Phase, RestoreProgress
-from . import actions, stage
-from .faults import track_faults
+from ...api.parameters import RESTORE_VALIDITY
+from ...api.restore import Phase, RestoreProgress
+from ..facts.model import POOL_WAIT, Instance, InstanceId, Lifecycle, Member, Transition
+from ..facts.policy import Policy
+from ..facts.releases import minor_of
+from ..observation.faults import track_faults
+from ..observation.restarts import count_starts
+from ..observation.view import Membership, View
+from ..stored import stage
+from ..stored.record import URL, ClusterRecord, RecordedMember, Restore
+from ..stored.revisions import lead_of, observed_lead, restored_lead
+from . import actions
 from .lingering import lingering_after, without_terminated
-from .model import POOL_WAIT, Instance, InstanceId, Lifecycle, Member, Transition
-from .policy import Policy
-from .record import URL, ClusterRecord, RecordedMember, Restore
-from .releases import minor_of
-from .restarts import count_starts
-from .revisions import lead_of, observed_lead, restored_lead
-from .view import Membership, View
 
 # etcd accepts more names, but only these are safe in ETCD_INITIAL_CLUSTER.
 _NAME = re.compile(r'[^\x00-\x20\x7f,="]{1,64}')

@@ -3,16 +3,16 @@
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from ..api.group_problems import Operation, hook_obstacle
-from ..api.symptoms import TOO_MANY_STARTS
+from ...api.group_problems import Operation, hook_obstacle
+from ...api.symptoms import TOO_MANY_STARTS
+from ..facts.model import InstanceId, Lifecycle, Member, Transition
+from ..facts.quorum import survives
+from ..observation.restarts import restarting_instances
+from ..observation.view import FormedCluster
+from ..stored.record import Replacement
 from . import actions
 from .actions import Act, Decision, Reason
 from .membership import is_being_replaced
-from .model import InstanceId, Lifecycle, Member, Transition
-from .quorum import survives
-from .record import Replacement
-from .restarts import restarting_instances
-from .view import FormedCluster
 
 REPLACEMENT_INTERVAL_S = 6 * 3600
 """The cause may be the load or the machine image. Then each replacement would copy all data, and crash too."""

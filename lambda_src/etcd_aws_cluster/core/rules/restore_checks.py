@@ -6,16 +6,16 @@ observation until it retires the record. A failed check fails the restore, and t
 
 from collections.abc import Callable
 
-from ..api.group_problems import Operation, hook_obstacle
-from ..api.group_remedies import cancel_refresh_command, suspension_obstacle
-from ..api.names import LAUNCH_AND_TERMINATE
-from ..api.restore import RestoreRequest
-from .diagnosis import diagnose
+from ...api.group_problems import Operation, hook_obstacle
+from ...api.group_remedies import cancel_refresh_command, suspension_obstacle
+from ...api.names import LAUNCH_AND_TERMINATE
+from ...api.restore import RestoreRequest
+from ..facts.model import Ec2State, MemberStatus
+from ..observation.diagnosis import diagnose
+from ..observation.view import View
+from ..stored.record import ClusterRecord
 from .final_snapshot import final_snapshot_result
 from .lost_cluster import known_state
-from .model import Ec2State, MemberStatus
-from .record import ClusterRecord
-from .view import View
 
 _RESTORE_AGAIN = "To replace its data anyway, run the restore again"
 

@@ -12,23 +12,17 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
 
-from ..api.group_remedies import terminate_command
-from ..api.loss import possible_loss
-from ..api.restore import MAX_WAIT_TO_BEGIN, AcceptedLoss, Phase, RestoreProgress, RestoreRequest
-from ..api.snapshots import name_by_time_or_version
-from ..api.stage import Purpose
-from . import actions
-from .actions import Act, Decision, Reason, Wait
-from .etcd_alarms import is_corruption, write_fence
-from .final_snapshot import final_snapshot_error, final_snapshot_result, next_attempt, request_final_snapshot
-from .formation import can_have_data, conclude_if_formed, refuse_foreign_cluster
-from .lost_cluster import known_state
-from .model import Ec2State, Instance, InstanceId, Lifecycle, MemberStatus
-from .policy import Policy
-from .publish import publish_retired
-from .record import ClusterRecord, FinalSnapshot, Restore
-from .restore_checks import answering_voters, restore_obstacle
-from .stage import (
+from ...api.group_remedies import terminate_command
+from ...api.loss import possible_loss
+from ...api.restore import MAX_WAIT_TO_BEGIN, AcceptedLoss, Phase, RestoreProgress, RestoreRequest
+from ...api.snapshots import name_by_time_or_version
+from ...api.stage import Purpose
+from ..facts.etcd_alarms import is_corruption, write_fence
+from ..facts.model import Ec2State, Instance, InstanceId, Lifecycle, MemberStatus
+from ..facts.policy import Policy
+from ..observation.view import View, alarms_of
+from ..stored.record import ClusterRecord, FinalSnapshot, Restore
+from ..stored.stage import (
     Replacing,
     begin_replacing,
     begin_restore,
@@ -38,7 +32,13 @@ from .stage import (
     is_retired,
     stage_of,
 )
-from .view import View, alarms_of
+from . import actions
+from .actions import Act, Decision, Reason, Wait
+from .final_snapshot import final_snapshot_error, final_snapshot_result, next_attempt, request_final_snapshot
+from .formation import can_have_data, conclude_if_formed, refuse_foreign_cluster
+from .lost_cluster import known_state
+from .publish import publish_retired
+from .restore_checks import answering_voters, restore_obstacle
 
 _USUAL_FORMATION_TIME = timedelta(minutes=2)
 """Less than ``MAX_WAIT_TO_BEGIN``, so that a request outlasts it."""

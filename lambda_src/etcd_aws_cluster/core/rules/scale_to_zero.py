@@ -3,17 +3,17 @@
 from datetime import UTC, datetime
 from urllib.parse import urlsplit
 
-from ..api.stage import Purpose
+from ...api.stage import Purpose
+from ..facts.etcd_alarms import is_corruption, write_fence
+from ..facts.model import LEAVING, Result, Transition
+from ..facts.policy import Policy
+from ..observation.view import Membership, View, recorded_membership
+from ..stored.record import ClusterRecord, FinalSnapshot, Restore
+from ..stored.stage import current_attempt, is_forming, is_retired
 from .actions import Act, Decision, Reason, Refuse, Settled, Wait
-from .etcd_alarms import is_corruption, write_fence
 from .final_snapshot import SNAPSHOT_TIMEOUT, final_snapshot_error, final_snapshot_result, request_final_snapshot
 from .formation import complete, conclude_if_formed
-from .model import LEAVING, Result, Transition
-from .policy import Policy
 from .publish import current_record, discards_data, requested_restore, retire
-from .record import ClusterRecord, FinalSnapshot, Restore
-from .stage import current_attempt, is_forming, is_retired
-from .view import Membership, View, recorded_membership
 
 
 def release_empty_group(view: View, policy: Policy) -> Decision | None:

@@ -14,13 +14,13 @@ from types import MappingProxyType
 from typing import Any, NamedTuple, Self, TypeVar
 from urllib.parse import urlsplit
 
-from ..api.restore import SNAPSHOT_FIELD, RestoreProgress, RestoreRequest
-from ..api.stage import Purpose
-from ..api.symptoms import Fault
-from .errors import RecordError
-from .model import INSTANCE_ID, ClusterId, InstanceId, Member, MemberId
+from ...api.restore import SNAPSHOT_FIELD, RestoreProgress, RestoreRequest
+from ...api.stage import Purpose
+from ...api.symptoms import Fault
+from ..errors import RecordError
+from ..facts.model import INSTANCE_ID, ClusterId, InstanceId, Member, MemberId
+from ..facts.stall import Stall
 from .revisions import first_revision
-from .stall import Stall
 
 SCHEMA = 1
 MAX_BYTES = 4096

@@ -10,9 +10,9 @@ from dataclasses import dataclass, replace
 from types import MappingProxyType
 from typing import ClassVar, TypeGuard
 
-from ..api.restore import Phase, RestoreProgress
-from ..api.stage import Purpose, StageName
-from .model import ClusterId, InstanceId
+from ...api.restore import Phase, RestoreProgress
+from ...api.stage import Purpose, StageName
+from ..facts.model import ClusterId, InstanceId
 from .record import ClusterRecord, RecordState, Restore
 
 # The stages

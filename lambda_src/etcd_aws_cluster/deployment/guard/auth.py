@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
 
-from ...core.users import Users
+from ...core.access.users import Users
 
 
 class UserSettings(NamedTuple):

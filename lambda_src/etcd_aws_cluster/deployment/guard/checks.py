@@ -11,15 +11,15 @@ from datetime import UTC, datetime
 from ...api.diagnosis import Service
 from ...api.group_remedies import cancel_refresh_command
 from ...aws.autoscaling import AutoScalingInstanceGroup
-from ...core.diagnosis import Diagnosis
 from ...core.errors import AwsError, EtcdError, GroupGoneError
-from ...core.model import Group, Instance, InstanceId, Lifecycle
+from ...core.facts.model import Group, Instance, InstanceId, Lifecycle
+from ...core.facts.releases import is_older_minor
+from ...core.observation.diagnosis import Diagnosis
+from ...core.observation.view import add_recorded_addresses
 from ...core.ports import RecordStore
-from ...core.record import Stored
-from ...core.releases import is_older_minor
-from ...core.restoring import old_instances
-from ...core.stage import has_cluster
-from ...core.view import add_recorded_addresses
+from ...core.rules.restoring import old_instances
+from ...core.stored.record import Stored
+from ...core.stored.stage import has_cluster
 from ...etcd.wire import Versions
 from .health import health_problems
 from .properties import Deployment

@@ -14,16 +14,16 @@ from ...api.group_problems import Operation, hook_obstacle
 from ...api.restore import Phase
 from ...aws.autoscaling import AutoScalingInstanceGroup
 from ...aws.parameter_store import SsmRecordStore
-from ...core.diagnosis import Diagnosis, diagnose
+from ...core.access.users import Users
 from ...core.errors import ClusterError, EtcdError, GroupGoneError
-from ...core.etcd_alarms import is_corruption
-from ...core.model import Group, MemberStatus
+from ...core.facts.etcd_alarms import is_corruption
+from ...core.facts.model import Group, MemberStatus
+from ...core.facts.releases import is_older_minor
+from ...core.observation.diagnosis import Diagnosis, diagnose
+from ...core.observation.view import add_recorded_addresses, view_without_group
 from ...core.ports import Clock, EtcdApi
-from ...core.record import Stored
-from ...core.releases import is_older_minor
-from ...core.stage import has_cluster
-from ...core.users import Users
-from ...core.view import add_recorded_addresses, view_without_group
+from ...core.stored.record import Stored
+from ...core.stored.stage import has_cluster
 from ...etcd.users import UserApi
 from ...etcd.wire import Versions
 from ...runtime.connect import Connections, SystemClock

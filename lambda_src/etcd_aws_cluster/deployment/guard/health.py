@@ -3,10 +3,10 @@
 from collections.abc import Iterator, Mapping
 
 from ...api.diagnosis import MemberState, Service
-from ...core.diagnosis import Diagnosis
 from ...core.errors import EtcdError
-from ...core.model import Instance, Lifecycle
-from ...core.remedies import Situation, Voter, quorum_remedy, remedy_for
+from ...core.facts.model import Instance, Lifecycle
+from ...core.observation.diagnosis import Diagnosis
+from ...core.observation.remedies import Situation, Voter, quorum_remedy, remedy_for
 from .facts import DataDiffersError
 
 

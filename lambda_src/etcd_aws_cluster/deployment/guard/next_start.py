@@ -5,9 +5,9 @@ No instance tests a deployment to a stopped cluster, and no controller applies i
 
 from collections.abc import Callable, Iterator
 
-from ...core.model import Group
-from ...core.record import Stored
-from ...core.stage import has_cluster
+from ...core.facts.model import Group
+from ...core.stored.record import Stored
+from ...core.stored.stage import has_cluster
 from .properties import Deployment
 
 

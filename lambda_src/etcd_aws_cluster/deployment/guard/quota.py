@@ -2,8 +2,8 @@
 
 from collections.abc import Callable, Iterator, Sequence
 
-from ...core.model import MemberStatus
-from ...core.view import alarms_of
+from ...core.facts.model import MemberStatus
+from ...core.observation.view import alarms_of
 
 _MIB = 1024**2
 

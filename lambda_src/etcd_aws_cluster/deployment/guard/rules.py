@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 
-from ...core.releases import (
+from ...core.facts.releases import (
     MIN_PATCH,
     SAFE_SINCE,
     Release,

@@ -5,7 +5,7 @@ from typing import Any
 
 from ...api.diagnosis import MemberState, Service
 from ...api.symptoms import FAULT_DESCRIPTIONS
-from ...core.diagnosis import Diagnosis
+from ...core.observation.diagnosis import Diagnosis
 
 _REASONS: Mapping[Service, str] = {
     Service.NO_CLUSTER: "the cluster is stopped",

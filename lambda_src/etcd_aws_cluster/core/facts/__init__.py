@@ -1,0 +1,1 @@
+"""What AWS, etcd and the settings say, as types, and the arithmetic on them."""

@@ -1,0 +1,1 @@
+"""The rules that decide on an action. ``planner.py`` has their order."""

@@ -1,0 +1,1 @@
+"""What the controller stores between its runs. Earlier and later releases read it too."""
