@@ -22,7 +22,7 @@ from benchmarks.results import BY_HAND, OURS, Results
 from lab import Lab
 from lab.clients import Clients
 from lab.paths import LabError, etcd_version
-from tests.promises.releases import write_sources
+from tests.support.releases import write_sources
 
 _SETTLE_S: Final = 6.0
 """etcd refuses new members for 5 s after a peer has connected."""

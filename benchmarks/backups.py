@@ -26,7 +26,7 @@ from lab.kv import Kv
 from lab.loopback_only import sealed
 from lab.settings import PRODUCTION
 from lab.torture.backups import disable_continuous_schedules
-from tests.end_to_end.aws_cli import aws_cli
+from tests.support.aws_cli import aws_cli
 from tools.etcd import etcd as fetched_etcd
 
 if TYPE_CHECKING:

@@ -27,8 +27,8 @@ from benchmarks.slow_s3 import SlowS3, slow_s3
 from etcd_aws_cluster.buckets.chain import Segment
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
-from tests.promises.releases import write_sources
-from tests.real_etcd import V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
+from tests.support.releases import write_sources
 
 _OLD, _NEW, _RATIO = "0.4.0", "now", "ratio"
 _PATIENT = timedelta(minutes=1)

@@ -37,7 +37,7 @@ from etcd_aws_cluster.core.stored.record import (
     Restore,
     Stored,
 )
-from tests.stage_diagram import check_against_diagram
+from tests.support.stage_diagram import check_against_diagram
 
 NOW = 1_000_000.0
 CLUSTER = ClusterId(0xC1)

@@ -12,7 +12,6 @@ import hypothesis
 import pytest
 
 from lab.environment import isolate_this_process, project_home
-from tests.promises.releases import NO_HISTORY
 
 isolate_this_process()
 os.environ.update(project_home())
@@ -31,7 +30,7 @@ gc.set_threshold(50_000)
 hypothesis.settings.register_profile("no deadline", deadline=None)
 hypothesis.settings.load_profile("no deadline")
 
-pytest_plugins = ["tests.shared_api_models", "tests.unharmed"]
+pytest_plugins = ["tests.support.releases", "tests.support.shared_api_models", "tests.support.unharmed"]
 
 LONGEST_FIRST = (
     "end_to_end/test_acceptance.py",
@@ -103,12 +102,6 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     """Sort the tests for the workers of pytest-xdist."""
     if hasattr(config, "workerinput"):
         items.sort(key=lambda item: _rank(item.location[0]))
-
-
-def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Say why the tests of earlier releases were skipped. By default, pytest shows only the number of skips."""
-    if any(NO_HISTORY in str(report.longrepr) for report in terminalreporter.stats.get("skipped", [])):
-        terminalreporter.write_line(NO_HISTORY, yellow=True)
 
 
 def _rank(path: str) -> int:

@@ -48,7 +48,7 @@ from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_group import FakeGroup
 from tests.fakes.fake_membership import FakeEtcd
 from tests.fakes.fake_store import FakeStore, parse_record
-from tests.stage_diagram import check_against_diagram
+from tests.support.stage_diagram import check_against_diagram
 
 RUN_S = 60
 POLL_INTERVALS = PollIntervals(min_delay=timedelta(seconds=1), max_delay=timedelta(seconds=1))
@@ -58,7 +58,7 @@ POLL_INTERVALS = PollIntervals(min_delay=timedelta(seconds=1), max_delay=timedel
 T = TypeVar("T")
 
 
-class OneAfterTheOther(Executor):
+class InlineExecutor(Executor):
     """Does at once what it is given. These members answer at once: threads would only cost time and mix the order."""
 
     def __init__(self, max_workers: int) -> None:
@@ -242,7 +242,7 @@ class World:
         try:
             with (
                 patch.object(reconcile, "check", partial(_check_with_diagram, reconcile.check)),
-                patch.object(reconcile, "ThreadPoolExecutor", OneAfterTheOther),
+                patch.object(reconcile, "ThreadPoolExecutor", InlineExecutor),
                 patch.object(ClusterRecord, "from_json", parse_record),
             ):
                 return reconciler.run(lambda: end - self.clock.monotonic())

@@ -26,7 +26,7 @@ from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User
 from lab import Lab
-from tests.real_etcd import RealEtcd, eventually, find_binary
+from tests.support.real_etcd import RealEtcd, eventually, find_binary
 
 ALL = {"key": "AA==", "range_end": "AA=="}
 PATIENT = timedelta(seconds=20)

@@ -9,7 +9,7 @@ import pytest
 
 from lab import Lab
 from tests.contract.worlds import Cluster, World, Worlds
-from tests.real_etcd import V3
+from tests.support.real_etcd import V3
 
 
 @pytest.fixture(scope="module")

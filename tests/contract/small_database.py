@@ -11,7 +11,7 @@ from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import User
 from etcd_aws_cluster.repair.function import Repair
 from lab.kv import Kv
-from tests.real_etcd import ANSWER_S, RealEtcd
+from tests.support.real_etcd import ANSWER_S, RealEtcd
 
 PATIENT = timedelta(seconds=20)
 ROOT = User("root", "correct horse")

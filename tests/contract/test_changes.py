@@ -22,7 +22,7 @@ from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId
 from etcd_aws_cluster.etcd.watch import watch
 from lab import Lab
 from tests.contract.backed_up import ALL, Cluster, backed_up, text
-from tests.real_etcd import V3, eventually
+from tests.support.real_etcd import V3, eventually
 
 pytestmark = pytest.mark.real_etcd
 each_etcd = pytest.mark.parametrize("cluster", V3, indirect=True)

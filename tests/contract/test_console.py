@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.real_etcd import V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 UNIT = Path("infra/etcd_aws_cdk/user_data/files/etcd.service.tmpl")

@@ -19,7 +19,7 @@ from etcd_aws_cluster.runtime.observe import with_hash
 from etcd_aws_cluster.runtime.process_memory import ProcessMemory
 from lab.kv import Kv
 from tests.builders import a_view
-from tests.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 

@@ -22,7 +22,7 @@ from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.repair.function import RefusedError, Repair
 from etcd_aws_cluster.runtime.defragmentation import with_metrics, with_recounted_size
 from lab.kv import Kv
-from tests.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 MIB = 1024**2

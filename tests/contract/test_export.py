@@ -12,8 +12,8 @@ from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from lab.etcdctl import Etcdctl
 from lab.kv import Kv
 from lab.paths import LabError
-from tests.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
-from tests.unit.command.transfer_stack import TransferStack
+from tests.support.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
+from tests.support.transfer_stack import TransferStack
 
 pytestmark = pytest.mark.real_etcd
 FENCE = write_fence(1_766_460_000).member_id

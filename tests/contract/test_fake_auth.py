@@ -12,7 +12,7 @@ from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.etcd.users import UserApi
 from tests.contract.backed_up import PATIENT
 from tests.fakes.fake_auth import FakeAuth
-from tests.real_etcd import V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 

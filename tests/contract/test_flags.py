@@ -15,7 +15,7 @@ from etcd_aws_cdk.settings.flag_values import known_gates, value_problems
 from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.etcd.client import EtcdClient
-from tests.real_etcd import V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 ALL = frozenset[str]().union(*(known_flags((3, minor)) for minor in (4, 5, 6, 7)))

@@ -11,7 +11,7 @@ import pytest
 
 from etcd_aws_cluster.etcd.client import EtcdClient
 from tests.contract.backed_up import PATIENT, text
-from tests.real_etcd import V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 RETENTION_S = 2

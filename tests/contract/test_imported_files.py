@@ -18,8 +18,8 @@ from etcd_aws_cluster.snapshot.bolt_meta import read_meta
 from etcd_aws_cluster.snapshot.mvcc import Database
 from lab.etcdctl import Etcdctl
 from lab.kv import Kv
-from tests.backup_files import gzipped, zipped
-from tests.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
+from tests.support.backup_files import gzipped, zipped
+from tests.support.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 PAGE = os.sysconf("SC_PAGE_SIZE")

@@ -18,7 +18,7 @@ from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from etcd_aws_cluster.etcd.login import User
 from etcd_aws_cluster.snapshot.mvcc import Database, Size
 from tests.contract.backed_up import backed_up
-from tests.real_etcd import V3, find_binary
+from tests.support.real_etcd import V3, find_binary
 
 pytestmark = pytest.mark.real_etcd
 each_etcd = pytest.mark.parametrize("cluster", V3, indirect=True)

@@ -7,7 +7,7 @@ import requests
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from etcd_aws_cluster.certificates.ca import key_pem
-from tests.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 KEY = {"key": "YQ=="}

@@ -20,7 +20,7 @@ from etcd_aws_cluster.repair import restore_keys
 from etcd_aws_cluster.repair.function import RefusedError, Repair
 from tests.contract.backed_up import ALL, backed_up, text
 from tests.contract.small_database import PATIENT, Database
-from tests.real_etcd import V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
 pytestmark = [pytest.mark.real_etcd, pytest.mark.usefixtures("no_repair_time_limits")]
 

@@ -20,7 +20,7 @@ from etcd_aws_cluster.etcd.protobuf import encode
 from tests.contract.backed_up import PATIENT, text
 from tests.fakes.fake_buckets import FakeBuckets
 from tests.fakes.fake_clock import FakeClock
-from tests.real_etcd import V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 _lease_ids = itertools.count(1)

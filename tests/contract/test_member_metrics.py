@@ -14,7 +14,7 @@ from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.protobuf import encode
 from etcd_aws_cluster.repair.function import RefusedError, Repair
 from lab.kv import Kv
-from tests.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 PATIENT = timedelta(seconds=60)

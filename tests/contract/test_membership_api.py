@@ -10,7 +10,7 @@ from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.model import MemberId
 from tests.contract.worlds import Cluster, World, new_host_name
 from tests.fakes import etcd_rules as rules
-from tests.real_etcd import eventually
+from tests.support.real_etcd import eventually
 
 UNKNOWN_ID = MemberId(12345)
 

@@ -23,7 +23,7 @@ from tests.contract.peer_proxy import PeerProxy
 from tests.contract.worlds import FakeHosts, World
 from tests.fakes.etcd_hosts import FAST_SYNC_S
 from tests.fakes.fake_membership import READ_TIMEOUT_S, FakeEtcd
-from tests.real_etcd import PEER_PORT, V3, WAIT_S, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import PEER_PORT, V3, WAIT_S, RealEtcd, eventually, find_binary
 
 TIMEOUT = timedelta(seconds=READ_TIMEOUT_S)
 

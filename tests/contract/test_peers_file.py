@@ -16,10 +16,10 @@ import pytest
 
 from lab.processes import free_ports
 from tests.contract.environment_file import as_systemd_reads_it
-from tests.real_etcd import find_binary
-from tests.unit.agent.conftest import Host
-from tests.unit.agent.fake_aws import FakeAws, Server, parameter
-from tests.unit.agent.records import INITIAL_CLUSTER_TOKEN, a_record, an_entry
+from tests.fakes.fake_host_aws import FakeAws, Server, parameter
+from tests.support.agent_host import Host
+from tests.support.agent_records import INITIAL_CLUSTER_TOKEN, a_record, an_entry
+from tests.support.real_etcd import find_binary
 
 ADDRESS = "127.77.0.4"
 INSTANCE = "i-0a1b2c3d"

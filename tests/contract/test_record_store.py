@@ -21,7 +21,7 @@ from etcd_aws_cluster.core.facts.model import InstanceId
 from etcd_aws_cluster.core.stored.record import ClusterRecord, Pause, RecordedMember, RecordState, Stored
 from lab import Lab
 from tests.fakes.fake_store import Parameters
-from tests.unit.aws.stubs import ARN, SESSION
+from tests.support.aws_stubs import ARN, SESSION
 
 
 def a_record(*, generation: int = 1, instance: str = "i-0a", state: RecordState = RecordState.NEW) -> ClusterRecord:

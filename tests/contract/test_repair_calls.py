@@ -19,7 +19,7 @@ from etcd_aws_cluster.repair.function import RefusedError, Repair
 from tests.contract.small_database import PATIENT, ROOT, Database, text
 from tests.fakes.fake_buckets import FakeBuckets
 from tests.fakes.fake_clock import FakeClock
-from tests.real_etcd import V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
 pytestmark = [pytest.mark.real_etcd, pytest.mark.usefixtures("no_repair_time_limits")]
 

@@ -25,9 +25,9 @@ from tests.contract.backed_up import PATIENT, text
 from tests.fakes.fake_buckets import FakeBuckets
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_store import FakeStore
-from tests.real_etcd import V3, RealEtcd, eventually, find_binary
-from tests.unit.command.statuses import oldest_status, printed
-from tests.unit.runtime.function_settings import read
+from tests.support.function_settings import read
+from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
+from tests.support.statuses import oldest_status, printed
 
 pytestmark = pytest.mark.real_etcd
 ON_A_FULL_MINUTE = 1_700_000_040

@@ -15,7 +15,7 @@ from etcd_aws_cdk.settings.etcd_versions import TESTED
 from etcd_aws_cluster.core.errors import EtcdError
 from tests.contract.worlds import World, Worlds, new_host_name, when_accepted
 from tests.fakes.etcd_rules import PEER_URL_TAKEN, UNHEALTHY_CLUSTER
-from tests.real_etcd import eventually
+from tests.support.real_etcd import eventually
 
 NOTICE_S = 8
 """etcd 3.4 notices a member that hangs after 5 s."""

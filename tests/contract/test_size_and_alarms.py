@@ -16,7 +16,7 @@ from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberStatus
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.transport import Answer, Transport
-from tests.real_etcd import V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
 QUOTA = 2 * 1024**2
 VALUE = base64.b64encode(bytes(256 * 1024)).decode()

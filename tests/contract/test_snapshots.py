@@ -29,7 +29,7 @@ from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.etcd.streams import blobs_of_gateway
 from etcd_aws_cluster.snapshot.checksum import SnapshotFile
 from tests.contract.backed_up import PATIENT, status
-from tests.real_etcd import V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
 
 @pytest.fixture(params=V3)

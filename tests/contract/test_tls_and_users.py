@@ -20,8 +20,8 @@ from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.etcd.transport import Transport
 from tests.contract.worlds import Cluster, V2Client, World, new_host_name, when_accepted
-from tests.pki import Pki
-from tests.real_etcd import TIMEOUT, V3, RealEtcd, eventually, find_binary
+from tests.support.pki import Pki
+from tests.support.real_etcd import TIMEOUT, V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 

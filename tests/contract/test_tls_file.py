@@ -21,12 +21,12 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from lab.paths import etcd_version
 from lab.processes import free_ports
 from tests.contract.environment_file import as_systemd_reads_it
-from tests.real_etcd import V3, _free_address, eventually, find_binary
-from tests.unit.agent.authority import Authority, key_pem, new_key
-from tests.unit.agent.conftest import Host
-from tests.unit.agent.fake_aws import Server
-from tests.unit.agent.fake_pki import RECORD, SIGNER, PkiAws
-from tests.unit.agent.records import a_record, an_entry
+from tests.fakes.fake_host_aws import Server
+from tests.fakes.fake_signer_aws import RECORD, SIGNER, PkiAws
+from tests.support.agent_authority import Authority, key_pem, new_key
+from tests.support.agent_host import Host
+from tests.support.agent_records import a_record, an_entry
+from tests.support.real_etcd import V3, _free_address, eventually, find_binary
 
 _T = TypeVar("_T")
 

@@ -32,8 +32,8 @@ from etcd_aws_cluster.snapshot.checksum import SnapshotFile
 from etcd_aws_cluster.snapshot.mvcc import Database
 from etcd_aws_cluster.status.function import has_authentication
 from tests.builders import a_member, a_record, a_view
-from tests.pki import Pki, credentials
-from tests.real_etcd import ANSWER_S, TIMEOUT, V3, RealEtcd, eventually, find_binary
+from tests.support.pki import Pki, credentials
+from tests.support.real_etcd import ANSWER_S, TIMEOUT, V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 each_etcd = pytest.mark.parametrize("cluster", V3[1:], indirect=True)

@@ -16,8 +16,8 @@ from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.etcd.v3 import V3Api
 from etcd_aws_cluster.runtime.client_tls import context_of
 from etcd_aws_cluster.snapshot.checksum import SnapshotFile
-from tests.pki import Pki, credentials
-from tests.real_etcd import TIMEOUT, V3, RealEtcd, eventually, find_binary
+from tests.support.pki import Pki, credentials
+from tests.support.real_etcd import TIMEOUT, V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 

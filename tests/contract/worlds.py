@@ -20,7 +20,7 @@ from etcd_aws_cluster.etcd.v2 import V2Api
 from tests.fakes.etcd_hosts import endpoint_of
 from tests.fakes.etcd_rules import MEMBER_NOT_FOUND, UNHEALTHY_CLUSTER, V2_REJECTION
 from tests.fakes.fake_membership import FakeEtcd
-from tests.real_etcd import RealEtcd, eventually, find_binary
+from tests.support.real_etcd import RealEtcd, eventually, find_binary
 
 _numbers = itertools.count(1)
 

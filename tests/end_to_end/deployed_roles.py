@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any
 
 from lab import Lab
-from tests.permissions import Grant, grants_of
+from tests.support.grants import Grant, grants_of
 
 _ROLE = "AWS::IAM::Role"
 _FUNCTION = "AWS::Lambda::Function"

@@ -6,13 +6,13 @@ import subprocess
 from pathlib import Path
 
 from lab.resolver import Resolver
-from tests.end_to_end.conftest import Deployed
+from tests.support.lab_harness import LabHarness
 
 
 class Etcdctl:
     """etcdctl on a host of the VPC, with the VPC's resolver and the administrator's certificate."""
 
-    def __init__(self, deployed: Deployed, resolver: Resolver) -> None:
+    def __init__(self, deployed: LabHarness, resolver: Resolver) -> None:
         files = deployed.lab.operator_tls.ready()
         program = Path(deployed.lab.state.etcd).with_name("etcdctl")
         certificates = [f"--cacert={files.ca}", f"--cert={files.certificate}", f"--key={files.key}"]

@@ -94,7 +94,7 @@ python() {
     "-m lab "*) "$PYTHON" -m lab --dir "$LAB" "${@:3}" ;;
     # These take minutes. They have tests of their own.
     "-m tests.explorer "* | "-m lab.torture "*) (cd "$ROOT" && "$PYTHON" -m "$2" --help >/dev/null) ;;
-    # test_infra_year.py simulates a year.
+    # tests/infra/test_year.py simulates a year.
     "-m tests.infra.year"*) [ -e "$ROOT/tests/infra/year/__main__.py" ] ;;
     *) "$PYTHON" "$@" ;;
   esac

@@ -12,7 +12,7 @@ from lab.paths import HOME
 from lab.settings import OPERATOR_ROLE
 from lab.setup import cdk_command
 from tests.end_to_end import session_manager
-from tests.end_to_end.aws_cli import aws_cli
+from tests.support.aws_cli import aws_cli
 
 # macOS has other options than Linux, so accept only what both have.
 _PORTABLE_BASE64 = '#!/bin/sh\ncase "$*" in "" | --decode) exec /usr/bin/base64 "$@" ;; *) exit 64 ;; esac\n'

@@ -15,8 +15,8 @@ from lab import Lab
 from lab.deployment import aws_environment, function_platform
 from lab.paths import HOME, ROOT
 from tests.end_to_end import session_manager
-from tests.end_to_end.aws_cli import aws_cli
-from tests.end_to_end.conftest import TIMEOUTS
+from tests.support.aws_cli import aws_cli
+from tests.support.lab_harness import TIMEOUTS
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(3000)]
 

@@ -24,9 +24,9 @@ from lab.deployment import ACCOUNT, REGION, aws_environment
 from lab.old_group import MEMBER_USER_DATA, OldGroup
 from lab.paths import LabError
 from lab.settings import without
-from tests import attach_guide
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S, Deployed
-from tests.real_etcd import find_binary
+from tests.support import attach_guide
+from tests.support.lab_harness import SETTINGS, SETTLE_S, LabHarness
+from tests.support.real_etcd import find_binary
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
@@ -174,7 +174,7 @@ def test_cdk_deploy_adopts_the_cluster_and_replaces_no_instance(attachment: Atta
     seen = lab.newest_transition()
     with Clients(lab.client_urls) as clients:
         lab.deploy(attachment.settings)
-        cluster = Deployed(lab)
+        cluster = LabHarness(lab)
         lab.wait_for(
             lambda: cluster.run_controller()["decision"] == "Settled", SETTLE_S, "the controller to have nothing to do"
         )
@@ -202,7 +202,7 @@ def test_a_recommendation_disappears_once_it_is_followed(attachment: Attachment)
 
 
 def test_a_refresh_to_hosts_with_the_agent_loses_no_write(attachment: Attachment) -> None:
-    lab, cluster = attachment.lab, Deployed(attachment.lab)
+    lab, cluster = attachment.lab, LabHarness(attachment.lab)
     before = set(lab.instances())
     cluster_id = (lab.record() or {})["cluster_id"]
     attachment.group.set_user_data(user_data_with_agent())
@@ -244,7 +244,7 @@ def test_a_group_that_is_attached_again_keeps_its_record(attachment: Attachment)
     lab = attachment.lab
     record = lab.record() or {}
     lab.deploy(attachment.settings)
-    cluster = Deployed(lab)
+    cluster = LabHarness(lab)
     lab.wait_for(
         lambda: cluster.run_controller()["decision"] == "Settled", SETTLE_S, "the controller to have nothing to do"
     )
@@ -255,7 +255,7 @@ def test_a_group_that_is_attached_again_keeps_its_record(attachment: Attachment)
 
 
 def test_a_deleted_hook_is_reported_until_it_is_created_again(attachment: Attachment) -> None:
-    lab, cluster = attachment.lab, Deployed(attachment.lab)
+    lab, cluster = attachment.lab, LabHarness(attachment.lab)
     cluster.run_controller()
     before = len(cluster.logged("hook check failed"))
     hooks = {"AutoScalingGroupName": NAME, "LifecycleHookName": "etcd-terminate"}

@@ -15,8 +15,8 @@ from lab.client_tls import ClientTls
 from lab.etcdctl import Etcdctl
 from lab.paths import ROOT, LabError
 from lab.settings import PRODUCTION
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S, Deployed
-from tests.real_etcd import RealEtcd, eventually
+from tests.support.lab_harness import SETTINGS, SETTLE_S, LabHarness
+from tests.support.real_etcd import RealEtcd, eventually
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
@@ -96,7 +96,7 @@ def test_enabling_takes_a_deployment_of_its_own(lab):
 
 
 def test_only_its_own_role_can_read_a_secret(lab):
-    assert secret_of(lab, "bank", "bank")["endpoint"] == Deployed(lab).endpoint()
+    assert secret_of(lab, "bank", "bank")["endpoint"] == LabHarness(lab).endpoint()
     for user, role in (("bank", "shop"), ("etcd-aws", "bank")):
         with pytest.raises(Exception, match="AccessDenied"):
             secret_of(lab, user, role)
@@ -126,7 +126,7 @@ def test_a_snapshot_from_before_authentication_is_protected_again(lab):
     assert_isolated(lab)
     header = json.loads(lab.etcdctl.run("get", "marker", "--write-out=json"))["header"]
     assert 10**12 < header["revision"] < 10**14
-    assert Deployed(lab).endpoint() in lab.etcdctl.members()[0]["clientURLs"]
+    assert LabHarness(lab).endpoint() in lab.etcdctl.members()[0]["clientURLs"]
 
 
 def test_a_snapshot_from_before_a_password_change_is_restored(lab):
@@ -140,7 +140,7 @@ def test_a_snapshot_from_before_a_password_change_is_restored(lab):
     lab.etcd_aws("restore", f"manual.db@{taken['version']}", "--yes")
 
     assert_isolated(lab)
-    assert Deployed(lab).logged("etcd rejects the Lambda functions' user; repairing that user as root")
+    assert LabHarness(lab).logged("etcd rejects the Lambda functions' user; repairing that user as root")
 
 
 def snapshot_of_another_cluster(lab, folder, *commands):
@@ -169,7 +169,7 @@ def accepts_password(lab, login):
 
 def assert_clients_are_as_declared(lab):
     """Assert this of the cluster as it is now, without a run of the controller."""
-    addresses = Deployed(lab).names()[f"{urlsplit(Deployed(lab).endpoint()).hostname}.", "A"]
+    addresses = LabHarness(lab).names()[f"{urlsplit(LabHarness(lab).endpoint()).hostname}.", "A"]
     assert addresses == {urlsplit(url).hostname for url in lab.client_urls()}
     assert status(lab)["authentication"]["enabled"]
 

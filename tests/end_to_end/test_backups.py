@@ -25,8 +25,8 @@ from lab.clients import Clients
 from lab.deployment import ACCOUNT, aws_environment
 from lab.history import lost_writes
 from lab.kv import Kv
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S, Deployed, lose_most_members, wait_for_first_snapshot
 from tests.end_to_end.tls import CLIENT_PORT, addresses, answers
+from tests.support.lab_harness import SETTINGS, SETTLE_S, LabHarness, lose_most_members, wait_for_first_snapshot
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
@@ -101,7 +101,7 @@ def test_during_a_pause_the_member_of_a_terminating_instance_stays(
     lab: Lab, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["pause", "etcd", "--for", "1h", "--reason", "disk test"]) == 0
-    cluster, leaving = Deployed(lab), min(lab.instances())
+    cluster, leaving = LabHarness(lab), min(lab.instances())
     lab.autoscaling.terminate_instance_in_auto_scaling_group(InstanceId=leaving, ShouldDecrementDesiredCapacity=False)
     lab.wait_for(lambda: lab.instances().get(leaving) == "Terminating:Wait", SETTLE_S, "the termination hook")
     before = cluster.calls()
@@ -356,7 +356,7 @@ def test_a_lost_cluster_is_restored_automatically_with_its_last_changes(lab: Lab
     for instance_id in lost:
         lab.kill(instance_id)
 
-    cluster = Deployed(lab)
+    cluster = LabHarness(lab)
     lab.wait_for(lambda: not lost & lab.instances().keys() and cluster.is_settled(3), SETTLE_S, "a new cluster")
 
     assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "in no snapshot"

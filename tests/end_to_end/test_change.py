@@ -15,11 +15,11 @@ from lab.clients import Clients
 from lab.deployment import ACCOUNT, REGION, ZONES
 from lab.kv import Kv
 from lab.paths import LabError
-from tests.end_to_end.aws_cli import aws_cli
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S, Deployed, wait_for_first_snapshot
 from tests.end_to_end.deployed_roles import DeployedRoles
-from tests.manual_changes import printed_commands
-from tests.permissions import not_granted, unused
+from tests.support.aws_cli import aws_cli
+from tests.support.grants import not_granted, unused
+from tests.support.lab_harness import SETTINGS, SETTLE_S, LabHarness, wait_for_first_snapshot
+from tests.support.manual_changes import printed_commands
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
@@ -99,7 +99,7 @@ def leave_a_zone_empty(lab: Lab) -> None:
     zones = {each["InstanceId"]: each["AvailabilityZone"] for each in lab.group()["Instances"]}
     alone = next(each for each, zone in zones.items() if list(zones.values()).count(zone) == 1)
     lab.autoscaling.terminate_instance_in_auto_scaling_group(InstanceId=alone, ShouldDecrementDesiredCapacity=True)
-    Deployed(lab).settle(3)
+    LabHarness(lab).settle(3)
 
 
 def test_a_broken_etcd_stops_at_its_first_instance_and_the_stack_rolls_back(lab: Lab) -> None:
@@ -114,7 +114,7 @@ def test_a_broken_etcd_stops_at_its_first_instance_and_the_stack_rolls_back(lab:
     with Clients(lab.client_urls, lab.tls) as clients:
         with pytest.raises(LabError, match=r"Instance refresh \S+ is Cancelled"):
             deploy(lab, join_timeout_s="15", **BROKEN)
-        lab.wait_for(lambda: Deployed(lab).is_settled(3), SETTLE_S, "three voters in service")
+        lab.wait_for(lambda: LabHarness(lab).is_settled(3), SETTLE_S, "three voters in service")
     assert "is Cancelled" in failure(lab)
     assert lab.group()["LaunchTemplate"] == template
     moves = [t for t in lab.transitions(after=seen) if t["kind"] == "lifecycle"]
@@ -183,7 +183,7 @@ def test_without_hooks_nothing_ends_the_members_and_the_printed_commands_recreat
     assert lab.instances() == instances
 
     lab.run_now(SETTLE_S)
-    assert "etcd-terminate is missing" in Deployed(lab).logged("hook check failed")[-1]["error"]
+    assert "etcd-terminate is missing" in LabHarness(lab).logged("hook check failed")[-1]["error"]
     status = lab.try_etcd_aws("status")
     assert status.returncode == 1
     of_cluster, _of_refused_deployment = status.stdout.split("\nVersions: ")

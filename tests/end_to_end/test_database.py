@@ -12,8 +12,8 @@ from etcd_aws.__main__ import main
 from lab import Lab
 from lab.deployment import aws_environment
 from lab.kv import Kv
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S, Deployed
-from tests.real_etcd import change_byte
+from tests.support.lab_harness import SETTINGS, SETTLE_S, LabHarness
+from tests.support.real_etcd import change_byte
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 METRICS_PORT = 2381
@@ -45,7 +45,7 @@ def compact(lab: Lab) -> None:
     lab.etcdctl.run("compact", str(written["header"]["revision"]))
 
 
-def has_compared(cluster: Deployed) -> bool:
+def has_compared(cluster: LabHarness) -> bool:
     """Compact, run the controller twice, and return whether its record says that all members have the same data.
 
     One run may not be enough, because a cold start forgets what earlier runs have seen.
@@ -59,7 +59,7 @@ def has_compared(cluster: Deployed) -> bool:
 
 @pytest.mark.parametrize("is_leader", [False, True], ids=["follower", "leader"])
 def test_a_corrupt_member_is_replaced(lab: Lab, *, is_leader: bool) -> None:
-    cluster, value = Deployed(lab), f"right {is_leader}"
+    cluster, value = LabHarness(lab), f"right {is_leader}"
     lab.wait_for(lambda: has_compared(cluster), SETTLE_S, "the comparison")
 
     lab.etcdctl.run("put", "orders", value)

@@ -15,9 +15,9 @@ from lab.history import lost_writes
 from lab.kv import Kv
 from lab.paths import LabError
 from lab.settings import OPERATOR_ROLE
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S
 from tests.end_to_end.released_policies import make_released_role
-from tests.unit.deployment.key_policy import DOCUMENTED
+from tests.support.key_policy import DOCUMENTED
+from tests.support.lab_harness import SETTINGS, SETTLE_S
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(1200)]
 SMALL = SETTINGS | {"etcd:size": "1"}  # the number of members does not affect the copy

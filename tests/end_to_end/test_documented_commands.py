@@ -23,8 +23,8 @@ from lab import Lab
 from lab.deployment import aws_environment
 from lab.paths import ROOT
 from lab.settings import OPERATOR_ROLE
-from tests.end_to_end.aws_cli import aws_cli
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S, lose_most_members
+from tests.support.aws_cli import aws_cli
+from tests.support.lab_harness import SETTINGS, SETTLE_S, lose_most_members
 
 pytestmark = [
     pytest.mark.end_to_end,

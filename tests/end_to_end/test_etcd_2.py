@@ -24,12 +24,12 @@ from lab.loopback_only import sealed
 from lab.old_group import NAME_TAG
 from lab.paths import ROOT
 from lab.site import METADATA_PORT
-from tests import attach_guide
-from tests.attach_guide import filled_in
-from tests.end_to_end.aws_cli import aws_cli
-from tests.end_to_end.conftest import SETTLE_S, Deployed
 from tests.end_to_end.terminal import Terminal
-from tests.real_etcd import find_binary
+from tests.support import attach_guide
+from tests.support.attach_guide import filled_in
+from tests.support.aws_cli import aws_cli
+from tests.support.lab_harness import SETTLE_S, LabHarness
+from tests.support.real_etcd import find_binary
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(1200)]
 
@@ -299,7 +299,7 @@ def test_a_group_moves_from_the_bash_container_without_losing_a_write_and_recove
 
     assert set(acknowledged) <= stored_keys(lab, PROXIES)
     assert member_names(lab) == set(lab.instances())
-    assert "QUORUM_LOST" not in {entry["reason"] for entry in Deployed(lab).logged("decision")}
+    assert "QUORUM_LOST" not in {entry["reason"] for entry in LabHarness(lab).logged("decision")}
 
     recover_from_a_lost_majority(lab, terminal)
     recover_from_the_loss_of_all_members(lab, terminal)

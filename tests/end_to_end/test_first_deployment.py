@@ -8,7 +8,7 @@ import pytest
 
 from benchmarks.first_deployment import REASONS, Reason, fail
 from lab import Lab
-from tests.end_to_end.conftest import SETTINGS
+from tests.support.lab_harness import SETTINGS
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.timeout(600)]
 

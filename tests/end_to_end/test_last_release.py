@@ -22,13 +22,13 @@ from lab.deployment import aws_environment
 from lab.paths import ROOT
 from lab.settings import for_last_release, without
 from lab.setup import python_path
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S, TIMEOUTS, Deployed
 from tests.end_to_end.released_policies import make_released_role
-from tests.promises.releases import check_out, released
+from tests.support.lab_harness import SETTINGS, SETTLE_S, TIMEOUTS, LabHarness
+from tests.support.releases import check_out, commits
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
-OLDEST, *_, NEWEST = released()[0]
+OLDEST, *_, NEWEST = commits()
 RELEASED_SETTINGS = for_last_release(SETTINGS)
 NEWEST_SETTINGS = RELEASED_SETTINGS | {"etcd:etcd_alarm_days": SETTINGS["etcd:etcd_alarm_days"]}
 # The oldest release has no init, and knows few of the settings that init writes. So it runs with its defaults.
@@ -49,7 +49,7 @@ def test_an_upgrade_loses_no_write_and_no_snapshot(version: str, tmp_path: Path)
     check_out(version, release)
     settings = SETTINGS_OF[version]
     with Lab(tmp_path / "lab") as lab:
-        cluster = Deployed(lab)
+        cluster = LabHarness(lab)
         lab.use_sources(release)
         lab.deploy(settings)
         cluster.settle(3)
@@ -115,7 +115,7 @@ def test_restores_work_across_the_last_release_that_restores_by_resizing(tmp_pat
         restorer, stopper, destroyer = (make_released_role(lab, name) for name in ("restore", "stop", "destroy"))
         lab.use_sources(release)
         lab.deploy(settings)
-        Deployed(lab).settle(1)
+        LabHarness(lab).settle(1)
         lab.run_now(SETTLE_S)
 
         # The current command restores and stops the old stack.
@@ -177,7 +177,7 @@ def test_a_cluster_that_is_upgraded_at_size_0_starts_with_its_data(tmp_path: Pat
         lab.client("s3").put_bucket_versioning(Bucket="shared", VersioningConfiguration={"Status": "Enabled"})
         lab.use_sources(tmp_path / "release")
         lab.deploy(settings)
-        Deployed(lab).settle(1)
+        LabHarness(lab).settle(1)
         lab.etcdctl.run("put", "orders", "right")
         lab.scale(0)
         lab.wait_for(lambda: not lab.instances(), SETTLE_S, "all instances to be gone")
@@ -189,6 +189,6 @@ def test_a_cluster_that_is_upgraded_at_size_0_starts_with_its_data(tmp_path: Pat
         assert not lab.instances()
         assert ask(lab, ROOT, "status")["backup"]["time"] == final["time"]
         lab.scale(1)
-        Deployed(lab).settle(1)
+        LabHarness(lab).settle(1)
 
         assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "right"

@@ -22,7 +22,6 @@ from lab.hosts.user_data import written_files
 from lab.local_aws.autoscaling.ports import Pace
 from lab.paths import LabError
 from lab.resolver import Resolver, can_resolve
-from tests.end_to_end.conftest import SETTLE_S, Deployed
 from tests.end_to_end.deployed_roles import DeployedRoles
 from tests.end_to_end.resolver import Etcdctl
 from tests.end_to_end.tls import (
@@ -34,27 +33,28 @@ from tests.end_to_end.tls import (
     answers_in_the_clear,
     places_of_private_keys,
 )
-from tests.permissions import not_granted, unused
+from tests.support.grants import not_granted, unused
+from tests.support.lab_harness import SETTLE_S, LabHarness
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 needs_names = pytest.mark.skipif(not can_resolve(), reason="needs to mount, and port 53: root, or CAP_SYS_ADMIN")
 
 
 @pytest.fixture
-def etcdctl(deployed: Deployed, tmp_path: Path) -> Iterator[Etcdctl]:
+def etcdctl(deployed: LabHarness, tmp_path: Path) -> Iterator[Etcdctl]:
     resolver_of_the_vpc = str(ipaddress.ip_network(deployed.lab.state.cidr)[2])
     with Resolver(resolver_of_the_vpc, deployed.names, tmp_path) as resolver:
         yield Etcdctl(deployed, resolver)
 
 
-def test_resolvers_cache_a_missing_name_for_30_seconds(deployed: Deployed) -> None:
+def test_resolvers_cache_a_missing_name_for_30_seconds(deployed: LabHarness) -> None:
     route53 = deployed.lab.client("route53")
     (zone,) = route53.list_hosted_zones()["HostedZones"]
     records = route53.list_resource_record_sets(HostedZoneId=zone["Id"])["ResourceRecordSets"]
     assert [record["TTL"] for record in records if record["Type"] == "SOA"] == [30]
 
 
-def test_three_instances_form_one_cluster_with_the_same_initial_members(deployed: Deployed) -> None:
+def test_three_instances_form_one_cluster_with_the_same_initial_members(deployed: LabHarness) -> None:
     lab = deployed.lab
     record = lab.record()
     assert record is not None
@@ -71,7 +71,7 @@ def test_three_instances_form_one_cluster_with_the_same_initial_members(deployed
     assert len(lists) == 1
 
 
-def test_both_ports_need_a_certificate_and_the_peer_port_rejects_a_client_certificate(deployed: Deployed) -> None:
+def test_both_ports_need_a_certificate_and_the_peer_port_rejects_a_client_certificate(deployed: LabHarness) -> None:
     for address in addresses(deployed.lab).values():
         assert answers(address, CLIENT_PORT, files=deployed.lab.tls.ready())
         assert not answers(address, PEER_PORT, files=deployed.lab.tls.ready())
@@ -80,14 +80,14 @@ def test_both_ports_need_a_certificate_and_the_peer_port_rejects_a_client_certif
             assert not answers_in_the_clear(address, port)
 
 
-def test_the_initial_cluster_parameter_lists_the_members(deployed: Deployed) -> None:
+def test_the_initial_cluster_parameter_lists_the_members(deployed: LabHarness) -> None:
     deployed.run_controller()
     name = f"/etcd-aws-cluster/{deployed.lab.state.cluster}/initial-cluster"
     text = deployed.lab.client("ssm").get_parameter(Name=name)["Parameter"]["Value"]
     assert {pair.split("=")[0] for pair in text.split(",")} == set(deployed.lab.instances())
 
 
-def test_a_settled_run_makes_five_aws_calls(deployed: Deployed) -> None:
+def test_a_settled_run_makes_five_aws_calls(deployed: LabHarness) -> None:
     deployed.run_controller()
     actions = (
         "autoscaling:DescribeAutoScalingGroups",
@@ -109,7 +109,7 @@ def test_a_settled_run_makes_five_aws_calls(deployed: Deployed) -> None:
     assert needed in made, made
 
 
-def test_a_hung_etcd_is_replaced_after_the_grace_period(deployed: Deployed) -> None:
+def test_a_hung_etcd_is_replaced_after_the_grace_period(deployed: LabHarness) -> None:
     lab = deployed.lab
     hung = max(lab.instances())
     lab.signal_etcd(hung, signal.SIGSTOP)
@@ -120,7 +120,7 @@ def test_a_hung_etcd_is_replaced_after_the_grace_period(deployed: Deployed) -> N
 
 
 @pytest.fixture
-def without_periodic_checks(deployed: Deployed) -> Iterator[None]:
+def without_periodic_checks(deployed: LabHarness) -> Iterator[None]:
     """Switch off the controller's schedule and Auto Scaling's own health check."""
     events = deployed.lab.client("events")
     (rule,) = (each["Name"] for each in events.list_rules()["Rules"] if "ControllerSchedule" in each["Name"])
@@ -134,7 +134,7 @@ def without_periodic_checks(deployed: Deployed) -> Iterator[None]:
 @pytest.mark.usefixtures("without_periodic_checks")
 @pytest.mark.parametrize(("ec2", "reason"), [("terminated", "INSTANCE_TERMINATED"), ("impaired", "HOST_FAILED")])
 def test_a_host_is_replaced_when_ec2_reports_it_as_terminated_or_impaired(
-    deployed: Deployed, ec2: str, reason: str
+    deployed: LabHarness, ec2: str, reason: str
 ) -> None:
     lab = deployed.lab
     lab.wait_for(lambda: deployed.run_controller()["decision"] == "Settled", SETTLE_S, "all to be settled")
@@ -152,7 +152,7 @@ def test_a_host_is_replaced_when_ec2_reports_it_as_terminated_or_impaired(
     lab.wait_for(lambda: deployed.run_controller() and deployed.is_settled(3), SETTLE_S, "three voters in service")
 
 
-def test_an_etcd_that_crashes_comes_back_with_its_data_and_its_membership(deployed: Deployed) -> None:
+def test_an_etcd_that_crashes_comes_back_with_its_data_and_its_membership(deployed: LabHarness) -> None:
     lab = deployed.lab
     before = {m["ID"] for m in lab.etcdctl.members()}
     crashed = min(lab.instances())
@@ -168,7 +168,7 @@ def test_an_etcd_that_crashes_comes_back_with_its_data_and_its_membership(deploy
     assert "ETCD_INITIAL_CLUSTER_STATE=existing" in lab.peers_file(crashed)
 
 
-def test_a_refresh_that_terminates_first_keeps_the_voter_until_its_replacement_votes(deployed: Deployed) -> None:
+def test_a_refresh_that_terminates_first_keeps_the_voter_until_its_replacement_votes(deployed: LabHarness) -> None:
     lab = deployed.lab
     seen = lab.newest_transition()
     lab.refresh(MinHealthyPercentage=60, MaxHealthyPercentage=100)
@@ -179,7 +179,7 @@ def test_a_refresh_that_terminates_first_keeps_the_voter_until_its_replacement_v
     assert "InService" in moves[:first_gone], "a voter was terminated before any replacement voted"
 
 
-def test_scaling_out_with_one_lost_and_one_doubled_event(deployed: Deployed) -> None:
+def test_scaling_out_with_one_lost_and_one_doubled_event(deployed: LabHarness) -> None:
     lab = deployed.lab
     lab.control.tell("/events", drop=1, duplicate=1)
     lab.scale(5)
@@ -188,7 +188,7 @@ def test_scaling_out_with_one_lost_and_one_doubled_event(deployed: Deployed) -> 
     lab.wait_for(lambda: deployed.run_controller() and deployed.is_settled(5), SETTLE_S, "five voters in service")
 
 
-def test_scaling_in_while_aws_throttles(deployed: Deployed) -> None:
+def test_scaling_in_while_aws_throttles(deployed: LabHarness) -> None:
     lab = deployed.lab
     for action in ("autoscaling:CompleteLifecycleAction", "ssm:PutParameter", "autoscaling:DescribeAutoScalingGroups"):
         lab.control.tell("/faults", action=action, count=2, code="ThrottlingException")
@@ -198,7 +198,7 @@ def test_scaling_in_while_aws_throttles(deployed: Deployed) -> None:
     lab.wait_for(lambda: deployed.run_controller() and deployed.is_settled(3), SETTLE_S, "three voters in service")
 
 
-def test_without_a_quorum_no_instance_terminates_until_the_quorum_is_back(deployed: Deployed) -> None:
+def test_without_a_quorum_no_instance_terminates_until_the_quorum_is_back(deployed: LabHarness) -> None:
     lab = deployed.lab
     one, two, _ = sorted(lab.instances())
     members = {m["ID"] for m in lab.etcdctl.members()}
@@ -220,7 +220,7 @@ def test_without_a_quorum_no_instance_terminates_until_the_quorum_is_back(deploy
     assert len({m["ID"] for m in lab.etcdctl.members()} & members) >= 1
 
 
-def test_status_distinguishes_a_lost_quorum_from_a_healthy_cluster(deployed: Deployed) -> None:
+def test_status_distinguishes_a_lost_quorum_from_a_healthy_cluster(deployed: LabHarness) -> None:
     lab = deployed.lab
     frozen = sorted(lab.instances())[:2]
     for instance_id in frozen:
@@ -241,7 +241,7 @@ def test_status_distinguishes_a_lost_quorum_from_a_healthy_cluster(deployed: Dep
     lab.wait_for(lambda: says("plan") == "nothing to do\n", SETTLE_S, "plan to have nothing to do")
 
 
-def test_a_terminating_instance_waits_while_the_record_is_invalid(deployed: Deployed) -> None:
+def test_a_terminating_instance_waits_while_the_record_is_invalid(deployed: LabHarness) -> None:
     lab, ssm = deployed.lab, deployed.lab.client("ssm")
     name = f"/etcd-aws-cluster/{lab.state.cluster}/record"
     found = json.loads(ssm.get_parameter(Name=name)["Parameter"]["Value"])
@@ -262,13 +262,13 @@ def test_a_terminating_instance_waits_while_the_record_is_invalid(deployed: Depl
     lab.wait_for(lambda: deployed.run_controller() and deployed.is_settled(3), SETTLE_S, "three voters in service")
 
 
-def test_lifecycle_actions_are_completed_at_most_twice_on_average(deployed: Deployed) -> None:
+def test_lifecycle_actions_are_completed_at_most_twice_on_average(deployed: LabHarness) -> None:
     held = [t for t in deployed.lab.transitions() if t["kind"] == "lifecycle" and t["to"].endswith(":Wait")]
     # Twice at most: a reply that was lost, or a group that does not show the completion yet.
     assert len(held) <= deployed.calls()["autoscaling:CompleteLifecycleAction"] <= 2 * len(held)
 
 
-def test_a_warm_pool_is_read_as_soon_as_the_group_has_one(deployed: Deployed) -> None:
+def test_a_warm_pool_is_read_as_soon_as_the_group_has_one(deployed: LabHarness) -> None:
     group = deployed.lab.state.cluster
     deployed.lab.autoscaling.put_warm_pool(AutoScalingGroupName=group, MinSize=0, MaxGroupPreparedCapacity=0)
     before = deployed.calls()
@@ -277,7 +277,7 @@ def test_a_warm_pool_is_read_as_soon_as_the_group_has_one(deployed: Deployed) ->
     assert (deployed.calls() - before)["autoscaling:DescribeWarmPool"]
 
 
-def test_an_instance_may_download_the_files_that_its_boot_script_needs(deployed: Deployed) -> None:
+def test_an_instance_may_download_the_files_that_its_boot_script_needs(deployed: LabHarness) -> None:
     lab = deployed.lab
     (version,) = lab.client("ec2").describe_launch_template_versions(
         LaunchTemplateId=lab.group()["LaunchTemplate"]["LaunchTemplateId"], Versions=["$Latest"]
@@ -292,7 +292,7 @@ def test_an_instance_may_download_the_files_that_its_boot_script_needs(deployed:
         assert s3.get_object(Bucket=bucket, Key=key)["ContentLength"]
 
 
-def test_the_controller_may_cancel_an_instance_refresh(deployed: Deployed) -> None:
+def test_the_controller_may_cancel_an_instance_refresh(deployed: LabHarness) -> None:
     client = deployed.lab.client("autoscaling", role_arn=DeployedRoles(deployed.lab).of("Controller"))
     name = deployed.lab.state.cluster
     assert client.describe_instance_refreshes(AutoScalingGroupName=name)["InstanceRefreshes"]
@@ -300,7 +300,7 @@ def test_the_controller_may_cancel_an_instance_refresh(deployed: Deployed) -> No
         client.cancel_instance_refresh(AutoScalingGroupName=name)
 
 
-def test_the_roles_used_all_their_permissions_and_needed_no_others(deployed: Deployed) -> None:
+def test_the_roles_used_all_their_permissions_and_needed_no_others(deployed: LabHarness) -> None:
     roles = DeployedRoles(deployed.lab)
     grants, calls = roles.grants(), roles.calls()
     assert not_granted(grants, calls) == []
@@ -312,7 +312,7 @@ def test_the_roles_used_all_their_permissions_and_needed_no_others(deployed: Dep
     assert [each for each in unused(grants, calls) if each.action not in elsewhere] == []
 
 
-def test_no_private_key_leaves_its_host_except_the_ca_key(deployed: Deployed) -> None:
+def test_no_private_key_leaves_its_host_except_the_ca_key(deployed: LabHarness) -> None:
     lab = deployed.lab
     for instance_id in lab.instances():
         assert PRIVATE_KEY in (lab.folder(instance_id) / "etc" / "etcd" / "pki" / "host.key").read_text()
@@ -327,7 +327,7 @@ def revisions(events: Path) -> list[int]:
     return [int(each["kv"]["mod_revision"]) for line in complete for each in json.loads(line)["Events"]]
 
 
-def replace_all_and_kill_the_leader(deployed: Deployed) -> None:
+def replace_all_and_kill_the_leader(deployed: LabHarness) -> None:
     """Do an instance refresh; then cut the power of the new leader, and wait for its replacement."""
     lab = deployed.lab
     lab.refresh()
@@ -342,7 +342,7 @@ def replace_all_and_kill_the_leader(deployed: Deployed) -> None:
 
 @needs_names
 def test_a_watch_sees_each_write_once_and_in_order_though_all_members_are_replaced(
-    deployed: Deployed, etcdctl: Etcdctl, tmp_path: Path
+    deployed: LabHarness, etcdctl: Etcdctl, tmp_path: Path
 ) -> None:
     lab, endpoint, events = deployed.lab, f"--endpoints={deployed.endpoint()}", tmp_path / "events"
     revision = json.loads(etcdctl.run(endpoint, "get", "x", "--write-out=json"))["header"]["revision"]
@@ -362,7 +362,7 @@ def test_a_watch_sees_each_write_once_and_in_order_though_all_members_are_replac
     assert set(written) <= set(seen)
 
 
-def records_of_the_voters(deployed: Deployed) -> dict[tuple[str, str], set[str]]:
+def records_of_the_voters(deployed: LabHarness) -> dict[tuple[str, str], set[str]]:
     """Return the DNS records that there should be, by what etcd and the hosts say."""
     domain = "etcd.etcd.internal."
     addresses = {each["instance_id"]: each["address"] for each in deployed.lab.hosts() if each["powered"]}
@@ -376,7 +376,7 @@ def records_of_the_voters(deployed: Deployed) -> dict[tuple[str, str], set[str]]
 
 
 @needs_names
-def test_a_client_finds_the_voters_by_srv_records(deployed: Deployed, etcdctl: Etcdctl) -> None:
+def test_a_client_finds_the_voters_by_srv_records(deployed: LabHarness, etcdctl: Etcdctl) -> None:
     expected = records_of_the_voters(deployed)
     deployed.lab.wait_for(lambda: deployed.names() == expected, SETTLE_S, "the names to be those of the voters")
     assert etcdctl.run("--discovery-srv=etcd.etcd.internal", "put", "found", "by service") == "OK\n"

@@ -27,9 +27,9 @@ from lab.loopback_only import sealed
 from lab.paths import CACHE, ROOT
 from lab.settings import OPERATOR_ROLE, OPERATOR_SESSION
 from tests.end_to_end import session_manager
-from tests.end_to_end.aws_cli import aws_cli
-from tests.end_to_end.conftest import SETTLE_S, TIMEOUTS
-from tests.project_files import project_files
+from tests.support.aws_cli import aws_cli
+from tests.support.lab_harness import SETTLE_S, TIMEOUTS
+from tests.support.project_files import project_files
 
 pytestmark = [
     pytest.mark.end_to_end,

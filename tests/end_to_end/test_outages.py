@@ -21,7 +21,7 @@ from lab import Lab
 from lab.kv import Kv
 from lab.paths import LabError
 from tests.end_to_end import session_manager
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S, Deployed, lose_most_members
+from tests.support.lab_harness import SETTINGS, SETTLE_S, LabHarness, lose_most_members
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(1200)]
 
@@ -138,7 +138,7 @@ def lab(tmp_path_factory):
         lab.hold_backup_schedules()  # the tests run each job themselves
         # A small quota is filled quickly, and by default etcd compares the members' data only every 10 minutes.
         lab.deploy(SETTINGS | {"etcd:quota_mib": "16", "etcd:etcd_flags": "--compact-hash-check-time=1s"})
-        Deployed(lab).settle(3)
+        LabHarness(lab).settle(3)
         lab.run_now(SETTLE_S)
         yield lab
 
@@ -151,7 +151,7 @@ def operator(lab, tmp_path, capfd, monkeypatch):
     programs = [session_manager.install(tmp_path / "bin"), Path(lab.state.etcd).parent, os.environ["PATH"]]
     monkeypatch.setenv("PATH", os.pathsep.join(map(str, programs)))
 
-    Deployed(lab).settle(3)
+    LabHarness(lab).settle(3)
     lab.etcdctl.run("put", "/app/deleted", "value")
     revision = put(lab, "/app/kept", "value")
     (snapshot,) = json.loads(lab.etcd_aws("backup", "-o", "json"))
@@ -248,7 +248,7 @@ def test_while_full(lab, operator):
     fill(lab)  # the alarm was removed together with the members that had raised it
     operator.run("stop etcd --yes", works("is stopped"))
     lab.scale(3)
-    Deployed(lab).settle(3)
+    LabHarness(lab).settle(3)
     fill(lab)
     operator.run("free-space etcd --yes", works("accepts writes again"))
     fill(lab)

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 import pytest
 
 from lab import Lab
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S
 from tests.end_to_end.tls import CLIENT_PORT, PEER_PORT, OwnPki, addresses, answers, served, write
+from tests.support.lab_harness import SETTINGS, SETTLE_S
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(600)]
 

@@ -15,7 +15,7 @@ from lab import Lab
 from lab.clients import Clients
 from lab.deployment import IMAGE
 from lab.paths import LabError
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S
+from tests.support.lab_harness import SETTINGS, SETTLE_S
 from tools.etcd import etcd
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(1200)]

@@ -18,8 +18,8 @@ from lab import Lab
 from lab.etcdctl import Etcdctl
 from lab.paths import ROOT, LabError
 from lab.setup import python_path
-from tests.end_to_end.conftest import SETTLE_S, Deployed, wait_for_first_snapshot
-from tests.printed_steps import follow_steps
+from tests.support.lab_harness import SETTLE_S, LabHarness, wait_for_first_snapshot
+from tests.support.printed_steps import follow_steps
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
@@ -51,14 +51,14 @@ def orders(lab, *options):
 
 def wait_until_replaced(lab, instance_id):
     lab.wait_for(lambda: instance_id not in lab.instances(), SETTLE_S, f"{instance_id} to be replaced")
-    Deployed(lab).settle(3)
+    LabHarness(lab).settle(3)
 
 
 def stop_and_start(lab):
     lab.etcd_aws("stop", "--yes")
     assert not lab.instances()
     lab.etcd_aws("start")
-    Deployed(lab).settle(3)
+    LabHarness(lab).settle(3)
 
 
 def assert_needs_login(lab):
@@ -76,7 +76,7 @@ def test_the_first_deployment_says_that_no_client_is_declared_and_what_the_stack
 def test_three_members_form_a_cluster(lab):
     lab.wait_in_service(3, SETTLE_S)
     lab.deploy(DEFAULTS)
-    Deployed(lab).settle(3)
+    LabHarness(lab).settle(3)
     lab.etcdctl.run("put", "orders", "right")
 
     statuses = json.loads(lab.etcdctl.run("endpoint", "status", "--write-out=json"))

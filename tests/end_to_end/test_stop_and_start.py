@@ -16,8 +16,8 @@ from lab.deployment import REGION
 from lab.existing_vpc import create_vpc
 from lab.history import lost_writes
 from lab.paths import LabError
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S, Deployed
-from tests.real_etcd import change_byte
+from tests.support.lab_harness import SETTINGS, SETTLE_S, LabHarness
+from tests.support.real_etcd import change_byte
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
@@ -113,7 +113,7 @@ def test_a_cluster_that_loses_all_hosts_is_restored_from_its_newest_snapshot(lab
 
 
 def test_the_hosts_wait_while_no_snapshot_can_be_stored(lab: Lab) -> None:
-    cluster = Deployed(lab)
+    cluster = LabHarness(lab)
     lab.etcdctl.run("put", "orders", "right")
     bucket = lab.backup_bucket()
     policy = lab.client("s3").get_bucket_policy(Bucket=bucket)["Policy"]

@@ -30,8 +30,8 @@ from lab.deployment import ACCOUNT, ZONES, aws_environment, function_platform
 from lab.paths import ROOT, LabError
 from lab.settings import without
 from lab.setup import python_path
-from tests.end_to_end.aws_cli import aws_cli
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S, TIMEOUTS, Deployed
+from tests.support.aws_cli import aws_cli
+from tests.support.lab_harness import SETTINGS, SETTLE_S, TIMEOUTS, LabHarness
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
@@ -262,7 +262,7 @@ def test_the_trial_grows_into_production_with_its_data_as_the_manual_says(lab, v
 
     grown = edited_as_in(size_step, larger)
     lab.deploy(grown | PRODUCTION_TYPE)
-    Deployed(lab).settle(3)
+    LabHarness(lab).settle(3)
 
     assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "kept"
     assert len({instance["AvailabilityZone"] for instance in lab.group()["Instances"]}) == len(ZONES)

@@ -16,10 +16,10 @@ from lab import Lab
 from lab.deployment import ZONES
 from lab.paths import ROOT
 from lab.settings import for_last_release
-from tests.end_to_end.conftest import SETTLE_S
 from tests.end_to_end.installed import install
-from tests.end_to_end.template_manual import ORDERS, PACKAGE, documented, run
-from tests.promises.releases import check_out, released
+from tests.support.lab_harness import SETTLE_S
+from tests.support.releases import check_out, commits
+from tests.support.template_manual import ORDERS, PACKAGE, documented, run
 
 pytestmark = [
     pytest.mark.end_to_end,
@@ -125,7 +125,7 @@ def test_a_cluster_is_created_in_a_later_vpc_refreshed_guarded_and_deleted(tmp_p
 
 def test_the_template_takes_over_a_stack_that_the_last_release_deployed_with_cdk(tmp_path: Path) -> None:
     last_release = tmp_path / "released"
-    check_out(released()[0][-1], last_release)
+    check_out(list(commits())[-1], last_release)
     with Lab(tmp_path / "lab") as lab:
         lab.use_sources(last_release)
         lab.deploy(for_last_release(ORDERS), cdk_cli=True)

@@ -13,7 +13,6 @@ from cryptography import x509
 from lab import Lab
 from lab.client_tls import ClientFiles
 from lab.clients import Clients
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S
 from tests.end_to_end.tls import (
     CLIENT_PORT,
     OwnPki,
@@ -23,6 +22,7 @@ from tests.end_to_end.tls import (
     served,
     write,
 )
+from tests.support.lab_harness import SETTINGS, SETTLE_S
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 

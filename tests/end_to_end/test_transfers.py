@@ -19,10 +19,10 @@ from lab.kv import Kv
 from lab.loopback_only import sealed
 from lab.paths import CACHE
 from lab.settings import OPERATOR_ROLE
-from tests.backup_files import gzipped, zipped
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S, networks
 from tests.end_to_end.installed import install
-from tests.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
+from tests.support.backup_files import gzipped, zipped
+from tests.support.lab_harness import SETTINGS, SETTLE_S, networks
+from tests.support.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 

@@ -12,7 +12,7 @@ import pytest
 from etcd_aws.__main__ import main
 from lab import Lab
 from lab.deployment import ACCOUNT, aws_environment
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S, networks
+from tests.support.lab_harness import SETTINGS, SETTLE_S, networks
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(600)]
 

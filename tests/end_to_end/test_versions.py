@@ -13,8 +13,8 @@ from lab import Lab
 from lab.clients import Clients
 from lab.etcdctl import Etcdctl
 from lab.paths import LabError
-from tests.end_to_end.conftest import SETTINGS, SETTLE_S
-from tests.real_etcd import find_binary
+from tests.support.lab_harness import SETTINGS, SETTLE_S
+from tests.support.real_etcd import find_binary
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 

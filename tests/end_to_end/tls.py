@@ -13,7 +13,7 @@ from cryptography import x509
 
 from lab import Lab
 from lab.client_tls import ClientFiles
-from tests.unit.agent.authority import Authority, key_pem, new_key
+from tests.support.agent_authority import Authority, key_pem, new_key
 
 CLIENT_PORT, PEER_PORT = 2379, 2380
 PRIVATE_KEY = "PRIVATE KEY"

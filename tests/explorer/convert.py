@@ -152,7 +152,7 @@ def record_of(head: Head, nodes: tuple[Node, ...], names: Names) -> ClusterRecor
         state=STATES[head.state],
         cluster_id=ClusterId(head.cluster) if head.cluster else None,
         created_at=_time(head.is_overdue),
-        revision_lead=10**16,  # no observation raises it. tests/unit/core/test_revisions.py covers it
+        revision_lead=10**16,  # no observation raises it. tests/unit/core/stored/test_revisions.py covers it
         next_snapshot=request_of(head.restores),
         restored_at=moment_of(head.restored),
         snapshot_attempt=moment_of(head.saving),

@@ -8,9 +8,9 @@ from datetime import UTC, datetime
 from typing import Any
 
 from etcd_aws_cluster.certificates.signer import checked_query
-from tests.unit.agent.authority import Authority
-from tests.unit.agent.fake_aws import FakeAws, Scripted, parameter, ssm_error
-from tests.unit.agent.records import a_record, an_entry, two_others
+from tests.fakes.fake_host_aws import FakeAws, Scripted, parameter, ssm_error
+from tests.support.agent_authority import Authority
+from tests.support.agent_records import a_record, an_entry, two_others
 
 RECORD = "/etcd-aws-cluster/etcd/record"
 SIGNER = "etcd-signer-etcd"

@@ -21,9 +21,9 @@ import pytest
 from etcd_aws_cdk.user_data import host_files
 from lab.paths import ROOT
 from tests.images.cloud import Cloud, CloudServer
-from tests.images.conftest import ALONE, TLS, Instance
+from tests.images.instance import ALONE, TLS, Instance
 from tests.images.machine import Machine, eventually
-from tests.promises.releases import commits
+from tests.support.releases import commits
 
 pytestmark = [pytest.mark.debian_root, pytest.mark.timeout(900)]
 

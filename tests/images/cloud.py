@@ -13,8 +13,8 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from tests.unit.agent.fake_aws import FakeAws, Handler, Scripted
-from tests.unit.agent.fake_pki import SIGNER, PkiAws
+from tests.fakes.fake_host_aws import FakeAws, Handler, Scripted
+from tests.fakes.fake_signer_aws import SIGNER, PkiAws
 
 ADDRESS = "169.254.169.254"
 _SIGNED = re.compile(r"AWS4-HMAC-SHA256 Credential=([^/]+)/[^ ]*, ?SignedHeaders=([^,]+), ?Signature=([0-9a-f]+)")

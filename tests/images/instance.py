@@ -1,4 +1,4 @@
-"""Fixtures of the image tests: a machine that simulates an EC2 instance, and the files that it downloads."""
+"""A machine that simulates an EC2 instance, and the checks of its etcd."""
 
 from __future__ import annotations
 
@@ -6,29 +6,23 @@ import hashlib
 import io
 import json
 import tarfile
-from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from pathlib import Path
-from typing import Any
 
-import pytest
-
-from bootstrap_agent.build import build
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cdk.user_data import DeployTimeValues, render_user_data
-from tests.images.cloud import ADDRESS, Cloud, CloudServer
-from tests.images.machine import Machine, eventually, why_not
-from tests.infra.stacks import HTTP
-from tests.unit.agent.fake_aws import INSTANCE, parameter
-from tests.unit.agent.records import a_record, an_entry
+from tests.fakes.fake_host_aws import INSTANCE, parameter
+from tests.images.cloud import ADDRESS, Cloud
+from tests.images.machine import Machine, eventually
+from tests.support.agent_records import a_record, an_entry
+from tests.support.templates import HTTP
 from tools.etcd import etcd
 
 ALONE = parameter(a_record(an_entry(), state="new"))
 STARTED = parameter(a_record(an_entry(started=True)))
 TLS = {"etcd_client_scheme": "https", "etcd_peer_scheme": "http"}
-_ARCHIVE = "archives/etcd.tar.gz"
-_AGENT = "assets/agent.pyz"
+ARCHIVE_KEY = "archives/etcd.tar.gz"
+AGENT_KEY = "assets/agent.pyz"
 # The machine's network has no DNS, so its unit gets the services' address.
 _ENDPOINT = f"[Service]\nEnvironment=AWS_ENDPOINT_URL=http://{ADDRESS}\n"
 
@@ -43,14 +37,14 @@ class Instance:
 
     def settings(self, **more: str) -> Settings:
         """Return the settings of a cluster whose etcd comes from the machine's S3. By default it has no TLS."""
-        given = {"etcd_url": f"s3://{_ARCHIVE}", "etcd_sha256": self.sha256, **more}
+        given = {"etcd_url": f"s3://{ARCHIVE_KEY}", "etcd_sha256": self.sha256, **more}
         return read_settings(HTTP | {f"etcd:{key}": value for key, value in given.items()})
 
     def has_user_data(self, **more: str) -> str:
         """Give it the user data for these settings, and return the user data."""
-        agent = hashlib.sha256(self.cloud.objects[_AGENT]).hexdigest()
+        agent = hashlib.sha256(self.cloud.objects[AGENT_KEY]).hexdigest()
         unknown = DeployTimeValues(
-            region="us-east-1", url_suffix="amazonaws.com", agent_url=f"s3://{_AGENT}", agent_sha256=agent
+            region="us-east-1", url_suffix="amazonaws.com", agent_url=f"s3://{AGENT_KEY}", agent_sha256=agent
         )
         text = render_user_data(self.settings(**more), architecture="amd64", unknown=unknown)
         self.machine.seed_cloud_init(text, "i-0a1b2c3d")
@@ -85,43 +79,3 @@ def etcd_archive(version: str) -> bytes:
         for name in ("etcd", "etcdctl", "etcdutl"):
             tar.add(etcd(version) / name, arcname=f"etcd-v{version}-linux-amd64/{name}")
     return archive.getvalue()
-
-
-@pytest.fixture(scope="session")
-def artifacts(tmp_path_factory: pytest.TempPathFactory) -> dict[str, bytes]:
-    """The agent as it is built, and an archive of etcd."""
-    agent = build(tmp_path_factory.mktemp("agent") / "agent.pyz")
-    return {_ARCHIVE: etcd_archive("3.5"), _AGENT: agent.read_bytes()}
-
-
-@pytest.fixture(scope="session")
-def possible() -> None:
-    """Skip, saying why, where no machine can be booted."""
-    if reason := why_not():
-        pytest.skip(reason)
-
-
-@pytest.fixture
-def assembled(possible: None, tmp_path: Path) -> Iterator[Callable[..., Machine]]:
-    """Make machines."""
-    made: list[Machine] = []
-
-    def assemble(**more: Any) -> Machine:
-        machine = Machine(tmp_path / f"machine-{len(made)}", **more)
-        made.append(machine)
-        machine.assemble()
-        return machine
-
-    yield assemble
-    for machine in made:
-        machine.scrap()
-
-
-@pytest.fixture
-def instance(assembled: Callable[..., Machine], artifacts: dict[str, bytes]) -> Iterator[Instance]:
-    """An instance that is off and has no user data yet; the record lists it as a new cluster's only member."""
-    machine = assembled()
-    cloud = Cloud(ssm=[ALONE], objects=dict(artifacts))
-    server = CloudServer(cloud, machine.in_its_network)
-    yield Instance(machine, cloud, hashlib.sha256(artifacts[_ARCHIVE]).hexdigest())
-    server.close()

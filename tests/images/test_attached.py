@@ -7,11 +7,11 @@ import shutil
 import pytest
 import yaml
 
-from tests import attach_guide
+from tests.fakes.fake_host_aws import INSTANCE
 from tests.images.cloud import ADDRESS
-from tests.images.conftest import STARTED, Instance
+from tests.images.instance import STARTED, Instance
 from tests.images.machine import Machine, eventually
-from tests.unit.agent.fake_aws import INSTANCE
+from tests.support import attach_guide
 from tools.etcd import etcd
 
 pytestmark = pytest.mark.debian_root
@@ -28,7 +28,7 @@ Environment=AWS_ENDPOINT_URL=http://{ADDRESS}
 ExecStart=/usr/bin/etcd2
 """
 CLIENT_URL = "http://127.0.0.1:4001"
-# test_etcd_2.py runs the guide's download with the real AWS CLI, and test_images_container.py its docker run.
+# test_etcd_2.py runs the guide's download with the real AWS CLI, and tests/images/test_container.py its docker run.
 STAND_INS = {
     "aws": 'cp /opt/agent.pyz "$4"',
     "docker": '[ "$(id -u)" = 0 ] && HOME=/root exec python3 /opt/agent.pyz',

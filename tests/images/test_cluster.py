@@ -20,9 +20,9 @@ from lab import Lab
 from lab.clients import Clients
 from lab.paths import LabError
 from lab.settings import PRODUCTION
-from tests.images.conftest import etcd_archive
 from tests.images.firewall import Denied
 from tests.images.fleet import Fleet
+from tests.images.instance import etcd_archive
 from tests.images.machine import eventually
 from tests.images.vpc import CALLERS, private_network
 from tools.etcd import etcd
@@ -54,7 +54,7 @@ def github_with(archive):
 
 
 @pytest.fixture(scope="module")
-def cluster(possible, tmp_path_factory):
+def cluster(requires_machine, tmp_path_factory):
     archive = etcd_archive(ETCD_VERSION)
     # The tests' etcd may be built from source, so its archive does not have the official checksum.
     settings = PRODUCTION | {"etcd:etcd_sha256": hashlib.sha256(archive).hexdigest()}

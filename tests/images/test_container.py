@@ -16,14 +16,14 @@ import yaml
 from bootstrap_agent.build import build
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cdk.user_data import host_files
-from tests import attach_guide
+from tests.fakes.fake_host_aws import INSTANCE
 from tests.images import engine as engines
 from tests.images.cloud import ADDRESS, Cloud, CloudServer
-from tests.images.conftest import ALONE, STARTED
 from tests.images.engine import IMAGE, Engine
+from tests.images.instance import ALONE, STARTED
 from tests.images.machine import Machine
-from tests.infra.stacks import HTTP, ROOT, TOOLS
-from tests.unit.agent.fake_aws import INSTANCE
+from tests.support import attach_guide
+from tests.support.templates import HTTP, ROOT, TOOLS
 
 pytestmark = pytest.mark.debian_root
 
@@ -38,7 +38,7 @@ _ENDPOINT = ("--env", f"AWS_ENDPOINT_URL=http://{ADDRESS}")
 
 
 @pytest.fixture(scope="module")
-def engine(possible: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engine]:
+def engine(requires_machine: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engine]:
     """An engine with the image."""
     if reason := engines.why_not():
         pytest.skip(reason)

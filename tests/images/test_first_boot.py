@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.images.conftest import STARTED, TLS, Instance, etcd_serves, member_id
+from tests.fakes.fake_host_aws import INSTANCE, Scripted
+from tests.images.instance import STARTED, TLS, Instance, etcd_serves, member_id
 from tests.images.machine import WAIT_S, eventually
-from tests.unit.agent.authority import key_pem, new_key
-from tests.unit.agent.fake_aws import INSTANCE, Scripted
+from tests.support.agent_authority import key_pem, new_key
 
 pytestmark = pytest.mark.debian_root
 

@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 
 from etcd_aws_cdk.user_data import HostFile, render_user_data
-from tests.images.conftest import Instance, etcd_serves
+from tests.fakes.fake_host_aws import INSTANCE
+from tests.images.instance import Instance, etcd_serves
 from tests.images.machine import Machine, eventually
-from tests.infra.hosts import KINDS, SYSTEMS, UNKNOWN, read_files, settings_of
-from tests.unit.agent.fake_aws import INSTANCE
+from tests.support.host_kinds import KINDS, SYSTEMS, UNKNOWN, read_files, settings_of
 
 pytestmark = pytest.mark.debian_root
 
@@ -34,7 +34,7 @@ esac
 
 
 @pytest.fixture(scope="module")
-def judge(possible: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
+def judge(requires_machine: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
     """A running machine that has the validators."""
     machine = Machine(tmp_path_factory.mktemp("judge") / "machine")
     machine.assemble()

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.images.conftest import etcd_serves
+from tests.images.instance import etcd_serves
 from tests.images.machine import eventually
 
 pytestmark = pytest.mark.debian_root

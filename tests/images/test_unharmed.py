@@ -27,7 +27,7 @@ def test_a_run_that_harms_the_machine_fails(harm: str, tmp_path: Path) -> None:
     test = tmp_path / "test_harm.py"
     test.write_text(f"import os, subprocess\ndef test(): {_HARM[harm].format(folder=tmp_path) or 'pass'}\n")
     own_dev = "mount -t tmpfs dev /dev && mknod -m 666 /dev/null c 1 3 && mknod -m 666 /dev/urandom c 1 9"
-    inner = [sys.executable, "-m", "pytest", "-p", "tests.unharmed", f"--rootdir={tmp_path}", "-c", os.devnull]
+    inner = [sys.executable, "-m", "pytest", "-p", "tests.support.unharmed", f"--rootdir={tmp_path}", "-c", os.devnull]
     done = subprocess.run(
         ["unshare", "--mount", "sh", "-c", f'{own_dev} && exec "$@"', "sh", *inner, str(test)],
         capture_output=True,

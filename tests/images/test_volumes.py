@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.images.conftest import STARTED, Instance, etcd_serves, member_id
+from tests.images.instance import STARTED, Instance, etcd_serves, member_id
 from tests.images.machine import Machine, eventually
-from tests.infra.disks import GIB, USES, formatted, label_of, new_disk
+from tests.support.disk_files import GIB, USES, formatted, label_of, new_disk
 
 pytestmark = pytest.mark.debian_root
 

@@ -14,7 +14,7 @@ from etcd_aws.__main__ import GROUPS, Parser, main
 from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.api.handlers import Handler
-from tests.infra.stacks import SOMEWHERE, function, of_type, synthesize
+from tests.support.templates import SOMEWHERE, function, of_type, synthesize
 
 VALUE = "1"
 """Stands for a value that the reader or an f-string fills in."""

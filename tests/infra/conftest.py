@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.infra.stacks import ENDPOINTS, synthesize
+from tests.support.templates import ENDPOINTS, synthesize
 
 # The tests of the hosts' disks run blkid and mkfs.ext4 on files. Debian has them on root's PATH only.
 os.environ["PATH"] += f"{os.pathsep}/usr/sbin{os.pathsep}/sbin"

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from tests.infra.stacks import of_type, text
+from tests.support.templates import of_type, text
 
 ENDPOINTS = "AWS APIs of the etcd cluster"
 

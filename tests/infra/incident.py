@@ -36,15 +36,15 @@ from etcd_aws_cluster.deployment import guard
 from etcd_aws_cluster.runtime.connect import shared_session
 from etcd_aws_cluster.status import function as status_function
 from lab.local_aws.alarm_rules import ALARM
-from tests.deployed import LambdaContext
 from tests.fakes.etcd_hosts import FAST_SYNC_S
 from tests.fakes.fake_gateway import FakeGateway
 from tests.fakes.fake_group import HOOKS
 from tests.fakes.fake_membership import FakeEtcd
 from tests.infra.monitored import Monitored
-from tests.unit.controller.troubles import poll_every
-from tests.unit.deployment.guarded_settings import PLAIN, runs
-from tests.world import OneAfterTheOther
+from tests.support.guarded_settings import PLAIN, runs
+from tests.support.lambda_harness import LambdaContext
+from tests.support.troubles import poll_every
+from tests.world import InlineExecutor
 
 SLOW_WRITE_S = 1
 """A client whose write takes this long counts as failing."""
@@ -256,7 +256,7 @@ class Incident(Monitored):
             "time.time": world.clock.now,
             "time.monotonic": world.clock.monotonic,
             "time.sleep": world.clock.sleep,
-            "concurrent.futures.ThreadPoolExecutor.submit": OneAfterTheOther.submit,
+            "concurrent.futures.ThreadPoolExecutor.submit": InlineExecutor.submit,
             "etcd_aws_cluster.runtime.connect.EtcdClient": lambda **_: _Client(world.etcd),
             "etcd_aws_cluster.status.function.firing_alarms": lambda *_: sorted(self._firing_alarms()),
             "etcd_aws_cluster.status.function.oldest_image": lambda *_: None,

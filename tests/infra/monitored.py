@@ -39,8 +39,8 @@ from etcd_aws_cluster.runtime.telemetry import Telemetry, logger
 from lab.local_aws.alarm_rules import ALARM, Alarm
 from tests.fakes.fake_membership import FakeEtcd
 from tests.fakes.fake_store import parse_record
-from tests.infra.stacks import function, of_type, settings_of
-from tests.world import OneAfterTheOther, World
+from tests.support.templates import function, of_type, settings_of
+from tests.world import InlineExecutor, World
 
 DAY_S = 24 * 3600
 RUN_S = 10.2
@@ -253,7 +253,7 @@ class Monitored(ExitStack):
             "backup.schedule.time": clock,
             "backup.source.time": clock,
             "backup.source.get_lambda_metadata": lambda: SimpleNamespace(availability_zone_id=""),
-            "runtime.members.ThreadPoolExecutor": OneAfterTheOther,
+            "runtime.members.ThreadPoolExecutor": InlineExecutor,
             "aws.custom_resource.respond": Mock(),
         }.items():
             self._patch(name, value)

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from tests.infra.stacks import PSEUDO, of_type, text
+from tests.support.templates import PSEUDO, of_type, text
 
 ACCOUNT, REGION = PSEUDO["AWS::AccountId"], PSEUDO["AWS::Region"]
 _ARNS = {

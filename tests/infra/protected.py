@@ -1,7 +1,7 @@
 """The settings of a stack with every protection that docs/security.md describes."""
 
 from tests.infra.permissions import ACCOUNT
-from tests.infra.stacks import HTTPS, ROOT
+from tests.support.templates import HTTPS, ROOT
 
 KEY, COPY_KEY = (f"arn:aws:kms:eu-west-1:{ACCOUNT}:key/{digit * 8}-2222-3333-4444-555555555555" for digit in "19")
 FEATURES = HTTPS | {

@@ -6,7 +6,7 @@ A synthesis takes a second. So add a harmless setting to one of the first two ro
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from tests.infra.stacks import HTTPS, SOMEWHERE
+from tests.support.templates import HTTPS, SOMEWHERE
 
 ACCEPTED = ""
 START_FIRST = "start the cluster first"

@@ -14,8 +14,8 @@ from etcd_aws_cluster.api.alarms import ALARMS, REASONS
 from etcd_aws_cluster.api.stage import StopObstacle
 from etcd_aws_cluster.core.observation.remedies import Situation, remedy_for
 from tests.infra.advice import NO_BACKUPS, NO_SIZE, VALUE, Stack, commands_in, explained, parse, unknown_aws_words
-from tests.infra.stacks import ATTACHED, HTTPS, ROOT
-from tests.unit.command.statuses import oldest_status, printed
+from tests.support.statuses import oldest_status, printed
+from tests.support.templates import ATTACHED, HTTPS, ROOT
 
 
 def context(values):

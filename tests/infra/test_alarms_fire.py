@@ -22,8 +22,8 @@ from etcd_aws_cluster.core.metrics import CertificateEnds
 from lab.local_aws.alarm_rules import ALARM, OK, UNKNOWN, Alarm, decide
 from lab.local_aws.autoscaling.ports import ApiError
 from tests.infra.monitored import DAY_S, LONG_RUN_S, Monitored
-from tests.infra.stacks import HTTPS, synthesize
-from tests.unit.controller.operations import request_restore
+from tests.support.operations import request_restore
+from tests.support.templates import HTTPS, synthesize
 
 EVERYTHING = HTTPS | {"etcd:continuous_backup": True, "etcd:auth": True, "etcd:etcd_version": "3.7"}
 EVERYTHING |= {"etcd:backup_copy": "copy", "etcd:etcd_alarm_days": 120}

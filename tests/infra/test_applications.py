@@ -18,7 +18,7 @@ from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cluster.api.clients import user_secret_name
 from etcd_aws_cluster.api.names import client_security_group_export
 from tests.infra.permissions import ACCOUNT, REGION, Call, Policies
-from tests.infra.stacks import APPS, ATTACHED, ROOT, SOMEWHERE, UNBUNDLED, lint, of_type, only
+from tests.support.templates import APPS, ATTACHED, ROOT, SOMEWHERE, UNBUNDLED, lint, of_type, only
 
 SHOP = ROOT / "examples" / "shop"
 GET_SECRET = "secretsmanager:GetSecretValue"

@@ -16,9 +16,19 @@ from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cdk.user_data import render_user_data
 from etcd_aws_cluster.api.handlers import Handler
 from lab.hosts.user_data import etcd_installation
-from tests.infra.hosts import UNKNOWN
 from tests.infra.permissions import Call, Policies
-from tests.infra.stacks import ATTACHED, SOMEWHERE, function, make_stack, needed_by, of_type, only, synthesize, text
+from tests.support.host_kinds import UNKNOWN
+from tests.support.templates import (
+    ATTACHED,
+    SOMEWHERE,
+    function,
+    make_stack,
+    needed_by,
+    of_type,
+    only,
+    synthesize,
+    text,
+)
 
 X86 = {"etcd:instance_type": "m7i.large", "etcd:egress": "endpoints"}
 

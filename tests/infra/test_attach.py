@@ -7,7 +7,7 @@ from aws_cdk import assertions
 
 from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
-from tests.infra.stacks import (
+from tests.support.templates import (
     ATTACHED,
     SOMEWHERE,
     make_stack,

@@ -25,10 +25,10 @@ from etcd_aws_cdk.parts.network import Network
 from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.core.access.trust import only_ec2_may_assume
-from tests import attach_guide
 from tests.fakes.fake_session import Failure, FakeSession, aws_error
-from tests.infra.stacks import ATTACHED, SOMEWHERE, make_stack
-from tests.unit.certificates.callers import TRUST_POLICIES
+from tests.support import attach_guide
+from tests.support.signer_callers import TRUST_POLICIES
+from tests.support.templates import ATTACHED, SOMEWHERE, make_stack
 
 ARN = "arn:aws:autoscaling:eu-west-1:111122223333:autoScalingGroup:uuid:autoScalingGroupName/legacy"
 Answer = dict[str, Any] | str

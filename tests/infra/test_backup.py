@@ -13,7 +13,7 @@ from etcd_aws_cdk.settings.known_releases import known_sha256, newest
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cluster.api.handlers import Handler
 from tests.infra.permissions import Call, Policies
-from tests.infra.stacks import (
+from tests.support.templates import (
     ATTACHED,
     SOMEWHERE,
     function,

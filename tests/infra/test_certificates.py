@@ -13,7 +13,8 @@ from etcd_aws_cdk.parts import guard as deployment
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.api.names import signer_name
 from etcd_aws_cluster.certificates.signer import Signer, SignerSettings, handle
-from tests.infra.stacks import (
+from tests.support.aws_stubs import SESSION
+from tests.support.templates import (
     ATTACHED,
     HTTPS,
     PSEUDO,
@@ -27,7 +28,6 @@ from tests.infra.stacks import (
     synthesize,
     text,
 )
-from tests.unit.aws.stubs import SESSION
 
 Template = dict[str, Any]
 

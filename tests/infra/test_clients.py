@@ -17,7 +17,7 @@ from etcd_aws_cluster.api.settings import from_known
 from etcd_aws_cluster.api.settings import read_settings as read_environment
 from etcd_aws_cluster.certificates.signer import SignerSettings
 from tests.infra.permissions import ACCOUNT, REGION, Call, Policies
-from tests.infra.stacks import (
+from tests.support.templates import (
     APPS,
     HTTPS,
     UNBUNDLED,

@@ -13,7 +13,7 @@ from etcd_aws_cdk.settings.clusters import clusters_from_context
 from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cdk.stack import EtcdClusterStack
 from etcd_aws_cluster.api.names import stack_name
-from tests.infra.stacks import APPS, UNBUNDLED
+from tests.support.templates import APPS, UNBUNDLED
 
 NAMES = ["orders-1", "orders-11", "users"]
 BAD_SIZE = "etcd:size: got 4, expected one of 1, 3, 5, 7, 9 (an even size adds no fault tolerance)"

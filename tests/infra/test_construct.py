@@ -22,7 +22,7 @@ from aws_cdk.assertions import Annotations, Match, Template
 from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.settings.model import SettingsError
 from tests.infra.endpoints import ranges_admitted_to_endpoints
-from tests.infra.stacks import (
+from tests.support.templates import (
     APPS,
     ROOT,
     UNBUNDLED,

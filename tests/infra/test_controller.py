@@ -8,7 +8,7 @@ from etcd_aws_cdk.support.environment import function_environment
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.runtime.settings import FunctionSettings
-from tests.infra.stacks import function, of_type, only, settings_of, synthesize, text
+from tests.support.templates import function, of_type, only, settings_of, synthesize, text
 
 Template = dict[str, Any]
 

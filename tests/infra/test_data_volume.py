@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.infra.disks import MIB, NEW_CONTENTS, USES, new_disk, random_bytes
+from tests.support.disk_files import MIB, NEW_CONTENTS, USES, new_disk, random_bytes
 
 SCRIPT = Path(__file__).parents[2] / "infra/etcd_aws_cdk/user_data/files/data-volume.sh"
 LOCAL = "Amazon EC2 NVMe Instance Storage"

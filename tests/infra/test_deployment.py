@@ -5,7 +5,7 @@ from typing import Any
 from etcd_aws_cdk.parts.guard import DELETION, GUARD
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.deployment.guard.properties import Deployment
-from tests.infra.stacks import GROUP, LAUNCH_TEMPLATE, function, needed_by, of_type, only, synthesize, text
+from tests.support.templates import GROUP, LAUNCH_TEMPLATE, function, needed_by, of_type, only, synthesize, text
 
 Template = dict[str, Any]
 TLS = {"etcd:etcd_client_scheme": "https", "etcd:tls_transition": "true", "etcd:ca_trusted": "1,2"}

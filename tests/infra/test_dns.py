@@ -10,7 +10,7 @@ from etcd_aws_cdk.parts.dns import CLEANUP
 from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.aws.route53 import Domain
-from tests.infra.stacks import (
+from tests.support.templates import (
     ATTACHED,
     SOMEWHERE,
     function,

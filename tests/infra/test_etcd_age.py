@@ -9,8 +9,8 @@ from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.controller import wiring
 from etcd_aws_cluster.runtime.settings import FunctionSettings
-from tests.infra.stacks import GROUP, HTTPS, function, make_stack, needed_by, of_type, synthesize, text
-from tests.unit.aws.stubs import SESSION
+from tests.support.aws_stubs import SESSION
+from tests.support.templates import GROUP, HTTPS, function, make_stack, needed_by, of_type, synthesize, text
 
 LISTED = {"etcd:etcd_alarm_days": 120, "etcd:etcd_version": "3.7.4"}
 UNLISTED = LISTED | {"etcd:etcd_version": "3.7.999", "etcd:etcd_sha256": "0" * 64}

@@ -15,7 +15,7 @@ from etcd_aws_cluster.certificates.signer import SignerSettings
 from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.deployment.guard.rules import GuardedSettings
 from etcd_aws_cluster.runtime.settings import FunctionSettings
-from tests.infra.stacks import function, of_type, synthesize, text
+from tests.support.templates import function, of_type, synthesize, text
 
 # The functions of 0.3.0 fail on any other key, and run with this environment for a moment during an upgrade.
 KNOWN_TO_0_3 = {

@@ -16,8 +16,8 @@ from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.api.names import stack_name
 from etcd_aws_cluster.core.facts.releases import minor_change_obstacle, minor_of
 from tests.fakes.fake_session import FakeSession, aws_error
-from tests.infra.stacks import ATTACHED, ENDPOINTS, HTTPS, SOMEWHERE, make_stack, of_type, only, synthesize
-from tests.printed_steps import follow_steps
+from tests.support.printed_steps import follow_steps
+from tests.support.templates import ATTACHED, ENDPOINTS, HTTPS, SOMEWHERE, make_stack, of_type, only, synthesize
 
 VPC_ID = ATTACHED["etcd:vpc_id"]
 VPC_LOOKUP = {key: value for key, value in ATTACHED.items() if key.startswith("vpc-provider:")}

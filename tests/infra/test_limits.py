@@ -7,7 +7,7 @@ from aws_cdk.assertions import Annotations, Match
 
 from etcd_aws_cdk.parts.preflight import ACCOUNT_CHECK
 from etcd_aws_cdk.settings.model import SettingsError
-from tests.infra.stacks import ATTACHED, HTTPS, SOMEWHERE, make_stack, only, synthesize
+from tests.support.templates import ATTACHED, HTTPS, SOMEWHERE, make_stack, only, synthesize
 from tools import quotas
 
 EIGHT_GIB = {"etcd:quota_mib": 8192, "etcd:volume_gib": 40, "etcd:size": 9}

@@ -13,7 +13,7 @@ from etcd_aws_cdk.settings.sizing import log_warning, retention_warning, usable_
 from etcd_aws_cdk.user_data.host_files import agent_environment
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.runtime.settings import FunctionSettings
-from tests.infra.stacks import HTTPS, ROOT, function, make_stack, of_type, synthesize, text
+from tests.support.templates import HTTPS, ROOT, function, make_stack, of_type, synthesize, text
 
 
 def settings(**values):

@@ -20,7 +20,7 @@ from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cdk.settings.rules import read_settings
 from tests.fakes.fake_session import ScriptedSession
 from tests.infra.permissions import ACCOUNT, REGION, Call, Policies
-from tests.infra.stacks import (
+from tests.support.templates import (
     APPS,
     ATTACHED,
     HTTPS,

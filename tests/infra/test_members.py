@@ -9,9 +9,19 @@ from aws_cdk import assertions
 from etcd_aws_cdk.settings.etcd_versions import DEFAULT, TESTED
 from etcd_aws_cdk.settings.hours import is_canonical
 from etcd_aws_cdk.settings.known_releases import known_sha256
-from tests.infra.hosts import SYSTEMS, read_files
 from tests.infra.permissions import Call, Policies
-from tests.infra.stacks import GROUP, LAUNCH_TEMPLATE, SOMEWHERE, make_stack, needed_by, of_type, only, synthesize, text
+from tests.support.host_kinds import SYSTEMS, read_files
+from tests.support.templates import (
+    GROUP,
+    LAUNCH_TEMPLATE,
+    SOMEWHERE,
+    make_stack,
+    needed_by,
+    of_type,
+    only,
+    synthesize,
+    text,
+)
 
 Template = dict[str, Any]
 

@@ -9,7 +9,7 @@ import pytest
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cluster.api.alarms import ALARMS
 from etcd_aws_cluster.api.metrics import Metric
-from tests.infra.stacks import HTTPS, ROOT, needed_by, of_type, only, settings_of, synthesize
+from tests.support.templates import HTTPS, ROOT, needed_by, of_type, only, settings_of, synthesize
 from tools.runbook import render
 
 Template = dict[str, Any]

@@ -11,8 +11,8 @@ from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cdk.settings.rules import endpoints_to_create, needed_endpoints, read_settings
 from etcd_aws_cdk.stack import EtcdClusterStack
 from tests.infra.endpoints import ENDPOINTS, ranges_admitted_to_endpoints
-from tests.infra.stacks import ENDPOINTS as WITH_ENDPOINTS
-from tests.infra.stacks import HTTP, make_stack, of_type, only, synthesize, text
+from tests.support.templates import ENDPOINTS as WITH_ENDPOINTS
+from tests.support.templates import HTTP, make_stack, of_type, only, synthesize, text
 
 Template = dict[str, Any]
 

@@ -2,7 +2,7 @@
 
 ``faults.py`` has the faults, and ``incident_rules.py`` the rules. To follow one situation minute by minute:
 
-    pytest tests/infra/test_infra_partial_failures.py -k "[slow_follower+no_capacity]" -rP
+    pytest tests/infra/test_partial_failures.py -k "[slow_follower+no_capacity]" -rP
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from etcd_aws_cluster.api.metrics import Metric
 from tests.infra.faults import Situation, Trait, situations
 from tests.infra.incident import Incident, Minute
 from tests.infra.incident_rules import MAX_MINUTES, RULES, Story
-from tests.infra.stacks import HTTPS, synthesize
+from tests.support.templates import HTTPS, synthesize
 
 SETTINGS = HTTPS | {"etcd:continuous_backup": True, "etcd:auth": True, "etcd:etcd_version": "3.7"}
 MINUTES = 16

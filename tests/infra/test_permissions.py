@@ -7,8 +7,8 @@ import re
 
 from etcd_aws_cluster.api.clients import FUNCTIONS_USER, user_secret_name
 from tests.infra.permissions import ACCOUNT, REGION, Call, Policies
-from tests.infra.stacks import HTTPS, ROOT, of_type, synthesize, text
-from tests.permissions import grants_of
+from tests.support.grants import grants_of
+from tests.support.templates import HTTPS, ROOT, of_type, synthesize, text
 
 CONTROLLER, GUARD, HOSTS, SIGNER, DNS = "Controller", "Guard", "Members", "Certificates", "Dns"
 BACKUPS, STATUS, REPAIR = "Backups", "StatusFunction", "RepairFunction"

@@ -11,7 +11,7 @@ from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.parts.archives import ARCHIVES
 from etcd_aws_cdk.parts.preflight import ACCOUNT_CHECK, PREFLIGHT
 from etcd_aws_cluster.api.handlers import Handler
-from tests.infra.stacks import (
+from tests.support.templates import (
     ATTACHED,
     HTTPS,
     SOMEWHERE,

@@ -16,7 +16,7 @@ from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
 from tests.infra.permissions import ACCOUNT, REGION, Call, Policies
 from tests.infra.protected import COPY_KEY, FEATURES, KEY, PAGE, PROTECTED
-from tests.infra.stacks import (
+from tests.support.templates import (
     ROOT,
     check_app_with_cdk_nag,
     lint,

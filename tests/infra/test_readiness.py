@@ -11,7 +11,7 @@ from aws_cdk import assertions
 from etcd_aws_cdk.parts.preflight import ACCOUNT_CHECK
 from etcd_aws_cdk.settings.recommended import MEMBERSHIP_ONLY
 from etcd_aws_cluster.api.handlers import KEEP_ACTIVE_REQUEST, Handler
-from tests.infra.stacks import ATTACHED, GROUP, HTTPS, SOMEWHERE, make_stack, needed_by, of_type
+from tests.support.templates import ATTACHED, GROUP, HTTPS, SOMEWHERE, make_stack, needed_by, of_type
 
 FUNCTION = "AWS::Lambda::Function"
 MINUTES = {"minute": 1, "hour": 60, "day": 1440}

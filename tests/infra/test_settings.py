@@ -11,7 +11,7 @@ from etcd_aws_cdk.settings.known_releases import known_sha256, newest
 from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cdk.settings.parse import parse_settings
 from etcd_aws_cdk.settings.rules import read_settings
-from tests.infra.stacks import ROOT
+from tests.support.templates import ROOT
 from tools.settings_table import ARGUMENTS, DOCUMENT, render, render_arguments
 
 

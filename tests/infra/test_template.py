@@ -14,7 +14,7 @@ from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cdk.support.resource_counts import count_stack_resources
 from tests.fakes.fake_session import PLACE, ScriptedSession
 from tests.infra.endpoints import ranges_admitted_to_endpoints
-from tests.infra.stacks import ENDPOINTS, ROOT, UNBUNDLED, lint, make_stack, only
+from tests.support.templates import ENDPOINTS, ROOT, UNBUNDLED, lint, make_stack, only
 
 
 def test_the_plain_template_uses_the_same_feature_flags_and_cdk_version_as_a_clone() -> None:

@@ -21,10 +21,19 @@ from etcd_aws_cdk.user_data import MAX_BYTES, host_files, render_user_data
 from etcd_aws_cdk.user_data.cloud_config import render_cloud_config
 from etcd_aws_cluster.core.facts.policy import Policy
 from lab.paths import ROOT
-from tests.infra.hosts import KILOBYTE_OF_FLAGS, KINDS, SCHEMES, SYSTEMS, UNKNOWN, VOLUMES, read_files, settings_of
-from tests.infra.stacks import TOOLS
-from tests.unit.agent.fake_aws import ADDRESS, INSTANCE
-from tests.unit.agent.records import a_record, an_entry
+from tests.fakes.fake_host_aws import ADDRESS, INSTANCE
+from tests.support.agent_records import a_record, an_entry
+from tests.support.host_kinds import (
+    KILOBYTE_OF_FLAGS,
+    KINDS,
+    SCHEMES,
+    SYSTEMS,
+    UNKNOWN,
+    VOLUMES,
+    read_files,
+    settings_of,
+)
+from tests.support.templates import TOOLS
 
 UNITS = "/etc/systemd/system/"
 

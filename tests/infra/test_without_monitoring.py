@@ -16,7 +16,7 @@ from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.runtime import telemetry
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 from etcd_aws_cluster.status.function import _firing_alarms
-from tests.infra.stacks import (
+from tests.support.templates import (
     ATTACHED,
     SOMEWHERE,
     UNBUNDLED,

@@ -7,9 +7,9 @@ import pytest
 from etcd_aws.commands.init.account_limits import Advice
 from etcd_aws.commands.init.unattended import recommendations
 from etcd_aws_cluster.api.snapshots import KEPT_DAYS
-from tests.infra.stacks import ROOT
 from tests.infra.year import events
 from tests.infra.year.calendar import RECOMMENDED, simulate, start_cluster
+from tests.support.templates import ROOT
 
 
 def test_a_year_needs_a_person_only_to_deploy_a_newer_etcd():

@@ -24,11 +24,11 @@ from etcd_aws_cluster.backup.inspection import Inspector
 from etcd_aws_cluster.backup.trial_restore import CannotRunError
 from etcd_aws_cluster.deployment import guard, rehearsal
 from etcd_aws_cluster.runtime.settings import FunctionSettings
-from tests.deployed import MIB, STACK_ID, Deployed
 from tests.fakes.fake_auth import StoredUser
 from tests.infra.setting_changes import SUBNET_IDS, VPC_ID
-from tests.infra.stacks import LAUNCH_TEMPLATE, PSEUDO, SOMEWHERE, needed_by, of_type, synthesize
-from tests.permissions import grants_of
+from tests.support.grants import grants_of
+from tests.support.lambda_harness import MIB, STACK_ID, LambdaHarness
+from tests.support.templates import LAUNCH_TEMPLATE, PSEUDO, SOMEWHERE, needed_by, of_type, synthesize
 
 _HANDLERS = {
     ACCOUNT_CHECK: rehearsal.handle,
@@ -75,7 +75,7 @@ class Template:
     """The template of some settings. A resource's physical ID is its logical ID.
 
     Attributes:
-        launch_template_id: The physical ID of the launch template. The members of ``Deployed`` run lt-1.
+        launch_template_id: The physical ID of the launch template. The members of ``LambdaHarness`` run lt-1.
     """
 
     def __init__(self, context):
@@ -215,7 +215,7 @@ class Request(NamedTuple):
     resource_type: str
 
 
-class Cluster(Deployed):
+class Cluster(LambdaHarness):
     """A cluster with 100 MiB of data, which has been deployed with a template.
 
     Attributes:

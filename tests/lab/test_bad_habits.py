@@ -18,7 +18,7 @@ from lab.deployment import ACCOUNT, IMAGE, REGION, function_platform
 from lab.local_aws.habits.failing_calls import CALLS_BETWEEN_FAILURES
 from lab.local_aws.habits.model import Habit
 from lab.settings import OPERATOR_ROLE
-from tests.lab.conftest import SETTLE_S
+from tests.lab.waiting import SETTLE_S
 
 OPERATOR_ARN = f"arn:aws:iam::{ACCOUNT}:role/{OPERATOR_ROLE}"
 GROUP = {"AutoScalingGroupName": "etcd"}

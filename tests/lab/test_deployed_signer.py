@@ -24,8 +24,8 @@ from etcd_aws_cluster.runtime.client_tls import proof
 from lab import Lab
 from lab.deployment import ACCESS_KEY_ID, ACCOUNT, REGION, SECRET_ACCESS_KEY
 from lab.site import METADATA_PORT
-from tests.lab.conftest import SETTLE_S
-from tests.pki import csr
+from tests.lab.waiting import SETTLE_S
+from tests.support.pki import csr
 
 OTHER_ACCOUNT = "111122223333"
 CSR = csr(new_key())

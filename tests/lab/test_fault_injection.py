@@ -13,8 +13,8 @@ import pytest
 from lab import Lab
 from lab.kv import FAILURES, Kv
 from lab.paths import LabError
-from tests.end_to_end.conftest import SETTLE_S, TIMEOUTS
-from tests.real_etcd import eventually
+from tests.support.lab_harness import SETTLE_S, TIMEOUTS
+from tests.support.real_etcd import eventually
 
 pytestmark = [pytest.mark.real_etcd, pytest.mark.timeout(900)]
 

@@ -18,7 +18,7 @@ from lab import processes
 from lab.hosts.user_data import agent_environment, environment_file, old_container_environment, own_unit_environment
 from lab.local_aws.faults import Fault, Faults
 from lab.local_aws.imds import MetadataService, answers
-from tests.real_etcd import eventually
+from tests.support.real_etcd import eventually
 
 FACTS = {
     "instance_id": "i-0abc",

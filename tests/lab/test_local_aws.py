@@ -23,8 +23,8 @@ from lab.control import ControlError
 from lab.deployment import aws_environment, function_platform
 from lab.paths import LabError
 from lab.setup import ministack_python
-from tests.lab.conftest import SETTLE_S, SOON
 from tests.lab.hooks import HOOKS, complete
+from tests.lab.waiting import SETTLE_S, SOON
 from tools import function_python
 
 TEMPLATE = {

@@ -15,7 +15,7 @@ from lab import Lab, loopback_only
 from lab.deployment import ACCOUNT
 from lab.loopback_only import sealed, sealed_go, sitecustomize
 from lab.setup import cdk_command
-from tests.real_etcd import find_binary
+from tests.support.real_etcd import find_binary
 
 INSIDE = ["127.0.0.1", "127.64.3.9", "::1", "::ffff:127.0.0.1", "localhost"]
 OUTSIDE = ["192.0.2.1", "0.0.0.0", "2001:db8::1", "::ffff:192.0.2.1", "example.invalid", "127.0.0.1.invalid"]

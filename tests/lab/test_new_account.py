@@ -11,7 +11,7 @@ from botocore.exceptions import ClientError
 from etcd_aws_cluster.deployment.archives import empty_bucket
 from lab import Lab
 from lab.deployment import ACCOUNT, IMAGE
-from tests.lab.conftest import SETTLE_S, SOON
+from tests.lab.waiting import SETTLE_S, SOON
 
 ROOT = {"AWS": {"Fn::Sub": "arn:aws:iam::${AWS::AccountId}:root"}}
 

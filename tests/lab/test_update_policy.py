@@ -11,8 +11,8 @@ import pytest
 
 from lab import Lab
 from lab.paths import LabError
-from tests.lab.conftest import SETTLE_S, SOON
 from tests.lab.hooks import HOOKS, complete
+from tests.lab.waiting import SETTLE_S, SOON
 
 STACK = "small"
 

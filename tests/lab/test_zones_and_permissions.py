@@ -7,7 +7,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from lab import Lab
-from tests.lab.conftest import SETTLE_S, SOON
+from tests.lab.waiting import SETTLE_S, SOON
 
 NAMES = "route53:ChangeResourceRecordSetsNormalizedRecordNames"
 KINDS = "route53:ChangeResourceRecordSetsRecordTypes"

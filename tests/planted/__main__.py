@@ -6,10 +6,12 @@ import argparse
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
-from tests.explorer.cli import say
 from tests.planted.bugs import BUGS
 from tests.planted.hunt import hunt
+
+say = partial(print, flush=True)
 
 
 def main() -> int:

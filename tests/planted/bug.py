@@ -48,9 +48,9 @@ DECISIONS, SCENARIOS = "tests/unit/core/test_decisions.py", "tests/unit/controll
 HOOKS, TROUBLED = "tests/unit/controller/test_hooks.py", "tests/unit/controller/test_troubled_members.py"
 ZERO, LOST = "tests/unit/controller/test_scale_to_zero.py", "tests/unit/controller/test_lost_cluster.py"
 FAILED_CALLS, DEAD = "tests/unit/controller/test_failed_calls.py", "tests/unit/controller/test_dead_hosts.py"
-CHANGES, READING = "tests/unit/etcd/test_etcd_changes.py", "tests/unit/etcd/test_etcd_reading.py"
+CHANGES, READING = "tests/unit/etcd/test_changes.py", "tests/unit/etcd/test_reading.py"
 STORE = ("tests/contract/test_record_store.py", "-k", "memory")
-AGENT_PLAN = "tests/unit/agent/test_agent_plan.py"
+AGENT_PLAN = "tests/unit/agent/test_plan.py"
 
 
 def core(file: str, old: str, new: str) -> tuple[Edit, ...]:

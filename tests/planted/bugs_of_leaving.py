@@ -137,7 +137,7 @@ LEAVING_BUGS = (
             "return True",
         ),
         "replace-3-lenient",
-        (DECISIONS, "tests/unit/core/test_quorum.py"),
+        (DECISIONS, "tests/unit/core/facts/test_quorum.py"),
         without_check=True,
     ),
     Bug(
@@ -145,7 +145,7 @@ LEAVING_BUGS = (
         "off by one",
         core("facts/quorum.py", "return voters // 2 + 1", "return (voters + 1) // 2"),
         "learnerless-lenient",
-        ("tests/unit/core/test_quorum.py",),
+        ("tests/unit/core/facts/test_quorum.py",),
         without_check=True,
     ),
     Bug(

@@ -1,6 +1,6 @@
 """Prints what the sources in the current folder promise to users, as ``subject: word word ...``.
 
-``releases.collect`` runs it on any sources. It calls nothing in AWS.
+``comparison.collect`` runs it on any sources. It calls nothing in AWS.
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ import pytest
 from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
 from etcd_aws.commands import clusters
-from tests.unit.command.statuses import status
+from tests.support.statuses import status
 from tests.world import formed
 
 GROUP = {"AutoScalingGroupName": "etcd", "DesiredCapacity": 3, "Instances": []}

@@ -11,8 +11,9 @@ import pytest
 from etcd_aws_cdk.settings.known_releases import release
 from etcd_aws_cluster.api.version import VERSION
 from lab.paths import ROOT
-from tests.project_files import project_texts
-from tests.promises.releases import Promises, broken, check_out, collect, commits, explain, lost, parse, released
+from tests.promises.comparison import Promises, broken, collect, explain, lost, parse, released
+from tests.support.project_files import project_texts
+from tests.support.releases import check_out, commits
 
 RETIRED = tomllib.loads(Path(__file__).with_name("retired.toml").read_text(encoding="utf-8")).get("retired", [])
 RETIRED_PROMISES = parse("\n".join(entry["promises"] for entry in RETIRED))

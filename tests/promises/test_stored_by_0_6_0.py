@@ -17,9 +17,10 @@ from etcd_aws_cluster.buckets.metadata import SnapshotInfo
 from etcd_aws_cluster.core.stored.record import ClusterRecord, FaultTimer, Replacement
 from etcd_aws_cluster.status.function import add_metrics
 from tests.fakes.fake_store import FakeStore
+from tests.promises.comparison import run_with
 from tests.promises.lifecycles import rewrite
-from tests.promises.releases import check_out, run_with
-from tests.unit.command.statuses import status
+from tests.support.releases import check_out
+from tests.support.statuses import status
 from tests.world import formed
 
 STORED = json.loads(Path(__file__).with_name("stored_by_0_6_0.json").read_bytes())

@@ -13,7 +13,8 @@ from etcd_aws_cluster.core.stored.record import ClusterRecord, LeaderMove
 from etcd_aws_cluster.core.stored.stage import Saving, stage_of
 from tests.builders import a_member, a_record, iid
 from tests.promises import lifecycles
-from tests.promises.releases import check_out, run_with
+from tests.promises.comparison import run_with
+from tests.support.releases import check_out
 
 FORMING_WITH_FENCE = ["forming", "running", "resuming", "running"]
 """A final snapshot contains its write fence, so the cluster that starts from it has to disarm the fence."""

@@ -1,19 +1,16 @@
-"""A host with a disk of its own, and the AWS that it talks to."""
+"""A host with a disk of its own, on which the agent runs."""
 
 from __future__ import annotations
 
 import json
 import os
 import sys
-from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-import pytest
-
-from tests.unit.agent import bundled
-from tests.unit.agent.fake_aws import INSTANCE, FakeAws, Server
-from tests.unit.agent.records import INITIAL_CLUSTER_TOKEN
+from tests.fakes.fake_host_aws import INSTANCE
+from tests.support import agent_process
+from tests.support.agent_records import INITIAL_CLUSTER_TOKEN
 
 
 @dataclass
@@ -69,32 +66,8 @@ class Host:
 
     def run(self, *arguments: str, ends_after_s: float = float("inf")) -> int | None:
         """Run the agent and return its exit code, or None if it still ran after `ends_after_s` of fake time."""
-        ended = bundled.run(arguments, {"PATH": os.environ["PATH"], **self.env}, ends_after_s)
+        ended = agent_process.run(arguments, {"PATH": os.environ["PATH"], **self.env}, ends_after_s)
         self.slept_s = ended.slept_s
         sys.stdout.write(ended.stdout)
         sys.stderr.write(ended.stderr)
         return ended.code
-
-
-@pytest.fixture
-def aws() -> Iterator[FakeAws]:
-    fake = FakeAws()
-    server = Server(fake)
-    yield fake
-    server.close()
-
-
-@pytest.fixture
-def host(tmp_path: Path, aws: FakeAws) -> Host:
-    root = tmp_path / "host"
-    (root / "lib" / "etcd").mkdir(parents=True)
-    env = {
-        "HOME": str(tmp_path / "home"),
-        "CLUSTER_NAME": "etcd",
-        "ETCD_DATA_DIR": str(root / "lib" / "etcd"),
-        "ETCD_PEERS_FILE": str(root / "sysconfig" / "etcd-peers"),
-        "AGENT_DEADLINE_S": "60",
-        "AWS_ENDPOINT_URL": aws.url,
-        "AWS_EC2_METADATA_SERVICE_ENDPOINT": aws.url,
-    }
-    return Host(root, env)

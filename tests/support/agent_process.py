@@ -41,7 +41,7 @@ def run(arguments: tuple[str, ...], environ: dict[str, str], ends_after_s: float
 @cache
 def _host() -> tuple[IO[str], IO[str]]:
     from bootstrap_agent.build import build  # noqa: PLC0415 - the host's Python has none of these
-    from tests.unit.agent.interpreters import host_pythons  # noqa: PLC0415
+    from tests.support.host_pythons import host_pythons  # noqa: PLC0415
 
     folder, oldest = Path(tempfile.mkdtemp()), host_pythons()[0]
     bundle = build(folder / "etcd-aws-agent.pyz")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from tests.unit.agent.fake_aws import ADDRESS, INSTANCE
+from tests.fakes.fake_host_aws import ADDRESS, INSTANCE
 
 INITIAL_CLUSTER_TOKEN = "etcd-1a2b3c4d-g1"
 

@@ -1,4 +1,4 @@
-"""Fixtures and helpers of the end-to-end tests. Each file deploys its own lab, and its tests run in order.
+"""A lab with the deployed stack, for end-to-end tests.
 
 A test deploys ``SETTINGS``, which are those of ``etcd-aws init --production``. If it differs, a comment says why.
 Backups then run in the background. A test that needs to know which ones exist calls ``lab.hold_backup_schedules()``.
@@ -9,11 +9,9 @@ from __future__ import annotations
 import ipaddress
 import json
 from collections import Counter
-from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
 
-import pytest
 from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.snapshots import DAILY, HOURLY
@@ -37,7 +35,7 @@ TIMEOUTS = {
 SETTINGS = PRODUCTION | TIMEOUTS
 
 
-class Deployed:
+class LabHarness:
     """A lab with its stack, and what the tests do with it."""
 
     def __init__(self, lab: Lab) -> None:
@@ -134,24 +132,6 @@ def wait_for_first_snapshot(lab: Lab) -> None:
 
     with suppress(LabError):
         lab.wait_for(lambda: any(map(is_of_this_cluster, (DAILY, HOURLY))), FIRST_SNAPSHOT_S, "the first snapshot")
-
-
-@pytest.fixture(scope="module", autouse=True)
-def _cheap_logins() -> Iterator[None]:
-    """With etcd's default cost, checking passwords takes most of the processor time of a controller's run."""
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("ETCD_BCRYPT_COST", "4")
-        yield
-
-
-@pytest.fixture(scope="module")
-def deployed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Deployed]:
-    """Three instances in service."""
-    with Lab(tmp_path_factory.mktemp("lab")) as lab:
-        lab.deploy(SETTINGS)
-        lab.wait_in_service(3, SETTLE_S)
-        lab.run_now(SETTLE_S)  # this run enables authentication, unless an earlier one has
-        yield Deployed(lab)
 
 
 def networks(lab: Lab) -> list[ipaddress.IPv4Network]:

@@ -177,7 +177,7 @@ class LambdaContext:
         return int(self.remaining_s * 1000)
 
 
-class Deployed:
+class LambdaHarness:
     """A healthy cluster of three members, whose instances have the launch template ``lt-1:1``.
 
     Attributes:

@@ -11,7 +11,7 @@ from etcd_aws.commands.restore.command import RestoreCommand
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.parameters import Parameter
 from tests.fakes.fake_clock import FakeClock
-from tests.unit.command.statuses import oldest_status
+from tests.support.statuses import oldest_status
 
 BACKUP = Snapshot("2026-01-17T03:00:07+00:00", "hourly.db", "backup", 2_000_000)
 REPLACED = Snapshot("2026-01-17T03:30:00+00:00", "replaced.db", "replaced", 1)

@@ -10,7 +10,7 @@ from etcd_aws_cluster.core.rules.actions import Action
 from etcd_aws_cluster.core.stored.record import ClusterRecord
 from etcd_aws_cluster.core.stored.stage import stage_of
 
-_PAGE = Path(__file__).parents[1] / "docs" / "contributing" / "stages.md"
+_PAGE = Path(__file__).parents[2] / "docs" / "contributing" / "stages.md"
 _ARROW = re.compile(r"^(\w*) +[─┬├└]+ (.+?) ─+> (\w+)$", re.MULTILINE)
 NO_RECORD = "NoRecord"
 

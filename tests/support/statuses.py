@@ -12,7 +12,7 @@ from etcd_aws.commands.status import show, show_status
 from etcd_aws_cluster.core.facts.model import InstanceId
 from etcd_aws_cluster.core.observation.view import View
 from etcd_aws_cluster.status.function import describe, observe
-from tests.unit.runtime.function_settings import read
+from tests.support.function_settings import read
 from tests.world import World
 
 BACKUP = {"time": "2023-11-14T21:04:00+00:00", "bytes": 312_000_000, "error": ""}

@@ -11,8 +11,8 @@ from lab import Lab
 from lab.deployment import aws_environment, function_platform
 from lab.paths import CACHE, ROOT
 from lab.settings import with_lab_client
-from tests.end_to_end.aws_cli import aws_cli
-from tests.end_to_end.conftest import SETTINGS
+from tests.support.aws_cli import aws_cli
+from tests.support.lab_harness import SETTINGS
 
 PACKAGE = CACHE / "package-with-template"
 # One member, because the tests replace one member after the other.

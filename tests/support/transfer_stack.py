@@ -18,7 +18,7 @@ from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.snapshot import bolt
 from tests.fakes.fake_buckets import FakeBuckets
-from tests.unit.command.restore_stack import Stack
+from tests.support.restore_stack import Stack
 
 
 def snapshot_of(label):

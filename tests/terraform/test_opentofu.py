@@ -17,7 +17,7 @@ import pytest
 from lab import Lab
 from lab.deployment import aws_environment
 from lab.paths import CACHE, ROOT
-from tests.end_to_end.template_manual import ORDERS, documented, run
+from tests.support.template_manual import ORDERS, documented, run
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(1200)]
 

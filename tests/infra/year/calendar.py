@@ -11,7 +11,7 @@ from typing import NamedTuple
 from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION
 from etcd_aws_cdk.settings.rules import read_settings
 from tests.infra.monitored import DAY_S
-from tests.infra.stacks import HTTPS, of_type, synthesize
+from tests.support.templates import HTTPS, of_type, synthesize
 
 from . import events
 from .cluster import LongRunningCluster

@@ -28,7 +28,7 @@ from etcd_aws_cluster.snapshot.mvcc import Database
 from lab.local_aws.alarm_rules import ALARM
 from tests.fakes.expiring_buckets import ExpiringBuckets
 from tests.infra.monitored import DAY_S, FUNCTION_ARN, LONG_RUN_S, RUN_S, Monitored
-from tests.infra.stacks import of_type
+from tests.support.templates import of_type
 
 from .etcd_data import EtcdData
 from .report import Firing, Inventory, Report

@@ -4,7 +4,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from acceptance.permissions import missing_log_events, use_own_session
-from tests.unit.aws.stubs import SESSION, scripted
+from tests.support.aws_stubs import SESSION, scripted
 
 
 @pytest.mark.parametrize("events", [[], [{"message": "run"}]])

@@ -15,11 +15,11 @@ from pathlib import Path
 import pytest
 
 from bootstrap_agent.build import SERVICES, build, without_comments
-from tests.unit.agent.authority import Authority, key_pem, new_key
-from tests.unit.agent.conftest import Host
-from tests.unit.agent.fake_aws import INSTANCE, FakeAws, Server, parameter
-from tests.unit.agent.interpreters import host_pythons
-from tests.unit.agent.records import a_record, an_entry, two_others
+from tests.fakes.fake_host_aws import INSTANCE, FakeAws, Server, parameter
+from tests.support.agent_authority import Authority, key_pem, new_key
+from tests.support.agent_host import Host
+from tests.support.agent_records import a_record, an_entry, two_others
+from tests.support.host_pythons import host_pythons
 
 LISTED = parameter(a_record(an_entry(), *two_others()))
 OLDEST = host_pythons()[0]

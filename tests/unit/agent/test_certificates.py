@@ -16,10 +16,10 @@ from cryptography.hazmat.primitives.serialization import BestAvailableEncryption
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from etcd_aws_agent.errors import ExitCode
-from tests.unit.agent.authority import HOUR_S, Authority, key_pem, new_key
-from tests.unit.agent.conftest import Host
-from tests.unit.agent.fake_aws import ADDRESS, INSTANCE, Scripted, Server
-from tests.unit.agent.fake_pki import SIGNER, PkiAws
+from tests.fakes.fake_host_aws import ADDRESS, INSTANCE, Scripted, Server
+from tests.fakes.fake_signer_aws import SIGNER, PkiAws
+from tests.support.agent_authority import HOUR_S, Authority, key_pem, new_key
+from tests.support.agent_host import Host
 
 ARN = "arn:aws:secretsmanager:eu-west-1:123456789012:secret:etcd/{instance_id}-AbCdEf"
 FILLED = ARN.replace("{instance_id}", INSTANCE)

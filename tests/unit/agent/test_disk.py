@@ -13,8 +13,8 @@ import pytest
 
 from etcd_aws_agent import disk
 from etcd_aws_agent.plan import Identity, Local
-from tests.unit.agent.conftest import Host
-from tests.unit.agent.fake_aws import ADDRESS, INSTANCE
+from tests.fakes.fake_host_aws import ADDRESS, INSTANCE
+from tests.support.agent_host import Host
 
 ME = Identity(instance_id=INSTANCE, private_ip=ADDRESS, region="us-east-1")
 AGENT = Path(disk.__file__).parents[1]

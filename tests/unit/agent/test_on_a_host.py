@@ -8,8 +8,7 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.unit.agent.conftest import Host
-from tests.unit.agent.fake_aws import (
+from tests.fakes.fake_host_aws import (
     INSTANCE,
     FakeAws,
     Scripted,
@@ -20,7 +19,8 @@ from tests.unit.agent.fake_aws import (
     tags_error,
     tags_page,
 )
-from tests.unit.agent.records import INITIAL_CLUSTER_TOKEN, a_record, an_entry, two_others
+from tests.support.agent_host import Host
+from tests.support.agent_records import INITIAL_CLUSTER_TOKEN, a_record, an_entry, two_others
 
 LISTED = parameter(a_record(an_entry(), *two_others()))
 STARTED = parameter(a_record(an_entry(started=True), *two_others()))

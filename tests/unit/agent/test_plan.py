@@ -22,8 +22,8 @@ from etcd_aws_agent.plan import (
     plan_proxy,
 )
 from etcd_aws_agent.record import Snapshot, parse_record
-from tests.unit.agent.fake_aws import ADDRESS, INSTANCE
-from tests.unit.agent.records import INITIAL_CLUSTER_TOKEN, a_record, an_entry, two_others
+from tests.fakes.fake_host_aws import ADDRESS, INSTANCE
+from tests.support.agent_records import INITIAL_CLUSTER_TOKEN, a_record, an_entry, two_others
 
 ME = Identity(instance_id=INSTANCE, private_ip=ADDRESS, region="us-east-1")
 G1 = Marker(INITIAL_CLUSTER_TOKEN, "g1")

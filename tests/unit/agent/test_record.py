@@ -15,8 +15,8 @@ from etcd_aws_agent.errors import ExitCode, ReadError, RecordError
 from etcd_aws_agent.record import parse_record
 from etcd_aws_cluster.core.errors import RecordError as ControllerRecordError
 from etcd_aws_cluster.core.stored.record import ClusterRecord
-from tests.unit.agent.fake_aws import INSTANCE
-from tests.unit.agent.records import INITIAL_CLUSTER_TOKEN, a_record, an_entry, two_others
+from tests.fakes.fake_host_aws import INSTANCE
+from tests.support.agent_records import INITIAL_CLUSTER_TOKEN, a_record, an_entry, two_others
 
 PARAMETER = "/etcd-aws-cluster/etcd/record"
 

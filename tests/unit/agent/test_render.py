@@ -10,8 +10,8 @@ from etcd_aws_agent.plan import Identity
 from etcd_aws_agent.record import Record, parse_record
 from etcd_aws_agent.render import initial_cluster, member_file, proxy_file
 from etcd_aws_agent.settings import Settings
-from tests.unit.agent.fake_aws import ADDRESS, INSTANCE
-from tests.unit.agent.records import a_record, an_entry, two_others
+from tests.fakes.fake_host_aws import ADDRESS, INSTANCE
+from tests.support.agent_records import a_record, an_entry, two_others
 
 ME = Identity(instance_id=INSTANCE, private_ip=ADDRESS, region="us-east-1")
 

@@ -8,7 +8,7 @@ from typing import get_args
 import pytest
 
 from etcd_aws_cluster.api import backup_operations as operations
-from tests.promises.releases import check_out
+from tests.support.releases import check_out
 
 SNAPSHOT = {"time": "2026-12-01T03:00:00+00:00", "key": "daily.db", "version": "v1", "bytes": 20480}
 SEARCH = {"snapshot": SNAPSHOT, "revision": 7}

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from etcd_aws_cluster.aws.account import Account
-from tests.unit.aws.stubs import SESSION
+from tests.support.aws_stubs import SESSION
 
 KEY = "arn:aws:kms:eu-west-1:111122223333:key/1"
 ROLE = "arn:aws:iam::111122223333:role/aws-service-role/autoscaling.amazonaws.com/AWSServiceRoleForAutoScaling"

@@ -17,7 +17,7 @@ from etcd_aws_cluster.core.errors import AwsError, GroupGoneError
 from etcd_aws_cluster.core.facts.model import Ec2State, Instance, InstanceId, Lifecycle, Result, Transition
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_group import FakeGroup
-from tests.unit.aws.stubs import SESSION, asg, asg_instance, ec2, ec2_instance, scripted
+from tests.support.aws_stubs import SESSION, asg, asg_instance, ec2, ec2_instance, scripted
 
 AUTOSCALING, EC2 = SESSION.client("autoscaling"), SESSION.client("ec2")
 A, B, C = InstanceId("i-0a"), InstanceId("i-0b"), InstanceId("i-0c")

@@ -5,7 +5,7 @@ from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.parameters import DESCRIPTIONS, Parameter, overwrite
 from lab.paths import ROOT
-from tests.unit.aws.stubs import SESSION, scripted
+from tests.support.aws_stubs import SESSION, scripted
 
 PUT = {"Name": "/pause", "Value": "text", "Description": DESCRIPTIONS["pause"], "Type": "String", "Overwrite": True}
 # AWS's own message, as Terraform's AWS provider quotes it.

@@ -6,7 +6,7 @@ import pytest
 
 from etcd_aws_cluster.aws.secrets import SecretReader
 from etcd_aws_cluster.core.errors import AwsError
-from tests.unit.aws.stubs import SESSION, scripted
+from tests.support.aws_stubs import SESSION, scripted
 
 MANAGER, SSM = SESSION.client("secretsmanager"), SESSION.client("ssm")
 ARN = "arn:aws:secretsmanager:eu-west-1:123456789012:secret:ca-AbCdEf"

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 from etcd_aws_cluster.aws.alarms import firing_alarms
 from etcd_aws_cluster.aws.autoscaling import AutoScalingInstanceGroup
-from tests.unit.aws.stubs import SESSION, asg, asg_instance, scripted
+from tests.support.aws_stubs import SESSION, asg, asg_instance, scripted
 
 
 def test_firing_alarms_are_filtered_by_cluster_and_have_their_runbook_names() -> None:

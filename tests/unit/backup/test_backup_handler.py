@@ -26,8 +26,8 @@ from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.errors import AwsError, EtcdError, RecordError, SnapshotError
 from etcd_aws_cluster.core.facts.model import MemberStatus
 from etcd_aws_cluster.core.stored.record import RecordState, Restore
-from tests.deployed import MIB, Deployed, put_events, snapshot_file, with_damaged_page
 from tests.fakes.fake_auth import FakeAuth
+from tests.support.lambda_harness import MIB, LambdaHarness, put_events, snapshot_file, with_damaged_page
 
 pytestmark = pytest.mark.filterwarnings("ignore:No application metrics to publish")
 
@@ -46,7 +46,7 @@ MEASURE_COPY = {"copy": True, "list": True}
 ATTEMPT = 1_700_000_000
 
 
-class BackupFunction(Deployed):
+class BackupFunction(LambdaHarness):
     """The backup function of a cluster that has two keys.
 
     Attributes:

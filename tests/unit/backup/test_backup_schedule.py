@@ -25,7 +25,7 @@ from etcd_aws_cluster.core.facts.model import DataHash, EtcdAlarm, MemberId, Mem
 from etcd_aws_cluster.core.facts.policy import Policy
 from tests.builders import a_member, a_record, iid, statuses_of
 from tests.fakes.fake_store import FakeStore
-from tests.world import OneAfterTheOther
+from tests.world import InlineExecutor
 
 MB = 10**6
 DAY_MIN = 24 * 60
@@ -132,7 +132,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
     cluster = Cluster()
     monkeypatch.setattr(schedule, "time", SimpleNamespace(time=lambda: cluster.now))
     monkeypatch.setattr(schedule, "BACKOFF", schedule.Backoff())
-    monkeypatch.setattr("etcd_aws_cluster.runtime.members.ThreadPoolExecutor", OneAfterTheOther)
+    monkeypatch.setattr("etcd_aws_cluster.runtime.members.ThreadPoolExecutor", InlineExecutor)
     monkeypatch.setattr(members, "get_lambda_metadata", lambda: LambdaMetadata("use1-az1"))
     return cluster
 

@@ -11,7 +11,7 @@ from etcd_aws_cluster.backup import function, last_record, schedule
 from etcd_aws_cluster.core.errors import AwsError, RecordError
 from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from etcd_aws_cluster.core.stored.record import RecordState
-from tests.deployed import Deployed, put_events, snapshot_file
+from tests.support.lambda_harness import LambdaHarness, put_events, snapshot_file
 
 pytestmark = pytest.mark.filterwarnings("ignore:No application metrics to publish")
 
@@ -23,7 +23,7 @@ OWNER = "111122223333/eu-west-1/orders"
 ATTEMPT = 1_700_000_000
 
 
-class WarmFunction(Deployed):
+class WarmFunction(LambdaHarness):
     """The backup function of a cluster with continuous backup. It has taken a snapshot, and so has read the record."""
 
     def __init__(self, monkeypatch):

@@ -8,7 +8,7 @@ from etcd_aws_cluster.api.backup_limits import MAX_REPLAYED_BYTES, MAX_TESTED_BY
 from etcd_aws_cluster.backup import function, inspection
 from etcd_aws_cluster.backup.continuous.restore_points import RestorePoint, RestorePoints
 from etcd_aws_cluster.buckets.metadata import SnapshotInfo
-from tests.unit.command.statuses import BACKUP, printed, status
+from tests.support.statuses import BACKUP, printed, status
 from tests.world import formed
 
 CHANGES = {"stored_at": None, "proven_until": None, "doubts": [], "error": ""}

@@ -9,7 +9,7 @@ import pytest
 from etcd_aws_cluster.backup.before_change import BeforeChange
 from etcd_aws_cluster.backup.inspection import Findings
 from etcd_aws_cluster.core.errors import EtcdError, RecordError
-from tests.unit.runtime.function_settings import read
+from tests.support.function_settings import read
 
 OLD, NEW = "3.5.29", "3.5.100"
 

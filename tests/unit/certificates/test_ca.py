@@ -29,7 +29,7 @@ from etcd_aws_cluster.certificates.ca import (
     requested_key,
 )
 from etcd_aws_cluster.core.errors import AwsError, CertificateError
-from tests.pki import csr
+from tests.support.pki import csr
 
 NOW = 1_700_000_000.5
 WEEK = timedelta(hours=168)

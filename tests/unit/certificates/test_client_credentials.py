@@ -13,8 +13,8 @@ from etcd_aws_cluster.certificates.ca import CaGeneration, CaSecret, new_key
 from etcd_aws_cluster.certificates.signer import RefusedError, Signer, SignerSettings
 from etcd_aws_cluster.core.errors import AwsError
 from tests.fakes.fake_store import Parameters
-from tests.pki import csr
-from tests.unit.certificates.callers import ACCOUNT, NOW, identity, query
+from tests.support.pki import csr
+from tests.support.signer_callers import ACCOUNT, NOW, identity, query
 
 SHOP = Client(role="shop-role", user="shop", write=["/shop/"], secret=True, certificate_hours=48)
 

@@ -11,9 +11,9 @@ from etcd_aws_cluster.certificates.signer import RefusedError, Signer, SignerSet
 from etcd_aws_cluster.controller import wiring
 from etcd_aws_cluster.runtime.connect import connect
 from etcd_aws_cluster.runtime.settings import FunctionSettings
-from tests.deployed import Deployed
-from tests.pki import csr
-from tests.unit.certificates.callers import ACCOUNT, NOW, query
+from tests.support.lambda_harness import LambdaHarness
+from tests.support.pki import csr
+from tests.support.signer_callers import ACCOUNT, NOW, query
 
 FUNCTIONS = {"controller": "", "backups": ""}
 WITH_USERS = {"client_roles": FUNCTIONS, "root_role": "controller"}
@@ -59,7 +59,7 @@ def test_no_other_caller_gets_a_root_certificate(request_root, role, settings):
 
 @pytest.fixture
 def function(monkeypatch):
-    function = Deployed(monkeypatch, scheme="https")
+    function = LambdaHarness(monkeypatch, scheme="https")
     function.configure(own_user_secret="arn:secret")
     return function
 

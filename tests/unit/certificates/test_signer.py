@@ -9,7 +9,7 @@ import pytest
 
 from etcd_aws_cluster.certificates.signer import Caller, RefusedError, checked_query, role_session
 from etcd_aws_cluster.core.access.trust import only_ec2_may_assume
-from tests.unit.certificates.callers import ACCOUNT, FIELDS, NOW, TRUST_POLICIES, identity, query
+from tests.support.signer_callers import ACCOUNT, FIELDS, NOW, TRUST_POLICIES, identity, query
 
 
 def test_a_good_proof_is_sent_with_the_same_fields_and_values() -> None:

@@ -8,7 +8,7 @@ import pytest
 from etcd_aws.__main__ import GROUPS
 from etcd_aws.client.functions import Function
 from etcd_aws.parser import Parser
-from tests.unit.command.restore_stack import Stack
+from tests.support.restore_stack import Stack
 
 
 @pytest.fixture(autouse=True)

@@ -27,7 +27,7 @@ from etcd_aws_cluster.runtime.members import voter_endpoints
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 from etcd_aws_cluster.status import function as status_function
 from etcd_aws_cluster.status.lifecycle import obstacle_to_final_snapshot
-from tests.unit.controller.operations import running, with_data
+from tests.support.operations import running, with_data
 
 _STEP = timedelta(seconds=10)
 
@@ -36,7 +36,7 @@ class ParameterNotFoundError(ClientError, LookupError):
     """Like each of boto3's modelled exceptions, this one is a ClientError too."""
 
 
-class Operated:
+class CommandHarness:
     """The cluster ``etcd``, to which a client writes all the time. It stands in for boto3's session too.
 
     Attributes:

@@ -8,8 +8,8 @@ from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
 from etcd_aws_cluster.api.alarms import cluster_marker
 from tests.fakes.fake_session import ScriptedSession
-from tests.unit.aws.stubs import asg
-from tests.unit.command.statuses import status
+from tests.support.aws_stubs import asg
+from tests.support.statuses import status
 from tests.world import formed
 
 TOPIC = "arn:aws:sns:eu-west-1:111122223333:email"

@@ -12,7 +12,7 @@ from etcd_aws.commands.backup import backup
 from etcd_aws_cluster.backup import listing
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.errors import AwsError
-from tests.unit.command.transfer_stack import TransferStack
+from tests.support.transfer_stack import TransferStack
 
 NOON = datetime(2026, 1, 20, 12, tzinfo=UTC)
 

@@ -3,7 +3,7 @@
 import pytest
 
 from etcd_aws_cluster.backup.inspection import Findings
-from tests.unit.command.transfer_stack import TransferStack, snapshot_of
+from tests.support.transfer_stack import TransferStack, snapshot_of
 
 CORRUPT = Findings(corrupt_members=[0xABC], revision=9).verdict(is_running=True)
 (WARNING,) = CORRUPT["notes"]

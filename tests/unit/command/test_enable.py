@@ -14,7 +14,7 @@ from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.handlers import Handler
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_session import FakeSession, aws_error
-from tests.unit.aws.stubs import SESSION, scripted
+from tests.support.aws_stubs import SESSION, scripted
 
 QUEUE = "arn:aws:sqs:eu-west-1:123456789012:controller.fifo"
 RULES = {

@@ -14,15 +14,15 @@ from etcd_aws.commands.destroy.final_data import FinalData
 from etcd_aws.console import Consent
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.snapshots import seconds_of
-from tests.unit.command.operated import Operated, lose
-from tests.unit.controller.operations import ask, discard, has_all_data, request_restore, running, scale
+from tests.support.operations import ask, discard, has_all_data, request_restore, running, scale
+from tests.unit.command.operated import CommandHarness, lose
 
 COPY_ROLE = {"LogicalResourceId": "BackupsBucketCopyRole1234"}
 
 
 @pytest.fixture
 def cluster(monkeypatch, capsys):
-    return Operated(monkeypatch, capsys)
+    return CommandHarness(monkeypatch, capsys)
 
 
 def group_of(cluster):

@@ -7,7 +7,7 @@ from etcd_aws.commands.destroy.final_data import FinalData
 from etcd_aws.commands.restore.command import RestoreCommand
 from etcd_aws.console import Consent
 from etcd_aws.errors import CommandError
-from tests.unit.command.restore_stack import Stack
+from tests.support.restore_stack import Stack
 
 LOGIN_TIMEOUT = "POST https://10.0.0.4:2379/v3/auth/authenticate: TimeoutError: The read operation timed out"
 UNREADABLE = {"running": True, "error": "it knows no leader, and a login needs a quorum"}

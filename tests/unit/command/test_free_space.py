@@ -16,7 +16,7 @@ from etcd_aws.client.functions import Function, FunctionFailedError
 from etcd_aws.client.pause import Pause
 from etcd_aws.client.repair import RepairClient
 from etcd_aws.commands import free_space
-from tests.unit.aws.stubs import SESSION
+from tests.support.aws_stubs import SESSION
 
 UNTIL = datetime(2026, 12, 17, 4, tzinfo=UTC)
 OURS = "etcd-aws free-space"

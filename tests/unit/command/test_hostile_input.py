@@ -16,7 +16,7 @@ from etcd_aws_cdk.settings.clusters import clusters_from_context
 from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cluster.certificates.signer import RefusedError, Signer, checked_query
 from etcd_aws_cluster.controller.events import EventFilter
-from tests.unit.command.statuses import status
+from tests.support.statuses import status
 from tests.world import formed
 
 NESTED = functools.reduce(lambda inner, _: [inner], range(5000), [])

@@ -24,8 +24,8 @@ from etcd_aws.errors import CommandError
 from etcd_aws.files import unpack
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cluster.snapshot.bolt_meta import read_meta
-from tests.backup_files import gzipped, zipped
-from tests.unit.command.transfer_stack import TransferStack, snapshot_of
+from tests.support.backup_files import gzipped, zipped
+from tests.support.transfer_stack import TransferStack, snapshot_of
 
 PAGE = 4096
 SNAPSHOT = snapshot_of("old " * 50_000)

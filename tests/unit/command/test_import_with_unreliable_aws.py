@@ -12,7 +12,7 @@ from botocore.exceptions import BotoCoreError, ConnectionClosedError
 
 from etcd_aws.errors import CommandError
 from tests.fakes.fake_session import aws_error
-from tests.unit.command.transfer_stack import TransferStack, snapshot_of
+from tests.support.transfer_stack import TransferStack, snapshot_of
 from tests.unit.command.unreliable_aws import UnreliableAws
 
 DATA = snapshot_of("users")

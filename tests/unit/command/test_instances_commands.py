@@ -7,7 +7,7 @@ import pytest
 from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
 from tests.fakes.fake_clock import FakeClock
-from tests.unit.command.statuses import oldest_status, status
+from tests.support.statuses import oldest_status, status
 from tests.world import formed
 
 PAUSED = {"paused": {"until": "2026-12-17T03:00:00+00:00", "reason": "disk test"}}

@@ -10,8 +10,8 @@ import pytest
 from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
 from etcd_aws.errors import CommandError, NotFoundError
-from tests.unit.aws.stubs import SESSION, asg, asg_instance, scripted
-from tests.unit.command.statuses import status
+from tests.support.aws_stubs import SESSION, asg, asg_instance, scripted
+from tests.support.statuses import status
 from tests.world import formed
 
 PARAMETERS = ("orders/record", "users/record", "gone/record", "orders/generations/1", "users/pause")

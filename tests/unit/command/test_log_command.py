@@ -11,8 +11,8 @@ from etcd_aws.client.functions import Function
 from etcd_aws.commands.log import ControllerLog, _problems
 from etcd_aws.errors import CommandError
 from tests.fakes.fake_clock import FakeClock
-from tests.unit.aws.stubs import SESSION, scripted
-from tests.unit.command.statuses import oldest_status
+from tests.support.aws_stubs import SESSION, scripted
+from tests.support.statuses import oldest_status
 
 _LINES = [
     "INIT_START Runtime Version: python:3.14",

@@ -14,7 +14,7 @@ from etcd_aws_cluster.api.restore import Phase
 from etcd_aws_cluster.controller.reconcile import BackgroundTask
 from etcd_aws_cluster.controller.tasks.hook_check import report_broken_hooks
 from etcd_aws_cluster.core.facts.policy import Policy
-from tests.manual_changes import (
+from tests.support.manual_changes import (
     BROKEN_HOOK,
     BROKEN_TERMINATE_HOOK,
     CHANGES,
@@ -26,9 +26,9 @@ from tests.manual_changes import (
     follow,
     suspend,
 )
-from tests.unit.command.operated import Operated
-from tests.unit.controller.operations import has_all_data, request_restore, running, scale, with_data
-from tests.unit.controller.troubles import poll_every
+from tests.support.operations import has_all_data, request_restore, running, scale, with_data
+from tests.support.troubles import poll_every
+from tests.unit.command.operated import CommandHarness
 
 WITHOUT_LAUNCH_HOOK = {"launch hook deleted", "both hooks deleted"}
 WITHOUT_TERMINATE_HOOK = {"terminate hook deleted", "both hooks deleted"}
@@ -36,7 +36,7 @@ WITHOUT_TERMINATE_HOOK = {"terminate hook deleted", "both hooks deleted"}
 
 @pytest.fixture
 def cluster(monkeypatch, capsys):
-    return Operated(monkeypatch, capsys)
+    return CommandHarness(monkeypatch, capsys)
 
 
 # Each operation runs a command, and returns its exit code and output. If it succeeds, it checks the data.

@@ -8,18 +8,18 @@ import pytest
 from etcd_aws.client.status import parse_status, state_of
 from etcd_aws_cluster.api.stage import StageName, StopObstacle
 from etcd_aws_cluster.status.function import describe
-from tests.unit.command.operated import Operated
-from tests.unit.command.statuses import oldest_status
-from tests.unit.controller.operations import scale
-from tests.unit.core.member_conditions import CONDITIONS, view_of
-from tests.unit.runtime.function_settings import read
+from tests.support.function_settings import read
+from tests.support.member_conditions import CONDITIONS, view_of
+from tests.support.operations import scale
+from tests.support.statuses import oldest_status
+from tests.unit.command.operated import CommandHarness
 
 NEW_IN_0_6_0 = {"stage", "saving_for", "stop_error", "size_zero_code"}
 
 
 @pytest.fixture
 def cluster(monkeypatch, capsys):
-    return Operated(monkeypatch, capsys, size=1)
+    return CommandHarness(monkeypatch, capsys, size=1)
 
 
 def without(response, keys):

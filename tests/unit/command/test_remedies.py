@@ -11,9 +11,9 @@ from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.stored.record import RecordState
 from etcd_aws_cluster.repair import function as repair_function
 from etcd_aws_cluster.status import function as status_function
-from tests.deployed import Deployed
-from tests.unit.command.restore_stack import BACKUP, REPLACED
-from tests.unit.command.statuses import oldest_status
+from tests.support.lambda_harness import LambdaHarness
+from tests.support.restore_stack import BACKUP, REPLACED
+from tests.support.statuses import oldest_status
 
 
 @pytest.fixture
@@ -56,7 +56,7 @@ def test_connect_chooses_the_best_running_member(respond, monkeypatch, members):
 
 
 def test_the_repair_function_explains_how_to_start_a_stopped_cluster(monkeypatch):
-    stack = Deployed(monkeypatch)
+    stack = LambdaHarness(monkeypatch)
     stack.change_record(state=RecordState.RETIRED)
     assert "etcd-aws start orders" in repair_function.handle({"look": {}}, stack.context)["problem"]
 
@@ -69,13 +69,13 @@ def test_the_repair_function_explains_how_to_start_a_stopped_cluster(monkeypatch
     ],
 )
 def test_the_repair_function_gives_a_remedy_for_an_alarm(monkeypatch, message, remedy):
-    stack = Deployed(monkeypatch)
+    stack = LambdaHarness(monkeypatch)
     monkeypatch.setattr(repair_function.Repair, "look", Mock(side_effect=EtcdError(message, message)))
     assert remedy in repair_function.handle({"look": {}}, stack.context)["problem"]
 
 
 def test_the_status_function_reports_that_a_corrupt_cluster_must_not_be_stopped(monkeypatch):
-    stack = Deployed(monkeypatch)
+    stack = LambdaHarness(monkeypatch)
     stack.clients["cloudwatch"] = MagicMock()
     monkeypatch.setattr(status_function, "problem_of_size_zero", lambda *_: "")
     monkeypatch.setattr(status_function, "_read", lambda _call: None)  # the optional facts from AWS

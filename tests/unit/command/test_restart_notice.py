@@ -14,8 +14,8 @@ from etcd_aws_cluster.api.clients import Client, clients_path
 from etcd_aws_cluster.core.access.tokens import password_clients
 from etcd_aws_cluster.status.function import describe, read_password_clients
 from tests.fakes.fake_store import Parameters
-from tests.unit.command.statuses import observed, oldest_status, printed, status
-from tests.unit.runtime.function_settings import read
+from tests.support.function_settings import read
+from tests.support.statuses import observed, oldest_status, printed, status
 from tests.world import formed
 
 PATRONI = Client("patroni-role", "patroni", write=["/service/"], password=True)

@@ -6,15 +6,15 @@ import pytest
 from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.restore import RestoreRequest
-from tests.unit.command.operated import Operated
-from tests.unit.controller.operations import discard, has_all_data, keep_new_hosts_from_booting, request_restore, scale
+from tests.support.operations import discard, has_all_data, keep_new_hosts_from_booting, request_restore, scale
+from tests.unit.command.operated import CommandHarness
 
 USERS = {"taken_over": ["shop"], "unmanaged": ["bob"], "root_has_password": True, "root_lacks_role": True}
 
 
 @pytest.fixture
 def cluster(monkeypatch, capsys):
-    return Operated(monkeypatch, capsys)
+    return CommandHarness(monkeypatch, capsys)
 
 
 @pytest.fixture

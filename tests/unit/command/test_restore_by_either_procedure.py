@@ -4,13 +4,13 @@ import re
 
 import pytest
 
-from tests.unit.command.operated import Operated, lose
-from tests.unit.controller.operations import has_all_data, keep_new_hosts_from_booting, request_restore
+from tests.support.operations import has_all_data, keep_new_hosts_from_booting, request_restore
+from tests.unit.command.operated import CommandHarness, lose
 
 
 @pytest.fixture(params=["by the controller", "by resizing"])
 def cluster(request, monkeypatch, capsys):
-    cluster = Operated(monkeypatch, capsys)
+    cluster = CommandHarness(monkeypatch, capsys)
     cluster.is_old_stack = request.param == "by resizing"
     return cluster
 

@@ -8,7 +8,7 @@ from botocore.exceptions import ClientError
 
 from etcd_aws.client.functions import Function, FunctionFailedError
 from etcd_aws.errors import CommandError
-from tests.unit.command.restore_stack import BACKUP, REPLACED, SURVIVOR
+from tests.support.restore_stack import BACKUP, REPLACED, SURVIVOR
 
 # Before the question
 

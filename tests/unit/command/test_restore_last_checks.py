@@ -7,13 +7,13 @@ from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.restore import RestoreRequest
 from etcd_aws_cluster.core.errors import AwsError
-from tests.unit.command.operated import Operated
-from tests.unit.controller.operations import has_all_data, prepare
+from tests.support.operations import has_all_data, prepare
+from tests.unit.command.operated import CommandHarness
 
 
 @pytest.fixture
 def cluster(monkeypatch, capsys):
-    cluster = Operated(monkeypatch, capsys)
+    cluster = CommandHarness(monkeypatch, capsys)
     cluster.back_up()
     cluster.step()
     return cluster

@@ -5,15 +5,15 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.fakes.etcd_hosts import CONTROLLER
-from tests.unit.command.operated import Operated, lose
-from tests.unit.controller.operations import keep_new_hosts_from_booting, report_suspended_launches
+from tests.support.operations import keep_new_hosts_from_booting, report_suspended_launches
+from tests.unit.command.operated import CommandHarness, lose
 
 REFRESH = {"status": "InProgress", "percent": 0, "since": None, "reason": ""}
 
 
 @pytest.fixture
 def cluster(monkeypatch, capsys):
-    cluster = Operated(monkeypatch, capsys)
+    cluster = CommandHarness(monkeypatch, capsys)
     cluster.back_up()
     return cluster
 

@@ -6,15 +6,15 @@ from botocore.exceptions import ClientError
 from etcd_aws.client.ready import require_writable
 from etcd_aws.client.status import parse_status
 from etcd_aws_cluster.core.stored.stage import is_retired
-from tests.unit.command.operated import Operated
-from tests.unit.controller.operations import fail_hosts, request_restore, stored_record
+from tests.support.operations import fail_hosts, request_restore, stored_record
+from tests.unit.command.operated import CommandHarness
 
 TWO = ["i-0001", "i-0002"]
 
 
 @pytest.fixture
 def cluster(monkeypatch, capsys):
-    cluster = Operated(monkeypatch, capsys)
+    cluster = CommandHarness(monkeypatch, capsys)
     cluster.back_up()
     return cluster
 

@@ -6,13 +6,13 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from etcd_aws_cluster.api.restore import Phase
-from tests.unit.command.operated import Operated, lose
-from tests.unit.controller.operations import ask, has_all_data, request_restore, scale, stored_record
+from tests.support.operations import ask, has_all_data, request_restore, scale, stored_record
+from tests.unit.command.operated import CommandHarness, lose
 
 
 @pytest.fixture
 def cluster(monkeypatch, capsys):
-    cluster = Operated(monkeypatch, capsys, size=1)
+    cluster = CommandHarness(monkeypatch, capsys, size=1)
     cluster.back_up()
     cluster.step()
     return cluster

@@ -4,12 +4,12 @@ import re
 
 import pytest
 
-from tests.unit.command.operated import Operated
+from tests.unit.command.operated import CommandHarness
 
 
 @pytest.fixture
 def cluster(monkeypatch, capsys):
-    cluster = Operated(monkeypatch, capsys, size=1)
+    cluster = CommandHarness(monkeypatch, capsys, size=1)
     cluster.may_read_status = False
     return cluster
 

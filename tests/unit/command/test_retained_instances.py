@@ -12,9 +12,9 @@ from etcd_aws_cluster.api.diagnosis import Service
 from etcd_aws_cluster.core.facts.model import Lifecycle
 from etcd_aws_cluster.core.stored.stage import is_forming, is_retired
 from etcd_aws_cluster.status.retained import report_empty_retained_instances
-from tests.unit.command.operated import Operated
-from tests.unit.command.statuses import hang, observed, oldest_status, printed
-from tests.unit.controller.operations import discard, has_all_data, keep_new_hosts_from_booting, scale
+from tests.support.operations import discard, has_all_data, keep_new_hosts_from_booting, scale
+from tests.support.statuses import hang, observed, oldest_status, printed
+from tests.unit.command.operated import CommandHarness
 
 LOOP = re.compile(r"^ *for .*; done$", re.MULTILINE)
 COMMAND = re.compile(
@@ -25,7 +25,7 @@ GROUP = {"suspended": [], "protected": [], "is_deleting": False, "launch_error":
 
 @pytest.fixture
 def cluster(monkeypatch, capsys):
-    cluster = Operated(monkeypatch, capsys)
+    cluster = CommandHarness(monkeypatch, capsys)
     read_status = cluster.status
     cluster.status = lambda: read_status() | {"group": GROUP}
     return cluster

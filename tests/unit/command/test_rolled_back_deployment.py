@@ -13,8 +13,8 @@ from etcd_aws.messages.first_deployment import lacks_clients
 from etcd_aws_cdk.settings.parse import parse_settings
 from etcd_aws_cdk.support.failed_creation import is_first_deployment, protected_failed_creation
 from tests.fakes.fake_session import PLACE, ScriptedSession
-from tests.unit.aws.stubs import asg
-from tests.unit.command.statuses import status
+from tests.support.aws_stubs import asg
+from tests.support.statuses import status
 from tests.world import formed
 
 STACK = "etcd-aws-cluster-orders"

@@ -8,8 +8,8 @@ import pytest
 
 from etcd_aws_cluster.api.restore import Phase
 from etcd_aws_cluster.core.stored.stage import has_cluster, is_forming, is_retired, stage_of
-from tests.unit.command.operated import Operated
-from tests.unit.controller.operations import boot_slowly
+from tests.support.operations import boot_slowly
+from tests.unit.command.operated import CommandHarness
 
 BOOT_S = 45
 TOO_SLOW_TO_WAIT_FOR_S = 150
@@ -101,7 +101,7 @@ class Mistake:
 
 @pytest.fixture
 def cluster(monkeypatch, capsys):
-    return Operated(monkeypatch, capsys)
+    return CommandHarness(monkeypatch, capsys)
 
 
 @pytest.mark.parametrize(
@@ -111,7 +111,7 @@ def cluster(monkeypatch, capsys):
 def test_the_second_restore_wins_at_every_step(monkeypatch, capsys, first_command, is_terminal_closed, boot_s):
     stages = set()
     for steps in itertools.count():
-        mistake = Mistake(Operated(monkeypatch, capsys), first_command, boot_s)
+        mistake = Mistake(CommandHarness(monkeypatch, capsys), first_command, boot_s)
         for _ in range(steps):
             mistake.cluster.step()
         stages.add(stage_of(mistake.record).name)

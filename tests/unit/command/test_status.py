@@ -27,9 +27,9 @@ from etcd_aws_cluster.status.function import (
     problem_of_size_zero,
 )
 from tests.fakes.fake_clock import FakeClock
-from tests.unit.aws.stubs import SESSION
-from tests.unit.command.statuses import hang, observed, printed, status
-from tests.unit.runtime.function_settings import read
+from tests.support.aws_stubs import SESSION
+from tests.support.function_settings import read
+from tests.support.statuses import hang, observed, printed, status
 from tests.world import World, formed
 
 ROOT = Path(__file__).parents[3]

@@ -12,10 +12,10 @@ from etcd_aws_cluster.api.alarms import ALARMS
 from etcd_aws_cluster.core.facts.model import MemberStatus
 from etcd_aws_cluster.status.function import add_alarms, describe, obstacle_to_final_snapshot
 from tests.fakes.fake_clock import FakeClock
-from tests.unit.aws.stubs import SESSION
-from tests.unit.command.statuses import hang, observed, status
-from tests.unit.controller.troubles import Full, endpoint
-from tests.unit.runtime.function_settings import read
+from tests.support.aws_stubs import SESSION
+from tests.support.function_settings import read
+from tests.support.statuses import hang, observed, status
+from tests.support.troubles import Full, endpoint
 from tests.world import formed
 
 NO_LOGIN = "it knows no leader, and a login needs a quorum"

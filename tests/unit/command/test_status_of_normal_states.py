@@ -5,8 +5,8 @@ import pytest
 from etcd_aws_cluster.api.restore import AcceptedLoss
 from etcd_aws_cluster.api.symptoms import Fault
 from etcd_aws_cluster.status.function import add_alarms
-from tests.unit.command.statuses import printed, status
-from tests.unit.controller.operations import fail_hosts, request_restore, with_data
+from tests.support.operations import fail_hosts, request_restore, with_data
+from tests.support.statuses import printed, status
 from tests.world import World, formed
 
 GROUP = {"suspended": [], "protected": [], "is_deleting": False, "launch_error": "", "refresh": None}

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.command.statuses import printed, status
+from tests.support.statuses import printed, status
 from tests.world import formed
 
 NEW_YEAR = "2027-01-01T00:00:00+00:00"

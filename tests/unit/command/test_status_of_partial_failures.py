@@ -14,7 +14,7 @@ from etcd_aws_cluster.core.facts.model import MemberStatus
 from etcd_aws_cluster.etcd.wire import parse_versions
 from etcd_aws_cluster.status.function import add_alarms, add_metrics
 from tests.fakes.etcd_hosts import CONTROLLER
-from tests.unit.command.statuses import observed, printed, status
+from tests.support.statuses import observed, printed, status
 from tests.world import formed
 
 

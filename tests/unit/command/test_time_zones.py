@@ -13,7 +13,7 @@ import pytest
 from etcd_aws.errors import CommandError
 from etcd_aws.times import read_selection
 from etcd_aws_cdk.settings.hours import Hours, HoursError, Window
-from tests.promises.releases import check_out
+from tests.support.releases import check_out
 
 SUMMER, WINTER = "2026-07-01", "2026-01-14"
 ALL_YEAR = ["Europe/Berlin", "us/eastern", "Japan", "JST", "PT", "et", "UTC", "GMT", "Z", "Etc/GMT+2"]

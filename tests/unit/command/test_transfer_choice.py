@@ -10,7 +10,7 @@ from etcd_aws.errors import CommandError
 from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from etcd_aws_cluster.etcd.protobuf import encode
 from etcd_aws_cluster.snapshot import bolt
-from tests.unit.command.transfer_stack import TransferStack, export, snapshot_of
+from tests.support.transfer_stack import TransferStack, export, snapshot_of
 
 HOURS = {"daily.db": 1, "hourly.db": 2, "manual.db": 3, "last.db": 4, "replaced.db": 5, "assembled.db": 6}
 GENERATIONS = {10: "c1", 11: "c1", 12: "c2", 13: "c2"}

@@ -11,7 +11,7 @@ from botocore.exceptions import ClientError
 
 from etcd_aws.commands.restore.by_resizing import ResizingRestore
 from etcd_aws.errors import CommandError
-from tests.unit.command.transfer_stack import TransferStack, export, snapshot_of
+from tests.support.transfer_stack import TransferStack, export, snapshot_of
 
 ACCESS_DENIED = ClientError({"Error": {"Code": "AccessDenied"}}, "GetObject")
 

@@ -21,10 +21,10 @@ from etcd_aws.client.group import Group, Size
 from etcd_aws.client.pause import current_pause
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_session import aws_error
-from tests.unit.command.operated import Operated
+from tests.support.operations import has_all_data, running, scale
+from tests.unit.command.operated import CommandHarness
 from tests.unit.command.toolbox import LOST_KEYS, SNAPSHOT_FILE, OperatedWithTools
 from tests.unit.command.unreliable_aws import Fault, UnreliableAws
-from tests.unit.controller.operations import has_all_data, running, scale
 
 
 def generation(cluster):
@@ -288,7 +288,7 @@ NETWORK_ERRORS = [
 
 def run_with_outage(name, monkeypatch, capsys, error, seconds):
     """Let Auto Scaling's reads fail from the command's first wait on. Return the cluster, exit code and output."""
-    cluster = Operated(monkeypatch, capsys, size=1)
+    cluster = CommandHarness(monkeypatch, capsys, size=1)
     cluster.is_old_stack = SCENARIOS[name].is_old_stack
     SCENARIOS[name].prepare(cluster)
     describe = cluster.describe_auto_scaling_groups
@@ -344,7 +344,7 @@ def test_a_change_that_aws_never_confirms_is_reported_as_unknown(monkeypatch, ca
     def fail(**_request):
         raise aws_error("InternalServerError", 500)
 
-    cluster = Operated(monkeypatch, capsys, size=1)
+    cluster = CommandHarness(monkeypatch, capsys, size=1)
     cluster.put_parameter = fail
     exit_code, output = cluster.run("pause etcd --for 1h --reason test")
     assert exit_code == 2
@@ -354,7 +354,7 @@ def test_a_change_that_aws_never_confirms_is_reported_as_unknown(monkeypatch, ca
 @pytest.mark.parametrize("name", ["restore-stopped", "restore-old-stack"])
 def test_a_restore_never_writes_back_a_size_that_it_has_read(name, monkeypatch, capsys):
     """After a late read, that would undo somebody's resize."""
-    cluster = Operated(monkeypatch, capsys, size=1)
+    cluster = CommandHarness(monkeypatch, capsys, size=1)
     cluster.is_old_stack = SCENARIOS[name].is_old_stack
     SCENARIOS[name].prepare(cluster)
 
@@ -363,7 +363,7 @@ def test_a_restore_never_writes_back_a_size_that_it_has_read(name, monkeypatch, 
 
 
 def test_a_stopped_cluster_gets_no_request_if_its_group_may_not_be_resized(monkeypatch, capsys):
-    cluster = Operated(monkeypatch, capsys, size=1)
+    cluster = CommandHarness(monkeypatch, capsys, size=1)
     stopped(cluster)
     cluster.update_auto_scaling_group = Mock(side_effect=aws_error("AccessDenied", 403))
 

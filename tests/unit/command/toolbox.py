@@ -1,4 +1,4 @@
-"""Adds to ``Operated`` what the repair, transfer, connection and read-only commands call."""
+"""Adds to ``CommandHarness`` what the repair, transfer, connection and read-only commands call."""
 
 import hashlib
 import io
@@ -14,7 +14,7 @@ from botocore.exceptions import ClientError
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.api.names import signer_name
 from etcd_aws_cluster.api.parameters import Parameter
-from tests.unit.command.operated import Operated
+from tests.unit.command.operated import CommandHarness
 
 CONTROLLER = "controller"
 _DATABASE = bytes(4096)
@@ -26,7 +26,7 @@ def _names(keys):
     return {"count": len(keys), "names": list(keys)}
 
 
-class OperatedWithTools(Operated):
+class OperatedWithTools(CommandHarness):
     """A cluster with a repair function, a bucket and a controller that can be disabled.
 
     Attributes:

@@ -1,4 +1,4 @@
-"""A boto3 session for ``Operated`` in which one call fails, loses its response, or returns the previous value."""
+"""A boto3 session for ``CommandHarness`` in which one call fails, loses its response, or returns the previous value."""
 
 import io
 import json

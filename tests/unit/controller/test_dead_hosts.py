@@ -13,7 +13,7 @@ import pytest
 
 from etcd_aws_cluster.core.facts.model import InstanceId, MemberStatus
 from tests.fakes.fake_ec2 import FakeInstance
-from tests.unit.controller.troubles import answer, endpoint
+from tests.support.troubles import answer, endpoint
 from tests.world import World, formed
 
 GRACE_S = 120

@@ -17,7 +17,7 @@ from etcd_aws_cluster.deployment import dns_cleanup
 from etcd_aws_cluster.deployment.dns_cleanup import delete_records
 from tests.builders import a_cohort_record, a_member, a_view, an_instance, iid, ip
 from tests.fakes.fake_clock import FakeClock
-from tests.unit.aws.stubs import SESSION, scripted
+from tests.support.aws_stubs import SESSION, scripted
 
 ROUTE53 = SESSION.client("route53")
 

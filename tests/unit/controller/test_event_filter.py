@@ -8,7 +8,7 @@ import pytest
 from etcd_aws_cluster.controller.events import EventFilter
 from tests.builders import a_view
 from tests.fakes.fake_clock import FakeClock
-from tests.unit.aws.queue_events import batch, terminated
+from tests.unit.controller.queue_events import batch, terminated
 
 SCHEDULED = json.dumps({"source": "aws.events", "detail-type": "Scheduled Event", "detail": {}})
 LAUNCHING = json.dumps({"source": "aws.autoscaling", "detail": {"EC2InstanceId": "i-0f"}})

@@ -12,8 +12,8 @@ from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.core.stored.record import ClusterRecord
 from tests.fakes.etcd_hosts import CONTROLLER, FAST_SYNC_S
-from tests.unit.command.statuses import printed, status
-from tests.unit.controller.troubles import poll_every, refuse_launches
+from tests.support.statuses import printed, status
+from tests.support.troubles import poll_every, refuse_launches
 from tests.world import formed
 
 SLOW_S = 0.51

@@ -8,9 +8,9 @@ from etcd_aws_cluster.core.errors import AwsError, EtcdError
 from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId, MemberStatus
 from etcd_aws_cluster.core.rules.defragmentation import disarm_no_space
 from etcd_aws_cluster.status.function import describe, observe
-from tests.unit.command.statuses import printed
-from tests.unit.controller.troubles import REVISION, Full, endpoint
-from tests.unit.runtime.function_settings import read
+from tests.support.function_settings import read
+from tests.support.statuses import printed
+from tests.support.troubles import REVISION, Full, endpoint
 from tests.world import formed
 
 GIB = 1024**3

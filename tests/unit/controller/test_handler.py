@@ -21,12 +21,12 @@ from etcd_aws_cluster.controller.wiring import Controller
 from etcd_aws_cluster.core.errors import GroupGoneError, InvariantViolationError, RecordError
 from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.runtime.telemetry import Telemetry, logger, metrics
-from tests.deployed import Deployed
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_group import FakeGroup
 from tests.fakes.fake_membership import FakeEtcd
 from tests.fakes.fake_store import FakeStore
-from tests.unit.aws.queue_events import batch, terminated
+from tests.support.lambda_harness import LambdaHarness
+from tests.unit.controller.queue_events import batch, terminated
 from tests.world import FakeBackups
 
 
@@ -170,8 +170,8 @@ def test_metrics_have_the_cluster_as_their_only_dimension(
 
 
 @pytest.fixture
-def deployed(monkeypatch: pytest.MonkeyPatch) -> Iterator[Deployed]:
-    deployed = Deployed(monkeypatch)
+def deployed(monkeypatch: pytest.MonkeyPatch) -> Iterator[LambdaHarness]:
+    deployed = LambdaHarness(monkeypatch)
     deployed.configure(shutdown_margin_s=deployed.context.remaining_s)  # no time is left to retry a failed call
     wiring.controller.cache_clear()
     yield deployed
@@ -179,7 +179,7 @@ def deployed(monkeypatch: pytest.MonkeyPatch) -> Iterator[Deployed]:
 
 
 def test_a_message_makes_the_function_reconcile_and_print_its_metrics(
-    function: Function, deployed: Deployed, capsys: pytest.CaptureFixture[str]
+    function: Function, deployed: LambdaHarness, capsys: pytest.CaptureFixture[str]
 ) -> None:
     throttling = ClientError({"Error": {"Code": "Throttling", "Message": "Rate exceeded"}}, "DescribeAutoScalingGroups")
     with patch.object(deployed.group.api, "describe_auto_scaling_groups", side_effect=throttling):

@@ -7,7 +7,7 @@ import pytest
 from etcd_aws_cluster.core.errors import AwsError, EtcdError
 from etcd_aws_cluster.core.rules.leadership import MAX_MOVES
 from tests.fakes.etcd_hosts import FAST_SYNC_S
-from tests.unit.command.statuses import printed, status
+from tests.support.statuses import printed, status
 from tests.world import formed
 
 SLOW_S = 0.3

@@ -16,7 +16,7 @@ from etcd_aws_cluster.core.rules.actions import RemoveMember
 from etcd_aws_cluster.core.stored.record import Pause
 from tests.builders import NOW, POLICY, a_member, a_record, a_view, an_instance, decide, mid
 from tests.fakes.etcd_hosts import FAST_SYNC_S
-from tests.unit.controller.troubles import refuse_launches
+from tests.support.troubles import refuse_launches
 from tests.world import formed
 
 WAIT_S = POLICY.replacement_wait.total_seconds()

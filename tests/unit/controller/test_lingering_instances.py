@@ -8,7 +8,7 @@ from etcd_aws_cluster.core.planner import plan
 from etcd_aws_cluster.core.rules.actions import Reason
 from etcd_aws_cluster.core.stored.stage import is_retired
 from etcd_aws_cluster.status.function import observe
-from tests.unit.controller.operations import (
+from tests.support.operations import (
     fail_hosts,
     keep_new_hosts_from_booting,
     keep_shutting_down,

@@ -11,8 +11,8 @@ from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.facts.model import InstanceId
 from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.core.rules.lost_cluster import recover_lost_cluster
-from tests.unit.controller.operations import ask, discard, running, with_data
-from tests.unit.core.lost_views import LOST_BESIDE_ANOTHER, lost
+from tests.support.lost_views import LOST_BESIDE_ANOTHER, lost
+from tests.support.operations import ask, discard, running, with_data
 from tests.world import World
 
 RECOVERING = Policy(oldest_recovery=timedelta(minutes=75))

@@ -9,8 +9,8 @@ import pytest
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.facts.model import InstanceId, Transition
 from tests.fakes.etcd_hosts import CONTROLLER
-from tests.unit.command.statuses import printed, status
-from tests.unit.controller.troubles import poll_every
+from tests.support.statuses import printed, status
+from tests.support.troubles import poll_every
 from tests.world import World, formed
 
 

@@ -16,7 +16,7 @@ from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.model import MemberMetrics, MemberStatus
 from etcd_aws_cluster.etcd.client import EtcdClient
 from tests.builders import a_view
-from tests.unit.etcd.scripted_server import ok, serving_paths
+from tests.support.scripted_server import ok, serving_paths
 from tests.world import RecordingTelemetry
 
 PATIENT = timedelta(seconds=30)

@@ -12,7 +12,7 @@ from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.model import Transition
 from etcd_aws_cluster.core.stored.record import ClusterRecord, RecordState
 from etcd_aws_cluster.core.stored.stage import is_forming
-from tests.unit.controller.operations import (
+from tests.support.operations import (
     ask,
     discard,
     fail_backup_calls,
@@ -26,7 +26,7 @@ from tests.unit.controller.operations import (
     submit,
     with_data,
 )
-from tests.unit.controller.troubles import poll_every
+from tests.support.troubles import poll_every
 
 BACKUP = frozenset({"from the backup"})
 OTHER_BACKUP = frozenset({"from another backup"})

@@ -13,8 +13,8 @@ from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.core.facts.model import InstanceId
 from etcd_aws_cluster.core.stored.record import MAX_BYTES, ClusterRecord, Replacement
 from tests.fakes.fake_group import FakeGroup
-from tests.unit.command.statuses import printed, status
-from tests.unit.controller.troubles import answer, poll_every
+from tests.support.statuses import printed, status
+from tests.support.troubles import answer, poll_every
 from tests.world import World, formed
 
 

@@ -6,7 +6,7 @@ import json
 
 from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId
 from etcd_aws_cluster.core.stored.record import RecordState
-from tests.unit.controller.operations import ask
+from tests.support.operations import ask
 from tests.world import World, formed
 
 

@@ -9,7 +9,7 @@ from etcd_aws_cluster.api.restore import AcceptedLoss, Phase
 from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId, Result, Transition
 from etcd_aws_cluster.core.stored.stage import is_forming, is_saving
-from tests.unit.controller.operations import (
+from tests.support.operations import (
     deploy,
     has_all_data,
     report_suspended_launches,

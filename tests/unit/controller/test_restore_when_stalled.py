@@ -10,7 +10,7 @@ from etcd_aws_cluster.api.restore import AcceptedLoss, Phase
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from tests.fakes.etcd_hosts import FAST_SYNC_S
-from tests.unit.controller.operations import (
+from tests.support.operations import (
     deploy,
     has_all_data,
     report_suspended_launches,

@@ -11,7 +11,7 @@ from etcd_aws_cluster.core.errors import AwsError, EtcdError
 from etcd_aws_cluster.core.facts.model import InstanceId, Transition
 from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.core.stored.record import ClusterRecord, RecordState
-from tests.unit.controller.operations import ask, discard, fail_backup_calls, has_all_data, running, scale, with_data
+from tests.support.operations import ask, discard, fail_backup_calls, has_all_data, running, scale, with_data
 from tests.world import World, formed
 
 

@@ -13,7 +13,7 @@ from etcd_aws_cluster.controller.wiring import build
 from etcd_aws_cluster.core.stored.record import Pause
 from tests.builders import NOW, SAVING, a_cohort_record, a_member, a_record, a_view
 from tests.fakes.fake_store import FakeStore
-from tests.unit.runtime.function_settings import read
+from tests.support.function_settings import read
 from tests.world import POLL_INTERVALS, World
 
 MEMBERS = [a_member(n) for n in (1, 2, 3)]

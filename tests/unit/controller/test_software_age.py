@@ -11,7 +11,7 @@ from etcd_aws_cluster.buckets.snapshots import as_time
 from etcd_aws_cluster.controller.tasks.etcd_age import EtcdAge
 from etcd_aws_cluster.controller.tasks.image_age import ImageAge
 from etcd_aws_cluster.core.errors import AwsError
-from tests.unit.aws.stubs import SESSION, scripted
+from tests.support.aws_stubs import SESSION, scripted
 
 DAY_S = 24 * 3600
 NOW = datetime(2027, 1, 1, tzinfo=UTC).timestamp()

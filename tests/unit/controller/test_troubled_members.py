@@ -13,7 +13,7 @@ from etcd_aws_cluster.core.observation.grace import is_grace_over
 from etcd_aws_cluster.core.stored.record import MAX_BYTES, ClusterRecord, FinalSnapshot
 from etcd_aws_cluster.status.function import observe
 from tests.fakes.fake_membership import FakeEtcd
-from tests.unit.controller.troubles import answer, endpoint
+from tests.support.troubles import answer, endpoint
 from tests.world import World, formed
 
 # Changes

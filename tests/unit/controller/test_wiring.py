@@ -22,8 +22,8 @@ from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.runtime.connect import CLIENT_CONFIG, SystemClock
 from tests.builders import a_view
+from tests.support.function_settings import REQUIRED, read
 from tests.unit.controller.first_records import FORMED, RESTORING
-from tests.unit.runtime.function_settings import REQUIRED, read
 
 
 @pytest.fixture

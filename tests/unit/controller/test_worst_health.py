@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
-from tests.unit.controller.troubles import poll_every
+from tests.support.troubles import poll_every
 from tests.world import formed
 
 HEALTHY = {

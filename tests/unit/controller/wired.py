@@ -10,8 +10,8 @@ from etcd_aws_cluster.controller.function import reconcile
 from etcd_aws_cluster.runtime.connect import Connections
 from etcd_aws_cluster.status import function as status_function
 from tests.fakes.fake_membership import FakeEtcd
-from tests.unit.runtime.function_settings import read
-from tests.world import POLL_INTERVALS, RUN_S, OneAfterTheOther, formed
+from tests.support.function_settings import read
+from tests.world import POLL_INTERVALS, RUN_S, InlineExecutor, formed
 
 
 class Functions:
@@ -30,7 +30,7 @@ class Functions:
             monkeypatch.setattr(module, "SystemClock", lambda: world.clock)
             monkeypatch.setattr(module, "Telemetry", lambda *_: world.telemetry)
         monkeypatch.setattr(wiring, "PollIntervals", POLL_INTERVALS._replace)
-        monkeypatch.setattr("etcd_aws_cluster.controller.reconcile.ThreadPoolExecutor", OneAfterTheOther)
+        monkeypatch.setattr("etcd_aws_cluster.controller.reconcile.ThreadPoolExecutor", InlineExecutor)
         monkeypatch.setattr(status_function.FunctionSettings, "from_environment", lambda: settings)
         monkeypatch.setattr(status_function, "shared_session", MagicMock)
         monkeypatch.setattr(status_function, "has_authentication", lambda *_: False)

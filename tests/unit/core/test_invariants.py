@@ -44,7 +44,7 @@ from tests.builders import (
     mid,
     saving,
 )
-from tests.unit.core.lost_views import LOST_BESIDE_ANOTHER, THREE, lost
+from tests.support.lost_views import LOST_BESIDE_ANOTHER, THREE, lost
 
 LEARNER = a_member(4, learner=True)
 WAITING = [an_instance(n, "Pending:Wait") for n in (1, 2, 3)]

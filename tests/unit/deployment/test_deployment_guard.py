@@ -24,7 +24,7 @@ from etcd_aws_cluster.etcd.wire import Versions
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_group import FakeGroup
 from tests.fakes.fake_store import FakeStore
-from tests.unit.deployment.guarded_settings import PLAIN, SECURE, runs
+from tests.support.guarded_settings import PLAIN, SECURE, runs
 from tests.world import formed
 
 OLD = Deployment(size=3, launch_template="lt-1:1", settings=PLAIN)

@@ -8,7 +8,7 @@ import pytest
 
 from etcd_aws_cluster.deployment.guard.rules import GuardedSettings, connection_problems, version_problems
 from etcd_aws_cluster.etcd.wire import Versions, parse_versions
-from tests.unit.deployment.guarded_settings import PLAIN, SECURE, SECURE_SWITCHING, SWITCHING, runs
+from tests.support.guarded_settings import PLAIN, SECURE, SECURE_SWITCHING, SWITCHING, runs
 
 TRUSTS_BOTH = replace(SECURE, ca_trusted="1,2")
 SECOND_SIGNS = replace(TRUSTS_BOTH, ca_signing="2")

@@ -15,7 +15,7 @@ from botocore.response import StreamingBody
 
 from etcd_aws_cluster.deployment import archives, egress_check
 from etcd_aws_cluster.deployment.egress_check import _is_private, check_s3_access, check_s3_archive, check_web_archive
-from tests.unit.aws.stubs import SESSION, scripted
+from tests.support.aws_stubs import SESSION, scripted
 
 ARCHIVE = gzip.compress(b"etcd")
 SHA256 = hashlib.sha256(ARCHIVE).hexdigest()

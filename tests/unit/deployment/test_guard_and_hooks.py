@@ -5,9 +5,9 @@ from dataclasses import asdict
 import pytest
 
 from etcd_aws_cluster.deployment import guard
-from tests.deployed import Deployed
-from tests.manual_changes import BROKEN_HOOK, BROKEN_TERMINATE_HOOK, CHANGES, follow
-from tests.unit.deployment.guarded_settings import PLAIN
+from tests.support.guarded_settings import PLAIN
+from tests.support.lambda_harness import LambdaHarness
+from tests.support.manual_changes import BROKEN_HOOK, BROKEN_TERMINATE_HOOK, CHANGES, follow
 
 ACCEPTED = ""
 
@@ -38,7 +38,7 @@ DEPLOYMENTS = {
 
 @pytest.fixture
 def deployed(monkeypatch):
-    return Deployed(monkeypatch)
+    return LambdaHarness(monkeypatch)
 
 
 def refusal(deployed, proposed, request_type="Update"):

@@ -26,9 +26,9 @@ from etcd_aws_cluster.core.stored.record import RecordState, Restore
 from etcd_aws_cluster.deployment import guard
 from etcd_aws_cluster.deployment.guard.health import health_problems
 from tests.builders import an_instance
-from tests.deployed import MIB, Deployed
 from tests.fakes.fake_auth import StoredUser
-from tests.unit.deployment.guarded_settings import PLAIN
+from tests.support.guarded_settings import PLAIN
+from tests.support.lambda_harness import MIB, LambdaHarness
 
 CURRENT_TEMPLATE, NEW_TEMPLATE = "lt-1:1", "lt-2:1"
 HTTPS = {"etcd_client_scheme": "https", "etcd_peer_scheme": "https"}
@@ -64,7 +64,7 @@ def refusal(deployed, asked, previous=None):
 
 @pytest.fixture
 def deployed(monkeypatch):
-    return Deployed(monkeypatch)
+    return LambdaHarness(monkeypatch)
 
 
 def request_for_a_minute(deployed, parameter):
@@ -285,7 +285,7 @@ def test_a_call_to_aws_that_hangs_ends_within_the_functions_two_minutes(deployed
 
 
 def test_a_broken_signer_is_refused_unless_a_new_release_could_fix_it(monkeypatch):
-    deployed = Deployed(monkeypatch, scheme="https")
+    deployed = LambdaHarness(monkeypatch, scheme="https")
     deployed.add_signer().crashes = 99
 
     problem = refusal(deployed, new(**HTTPS), current(**HTTPS))
@@ -294,7 +294,7 @@ def test_a_broken_signer_is_refused_unless_a_new_release_could_fix_it(monkeypatc
 
 
 def test_members_are_checked_over_https_if_the_signer_recovers(monkeypatch):
-    deployed = Deployed(monkeypatch, scheme="https")
+    deployed = LambdaHarness(monkeypatch, scheme="https")
     deployed.add_signer().crashes = 2
     deployed.kill(2)
 
@@ -302,7 +302,7 @@ def test_members_are_checked_over_https_if_the_signer_recovers(monkeypatch):
 
 
 def test_the_signer_is_not_blamed_for_an_operators_certificate(monkeypatch):
-    deployed = Deployed(monkeypatch, scheme="https")
+    deployed = LambdaHarness(monkeypatch, scheme="https")
     deployed.configure(tls_source="arn:secret")
     deployed.clients["secretsmanager"] = Mock(get_secret_value=Mock(return_value={"SecretString": "not JSON"}))
     deployed.kill(0, 1, 2)
@@ -553,7 +553,7 @@ def test_the_operators_secret_can_be_removed_only_if_etcd_confirms_that_it_needs
 
 @pytest.mark.parametrize(("scheme", "is_refused"), [("http", True), ("https", False)])
 def test_the_stacks_user_replaces_the_operators_at_once_only_if_root_can_create_it(monkeypatch, scheme, is_refused):
-    deployed = Deployed(monkeypatch, scheme=scheme)
+    deployed = LambdaHarness(monkeypatch, scheme=scheme)
     deployed.add_signer()
     deployed.configure(own_user_secret="arn:own")
     deployed.etcd.auth.is_enabled = True

@@ -8,7 +8,7 @@ import pytest
 
 from etcd_aws_cluster.deployment import key_check
 from etcd_aws_cluster.deployment.guard.rules import GuardedSettings, key_problems
-from tests.unit.deployment.key_policy import DOCUMENTED
+from tests.support.key_policy import DOCUMENTED
 
 PROPERTIES = {"Key": "key", "Account": "111122223333", "Uses": ["snapshots", "secrets", "volumes", "alarms"]}
 PLAIN = GuardedSettings(

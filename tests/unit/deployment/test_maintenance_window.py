@@ -20,8 +20,8 @@ from etcd_aws_cluster.deployment.guard.window import is_image_update, window_pro
 from etcd_aws_cluster.status.function import add_alarms
 from etcd_aws_cluster.status.window import outcome, report_window
 from tests.builders import NOW, a_member, a_record, a_view, iid, statuses_of
-from tests.unit.aws.stubs import SESSION, scripted
-from tests.unit.command.statuses import oldest_status
+from tests.support.aws_stubs import SESSION, scripted
+from tests.support.statuses import oldest_status
 
 THREE = tuple(a_member(n) for n in (1, 2, 3))
 RESTARTS = {iid(2): tuple(int(NOW) - 60 * n for n in range(FAILING_STARTS, 0, -1))}

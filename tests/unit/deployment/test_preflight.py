@@ -16,8 +16,8 @@ from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.deployment import client_secrets, preflight, rehearsal
 from etcd_aws_cluster.deployment.function_checks import invoke_function, retry_check
 from etcd_aws_cluster.deployment.preflight import create_auto_scaling_role, has_hook
-from tests.unit.aws.stubs import SESSION, asg, scripted
-from tests.unit.runtime.function_settings import read
+from tests.support.aws_stubs import SESSION, asg, scripted
+from tests.support.function_settings import read
 
 DENIED = "GetParameters for /etcd-aws-cluster/etcd/record failed: AccessDeniedException: no"
 NO_WAY = "DescribeInstances for the region failed: ConnectTimeoutError: https://ec2.eu-west-1.amazonaws.com/"

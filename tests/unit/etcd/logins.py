@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from etcd_aws_cluster.etcd.login import User
+from tests.support.scripted_server import http, ok
 from tests.unit.etcd import recorded as r
-from tests.unit.etcd.scripted_server import http, ok
 
 USER = User("root", "pässword")
 NO_NAME = http(400, r.refusal_3_5("etcdserver: user name is empty", 3).encode())

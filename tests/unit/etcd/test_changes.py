@@ -9,8 +9,8 @@ import pytest
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.model import MemberId
 from etcd_aws_cluster.etcd.client import EtcdClient
+from tests.support.scripted_server import http, ok, serving, serving_paths
 from tests.unit.etcd import recorded as r
-from tests.unit.etcd.scripted_server import http, ok, serving, serving_paths
 
 PEER_URL = "http://127.0.20.14:2380"
 ID = MemberId(12345)

@@ -15,8 +15,8 @@ from etcd_aws_cluster.core.facts.model import MemberId
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.transport import MAX_BODY_BYTES
 from etcd_aws_cluster.history.keys import Keys
+from tests.support.scripted_server import Behaviour, http, ok, serving, serving_paths
 from tests.unit.etcd import recorded as r
-from tests.unit.etcd.scripted_server import Behaviour, http, ok, serving, serving_paths
 
 
 def drip(start: bytes, piece: bytes) -> Behaviour:

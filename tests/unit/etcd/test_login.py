@@ -14,9 +14,9 @@ from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User, parse_user
 from etcd_aws_cluster.runtime.members import best_member, read_members
 from tests.fakes.fake_clock import FakeClock
+from tests.support.scripted_server import ScriptedServer, http, ok, serving
 from tests.unit.etcd import recorded as r
 from tests.unit.etcd.logins import LOGIN, NO_LEADER, NO_NAME, TOKEN, USER, WRONG
-from tests.unit.etcd.scripted_server import ScriptedServer, http, ok, serving
 
 PEER_URL = "http://127.0.20.14:2380"
 BAD_TOKEN = http(401, r.refusal_3_5("etcdserver: invalid auth token", 16).encode())

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from etcd_aws_cluster.etcd.client import EtcdClient
+from tests.support.scripted_server import http, ok, serving, serving_paths
 from tests.unit.etcd import recorded as r
-from tests.unit.etcd.scripted_server import http, ok, serving, serving_paths
 
 
 def test_a_voter_of_3_5_is_read_with_a_linearizable_list(client: EtcdClient) -> None:

@@ -9,8 +9,8 @@ import pytest
 
 from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId, MemberStatus
 from etcd_aws_cluster.etcd.client import EtcdClient
+from tests.support.scripted_server import ok, serving, serving_paths
 from tests.unit.etcd import recorded as r
-from tests.unit.etcd.scripted_server import ok, serving, serving_paths
 
 NOSPACE = f"memberID:{r.N1} alarm:NOSPACE "  # as 3.4, 3.5 and 3.6 write it
 

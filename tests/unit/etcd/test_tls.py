@@ -15,8 +15,8 @@ import pytest
 from etcd_aws_cluster.certificates.ca import member, pem
 from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.etcd.client import EtcdClient
-from tests.pki import Pki
-from tests.unit.etcd.scripted_server import http
+from tests.support.pki import Pki
+from tests.support.scripted_server import http
 
 VERSION = http(200, b'{"etcdserver":"3.5.1","etcdcluster":"3.5.0"}')
 

@@ -14,9 +14,9 @@ from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login
 from etcd_aws_cluster.etcd.protobuf import encode
 from etcd_aws_cluster.etcd.transport import Transport
+from tests.support.scripted_server import http, ok, serving_paths
 from tests.unit.etcd import recorded
 from tests.unit.etcd.logins import LOGIN, NO_LEADER, NO_NAME, TOKEN, USER, WRONG
-from tests.unit.etcd.scripted_server import http, ok, serving_paths
 
 ROOT_TLS = Mock(ssl.SSLContext)
 TIMED_OUT = http(503, recorded.refusal_3_5("etcdserver: request timed out", 14).encode())

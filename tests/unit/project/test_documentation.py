@@ -13,7 +13,7 @@ from etcd_aws_cdk.settings.clusters import clusters_from_context
 from etcd_aws_cdk.settings.etcd_versions import TESTED
 from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION, TRIAL, for_administrator
 from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
-from tests.project_files import project_texts
+from tests.support.project_files import project_texts
 from tools import reference
 
 ROOT = Path(__file__).parents[3]

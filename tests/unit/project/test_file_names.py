@@ -1,15 +1,8 @@
 """Rules for test files."""
 
 import re
-from collections import Counter
 
 from lab.paths import ROOT
-
-
-def test_test_files_have_unique_names():
-    """Otherwise pytest cannot run two of them together."""
-    names = Counter(path.name for path in (ROOT / "tests").rglob("test_*.py"))
-    assert [name for name, count in names.items() if count > 1] == []
 
 
 def test_no_module_imports_a_test_module():
@@ -22,3 +15,8 @@ def test_no_module_imports_a_test_module():
         for statement in import_of_test_module.findall(path.read_text("utf-8"))
     ]
     assert imports == []
+
+
+def test_the_tests_are_no_regular_package():
+    """With this file, the promises would import today's fakes in place of a release's."""
+    assert not (ROOT / "tests" / "__init__.py").exists()

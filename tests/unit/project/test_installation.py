@@ -11,9 +11,8 @@ import pytest
 
 from lab.paths import ROOT
 from lab.setup import python_path
-from tests import conftest
-from tests.project_files import project_files
-from tests.promises import releases
+from tests.support import releases
+from tests.support.project_files import project_files
 
 PACKAGES = ("etcd_aws", "lambda_src/etcd_aws_cluster", "bootstrap_agent/etcd_aws_agent", "infra/etcd_aws_cdk")
 FIND_PACKAGES = """
@@ -65,12 +64,13 @@ def test_without_history_a_test_of_an_earlier_release_is_skipped(tmp_path, monke
 
 
 @pytest.mark.parametrize(("reason", "lines"), [(releases.NO_HISTORY, 1), ("needs root", 0)])
-def test_the_summary_explains_those_skips_in_one_line(reason, lines):
+def test_the_summary_explains_those_skips_in_one_line(reason, lines, pytestconfig):
     report = SimpleNamespace(longrepr=("test_a.py", 1, f"Skipped: {reason}"))
     reporter = Mock(stats={"skipped": [report, report]})
 
-    conftest.pytest_terminal_summary(reporter)
+    releases.pytest_terminal_summary(reporter)
 
+    assert pytestconfig.pluginmanager.is_registered(releases)
     assert reporter.write_line.call_count == lines
 
 

@@ -7,7 +7,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.repair import function as repair_function
-from tests.deployed import MIB, Deployed
+from tests.support.lambda_harness import MIB, LambdaHarness
 
 DENIED = ClientError({"Error": {"Code": "AccessDenied", "Message": "denied"}}, "Describe")
 
@@ -15,7 +15,7 @@ DENIED = ClientError({"Error": {"Code": "AccessDenied", "Message": "denied"}}, "
 @pytest.fixture
 def stack(monkeypatch):
     """A cluster on hosts with 4 GiB, whose files have 950 MiB of large values and more free space than that."""
-    stack = Deployed(monkeypatch)
+    stack = LambdaHarness(monkeypatch)
     stack.etcd.database_bytes = 2000 * MIB
     read = stack.etcd.read
     stack.etcd.read = lambda endpoint: replace(read(endpoint), used_bytes=950 * MIB)

@@ -13,7 +13,7 @@ from etcd_aws.commands.repair_record import repair_record
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.repair.record import look
 from tests.builders import a_cohort_record, a_member, a_record
-from tests.unit.aws.stubs import ARN, SESSION, asg, asg_instance, scripted
+from tests.support.aws_stubs import ARN, SESSION, asg, asg_instance, scripted
 
 FOUND = {"wrong": "there is no record", "record": "good", "instances": ["i-1"], "group": ARN}
 

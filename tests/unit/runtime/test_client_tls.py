@@ -23,7 +23,7 @@ from etcd_aws_cluster.core.errors import AwsError, CertificateError, ClusterErro
 from etcd_aws_cluster.core.metrics import CertificateEnds
 from etcd_aws_cluster.runtime.client_tls import ClientTls, TlsCredentials, given_credentials, signed_credentials
 from tests.fakes.fake_clock import FakeClock
-from tests.pki import credentials
+from tests.support.pki import credentials
 
 NOW = 1_700_000_000.0
 CA = CaGeneration.new("orders", 1, now=NOW)

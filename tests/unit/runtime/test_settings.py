@@ -9,7 +9,7 @@ from etcd_aws_cluster.aws.route53 import Domain
 from etcd_aws_cluster.certificates import signer
 from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.runtime.settings import FunctionSettings
-from tests.unit.runtime.function_settings import REQUIRED, read
+from tests.support.function_settings import REQUIRED, read
 
 
 def test_seconds_become_durations() -> None:

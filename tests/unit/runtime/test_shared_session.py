@@ -7,12 +7,12 @@ import pytest
 
 from etcd_aws_cluster.repair import function as repair_function
 from etcd_aws_cluster.status import function as status_function
-from tests.deployed import Deployed
+from tests.support.lambda_harness import LambdaHarness
 
 
 @pytest.mark.parametrize("function", [status_function, repair_function], ids=["status", "repair"])
 def test_a_second_invocation_creates_no_session(monkeypatch, function):
-    stack = Deployed(monkeypatch)
+    stack = LambdaHarness(monkeypatch)
     stack.clients["cloudwatch"] = MagicMock()
     monkeypatch.setattr(status_function, "problem_of_size_zero", lambda *_: "")
     monkeypatch.setattr(status_function, "_read", lambda _call: None)  # the optional facts from AWS

@@ -10,7 +10,7 @@ from etcd_aws_cluster.core.stored import stage
 from etcd_aws_cluster.core.stored.record import FinalSnapshot, Restore, Stored
 from etcd_aws_cluster.status.function import describe
 from tests.builders import SAVING, a_cohort_record, a_member, a_record, a_view, an_instance, iid, saving
-from tests.unit.runtime.function_settings import read
+from tests.support.function_settings import read
 
 RUNNING = a_record([a_member(n) for n in (1, 2, 3)])
 SNAPSHOT = Restore(key="hourly.db", version="v1", requested_at=SAVING)

@@ -33,7 +33,7 @@ _OLD_NAMES = {"previous_version": "follows", "incarnation": "life"}
 """The names that the pre-release used for two keys. Its agents may still be running in attached groups."""
 
 # The values that the agents accept. One invalid value makes them reject the whole record, so the controller rejects it
-# too, unless it is about to rewrite that value. tests/unit/agent/test_agent_record.py compares the two parsers.
+# too, unless it is about to rewrite that value. tests/unit/agent/test_record.py compares the two parsers.
 URL = re.compile(r"https?://(?:[A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}")
 _WORD = re.compile(r"[A-Za-z0-9._-]{1,255}")
 _NAME = re.compile(r"[^\x00-\x1f]{0,1024}")

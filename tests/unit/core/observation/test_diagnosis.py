@@ -13,7 +13,7 @@ from etcd_aws_cluster.core.facts.stall import Stall
 from etcd_aws_cluster.core.observation.diagnosis import diagnose
 from etcd_aws_cluster.core.observation.view import view_without_group
 from tests.builders import NOW, a_cohort_record, a_member, a_record, a_view, an_instance, iid, mid, statuses_of
-from tests.unit.core.member_conditions import CONDITIONS, THREE, view_of
+from tests.support.member_conditions import CONDITIONS, THREE, view_of
 
 NO_SPACE = EtcdAlarm(mid(1), "NOSPACE")
 SERVES_READS = {"healthy", "slow login", "still shutting down"}

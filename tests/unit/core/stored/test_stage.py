@@ -18,7 +18,7 @@ from etcd_aws_cluster.core.stored import stage
 from etcd_aws_cluster.core.stored.record import MAX_BYTES, ClusterRecord, Restore
 from lab.paths import ROOT
 from tests.builders import ARN, CLUSTER, SAVING, a_cohort_record, a_member, a_record, a_view, iid
-from tests.stage_diagram import NO_RECORD, Arrow, arrows, node_of
+from tests.support.stage_diagram import NO_RECORD, Arrow, arrows, node_of
 
 SNAPSHOT = Restore(key="hourly.db", version="v1", requested_at=SAVING)
 PROGRESS = RestoreProgress(id="a1", phase=Phase.SAVING, requested_at=SAVING)

@@ -1,0 +1,28 @@
+"""Fixtures of the end-to-end tests. Each file deploys its own lab, and its tests run in order."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from lab import Lab
+from tests.support.lab_harness import SETTINGS, SETTLE_S, LabHarness
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _cheap_logins() -> Iterator[None]:
+    """With etcd's default cost, checking passwords takes most of the processor time of a controller's run."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("ETCD_BCRYPT_COST", "4")
+        yield
+
+
+@pytest.fixture(scope="module")
+def deployed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabHarness]:
+    """Three instances in service."""
+    with Lab(tmp_path_factory.mktemp("lab")) as lab:
+        lab.deploy(SETTINGS)
+        lab.wait_in_service(3, SETTLE_S)
+        lab.run_now(SETTLE_S)  # this run enables authentication, unless an earlier one has
+        yield LabHarness(lab)

@@ -1,0 +1,35 @@
+"""Fixtures of the agent's tests."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.fakes.fake_host_aws import FakeAws, Server
+from tests.support.agent_host import Host
+
+
+@pytest.fixture
+def aws() -> Iterator[FakeAws]:
+    fake = FakeAws()
+    server = Server(fake)
+    yield fake
+    server.close()
+
+
+@pytest.fixture
+def host(tmp_path: Path, aws: FakeAws) -> Host:
+    root = tmp_path / "host"
+    (root / "lib" / "etcd").mkdir(parents=True)
+    env = {
+        "HOME": str(tmp_path / "home"),
+        "CLUSTER_NAME": "etcd",
+        "ETCD_DATA_DIR": str(root / "lib" / "etcd"),
+        "ETCD_PEERS_FILE": str(root / "sysconfig" / "etcd-peers"),
+        "AGENT_DEADLINE_S": "60",
+        "AWS_ENDPOINT_URL": aws.url,
+        "AWS_EC2_METADATA_SERVICE_ENDPOINT": aws.url,
+    }
+    return Host(root, env)
