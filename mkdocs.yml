@@ -86,12 +86,12 @@ nav:
       - contributing/README.md
       - Contributing: repository/CONTRIBUTING.md
       - contributing/lab.md
+      - contributing/real-clients.md
       - contributing/acceptance.md
       - contributing/invariants.md
       - contributing/stages.md
-      - contributing/security-review.md
-      - contributing/formats.md
       - contributing/agent.md
-      - contributing/real-clients.md
+      - contributing/formats.md
+      - contributing/security-review.md
       - contributing/benchmarks.md
       - contributing/decisions/README.md
