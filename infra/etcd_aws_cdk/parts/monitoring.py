@@ -1,7 +1,7 @@
 """The alarms, their notifications, and the metrics that they and the dashboard read.
 
 The controller does not publish a value that it could not read. The alarm then shows INSUFFICIENT_DATA, which is neither
-OK nor ALARM. Only ControllerNotRunning fires without data (docs/contributing/decisions/0019-alarms.md).
+OK nor ALARM. docs/contributing/decisions/0035-pages.md lists the alarms that treat missing data differently.
 """
 
 import json

@@ -55,7 +55,7 @@ class SsmRecordStore:
 
     Parameter Store has no compare-and-swap, but it numbers the versions of a parameter. So each record names the
     version that its writer had read. If the record's own version is not the next one, another write came in between.
-    Such a record is a *stale write*, and the version before it is the valid one (docs/contributing/decisions/0022).
+    Such a record is a *stale write*, and the version before it is the valid one (docs/contributing/decisions/0009).
     https://docs.aws.amazon.com/systems-manager/latest/userguide/sysman-paramstore-versions.html
     """
 

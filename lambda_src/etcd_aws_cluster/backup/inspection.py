@@ -1,4 +1,4 @@
-"""Inspects snapshots. No data is destroyed until the snapshot that replaces it has passed (decision 0029).
+"""Inspects snapshots. No data is destroyed until the snapshot that replaces it has passed (decision 0036).
 
 A restore, a scale to 0, an automatic restore, the repair of corruption and the daily restore test all use the
 inspection. A check that fails stops the operation. A check that cannot run is reported, and the operation continues.

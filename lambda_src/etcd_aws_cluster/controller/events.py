@@ -1,4 +1,4 @@
-"""Filters out EC2 events about instances that are not in the cluster (docs/contributing/decisions/0027)."""
+"""Filters out EC2 events about instances that are not in the cluster (docs/contributing/decisions/0001)."""
 
 import json
 import math

@@ -182,7 +182,7 @@ def _endpoint_for_change(view: View, action: _EtcdAction, refusals: Mapping[str,
 
     A member rejects a change if its own connections to its peers are poor. So choose the healthy voter that has
     rejected the fewest changes. In a tie, prefer the oldest voter, because a new voter rejects changes for its first
-    5 s (docs/contributing/decisions/0021). For a promotion, prefer the leader, which tracks the learner's progress.
+    5 s (docs/contributing/decisions/0010). For a promotion, prefer the leader, which tracks the learner's progress.
     https://github.com/etcd-io/etcd/blob/v3.5.1/server/etcdserver/server.go (mayRemoveMember)
     """
     record = view.stored.record

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 # A call that hangs fails after 2 x 4 s and a pause of at most 1 s, which is less than the run's shutdown margin. The
-# run does its own retries (docs/contributing/decisions/0012-failed-calls.md).
+# run does its own retries (docs/contributing/decisions/0001).
 CLIENT_CONFIG = Config(
     connect_timeout=2,  # seconds
     read_timeout=4,  # seconds

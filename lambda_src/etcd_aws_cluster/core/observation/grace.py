@@ -1,4 +1,4 @@
-"""How long an instance may lack a healthy voter before it is replaced (docs/contributing/decisions/0027).
+"""How long an instance may lack a healthy voter before it is replaced (docs/contributing/decisions/0039).
 
 A member that is only slow is never replaced, because one healthy response resets its grace period. The period is
 shortened only if etcd does not respond at all and EC2 reports that the instance's underlying host has failed.

@@ -1,4 +1,4 @@
-"""The controller's side of the protocol for a final snapshot, whatever its purpose (decision 0024).
+"""The controller's side of the protocol for a final snapshot, whatever its purpose (decision 0036).
 
 1. The controller stores a new attempt in the record. The stage is now Saving.
 2. It calls the backup function, which reads the attempt and its purpose from the record.

@@ -458,7 +458,7 @@ def is_being_replaced(cluster: FormedCluster, instance: Instance) -> bool:
 def next_leader(cluster: FormedCluster, besides: Collection[MemberId] = ()) -> Member | None:
     """Choose a new leader: the newest healthy voter that is not leaving, has caught up and is not in ``besides``.
 
-    The newest voter will be replaced last (decision 0021). A leader that is far behind would stall all writes.
+    The newest voter will be replaced last (decision 0010). A leader that is far behind would stall all writes.
     A voter that has a slow disk, or has restarted often, is the last choice.
     """
     voters = _healthy_staying_voters(cluster)

@@ -1,4 +1,4 @@
-"""The rules for a group that is deleted or scaled to zero. Scaling to zero keeps the data (decision 0024)."""
+"""The rules for a group that is deleted or scaled to zero. Scaling to zero keeps the data (decision 0036)."""
 
 from datetime import UTC, datetime
 from urllib.parse import urlsplit

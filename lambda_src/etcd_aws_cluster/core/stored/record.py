@@ -75,7 +75,7 @@ class Restore:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FinalSnapshot:
-    """The backup function's report on the final snapshot of a cluster (docs/contributing/decisions/0024).
+    """The backup function's report on the final snapshot of a cluster (docs/contributing/decisions/0036).
 
     Attributes:
         attempt: The attempt that this report is about. It matches the record's ``snapshot_attempt``.
@@ -200,7 +200,7 @@ class ClusterRecord:
         lingering_since: Instances that a restore has ended, but that are not terminated (``lingering.py``). For a
             member's instance, the time is since when it has been shutting down without responding.
         previous_version: The parameter's version that the writer had read. It exposes a write that arrived too late
-            (decision 0022), and is None in a record that was written by hand. When the store reads a record, it sets
+            (decision 0009), and is None in a record that was written by hand. When the store reads a record, it sets
             this field to the parameter's current version.
         next_snapshot: The snapshot that the initial members restore; None once the cluster has formed. In a retired
             record, it is the snapshot for the next generation, which otherwise starts empty.
@@ -280,7 +280,7 @@ class ClusterRecord:
     def is_stale_write(self, version: int) -> bool:
         """Whether this record, stored as ``version``, has overwritten a version that its writer had not read.
 
-        A record written by hand has no ``previous_version``, and is never stale (docs/contributing/decisions/0022).
+        A record written by hand has no ``previous_version``, and is never stale (docs/contributing/decisions/0009).
         """
         return self.previous_version not in {None, version - 1}
 
