@@ -1,6 +1,7 @@
-"""What a planted bug consists of: a change of the code, and where the bug was seen (``origin``).
+"""What a planted bug consists of: a change of the code, and why it is worth planting (``origin``).
 
-"bash container" is monsantoco/etcd-aws-cluster, with line numbers. The others are projects that do the same job.
+"bash container" is the script of Bayer-Group/etcd-aws-cluster, and "L67" is a line of its commit a39e96f. The other
+names are projects that do the same job.
 """
 
 from __future__ import annotations

@@ -124,7 +124,7 @@ JOINING_BUGS = (
     ),
     Bug(
         "a voter for which the quorum waits is published only in a cluster of one",
-        "seen on etcd 2.3.8: a voter died as another was added",
+        "with etcd 2, a voter can die while another is added",
         core("observation/view.py", "len(statuses) < majority(len(recorded_ids))", "len(recorded_ids) != 1"),
         "learnerless-grow",
         (TROUBLED,),

@@ -172,7 +172,7 @@ LEAVING_BUGS = (
     ),
     Bug(
         "one voter after another leaves without a replacement",
-        "this project's 0.6.0",
+        "a timeout for each voter, and no limit for the cluster",
         core("rules/membership.py", "if cluster.can_remove(first) and _must_stay(cluster, first):", "if False:"),
         "unreplaced-3",
         ("tests/unit/controller/test_leaving_voters.py",),
@@ -200,14 +200,14 @@ LEAVING_BUGS = (
     ),
     Bug(
         "the controller waits forever for an unresponsive new voter",
-        "found by the explorer",
+        "a member can fail just after its promotion",
         core("rules/publish.py", "if instance.lifecycle is Lifecycle.PENDING_WAIT and", "if False and"),
         "form-3-wipe",
         (DECISIONS,),
     ),
     Bug(
         "an unresponsive new voter counts as a replacement",
-        "found by the explorer",
+        "a member can fail just after its promotion",
         core("rules/membership.py", "len(_healthy_staying_voters(cluster)) >=", "len(cluster.staying_voters()) >="),
         tests=(DECISIONS,),
     ),
@@ -248,7 +248,7 @@ LEAVING_BUGS = (
     ),
     Bug(
         "two unresponsive voters wait for each other in a group that launches first",
-        "this project's 0.2.0, found by the explorer",
+        "each waits for a replacement that the other one blocks",
         core(
             "rules/membership.py",
             "any(member and member.member_id not in membership.healthy for member in other_members)",
@@ -287,7 +287,7 @@ LEAVING_BUGS = (
     ),
     Bug(
         "a terminated instance has a grace period",
-        "this project's 0.2.0",
+        "one grace period for every kind of failure",
         core("planner.py", "    _Rule(membership.replace_terminated_instances),\n", ""),
         tests=(DEAD,),
     ),

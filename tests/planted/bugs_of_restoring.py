@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from tests.planted.bug import AWS, Bug, Edit, core
 
-_ON_A_LAPTOP = "etcd-aws restore up to 0.4.0, which did the work itself"
-_EXPLORER = "this project, found by the explorer"
+_ON_A_LAPTOP = "a restore that a command carries out step by step"
+_RACE = "the cluster or the record changes between two steps of a restore"
 _DELETED_CHECK = "a check that is deleted"
 _REQUESTED = "tests/unit/controller/test_requested_restore.py"
 _SECOND_CHECK = ("tests/unit/core/test_invariants.py", "-k", "INV-12")
@@ -32,7 +32,7 @@ RESTORING_BUGS = (
     ),
     _explored(
         "a restore is dropped because the cluster that was forming has formed",
-        "the controller of 0.6.0",
+        _RACE,
         _rule(" or has_formed_since(request, record)", ""),
         "request-forming",
     ),
@@ -62,7 +62,7 @@ RESTORING_BUGS = (
     ),
     Bug(
         "the next generation forgets that the restore of an earlier command is void",
-        "this project",
+        "commands of earlier releases are still in use",
         core("stored/stage.py", "ignored_at=previous.ignored_at", "ignored_at=0"),
         tests=(_REQUESTED, "-k", "stays_ignored"),
     ),
@@ -105,14 +105,14 @@ RESTORING_BUGS = (
     ),
     _explored(
         "a restore loses the writes of a quorum that came and went",
-        _EXPLORER,
+        _RACE,
         _rule("return not serving and not has_later_writes", "return not serving"),
         "request-unread",
         "came_and_went",
     ),
     _explored(
         "a restore trusts members that have stopped responding since its snapshot",
-        _EXPLORER,
+        _RACE,
         _rule("if not snapshot.is_fenced and not _is_corrupt(voters):", "if False:"),
         "request-returning",
         "stops_responding",
@@ -168,13 +168,13 @@ RESTORING_BUGS = (
     ),
     _explored(
         "an earlier claim overwrites a restore that has begun",
-        _EXPLORER,
+        _RACE,
         core("stored/stage.py", "if not is_retired(previous) or", "if True or"),
         "request-second",
     ),
     Bug(
         "the store installs a claim without looking for a restore",
-        _EXPLORER,
+        _RACE,
         (Edit(AWS + "parameter_store.py", "as_successor_of(stored, claimed)", "claimed"),),
         tests=(_REQUESTED, "-k", "was_claimed"),
     ),

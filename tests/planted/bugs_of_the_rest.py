@@ -74,7 +74,7 @@ OTHER_BUGS = (
     ),
     Bug(
         "a failed run sends no heartbeats",
-        "instances were lost and launched again every half hour",
+        "Auto Scaling abandons each waiting instance when its hook times out",
         (
             Edit(
                 TOP + "controller/reconcile.py",
@@ -87,7 +87,7 @@ OTHER_BUGS = (
     # Groups of size 0
     Bug(
         "a group that is scaled to zero loses its data",
-        "this project's 0.1.0: off at night, and empty in the morning",
+        "off at night, and empty in the morning",
         core(
             "rules/scale_to_zero.py",
             "    if request:\n        return Act(action=retire(record, request)",
@@ -193,7 +193,7 @@ OTHER_BUGS = (
     ),
     Bug(
         "a member whose restore was cut off starts empty",
-        "found on real etcd: it forms a cluster with members that have restored, and looks healthy",
+        "etcd forms a cluster with members that have restored, and looks healthy",
         (
             Edit(
                 AGENT + "plan.py",
