@@ -14,7 +14,6 @@ from operator import methodcaller
 from pathlib import Path
 from typing import Final
 
-from benchmarks.backups import KEYS, fill
 from benchmarks.bash_container import BashContainer, read_script
 from benchmarks.by_hand import ByHand
 from benchmarks.deployed import Deployed
@@ -55,7 +54,6 @@ def main() -> None:
                 membership(results, clusters)
                 refreshes(results, {**stacks, BY_HAND: hand})
                 routine(results, stacks)
-                restores(results, stacks, hand, folder / "snapshot.db")
             if options.patience:
                 detection(results, stacks, options.patience)
         finally:  # after an error too, because the rows so far took minutes
@@ -127,17 +125,6 @@ def routine(results: Results, stacks: Mapping[str, Deployed]) -> None:
         for _ in range(_IDLE_RUNS):
             results.add("a run with nothing to do, ms", name, stack.idle_run() * 1000)
         results.add("agent at a restart of etcd, s", name, stack.restart_agent())
-
-
-def restores(results: Results, stacks: Mapping[str, Deployed], hand: ByHand, snapshot: Path) -> None:
-    """Add 1 MB to each cluster, kill all its members, and restore it."""
-    row = "restore after the loss of all hosts, s"
-    fill(hand.urls(), KEYS["1 MB"], hand.tls)
-    hand.save(snapshot)
-    results.add(row, BY_HAND, hand.restore(snapshot))
-    for name, stack in stacks.items():
-        fill(stack.urls(), KEYS["1 MB"], stack.tls)
-        results.add(row, name, stack.restore())
 
 
 def detection(results: Results, stacks: Mapping[str, Deployed], patience_s: float) -> None:

@@ -128,17 +128,6 @@ class Deployed:
         reports = map(_DURATION.match, self._lab.function_log(since_ms=since_ms))
         return {found[1]: float(found[2]) for found in reports if found}[run["function_request_id"]] / 1000
 
-    def restore(self) -> float:
-        """Take a snapshot and kill all hosts. Return the seconds that ``etcd-aws restore`` takes."""
-        self._command("backup")
-        for instance_id in self._lab.instances():
-            self._kill_and_report(instance_id)
-        began = time.monotonic()
-        self._command("restore", "--yes", "--force")
-        took_s = time.monotonic() - began
-        self._wait_until_healed()
-        return took_s
-
     def member(self, *, leader: bool) -> str:
         """Return the instance of the leader, or of a follower."""
         etcdctl = self._lab.etcdctl

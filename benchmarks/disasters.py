@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Final, Self
 
 from benchmarks.backups import KEYS, delays, fill, seconds
 from benchmarks.by_hand import ByHand
-from benchmarks.results import BY_HAND, OURS, Results
+from benchmarks.results import OURS, Results
 from etcd_aws_cluster.backup.continuous.capture import capture
 from etcd_aws_cluster.buckets.changes import ChangeBucket
 from etcd_aws_cluster.buckets.metadata import Owner
@@ -142,25 +142,22 @@ class Lock:
 
 
 def restores(lab: Lab, sizes: Iterable[str]) -> Results:
-    """Restore a lost cluster with changes, beside a snapshot without changes by hand. Then restore the running one."""
-    results, flags = Results(OURS, BY_HAND), [f"--quota-backend-bytes={_QUOTA_MIB * 1024**2}"]
+    """Restore a lost cluster from a snapshot and the changes after it. Then restore the running cluster.
+
+    etcd's own tools can do neither, so ``benchmarks.backups`` has the comparison with them.
+    """
+    results = Results(OURS)
     _deploy(lab)
-    with ByHand(lab.directory / "by-hand", Path(lab.state.etcd), flags) as hand:
-        hand.form()
-        for size in sizes:
-            fill(hand.urls(), KEYS[size], hand.tls)
-            hand.save(lab.directory / "by-hand.db")
-            results.add(f"serve {size} again, s", BY_HAND, hand.restore(lab.directory / "by-hand.db"))
+    for size in sizes:
+        fill(lab.client_urls(), KEYS[size], lab.tls)
+        _store_changes(lab)
+        with Clients(lab.client_urls, lab.tls, writers=4, pause_s=0):
+            time.sleep(5)
+        _store_changes(lab)
 
-            fill(lab.client_urls(), KEYS[size], lab.tls)
-            _store_changes(lab)
-            with Clients(lab.client_urls, lab.tls, writers=4, pause_s=0):
-                time.sleep(5)
-            _store_changes(lab)
-            _kill_all(lab)
-            results.add(f"serve {size} again, s", OURS, seconds(lambda: _restore(lab)))
-
-            results.add(f"no writes while a running cluster of {size} is restored, s", OURS, _outage_of_restore(lab))
+        _kill_all(lab)
+        results.add(f"restore of {size} and its changes into a lost cluster, s", OURS, seconds(lambda: _restore(lab)))
+        results.add(f"no writes while a running cluster of {size} is restored, s", OURS, _outage_of_restore(lab))
     return results
 
 

@@ -1,4 +1,4 @@
-"""Measures what reading changes costs a member, and how fast ``etcd-aws history`` searches, beside release 0.4.0.
+"""Measures what reading changes costs a member, and how fast ``etcd-aws history`` searches.
 
 ``python -m benchmarks.history member`` or ``search`` measures only one of them.
 """
@@ -19,7 +19,7 @@ from contextlib import closing, contextmanager
 from datetime import timedelta
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from benchmarks.history_job import peak_memory_mb
 from benchmarks.results import Results
@@ -28,22 +28,25 @@ from etcd_aws_cluster.buckets.chain import Segment
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
 from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
-from tests.support.releases import write_sources
 
-_OLD, _NEW, _RATIO = "0.4.0", "now", "ratio"
+_PROCESSOR_TIME, _WALL_TIME, _MEMORY = "processor time, s", "wall time, s", "peak memory, MB"
 _PATIENT = timedelta(minutes=1)
 _KEYS_PER_TRANSACTION = 125
 _WRITES_PER_MINUTE, _MINUTES_PER_DAY = 6000, 1440
 
-Figures = Mapping[str, float]
+
+class Cost(NamedTuple):
+    """Whether a job has found its change, and the figures for its row."""
+
+    has_found: bool
+    figures: Mapping[str, float]
 
 
 class Member:
-    """One etcd process with a bucket for its changes, and the release whose jobs read it."""
+    """One etcd process with a bucket for its changes."""
 
-    def __init__(self, hosts: RealEtcd, client: EtcdClient, s3: SlowS3, sources: Path) -> None:
+    def __init__(self, hosts: RealEtcd, client: EtcdClient, s3: SlowS3) -> None:
         self._client = client
-        self._sources = sources
         self.s3 = s3
         hosts.form(["a"])
         self._endpoint = hosts.endpoint("a")
@@ -63,26 +66,22 @@ class Member:
     def run(self, job: str, prefix: str = "", lines: int = 20) -> Any:  # noqa: ANN401 - JSON
         """Run a job, and return what it prints."""
         command = [sys.executable, "-m", "benchmarks.history_job", job, self._endpoint, self.s3.url, prefix, str(lines)]
-        environment = {**os.environ, "PYTHONPATH": str(self._sources / "lambda_src")}
-        return json.loads(subprocess.check_output(command, env=environment))
+        return json.loads(subprocess.check_output(command))
 
-    def cost_of(self, job: str, prefix: str) -> Figures:
+    def cost_of(self, job: str, prefix: str) -> Cost:
         """Run a job, and return what it has cost the member."""
         (self._process / "clear_refs").write_text("5")  # resets the peak of its memory
         before = self._processor_s()
         has_found = self.run(job, prefix)["has_found"]
-        return {
-            "processor time, s": self._processor_s() - before,
-            "peak memory, MB": peak_memory_mb(self._process.name),
-            "succeeded": has_found,
-        }
+        figures = {_PROCESSOR_TIME: self._processor_s() - before, _MEMORY: peak_memory_mb(self._process.name)}
+        return Cost(has_found, figures)
 
     def _processor_s(self) -> float:
         return sum(int(each.read_text().split()[0]) for each in self._process.glob("task/*/schedstat")) / 10**9
 
 
 @contextmanager
-def new_member(sources: Path) -> Iterator[Member]:
+def new_member() -> Iterator[Member]:
     """Yield an empty member."""
     with (
         tempfile.TemporaryDirectory(prefix="bench-") as folder,
@@ -90,14 +89,14 @@ def new_member(sources: Path) -> Iterator[Member]:
         EtcdClient(connect_timeout=_PATIENT, read_timeout=_PATIENT) as client,
         slow_s3() as s3,
     ):
-        yield Member(hosts, client, s3, sources)
+        yield Member(hosts, client, s3)
 
 
 def _text(raw: bytes) -> str:
     return b64encode(raw).decode()
 
 
-def after_deletion(member: Member, job: str, count: int) -> Figures:
+def after_deletion(member: Member, job: str, count: int) -> Cost:
     """Measure a job after one deletion of so many keys."""
     for start in range(0, count, _KEYS_PER_TRANSACTION):
         keys = (b"/app/sessions/%08d" % number for number in range(start, start + _KEYS_PER_TRANSACTION))
@@ -107,7 +106,7 @@ def after_deletion(member: Member, job: str, count: int) -> Figures:
     return member.cost_of(job, "/app/")
 
 
-def after_large_values(member: Member, job: str) -> Figures:
+def after_large_values(member: Member, job: str) -> Cost:
     """Measure a job after 400 writes of 300 kB. The search is for another key, which is small."""
     member.run("backup")
     for _ in range(400):
@@ -116,7 +115,7 @@ def after_large_values(member: Member, job: str) -> Figures:
     return member.cost_of(job, "/app/")
 
 
-def search_of_a_day(member: Member) -> Figures:
+def search_of_a_day(member: Member) -> Cost:
     """Search 7 days of changes for a key that was last changed a day ago."""
     # The stored changes have to lead up to the member's revision. To save time, each object's name claims only one
     # revision, and the days before the search's end belong to an earlier cluster ID.
@@ -139,12 +138,8 @@ def search_of_a_day(member: Member) -> Figures:
         member.s3.objects[segment.key] = content
 
     result = member.run("search", "/app/config", lines=1)
-    return {
-        "processor time, s": result["processor_s"],
-        "wall time, s": result["wall_s"],
-        "peak memory, MB": result["memory_mb"],
-        "succeeded": result["has_found"],
-    }
+    figures = {_PROCESSOR_TIME: result["processor_s"], _WALL_TIME: result["wall_s"], _MEMORY: result["memory_mb"]}
+    return Cost(result["has_found"], figures)
 
 
 def _event(key: bytes, revision: int, dice: random.Random) -> Mapping[str, object]:
@@ -157,26 +152,11 @@ def _segment_content(events: list[Mapping[str, object]]) -> bytes:
     return gzip.compress("".join(json.dumps(line, separators=(",", ":")) + "\n" for line in lines).encode(), 1)
 
 
-def compare(results: Results, name: str, measure: Callable[[Member], Figures], old_sources: Path) -> None:
-    """Measure both releases, each with a new member."""
-    figures = {}
-    for column, sources in ((_OLD, old_sources), (_NEW, Path(__file__).parents[1])):
-        with new_member(sources) as member:
-            figures[column] = measure(member)
-
-    failed = "".join(f" ({column} gave up)" for column in figures if not figures[column]["succeeded"])
-    for figure in figures[_NEW]:
-        if figure != "succeeded":
-            old, new = figures[_OLD][figure], figures[_NEW][figure]
-            for column, value in ((_OLD, old), (_NEW, new), (_RATIO, new / old)):
-                results.add(f"{name}{failed}: {figure}", column, value)
-
-
 def main(only: str = "") -> None:
     """Measure and print."""
     if only not in {"", "member", "search"}:
         sys.exit(f"the argument is {only!r}, expected member or search")
-    measures: dict[str, Callable[[Member], Figures]] = {}
+    measures: dict[str, Callable[[Member], Cost]] = {}
     if only != "search":
         for job in ("backup", "history"):
             for count in (10_000, 100_000):
@@ -185,12 +165,13 @@ def main(only: str = "") -> None:
     if only != "member":
         measures["search of a day"] = search_of_a_day
 
-    results = Results(_OLD, _NEW, _RATIO)
-    with tempfile.TemporaryDirectory(prefix="bench-") as folder:
-        old_sources = Path(folder) / "sources"
-        write_sources(_OLD, old_sources)
-        for name, measure in measures.items():
-            compare(results, name, measure, old_sources)
+    results = Results(_PROCESSOR_TIME, _WALL_TIME, _MEMORY)
+    for name, measure in measures.items():
+        with new_member() as member:
+            cost = measure(member)
+        row = name if cost.has_found else f"{name} (gave up)"
+        for column, value in cost.figures.items():
+            results.add(row, column, value)
     print(f"{time.strftime('%Y-%m-%d')}, {os.cpu_count()} processors, etcd {V3[-1]}\n\n{results.table()}")
 
 

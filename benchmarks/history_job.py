@@ -1,4 +1,4 @@
-"""Runs one job for ``benchmarks.history``, in a process of its own, with the release that is first on the path."""
+"""Runs one job for ``benchmarks.history``, in a process of its own."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from etcd_aws_cluster.backup.continuous.capture import capture
 from etcd_aws_cluster.buckets.changes import ChangeBucket
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
+from etcd_aws_cluster.history import search
 from etcd_aws_cluster.repair.function import Repair
 from etcd_aws_cluster.runtime.telemetry import logger
 
@@ -29,23 +30,11 @@ def peak_memory_mb(pid: int | str) -> float:
     return int(line.split()[1]) * 1024 / 10**6
 
 
-def _lift_time_limits() -> None:
-    """Let a search continue until it has found its change, however busy this machine is."""
-    limits = {
-        "repair.timeline": "_LONGEST_S",  # 0.4.0
-        "repair.search": "SEARCH_S",  # 0.5.0
-        "history.search": "SEARCH_S",
-    }
-    for module, limit in limits.items():
-        if imported := sys.modules.get(f"etcd_aws_cluster.{module}"):
-            setattr(imported, limit, math.inf)
-
-
 def main(job: str, endpoint: str, s3_url: str, prefix: str, lines: str) -> None:
     """Run ``backup``, ``history`` or ``search``. Print whether it has found a change, and what it has cost."""
     logger.setLevel("ERROR")
     if job == "search":
-        _lift_time_limits()
+        search.SEARCH_S = math.inf  # it continues until it has found its change, however busy this machine is
     session = boto3.session.Session("benchmark", "benchmark", region_name="us-east-1")
     config = Config(s3={"addressing_style": "path"}, proxies={})
     changes = ChangeBucket(session.client("s3", endpoint_url=s3_url, config=config), "changes")
