@@ -77,7 +77,7 @@ def _outputs() -> str:
 PAGES: Mapping[Path, Callable[[], str]] = {
     DOCS / "command.md": _commands,
     DOCS / "metrics.md": _alarms,
-    DOCS / "outputs.md": _outputs,
+    DOCS / "settings.md": _outputs,
 }
 
 

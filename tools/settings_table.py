@@ -16,6 +16,7 @@ DOCUMENT, ARGUMENTS = ROOT / "docs" / "settings.md", ROOT / "infra" / "etcd_aws_
 AGENT = ROOT / "docs" / "agent.md"
 _WIDTH = 120  # of the formatter
 _HEADING = "## All settings\n"
+_NEXT_HEADING = "\n## Stack outputs\n"
 _COLUMNS = "| Setting | Default | Description | Values |\n|---|---|---|---|\n"
 _RARELY_NEEDED = (
     "preflight",
@@ -66,12 +67,16 @@ class Arguments(TypedDict, total=False):
 
 
 def render() -> str:
-    """Return the document with new tables, which are its end."""
-    text = DOCUMENT.read_text(encoding="utf-8").partition(_HEADING)[0] + _HEADING
+    """Return the document with new tables of the settings."""
+    introduction, _, rest = DOCUMENT.read_text(encoding="utf-8").partition(_HEADING)
+    _, outputs = rest.split(_NEXT_HEADING)
+
+    text = introduction + _HEADING
     for group in Settings.__bases__:
         if rows := [_row(name) for name in group.__annotations__ if name not in _RARELY_NEEDED]:
             text += f"\n### {(group.__doc__ or '').removesuffix('.')}\n\n{_COLUMNS}{''.join(rows)}"
-    return text + f"\n## Rarely needed settings\n\n{_COLUMNS}{''.join(map(_row, _RARELY_NEEDED))}"
+    text += f"\n## Rarely needed settings\n\n{_COLUMNS}{''.join(map(_row, _RARELY_NEEDED))}"
+    return text + _NEXT_HEADING + outputs
 
 
 def _row(name: str) -> str:
