@@ -17,7 +17,7 @@ from acceptance.report import NotTriedError
 from acceptance.stacks import creation_failure, stack_exists
 from etcd_aws.commands.copy_template import make_template
 
-_PAGE = Path(__file__).parents[1] / "docs" / "encryption.md"
+_PAGE = Path(__file__).parents[1] / "docs" / "security.md"
 _WAITING: Any = {"Delay": 3, "MaxAttempts": 400}
 _SHORTEST_DELETION_DAYS = 7
 _REGION_DENIED = re.compile("AccessDenied|InvalidClientTokenId|service control policy")
@@ -52,7 +52,8 @@ class Elsewhere:
     def create_key(self) -> Mapping[str, str]:
         """Create a key with the manual's policy, and return the cluster's setting for it."""
         account = self._session.client("sts").get_caller_identity()["Account"]
-        documented = re.findall(r"```json\n(\{.*?)```", _PAGE.read_text("utf-8"), re.DOTALL)[0]
+        _, section = _PAGE.read_text("utf-8").split("### The key's policy\n")
+        documented = re.findall(r"```json\n(\{.*?)```", section, re.DOTALL)[0]
         policy = json.loads(documented.replace("111122223333", account).replace("eu-west-1", self._session.region_name))
         key = {
             "Resources": {"Key": {"Type": "AWS::KMS::Key", "Properties": {"KeyPolicy": policy}}},

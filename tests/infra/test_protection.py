@@ -16,6 +16,7 @@ from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
 from tests.infra.permissions import ACCOUNT, REGION, Call, Policies
 from tests.infra.protected import COPY_KEY, FEATURES, KEY, PAGE, PROTECTED
+from tests.support import key_policy
 from tests.support.templates import (
     ROOT,
     check_app_with_cdk_nag,
@@ -94,9 +95,7 @@ def test_each_role_with_a_log_may_use_the_key_through_cloudwatch_logs_only(templ
 
 
 def test_the_manuals_key_policy_names_no_role_that_a_new_account_lacks():
-    page = (ROOT / "docs" / "encryption.md").read_text(encoding="utf-8")
-    statements = json.loads(re.search(r"```json\n(\{.*?)```", page, re.DOTALL)[1])["Statement"]
-    assert [each["Sid"] for each in statements if ":role/" in json.dumps(each["Principal"])] == []
+    assert [each["Sid"] for each in key_policy.DOCUMENTED if ":role/" in json.dumps(each["Principal"])] == []
 
 
 def test_the_key_is_checked_before_the_vpc_is_created(template):

@@ -142,7 +142,7 @@ def test_a_test_cluster_needs_no_recipient_and_gets_no_recommendation(monkeypatc
     assert "Recommended" not in capsys.readouterr().out
 
 
-@pytest.mark.parametrize(("options", "row"), [([], "A [trial](trial.md)"), (["--vpc-id=vpc-0123abcd"], "own VPC")])
+@pytest.mark.parametrize(("options", "row"), [([], "in a new VPC"), (["--vpc-id=vpc-0123abcd"], "own VPC")])
 def test_a_trial_costs_what_the_manual_says(options, row, capsys):
     assert main(["init", "orders", "--trial", "--yes", *options]) == 0
 
