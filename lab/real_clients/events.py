@@ -161,7 +161,7 @@ def _stop_and_start(clients: RunningClients) -> Callable[[], None]:
 
 
 def _restore(clients: RunningClients) -> Callable[[], None]:
-    """Follow "Restore without a Patroni failover" in docs/clients.md."""
+    """Follow "Restore without a Patroni failover" in docs/restore.md."""
     lab = clients.lab
     lease = json.loads(lab.etcdctl.run("lease", "grant", str(_LEASE_S), "--write-out=json"))["ID"]
     restore = _prepare_restore(clients)
