@@ -107,11 +107,11 @@ def test_a_block_of_another_section_is_not_taken():
 
 
 def test_the_stack_accepts_every_client_on_the_page():
-    rows = re.findall(r'^\| (\w+)[\w ]* \| `(".*?)` \|', PAGE, re.MULTILINE)
-    others = [json.loads(f'{{"role": "{name}", "user": "{name}", {keys}}}') for name, keys in rows]
-    clients = {each["user"]: each for each in [*declared_clients(), *others]}
-    context = {"etcd:etcd_version": "3.7", "etcd:auth": "true", "etcd:clients": json.dumps([*clients.values()])}
-    assert {"Vault", "Milvus", "patroni"} < clients.keys()
+    with_secret = json.loads(recipe("1. Declare the client", "json").strip().rstrip(","))
+    clients = [with_secret, *declared_clients()]
+    context = {"etcd:etcd_version": "3.7", "etcd:auth": "true", "etcd:clients": json.dumps(clients)}
+
+    assert {"shop", "patroni"} < {client["user"] for client in clients}
     assert len(clusters_from_context(context)) == 1
 
 
