@@ -76,8 +76,8 @@ def _outputs() -> str:
 
 PAGES: Mapping[Path, Callable[[], str]] = {
     DOCS / "command.md": _commands,
-    DOCS / "metrics.md": _alarms,
     DOCS / "settings.md": _outputs,
+    DOCS / "monitoring.md": _alarms,
 }
 
 
