@@ -12,7 +12,7 @@ from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cdk.stack import EtcdClusterStack
 from tools.reference import DOCS, table, with_generated
 
-PAGE = DOCS / "limits.md"
+PAGE = DOCS / "capacity.md"
 _VCPU_QUOTAS = "https://docs.aws.amazon.com/ec2/latest/instancetypes/ec2-instance-quotas.html"
 _VPC_QUOTAS = "https://docs.aws.amazon.com/vpc/latest/userguide/amazon-vpc-limits.html"
 _EVENTS_QUOTAS = "https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-quota.html"
