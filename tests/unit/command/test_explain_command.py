@@ -45,7 +45,7 @@ def test_reasons_and_pages_are_explained_too(capsys):
     ("typed", "said"),
     [
         ("QorumLost", "Did you mean QuorumLost?"),
-        ("upgrade", "Did you mean patching.md#upgrade-etcd or versions.md#upgrade-this-project?"),
+        ("upgrade", "Did you mean patching.md#upgrade-etcd or patching.md#upgrade-this-project?"),
         ("../pyproject.toml", "there is no"),
     ],
 )
