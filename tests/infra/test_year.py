@@ -32,7 +32,7 @@ def test_a_year_needs_a_person_only_to_deploy_a_newer_etcd():
     assert year.largest.parameters == first.parameters
     assert year.largest.parameter_bytes < 2 * first.parameter_bytes
 
-    manual = (ROOT / "docs" / "monitoring.md").read_text(encoding="utf-8")
+    manual = (ROOT / "docs" / "contributing" / "lab.md").read_text(encoding="utf-8")
     for name, value in year.figures().items():
         assert f"| {name} | {value} |" in manual
 
