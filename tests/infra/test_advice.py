@@ -43,7 +43,7 @@ STATUS_CODE = (
     "etcd_aws/client/lost_quorum.py",
     "etcd_aws/client/progress.py",
     "lambda_src/etcd_aws_cluster/api/*.py",
-    "lambda_src/etcd_aws_cluster/core/*.py",
+    "lambda_src/etcd_aws_cluster/core/**/*.py",
     "lambda_src/etcd_aws_cluster/status/*.py",
 )
 TABLES = {"alarms.py", "reasons.py", "remedies.py"}
