@@ -1,6 +1,6 @@
 """An app with its own VPC, an etcd cluster, and an EC2 instance that may use it (docs/clients.md).
 
-Install ``etcd-aws-cluster[cdk]`` (README.md), and deploy it with ``npx cdk deploy --app "python3 app.py"``.
+Install ``etcd-aws-cluster[cdk]`` (docs/construct.md), and deploy it with ``npx cdk deploy --app "python3 app.py"``.
 """
 
 import os
