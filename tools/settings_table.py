@@ -13,7 +13,7 @@ from etcd_aws_cdk.settings.model import KEY_PREFIX, AttachSettings, Settings, ex
 
 ROOT = Path(__file__).parents[1]
 DOCUMENT, ARGUMENTS = ROOT / "docs" / "settings.md", ROOT / "infra" / "etcd_aws_cdk" / "arguments_generated.py"
-AGENT = ROOT / "docs" / "agent.md"
+AGENT = ROOT / "docs" / "attach.md"
 _WIDTH = 120  # of the formatter
 _HEADING = "## All settings\n"
 _NEXT_HEADING = "\n## Stack outputs\n"
@@ -105,7 +105,7 @@ def render_arguments() -> str:
 
 
 def render_agent() -> str:
-    """Return the agent's page with a new table of its settings."""
+    """Return the page about attached groups with a new table of the agent's settings."""
     head = "| variable | default | meaning |\n|---|---|---|\n"
     rows = [
         f"| `{name}` | {setting.default and f'`{setting.default}`'} | {setting.meaning} |\n"
