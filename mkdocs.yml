@@ -32,19 +32,12 @@ not_in_nav: |
 nav:
   - Home: README.md
   - tutorial.md
-  - runbook.md
   - Deploy:
       - deploy.md
-      - trial.md
-      - change-a-setting.md
-      - template.md
       - construct.md
-      - team.md
+      - template.md
       - network.md
-      - images.md
       - attach.md
-      - first-deployment.md
-      - production-checklist.md
   - Connect:
       - connect.md
       - clients.md
@@ -53,35 +46,21 @@ nav:
   - Protect data:
       - backups.md
       - restore.md
-      - recover-keys.md
       - migrate.md
-      - disaster-recovery.md
-      - encryption.md
   - Operate:
+      - runbook.md
       - monitoring.md
-      - capacity.md
-      - resize.md
+      - change-a-setting.md
       - stop-and-start.md
       - patching.md
-      - versions.md
-      - instance-maintenance.md
-      - delete.md
+      - capacity.md
   - Reference:
       - settings.md
       - command.md
-      - json-output.md
-      - permissions.md
-      - metrics.md
-      - outputs.md
-      - agent.md
-      - limits.md
-      - cost.md
-      - glossary.md
-      - Changelog: repository/CHANGELOG.md
-  - Background:
-      - how-it-decides.md
       - security.md
-      - comparison.md
+      - cost.md
+      - how-it-decides.md
+      - Changelog: repository/CHANGELOG.md
   - For contributors:
       - contributing/README.md
       - Contributing: repository/CONTRIBUTING.md
