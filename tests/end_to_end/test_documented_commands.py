@@ -73,7 +73,8 @@ def commands(page: str) -> str:
 
 
 ALL_PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *ROOT.glob("docs/contributing/*.md")])
-PAGES = [page for page in ALL_PAGES if commands(page.read_text("utf-8")).strip()]
+TUTORIAL = ROOT / "docs" / "tutorial.md"  # test_tutorial.py runs it in a lab of its own
+PAGES = [page for page in ALL_PAGES if page != TUTORIAL and commands(page.read_text("utf-8")).strip()]
 
 
 def placeholders(lab: Lab) -> dict[str, str]:
@@ -124,8 +125,6 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_the_commands_of_a_page_work(page: Path, lab: Lab, tmp_path: Path) -> None:
     text = page.read_text("utf-8")
-    # test_tutorial.py runs this part in a lab of its own.
-    text = re.sub(r"(?s)## Run a cluster in the lab.*?\n## ", lambda part: "\n" * part[0].count("\n"), text)
     for written, typed in placeholders(lab).items():
         text = text.replace(written, typed)
     (tmp_path / page.name).write_text(commands(text), "utf-8")

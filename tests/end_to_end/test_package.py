@@ -1,4 +1,4 @@
-"""Installs the project as a package, and deploys the examples of docs/team.md with the commands of that page."""
+"""Installs the project as a package, and deploys the examples of docs/construct.md with the commands of that page."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout
 
 PLACE = CACHE / "package"
 PYTHON = PLACE / "bin" / "python"
-PAGE = (ROOT / "docs" / "team.md").read_text("utf-8")
+PAGE = (ROOT / "docs" / "construct.md").read_text("utf-8").partition("## Keep the settings in your own repository")[2]
 _, BOOTSTRAP, PIPELINE, ADMINISTER, TYPESCRIPT = map(textwrap.dedent, re.findall(r"```sh\n(.*?) *```", PAGE, re.DOTALL))
 ACCOUNTS = {"staging": "111111111111", "production": "222222222222"}
 

@@ -251,8 +251,9 @@ def edited_as_in(step, settings):
 
 
 def test_the_trial_grows_into_production_with_its_data_as_the_manual_says(lab, vpc, settings, for_the_lab, tmp_path):
-    page = (ROOT / "docs" / "trial.md").read_text("utf-8")
-    _, limits_step, instance_step, size_step, _checklist = re.split(r"^\d\. ", page, flags=re.MULTILINE)
+    page = (ROOT / "docs" / "deploy.md").read_text("utf-8")
+    section = page.partition("# Grow it into production\n")[2].partition("\n##")[0]
+    _, limits_step, instance_step, size_step, _checklist = re.split(r"^\d\. ", section, flags=re.MULTILINE)
     lift_the_limits(lab)
     old = lab.instances()
 

@@ -1,4 +1,4 @@
-"""The first half of docs/tutorial.md, typed into one shell, in a lab that its own commands start and stop.
+"""The commands of docs/tutorial.md, typed into one shell, in a lab that its own commands start and stop.
 
 The lab has the settings that the page's ``make lab-up`` gives it, and not those of ``init --production``.
 """
@@ -28,7 +28,7 @@ make() { eval "$(command make --dry-run "$@" | grep '^python -m lab ')"; }
 
 def steps() -> list[tuple[str, str]]:
     """Return each command with the output that the page shows."""
-    page = (ROOT / "docs" / "tutorial.md").read_text("utf-8").partition("## Deploy your first cluster")[0]
+    page = (ROOT / "docs" / "tutorial.md").read_text("utf-8")
     found = []
     for kind, block in re.findall(r"```(sh|console)\n(.*?)```", page, re.DOTALL):
         parts = block.splitlines() if kind == "sh" else re.split(r"^\$ ", block, flags=re.MULTILINE)[1:]

@@ -151,9 +151,10 @@ def test_a_trial_costs_what_the_manual_says(options, row, capsys):
 
 
 def test_the_manual_grows_a_trial_into_all_settings_of_production():
-    page = (ROOT / "docs" / "trial.md").read_text("utf-8")
-    deleted = set(re.findall(r"`etcd:(\w+)`", page))
-    added = {name: json.loads(value) for name, value in re.findall(r'"etcd:(\w+)": (.*),', page)}
+    page = (ROOT / "docs" / "deploy.md").read_text("utf-8")
+    section = page.partition("# Grow it into production\n")[2].partition("\n##")[0]
+    deleted = set(re.findall(r"`etcd:(\w+)`", section))
+    added = {name: json.loads(value) for name, value in re.findall(r'"etcd:(\w+)": (.*),', section)}
 
     assert TRIAL.keys() <= deleted
     assert PRODUCTION.items() <= added.items()
@@ -269,7 +270,8 @@ def test_init_does_not_advise_adding_a_cluster_that_the_file_already_has(capsys)
 def test_the_snippet_for_several_clusters_can_replace_the_line_with_the_name():
     make_clone()
     assert main(["init", "orders", "--production", "--admin-role=Admin", "--yes"]) == 0
-    snippet = re.search(r"```json\n(.*?)```", (ROOT / "docs" / "deploy.md").read_text("utf-8"), re.DOTALL)[1]
+    page = (ROOT / "docs" / "deploy.md").read_text("utf-8")
+    snippet = re.search(r'```json\n("etcd:clusters".*?)```', page, re.DOTALL)[1]
 
     edited = Path("cdk.json").read_text().replace('"etcd:cluster_name": "orders",', snippet)
 
@@ -278,10 +280,10 @@ def test_the_snippet_for_several_clusters_can_replace_the_line_with_the_name():
 
 
 def snippets():
-    """Yield the manual's settings for an existing cluster. These two pages describe other kinds of file."""
+    """Yield the manual's settings for an existing cluster. An attached group and a list of clusters differ."""
     for page in sorted(ROOT.glob("docs/*.md")):
-        if page.name not in {"attach.md", "deploy.md"}:
-            for snippet in re.findall(r'```json\n( *(?:"etcd:|{"role").*?)```', page.read_text("utf-8"), re.DOTALL):
+        for snippet in re.findall(r'```json\n( *(?:"etcd:|{"role").*?)```', page.read_text("utf-8"), re.DOTALL):
+            if not snippet.lstrip().startswith(('"etcd:attach"', '"etcd:clusters"')):
                 yield pytest.param(snippet, id=page.name)
 
 

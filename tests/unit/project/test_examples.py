@@ -45,13 +45,23 @@ def test_an_administrator_can_connect_to_the_cluster_of_each_example(source):
         assert arguments.items() >= {"session_manager": True, **for_administrator("Admin")}.items()
 
 
-def test_the_python_on_the_page_about_clients_is_that_of_the_examples():
+def python_blocks(page):
+    return [textwrap.dedent(block) for block in re.findall(r"```python\n(.*?) *```", page, re.DOTALL)]
+
+
+def test_the_page_about_clients_has_the_whole_python_client():
     page = (ROOT / "docs/clients.md").read_text("utf-8")
-    blocks = [textwrap.dedent(block) for block in re.findall(r"```python\n(.*?) *```", page, re.DOTALL)]
+
+    assert SOURCES["shop/function/etcd_client.py"] in python_blocks(page)
+    assert (EXAMPLES / "shop/function/requirements.txt").read_text("utf-8") in page
+
+
+@pytest.mark.parametrize("name", ["README.md", "docs/clients.md"])
+def test_the_python_of_a_page_is_that_of_the_examples(name):
+    blocks = python_blocks((ROOT / name).read_text("utf-8"))
     examples = [re.sub(r"(?m)^ +", "", source) for source in SOURCES.values()]
 
-    assert SOURCES["shop/function/etcd_client.py"] in blocks
-    assert (EXAMPLES / "shop/function/requirements.txt").read_text("utf-8") in page
+    assert blocks
     for block in blocks:
         for paragraph in re.sub(r"(?m)^ +", "", block).split("\n\n"):
             assert any(paragraph in example for example in examples), paragraph
