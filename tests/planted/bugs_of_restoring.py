@@ -133,7 +133,7 @@ RESTORING_BUGS = (
         "a restore ends a cluster that has recovered since the question",
         _DELETED_CHECK,
         core("rules/restore_checks.py", "    _recovered_cluster,\n", ""),
-        tests=("tests/unit/command/test_restore_last_checks.py", "-k", "recovers"),
+        tests=("tests/unit/command/commands/restore/test_by_controller_last_checks.py", "-k", "recovers"),
     ),
     # The end of a restore
     _explored(

@@ -22,7 +22,7 @@ from etcd_aws.client.pause import current_pause
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_session import aws_error
 from tests.support.operations import has_all_data, running, scale
-from tests.unit.command.operated import CommandHarness
+from tests.unit.command.command_harness import CommandHarness
 from tests.unit.command.toolbox import LOST_KEYS, SNAPSHOT_FILE, OperatedWithTools
 from tests.unit.command.unreliable_aws import Fault, UnreliableAws
 

@@ -14,7 +14,7 @@ from botocore.exceptions import ClientError
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.api.names import signer_name
 from etcd_aws_cluster.api.parameters import Parameter
-from tests.unit.command.operated import CommandHarness
+from tests.unit.command.command_harness import CommandHarness
 
 CONTROLLER = "controller"
 _DATABASE = bytes(4096)

@@ -12,7 +12,7 @@ from tests.support.function_settings import read
 from tests.support.member_conditions import CONDITIONS, view_of
 from tests.support.operations import scale
 from tests.support.statuses import oldest_status
-from tests.unit.command.operated import CommandHarness
+from tests.unit.command.command_harness import CommandHarness
 
 NEW_IN_0_6_0 = {"stage", "saving_for", "stop_error", "size_zero_code"}
 

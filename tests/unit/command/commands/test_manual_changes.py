@@ -28,7 +28,7 @@ from tests.support.manual_changes import (
 )
 from tests.support.operations import has_all_data, request_restore, running, scale, with_data
 from tests.support.troubles import poll_every
-from tests.unit.command.operated import CommandHarness
+from tests.unit.command.command_harness import CommandHarness
 
 WITHOUT_LAUNCH_HOOK = {"launch hook deleted", "both hooks deleted"}
 WITHOUT_TERMINATE_HOOK = {"terminate hook deleted", "both hooks deleted"}

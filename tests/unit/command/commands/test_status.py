@@ -37,7 +37,7 @@ ROOT = Path(__file__).parents[3]
 
 @pytest.fixture(autouse=True)
 def _without_etcd_releases(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Leave out the lines that change with the list of etcd's releases. test_status_of_old_software.py has them."""
+    """Leave out the lines that change with the list of etcd's releases. test_patching.py has them."""
     monkeypatch.setattr("etcd_aws.messages.patching._describe_releases", lambda _status: ())
 
 

@@ -15,7 +15,7 @@ from etcd_aws.console import Consent
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.snapshots import seconds_of
 from tests.support.operations import ask, discard, has_all_data, request_restore, running, scale
-from tests.unit.command.operated import CommandHarness, lose
+from tests.unit.command.command_harness import CommandHarness, lose
 
 COPY_ROLE = {"LogicalResourceId": "BackupsBucketCopyRole1234"}
 

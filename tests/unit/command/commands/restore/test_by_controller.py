@@ -7,7 +7,7 @@ from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.restore import RestoreRequest
 from tests.support.operations import discard, has_all_data, keep_new_hosts_from_booting, request_restore, scale
-from tests.unit.command.operated import CommandHarness
+from tests.unit.command.command_harness import CommandHarness
 
 USERS = {"taken_over": ["shop"], "unmanaged": ["bob"], "root_has_password": True, "root_lacks_role": True}
 

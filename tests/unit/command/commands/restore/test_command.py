@@ -5,7 +5,7 @@ import re
 import pytest
 
 from tests.support.operations import has_all_data, keep_new_hosts_from_booting, request_restore
-from tests.unit.command.operated import CommandHarness, lose
+from tests.unit.command.command_harness import CommandHarness, lose
 
 
 @pytest.fixture(params=["by the controller", "by resizing"])

@@ -6,7 +6,7 @@ import pytest
 
 from tests.fakes.etcd_hosts import CONTROLLER
 from tests.support.operations import keep_new_hosts_from_booting, report_suspended_launches
-from tests.unit.command.operated import CommandHarness, lose
+from tests.unit.command.command_harness import CommandHarness, lose
 
 REFRESH = {"status": "InProgress", "percent": 0, "since": None, "reason": ""}
 

@@ -7,7 +7,7 @@ from etcd_aws.client.ready import require_writable
 from etcd_aws.client.status import parse_status
 from etcd_aws_cluster.core.stored.stage import is_retired
 from tests.support.operations import fail_hosts, request_restore, stored_record
-from tests.unit.command.operated import CommandHarness
+from tests.unit.command.command_harness import CommandHarness
 
 TWO = ["i-0001", "i-0002"]
 

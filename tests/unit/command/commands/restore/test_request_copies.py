@@ -7,7 +7,7 @@ import pytest
 
 from etcd_aws_cluster.api.restore import Phase
 from tests.support.operations import ask, has_all_data, request_restore, scale, stored_record
-from tests.unit.command.operated import CommandHarness, lose
+from tests.unit.command.command_harness import CommandHarness, lose
 
 
 @pytest.fixture
