@@ -105,6 +105,18 @@ def _replacing(state: State) -> State:
     )
 
 
+def _stopped(state: State) -> State:
+    """Return the state after a stop: the final snapshot has all writes, and no instance is left."""
+    return state._replace(
+        nodes=(),
+        desired=0,
+        head=state.head._replace(state=RETIRED, restores=2),
+        plain=0,
+        last=(2, STORED, state.written),
+        clock=4,
+    )
+
+
 def _lingering(state: State, count: int) -> State:
     """Return a restore into one instance. Some old instances run on, hidden, while they shut down. The rest is gone."""
     hidden = [node._replace(lifecycle=PROCEEDING, ec2=ENDING, process=HIDDEN) for node in state.nodes[:count]]
@@ -228,6 +240,8 @@ SCOPES = {
         Scope("night-two", _running(1, controllers=2, launch=2, scale=2, write=1)._replace(written=1), desires=(0, 1)),
         Scope("night-late", _running(1, launch=2, scale=2, write=1, late_write=1)._replace(written=1), desires=(0, 1)),
         Scope("night-restore", _running(1, launch=2, scale=2, restore=1, write=1)._replace(written=1), desires=(0, 1)),
+        # The other scopes of a night begin before the stop, and their searches end before a start can fail.
+        Scope("night-failed", _stopped(_with_data(1, launch=3, scale=1, lose=2, crash=1)), desires=(1,)),
         Scope("damaged-3", _compared(_running(3, launch=2, damage=1, lose=1, hang=1, terminate=1)), NOTICES_HUNG),
         Scope("damaged-copy", _compared(_running(3, launch=1, damage=1, copy=1, crash=1))),
         Scope("damaged-first", _compared(_running(3, launch=2, damage=2))._replace(launches_first=1)),

@@ -129,7 +129,7 @@ OTHER_BUGS = (
             "        action=retire(record, record.next_snapshot),",
             "        action=retire(record, None),",
         ),
-        "replacing-lost",
+        "night-failed",
         (ZERO,),
         without_check=True,
     ),
