@@ -6,7 +6,6 @@ machine has, or else conda-forge's build. Nothing outside the project changes.
 
 from __future__ import annotations
 
-import os
 import shutil
 import subprocess
 import sys
@@ -14,6 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from etcd_aws_cdk.settings.model import Settings
+from tools import conda_forge
 
 RUNTIME: Final[str] = Settings.model_fields["function_runtime"].default
 _VERSION: Final = RUNTIME.removeprefix("python")
@@ -42,14 +42,8 @@ def _install_from_conda_forge() -> Path:
     if not shutil.which("micromamba"):
         sys.exit(f"The lab's tests need Python {_VERSION}. Run `uv python install {_VERSION}`, or install micromamba.")
 
-    # micromamba lists its environments in the user's home, and creates a missing home with write access for the group.
-    # CDK refuses to run in such a home, so this is not the one that the lab and the tests use.
-    home = _CACHE / "mamba"
     prefix = _CACHE / f"conda-{RUNTIME}"
-    channel = ["--no-rc", "--override-channels", "--channel=conda-forge"]
-    folders = [f"--root-prefix={home}", f"--prefix={prefix}"]
-    command = ["micromamba", "create", "--yes", "--quiet", *channel, *folders, f"python={_VERSION}"]
-    subprocess.run(command, env={**os.environ, "HOME": str(home)}, check=True)
+    conda_forge.install(prefix, f"python={_VERSION}")
     return prefix / "bin" / RUNTIME
 
 

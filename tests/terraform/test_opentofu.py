@@ -18,6 +18,7 @@ from lab import Lab
 from lab.deployment import aws_environment
 from lab.paths import CACHE, ROOT
 from tests.support.template_manual import ORDERS, documented, run
+from tools import conda_forge
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(1200)]
 
@@ -83,9 +84,7 @@ class Project:
 def project(tmp_path_factory):
     if not (INSTALLED / "bin" / "tofu").exists():
         assert shutil.which("micromamba"), "micromamba is needed to install OpenTofu and its AWS provider"
-        channel = ["--no-rc", "--override-channels", "--channel=conda-forge"]
-        places = [f"--root-prefix={CACHE / 'mamba'}", f"--prefix={INSTALLED}"]
-        subprocess.run(["micromamba", "create", "--yes", "--quiet", *channel, *places, *PACKAGES], check=True)
+        conda_forge.install(INSTALLED, *PACKAGES)
     with Lab(tmp_path_factory.mktemp("lab")) as lab:
         lab._make_roles()
         lab.state.cluster = "orders"

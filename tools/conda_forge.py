@@ -1,0 +1,18 @@
+"""Installs programs from conda-forge with micromamba. Nothing outside the project changes."""
+
+import os
+import subprocess
+from pathlib import Path
+from typing import Final
+
+# micromamba lists its environments in the user's home, and creates a missing home with write access for the group.
+# CDK refuses to run in such a home, so this is not the one that the lab and the tests use.
+_HOME: Final = Path(__file__).parents[1] / ".cache" / "mamba"
+
+
+def install(prefix: Path, *packages: str) -> None:
+    """Create an environment with these packages."""
+    channel = ["--no-rc", "--override-channels", "--channel=conda-forge"]
+    folders = [f"--root-prefix={_HOME}", f"--prefix={prefix}"]
+    command = ["micromamba", "create", "--yes", "--quiet", *channel, *folders, *packages]
+    subprocess.run(command, env={**os.environ, "HOME": str(_HOME)}, check=True)
