@@ -22,6 +22,7 @@ from etcd_aws_cluster.repair.function import Repair
 from etcd_aws_cluster.runtime.telemetry import logger
 
 _PATIENT = timedelta(minutes=1)
+_NO_LIMIT_S = 10**9
 
 
 def peak_memory_mb(pid: int | str) -> float:
@@ -34,7 +35,7 @@ def main(job: str, endpoint: str, s3_url: str, prefix: str, lines: str) -> None:
     """Run ``backup``, ``history`` or ``search``. Print whether it has found a change, and what it has cost."""
     logger.setLevel("ERROR")
     if job == "search":
-        search.SEARCH_S = math.inf  # it continues until it has found its change, however busy this machine is
+        search.SEARCH_S = _NO_LIMIT_S  # the search continues until it has found its change, however busy the machine is
     session = boto3.session.Session("benchmark", "benchmark", region_name="us-east-1")
     config = Config(s3={"addressing_style": "path"}, proxies={})
     changes = ChangeBucket(session.client("s3", endpoint_url=s3_url, config=config), "changes")
