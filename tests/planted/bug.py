@@ -46,9 +46,9 @@ NO_SECOND_CHECK = Edit(
     "    return\n    match action:\n        case actions.FormCluster(record):",
 )
 DECISIONS, SCENARIOS = "tests/unit/core/test_decisions.py", "tests/unit/controller/test_scenarios.py"
-HOOKS, TROUBLED = "tests/unit/controller/test_hooks.py", "tests/unit/controller/test_troubled_members.py"
-ZERO, LOST = "tests/unit/controller/test_scale_to_zero.py", "tests/unit/controller/test_lost_cluster.py"
-FAILED_CALLS, DEAD = "tests/unit/controller/test_failed_calls.py", "tests/unit/controller/test_dead_hosts.py"
+HOOKS, TROUBLED = "tests/unit/controller/test_reconcile_heartbeats.py", "tests/unit/core/rules/test_corruption.py"
+ZERO, LOST = "tests/unit/core/rules/test_scale_to_zero.py", "tests/unit/core/rules/test_lost_cluster.py"
+FAILED_CALLS, DEAD = "tests/unit/controller/test_reconcile_failed_calls.py", "tests/unit/core/observation/test_grace.py"
 CHANGES, READING = "tests/unit/etcd/test_changes.py", "tests/unit/etcd/test_reading.py"
 STORE = ("tests/contract/test_record_store.py", "-k", "memory")
 AGENT_PLAN = "tests/unit/agent/test_plan.py"

@@ -175,7 +175,7 @@ LEAVING_BUGS = (
         "a timeout for each voter, and no limit for the cluster",
         core("rules/membership.py", "if cluster.can_remove(first) and _must_stay(cluster, first):", "if False:"),
         "unreplaced-3",
-        ("tests/unit/controller/test_leaving_voters.py",),
+        ("tests/unit/core/observation/test_leaving.py",),
         without_check=True,
     ),
     Bug(

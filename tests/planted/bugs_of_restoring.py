@@ -10,7 +10,7 @@ from tests.planted.bug import AWS, Bug, Edit, core
 _ON_A_LAPTOP = "a restore that a command carries out step by step"
 _RACE = "the cluster or the record changes between two steps of a restore"
 _DELETED_CHECK = "a check that is deleted"
-_REQUESTED = "tests/unit/controller/test_requested_restore.py"
+_REQUESTED = "tests/unit/core/rules/test_restoring.py"
 _SECOND_CHECK = ("tests/unit/core/test_invariants.py", "-k", "INV-12")
 
 

@@ -137,7 +137,7 @@ def test_the_controller_accepts_no_record_that_the_agents_refuse() -> None:
                 parse_record(text, parameter=PARAMETER, version=(record.previous_version or 0) + 1)
             except (RecordError, ReadError) as error:
                 refused.append(str(error))
-    # tests/unit/controller/test_odd_members.py shows that the controller writes these again.
+    # tests/unit/core/rules/test_publish_odd_members.py shows that the controller writes these again.
     assert [error for error in refused if "members[0].peer_urls is" not in error] == []
     assert len(found) / 20 < accepted < len(found), "the test needs both accepted and refused records"
 

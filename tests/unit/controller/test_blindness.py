@@ -15,7 +15,7 @@ from etcd_aws_cluster.core.stored.stage import is_retired
 from lab.local_aws.autoscaling.ports import ApiError
 from tests.fakes.fake_ec2 import FakeInstance
 from tests.support.operations import request_restore, with_data
-from tests.unit.controller.wired import Functions, deny
+from tests.support.wired_functions import Functions, deny
 from tests.world import RUN_S, formed
 
 HANGING_CALL_S = 9

@@ -11,7 +11,7 @@ from etcd_aws.commands.status import show, show_status
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.errors import AwsError, EtcdError, InvariantViolationError
 from tests.fakes.fake_clock import FakeClock
-from tests.unit.controller.wired import Functions, deny
+from tests.support.wired_functions import Functions, deny
 
 
 @pytest.fixture

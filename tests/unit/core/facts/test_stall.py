@@ -8,7 +8,7 @@ from etcd_aws.client.health import health
 from etcd_aws.client.lost_quorum import remedy
 from etcd_aws.client.status import parse_status
 from etcd_aws_cluster.api.metrics import Metric
-from tests.unit.controller.wired import Functions
+from tests.support.wired_functions import Functions
 
 
 @pytest.fixture
