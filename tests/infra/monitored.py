@@ -192,7 +192,7 @@ class Monitored(ExitStack):
         self._patch("runtime.telemetry.metrics", Mock())
         world.telemetry = Telemetry("etcd", settings_of(self.template).published_metrics)
         # Both would take half of the time.
-        self._patch("core.record.ClusterRecord.from_json", parse_record)
+        self._patch("core.stored.record.ClusterRecord.from_json", parse_record)
         world.check_promises = lambda: None
         world.certificates = CertificateEnds(cas=self.now + 3650 * DAY_S)
 

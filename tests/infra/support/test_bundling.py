@@ -11,8 +11,9 @@ from types import SimpleNamespace
 import pytest
 
 from etcd_aws_cdk.support.bundling import compile_for
+from lab.paths import ROOT
 
-SOURCE = Path(__file__).parents[2] / "lambda_src"
+SOURCE = ROOT / "lambda_src"
 
 
 @pytest.mark.parametrize("bundle", ["requirements", "requirements-signer"])

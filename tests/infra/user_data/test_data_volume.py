@@ -10,9 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from lab.paths import ROOT
 from tests.support.disk_files import MIB, NEW_CONTENTS, USES, new_disk, random_bytes
 
-SCRIPT = Path(__file__).parents[2] / "infra/etcd_aws_cdk/user_data/files/data-volume.sh"
+SCRIPT = ROOT / "infra/etcd_aws_cdk/user_data/files/data-volume.sh"
 LOCAL = "Amazon EC2 NVMe Instance Storage"
 BLKID = """
 [ -f "$4" ] && grep --quiet ours "$4" || exit 2
