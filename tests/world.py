@@ -43,7 +43,7 @@ from etcd_aws_cluster.core.stored.record import ClusterRecord, FinalSnapshot, Re
 from etcd_aws_cluster.core.stored.stage import has_cluster, is_forming, is_retired, stage_of
 from etcd_aws_cluster.runtime.process_memory import ProcessMemory
 from etcd_aws_cluster.runtime.telemetry import Telemetry
-from tests.fakes.etcd_hosts import Cluster, Process, endpoint_of
+from tests.fakes.etcd_hosts import FakeEtcdProcess, RaftCluster, endpoint_of
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_group import FakeGroup
 from tests.fakes.fake_membership import FakeEtcd
@@ -319,7 +319,7 @@ class World:
             elif self.boots.get(instance.instance_id, True) and not (process and process.is_running):
                 self.boot(instance.instance_id, record)
 
-    def _let_flap(self, process: Process, flapping: Flapping) -> None:
+    def _let_flap(self, process: FakeEtcdProcess, flapping: Flapping) -> None:
         started_at = flapping.last_start(self.clock.now())
         if process.is_running and process.started_at != started_at:
             self.etcd.stop(process.name)
@@ -353,7 +353,7 @@ class World:
         """Return what is in etcd."""
         return set(self.etcd.clusters[-1].data)
 
-    def cluster(self) -> Cluster:
+    def cluster(self) -> RaftCluster:
         """Return the only cluster."""
         (cluster,) = self.etcd.clusters
         return cluster

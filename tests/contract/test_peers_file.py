@@ -16,8 +16,8 @@ import pytest
 
 from lab.processes import free_ports
 from tests.contract.environment_file import as_systemd_reads_it
-from tests.fakes.fake_host_aws import FakeAws, Server, parameter
-from tests.support.agent_host import Host
+from tests.fakes.fake_host_aws import FakeAws, FakeAwsServer, parameter
+from tests.support.agent_host import AgentHost
 from tests.support.agent_records import INITIAL_CLUSTER_TOKEN, a_record, an_entry
 from tests.support.real_etcd import find_binary
 
@@ -31,13 +31,13 @@ Publish = Callable[..., None]
 @pytest.fixture
 def aws() -> Iterator[FakeAws]:
     fake = FakeAws(document={"instanceId": INSTANCE, "privateIp": ADDRESS, "region": "us-east-1"})
-    server = Server(fake)
+    server = FakeAwsServer(fake)
     yield fake
     server.close()
 
 
 @pytest.fixture
-def host(tmp_path: Path, aws: FakeAws) -> Host:
+def host(tmp_path: Path, aws: FakeAws) -> AgentHost:
     client_port, peer_port = map(str, free_ports(2))
     env = {
         "CLUSTER_NAME": "etcd",
@@ -50,11 +50,11 @@ def host(tmp_path: Path, aws: FakeAws) -> Host:
         "AWS_EC2_METADATA_SERVICE_ENDPOINT": aws.url,
     }
     (tmp_path / "lib").mkdir()
-    return Host(tmp_path, env)
+    return AgentHost(tmp_path, env)
 
 
 @pytest.fixture
-def publish(host: Host, aws: FakeAws) -> Publish:
+def publish(host: AgentHost, aws: FakeAws) -> Publish:
     """Publish a record with this host in it."""
 
     def write(*, state: str, started: bool) -> None:
@@ -65,7 +65,7 @@ def publish(host: Host, aws: FakeAws) -> Publish:
     return write
 
 
-def test_the_containers_keys_come_first_in_its_order_and_with_its_quotes(host: Host, publish: Publish) -> None:
+def test_the_containers_keys_come_first_in_its_order_and_with_its_quotes(host: AgentHost, publish: Publish) -> None:
     publish(state="new", started=False)
 
     assert host.run() == 0
@@ -79,7 +79,7 @@ def test_the_containers_keys_come_first_in_its_order_and_with_its_quotes(host: H
     ]
 
 
-def test_systemd_and_the_shell_read_the_same_values(host: Host, publish: Publish) -> None:
+def test_systemd_and_the_shell_read_the_same_values(host: AgentHost, publish: Publish) -> None:
     publish(state="new", started=False)
     host.run()
 
@@ -91,7 +91,7 @@ def test_systemd_and_the_shell_read_the_same_values(host: Host, publish: Publish
 
 
 @contextmanager
-def etcd_running(host: Host, *flags: str, binary: Path | None = None) -> Iterator[Path]:
+def etcd_running(host: AgentHost, *flags: str, binary: Path | None = None) -> Iterator[Path]:
     """Run a real etcd with the file's variables, and yield the path of its log."""
     binary = binary or find_binary("3.5")
     environment = {**as_systemd_reads_it(host.peers_file), "ETCD_DATA_DIR": str(host.data_dir)}
@@ -105,7 +105,7 @@ def etcd_running(host: Host, *flags: str, binary: Path | None = None) -> Iterato
             process.wait(timeout=60)
 
 
-def ask(host: Host, path: str, body: dict[str, Any]) -> dict[str, Any]:
+def ask(host: AgentHost, path: str, body: dict[str, Any]) -> dict[str, Any]:
     """Ask etcd on its private address, waiting until it serves."""
     url = f"http://{ADDRESS}:{host.env['ETCD_CLIENT_PORT']}{path}"
     until = time.monotonic() + READY_WITHIN_S
@@ -120,7 +120,7 @@ def ask(host: Host, path: str, body: dict[str, Any]) -> dict[str, Any]:
 
 
 @pytest.mark.real_etcd
-def test_a_stock_etcd_forms_a_cluster_from_nothing_but_the_file(host: Host, publish: Publish) -> None:
+def test_a_stock_etcd_forms_a_cluster_from_nothing_but_the_file(host: AgentHost, publish: Publish) -> None:
     publish(state="new", started=False)
     assert host.run() == 0
 
@@ -137,7 +137,7 @@ def test_a_stock_etcd_forms_a_cluster_from_nothing_but_the_file(host: Host, publ
 
 
 @pytest.mark.real_etcd
-def test_etcd_restarts_with_its_data_before_and_after_the_record_knows_it(host: Host, publish: Publish) -> None:
+def test_etcd_restarts_with_its_data_before_and_after_the_record_knows_it(host: AgentHost, publish: Publish) -> None:
     publish(state="new", started=False)
     assert host.run() == 0
     with etcd_running(host):
@@ -146,29 +146,31 @@ def test_etcd_restarts_with_its_data_before_and_after_the_record_knows_it(host: 
     for state, started in (("new", False), ("existing", True)):
         publish(state=state, started=started)
         assert host.run() == 0
-        assert host.values()["ETCD_INITIAL_CLUSTER_STATE"] == state
+        assert host.peers_variables()["ETCD_INITIAL_CLUSTER_STATE"] == state
         with etcd_running(host):
             assert ask(host, "/v3/kv/range", {"key": "YQ=="})["kvs"][0]["value"] == "Yg=="
 
 
 @pytest.mark.real_etcd
-def test_data_of_another_incarnation_does_not_keep_a_new_member_from_starting(host: Host, publish: Publish) -> None:
+def test_data_of_another_incarnation_does_not_keep_a_new_member_from_starting(
+    host: AgentHost, publish: Publish
+) -> None:
     publish(state="new", started=False)
     assert host.run() == 0
     with etcd_running(host):
         ask(host, "/v3/kv/put", {"key": "YQ==", "value": "Yg=="})
-    host.has_marker(incarnation="g0")
+    host.write_marker(incarnation="g0")
     host.peers_file.unlink()  # an image that was made of a member has its data, and a file that names that member
 
     assert host.run() == 0
 
     with etcd_running(host):
         assert "kvs" not in ask(host, "/v3/kv/range", {"key": "YQ=="})
-    assert len(host.precious()) == 2
+    assert len(host.wal_files()) == 2
 
 
 @pytest.mark.real_etcd
-def test_a_unit_that_sets_urls_by_flags_works_with_the_minimal_keys(host: Host, publish: Publish) -> None:
+def test_a_unit_that_sets_urls_by_flags_works_with_the_minimal_keys(host: AgentHost, publish: Publish) -> None:
     host.env["ETCD_PEERS_KEYS"] = "minimal"
     publish(state="new", started=False)
     assert host.run() == 0
@@ -185,14 +187,14 @@ def test_a_unit_that_sets_urls_by_flags_works_with_the_minimal_keys(host: Host, 
 
 @pytest.mark.real_etcd
 def test_a_proxy_finds_its_cluster_though_all_members_that_it_knew_are_gone(
-    host: Host, aws: FakeAws, publish: Publish, tmp_path: Path
+    host: AgentHost, aws: FakeAws, publish: Publish, tmp_path: Path
 ) -> None:
     etcd = find_binary("3.5")  # the last with a proxy
     publish(state="new", started=False)
     assert host.run() == 0
     publish(state="existing", started=True)
     (port,) = free_ports(1)
-    proxy = Host(tmp_path / "proxy", {**host.env, "PROXY_ASG": "etcd", "ETCD_CLIENT_PORT": str(port)})
+    proxy = AgentHost(tmp_path / "proxy", {**host.env, "PROXY_ASG": "etcd", "ETCD_CLIENT_PORT": str(port)})
     proxy.env["ETCD_PEERS_FILE"] = str(proxy.peers_file)
     proxy.env["ETCD_DATA_DIR"] = str(proxy.data_dir)
     known = proxy.data_dir / "proxy" / "cluster"

@@ -21,10 +21,10 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from lab.paths import etcd_version
 from lab.processes import free_ports
 from tests.contract.environment_file import as_systemd_reads_it
-from tests.fakes.fake_host_aws import Server
+from tests.fakes.fake_host_aws import FakeAwsServer
 from tests.fakes.fake_signer_aws import RECORD, SIGNER, PkiAws
 from tests.support.agent_authority import Authority, key_pem, new_key
-from tests.support.agent_host import Host
+from tests.support.agent_host import AgentHost
 from tests.support.agent_records import a_record, an_entry
 from tests.support.real_etcd import V3, _free_address, eventually, find_binary
 
@@ -47,7 +47,7 @@ class Member:
 
     instance: str
     address: str
-    host: Host
+    host: AgentHost
     aws: PkiAws
     shown: str = "host"
 
@@ -112,7 +112,7 @@ class Hosts:
         instance, address = f"i-0000000{next(self._numbers)}", _free_address()
         document = {"instanceId": instance, "privateIp": address, "region": "us-east-1"}
         aws = PkiAws(document=document, ca=self.ca, parameters=self._parameters)
-        self._resources.callback(Server(aws).close)
+        self._resources.callback(FakeAwsServer(aws).close)
         root = self._directory / instance
         (root / "lib").mkdir(parents=True)
         env = {
@@ -128,7 +128,7 @@ class Hosts:
             "AWS_EC2_METADATA_SERVICE_ENDPOINT": aws.url,
             **env,
         }
-        return Member(instance, address, Host(root, env), aws)
+        return Member(instance, address, AgentHost(root, env), aws)
 
     def publish(self, members: list[Member], *, peer: str, client: str) -> None:
         entries = [an_entry(m.instance, address=m.address, peer_urls=[f"{peer}://{m.address}:2380"]) for m in members]
@@ -258,7 +258,7 @@ def test_where_urls_are_http_certificates_do_no_harm(hosts: Hosts) -> None:
 
     answered(lambda: member.put(scheme="http"))
 
-    assert member.host.values()["ETCD_CLIENT_CERT_AUTH"] == "true"
+    assert member.host.peers_variables()["ETCD_CLIENT_CERT_AUTH"] == "true"
     assert member.read(scheme="http") == "Yg=="
     with pytest.raises(UNANSWERED):
         member.read()
@@ -279,7 +279,7 @@ def test_a_proxy_with_own_certificates_reaches_a_cluster_that_requires_them(host
         each.aws.secrets[SECRET.replace("{instance_id}", each.instance)] = json.dumps(material)
     hosts.publish([member], peer="https", client="https")
     assert (member.host.run(), proxy.host.run()) == (0, 0)
-    assert proxy.host.values()["ETCD_PROXY"] == "on"
+    assert proxy.host.peers_variables()["ETCD_PROXY"] == "on"
     if hosts.version >= "3.6":
         pytest.skip("not run: etcd 3.6 and newer have no proxy")
     hosts.start(member)

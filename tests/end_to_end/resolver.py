@@ -9,7 +9,7 @@ from lab.resolver import Resolver
 from tests.support.lab_harness import LabHarness
 
 
-class Etcdctl:
+class EtcdctlInVpc:
     """etcdctl on a host of the VPC, with the VPC's resolver and the administrator's certificate."""
 
     def __init__(self, deployed: LabHarness, resolver: Resolver) -> None:

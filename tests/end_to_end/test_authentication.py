@@ -169,7 +169,7 @@ def accepts_password(lab, login):
 
 def assert_clients_are_as_declared(lab):
     """Assert this of the cluster as it is now, without a run of the controller."""
-    addresses = LabHarness(lab).names()[f"{urlsplit(LabHarness(lab).endpoint()).hostname}.", "A"]
+    addresses = LabHarness(lab).dns_records()[f"{urlsplit(LabHarness(lab).endpoint()).hostname}.", "A"]
     assert addresses == {urlsplit(url).hostname for url in lab.client_urls()}
     assert status(lab)["authentication"]["enabled"]
 

@@ -23,7 +23,7 @@ from lab.local_aws.autoscaling.ports import Pace
 from lab.paths import LabError
 from lab.resolver import Resolver, can_resolve
 from tests.end_to_end.deployed_roles import DeployedRoles
-from tests.end_to_end.resolver import Etcdctl
+from tests.end_to_end.resolver import EtcdctlInVpc
 from tests.end_to_end.tls import (
     CLIENT_PORT,
     PEER_PORT,
@@ -41,10 +41,10 @@ needs_names = pytest.mark.skipif(not can_resolve(), reason="needs to mount, and 
 
 
 @pytest.fixture
-def etcdctl(deployed: LabHarness, tmp_path: Path) -> Iterator[Etcdctl]:
+def etcdctl(deployed: LabHarness, tmp_path: Path) -> Iterator[EtcdctlInVpc]:
     resolver_of_the_vpc = str(ipaddress.ip_network(deployed.lab.state.cidr)[2])
     with Resolver(resolver_of_the_vpc, deployed.names, tmp_path) as resolver:
-        yield Etcdctl(deployed, resolver)
+        yield EtcdctlInVpc(deployed, resolver)
 
 
 def test_resolvers_cache_a_missing_name_for_30_seconds(deployed: LabHarness) -> None:
@@ -342,7 +342,7 @@ def replace_all_and_kill_the_leader(deployed: LabHarness) -> None:
 
 @needs_names
 def test_a_watch_sees_each_write_once_and_in_order_though_all_members_are_replaced(
-    deployed: LabHarness, etcdctl: Etcdctl, tmp_path: Path
+    deployed: LabHarness, etcdctl: EtcdctlInVpc, tmp_path: Path
 ) -> None:
     lab, endpoint, events = deployed.lab, f"--endpoints={deployed.endpoint()}", tmp_path / "events"
     revision = json.loads(etcdctl.run(endpoint, "get", "x", "--write-out=json"))["header"]["revision"]
@@ -376,7 +376,7 @@ def records_of_the_voters(deployed: LabHarness) -> dict[tuple[str, str], set[str
 
 
 @needs_names
-def test_a_client_finds_the_voters_by_srv_records(deployed: LabHarness, etcdctl: Etcdctl) -> None:
+def test_a_client_finds_the_voters_by_srv_records(deployed: LabHarness, etcdctl: EtcdctlInVpc) -> None:
     expected = records_of_the_voters(deployed)
-    deployed.lab.wait_for(lambda: deployed.names() == expected, SETTLE_S, "the names to be those of the voters")
+    deployed.lab.wait_for(lambda: deployed.dns_records() == expected, SETTLE_S, "the names to be those of the voters")
     assert etcdctl.run("--discovery-srv=etcd.etcd.internal", "put", "found", "by service") == "OK\n"

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 import pytest
 
 from lab import Lab
-from tests.end_to_end.tls import CLIENT_PORT, PEER_PORT, OwnPki, addresses, answers, served, write
+from tests.end_to_end.tls import CLIENT_PORT, PEER_PORT, OwnPki, addresses, answers, served_certificate, write_material
 from tests.support.lab_harness import SETTINGS, SETTLE_S
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(600)]
@@ -44,7 +44,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory, pki: OwnPki) -> Iterator[Lab]:
                 "etcd:host_tls_source": f"ssm:{HOSTS}/{{private_ip}}",
             }
         )
-        write(started.tls.files, pki.material(""))
+        write_material(started.tls.files, pki.material(""))
         started.wait_in_service(3, SETTLE_S)
         yield started
 
@@ -52,7 +52,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory, pki: OwnPki) -> Iterator[Lab]:
 def test_each_host_serves_the_certificate_made_for_its_address(lab: Lab) -> None:
     for address in addresses(lab).values():
         for port in (CLIENT_PORT, PEER_PORT):
-            assert served(lab, address, port).subject.rfc4514_string() == f"CN=host {address}"
+            assert served_certificate(lab, address, port).subject.rfc4514_string() == f"CN=host {address}"
             assert answers(address, port, files=lab.tls.ready())
             assert not answers(address, port, files=None)
 

@@ -19,8 +19,8 @@ from tests.end_to_end.tls import (
     addresses,
     answers,
     answers_in_the_clear,
-    served,
-    write,
+    served_certificate,
+    write_material,
 )
 from tests.support.lab_harness import SETTINGS, SETTLE_S
 
@@ -32,7 +32,7 @@ HTTP = {"etcd_client_scheme": "http", "etcd_peer_scheme": "http", "clients": jso
 BOTH_CAS = {"ca_trusted": "1,2"}
 
 
-class Cluster:
+class RedeployedCluster:
     """The cluster that these tests deploy again and again."""
 
     def __init__(self, lab: Lab) -> None:
@@ -50,7 +50,7 @@ class Cluster:
 
     def certificates(self) -> list[x509.Certificate]:
         """The certificates that members show clients now."""
-        return [served(self.lab, each, CLIENT_PORT) for each in addresses(self.lab).values()]
+        return [served_certificate(self.lab, each, CLIENT_PORT) for each in addresses(self.lab).values()]
 
     def issuers(self) -> set[str]:
         """The CAs that have issued the members' certificates."""
@@ -68,19 +68,19 @@ def foreign_ca() -> OwnPki:
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory, foreign_ca: OwnPki) -> Iterator[Cluster]:
+def cluster(tmp_path_factory: pytest.TempPathFactory, foreign_ca: OwnPki) -> Iterator[RedeployedCluster]:
     """Three instances in service, by http."""
     with Lab(tmp_path_factory.mktemp("lab")) as lab:
         # Permission to write parameters must not be enough to add a trusted CA.
         bundle = foreign_ca.material("any")["ca"]
         lab.ssm.put_parameter(Name="/etcd-aws-cluster/etcd/ca-bundle", Value=bundle, Type="String")
-        made = Cluster(lab)
+        made = RedeployedCluster(lab)
         made.deploy(**HTTP)
         yield made
 
 
 @pytest.fixture
-def clients(cluster: Cluster) -> Iterator[Clients]:
+def clients(cluster: RedeployedCluster) -> Iterator[Clients]:
     """A client that writes all the time; at the end no acknowledged write is lost."""
     with Clients(cluster.urls, cluster.lab.tls) as writing:
         yield writing
@@ -88,7 +88,7 @@ def clients(cluster: Cluster) -> Iterator[Clients]:
 
 
 @pytest.mark.usefixtures("clients")
-def test_a_cluster_goes_from_http_to_https_under_writes(cluster: Cluster) -> None:
+def test_a_cluster_goes_from_http_to_https_under_writes(cluster: RedeployedCluster) -> None:
     # The last step also trusts the next CA.
     for step in (HTTP | {"tls_transition": "true"}, {"tls_transition": "true"}, BOTH_CAS):
         cluster.deploy(**step)
@@ -97,16 +97,18 @@ def test_a_cluster_goes_from_http_to_https_under_writes(cluster: Cluster) -> Non
             assert answers_in_the_clear(address, CLIENT_PORT) is ("tls_transition" in step)
 
 
-def test_no_member_trusts_a_ca_from_parameter_store(cluster: Cluster, foreign_ca: OwnPki, tmp_path: Path) -> None:
+def test_no_member_trusts_a_ca_from_parameter_store(
+    cluster: RedeployedCluster, foreign_ca: OwnPki, tmp_path: Path
+) -> None:
     files = ClientFiles.below(tmp_path)
-    write(files, foreign_ca.material("root"))
+    write_material(files, foreign_ca.material("root"))
     for address in addresses(cluster.lab).values():
         assert answers(address, CLIENT_PORT, files=cluster.lab.tls.ready())
         assert not answers(address, CLIENT_PORT, files=files)
 
 
 @pytest.mark.usefixtures("clients")
-def test_certificates_are_renewed_without_a_restart_of_etcd(cluster: Cluster) -> None:
+def test_certificates_are_renewed_without_a_restart_of_etcd(cluster: RedeployedCluster) -> None:
     pids, before = cluster.etcd_pids(), {each.serial_number for each in cluster.certificates()}
     cluster.lab.renew_certificates()
     cluster.lab.wait_for(
@@ -116,7 +118,7 @@ def test_certificates_are_renewed_without_a_restart_of_etcd(cluster: Cluster) ->
 
 
 @pytest.mark.usefixtures("clients")
-def test_the_ca_is_replaced_under_writes(cluster: Cluster) -> None:
+def test_the_ca_is_replaced_under_writes(cluster: RedeployedCluster) -> None:
     first, second = "CN=etcd CA 1,O=etcd", "CN=etcd CA 2,O=etcd"
     assert cluster.issuers() == {first}
     cluster.deploy(**BOTH_CAS, ca_signing="2")

@@ -29,7 +29,7 @@ def addresses(lab: Lab) -> dict[str, str]:
     }
 
 
-def served(lab: Lab, address: str, port: int) -> x509.Certificate:
+def served_certificate(lab: Lab, address: str, port: int) -> x509.Certificate:
     """Return the certificate that a member serves now, without verifying it."""
     files, context = lab.tls.ready(), ssl.create_default_context()
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
@@ -95,7 +95,7 @@ def _everything(lab: Lab) -> Iterator[tuple[str, str]]:
         yield path.name, path.read_text(encoding="utf-8", errors="replace")
 
 
-def write(files: ClientFiles, material: dict[str, str]) -> None:
+def write_material(files: ClientFiles, material: dict[str, str]) -> None:
     """Write what ``OwnPki.material`` returns."""
     files.ca.parent.mkdir(parents=True, exist_ok=True)
     for path, name in ((files.ca, "ca"), (files.certificate, "cert"), (files.key, "key")):

@@ -37,7 +37,7 @@ from tests.explorer.state import (
     has_quorum,
     with_node,
 )
-from tests.fakes.etcd_hosts import Cluster, endpoint_of
+from tests.fakes.etcd_hosts import RaftCluster, endpoint_of
 from tests.fakes.etcd_rules import UNHEALTHY_CLUSTER
 from tests.fakes.fake_membership import FakeEtcd
 
@@ -71,7 +71,7 @@ class PairedEtcd:
         self.lead()
 
     @property
-    def cluster(self) -> Cluster:
+    def cluster(self) -> RaftCluster:
         """The fake's cluster."""
         return self.fake.clusters[0]
 

@@ -40,7 +40,7 @@ def endpoint_of(peer_url: str) -> str:
 
 
 @dataclass(eq=False)
-class Cluster:
+class RaftCluster:
     """What the members agree on.
 
     Attributes:
@@ -70,7 +70,7 @@ class Cluster:
 
 
 @dataclass(eq=False)
-class Process:
+class FakeEtcdProcess:
     """One etcd on its host, and its data directory.
 
     Attributes:
@@ -91,7 +91,7 @@ class Process:
 
     name: str
     peer_url: str
-    cluster: Cluster | None = None
+    cluster: RaftCluster | None = None
     member_id: MemberId = NO_MEMBER
     is_running: bool = False
     is_hung: bool = False
@@ -139,8 +139,8 @@ class EtcdHosts:
     def __init__(
         self, *, clock: Clock | None = None, catches_up_at_once: bool = False, notices_hung: bool = False
     ) -> None:
-        self.clusters: list[Cluster] = []
-        self.processes: dict[str, Process] = {}
+        self.clusters: list[RaftCluster] = []
+        self.processes: dict[str, FakeEtcdProcess] = {}
         self._clock = clock
         self.catches_up_at_once = catches_up_at_once
         self.notices_hung = notices_hung
@@ -150,7 +150,7 @@ class EtcdHosts:
         self._cut_links: list[tuple[str, str]] = []
         self._counted_until: int | None = None
 
-    def form(self, peer_urls: Mapping[str, str], *, token: str = "etcd-1") -> Cluster:  # noqa: S107 - names a cluster
+    def form(self, peer_urls: Mapping[str, str], *, token: str = "etcd-1") -> RaftCluster:  # noqa: S107 - names a cluster
         """Start one new cluster, all members at once; a second call starts an unrelated cluster."""
         for name in peer_urls:
             self.start_new(name, peer_urls, token=token)
@@ -169,13 +169,13 @@ class EtcdHosts:
                 Member(member_id=MemberId(id_of(token, url)), name=member_name, peer_urls=(url,))
                 for member_name, url in initial_cluster.items()
             )
-            cluster = Cluster(token, cluster_id, {m.member_id: m for m in members})
+            cluster = RaftCluster(token, cluster_id, {m.member_id: m for m in members})
             self.clusters.append(cluster)
         url = initial_cluster[name]
         member_id = MemberId(id_of(token, url))
         if member_id in cluster.have_run:
             return False
-        self.processes[name] = Process(name, url, cluster=cluster, member_id=member_id, is_caught_up=True)
+        self.processes[name] = FakeEtcdProcess(name, url, cluster=cluster, member_id=member_id, is_caught_up=True)
         self._run(self.processes[name])
         return True
 
@@ -188,7 +188,7 @@ class EtcdHosts:
         if process is None or (peer_url is not None and process.peer_url != peer_url):
             if peer_url is None:
                 raise ValueError(f"{name} is new: its first start needs a peer_url")
-            process = self.processes[name] = Process(name, peer_url)
+            process = self.processes[name] = FakeEtcdProcess(name, peer_url)
         if process.is_volume_full or (process.cluster is None and not self._join(process)):
             return False
         if process.cluster is None or process.member_id in process.cluster.removed:
@@ -253,7 +253,7 @@ class EtcdHosts:
         self.exhaust_connections(name)
         self.processes[name].is_accept_queue_full = True
 
-    def stall(self, cluster: Cluster, *, is_stalled: bool = True) -> None:
+    def stall(self, cluster: RaftCluster, *, is_stalled: bool = True) -> None:
         """Drop the leader's log entries, but not its heartbeats."""
         self.count()
         cluster.is_stalled = is_stalled
@@ -299,7 +299,7 @@ class EtcdHosts:
         duration_s = self._backlog_s(process) if is_lagging else _SYNCS_PER_WRITE * commit_s
         return duration_s if duration_s < REQUEST_TIMEOUT_S else math.inf
 
-    def _backlog_s(self, process: Process) -> float:
+    def _backlog_s(self, process: FakeEtcdProcess) -> float:
         second = int(self.time()) if self.time else 0
         return process.sync_s * _SYNCS_PER_WRITE_WHILE_LAGGING[second % len(_SYNCS_PER_WRITE_WHILE_LAGGING)]
 
@@ -355,18 +355,18 @@ class EtcdHosts:
         process.connected_at = self._now()
         self._settle()
 
-    def cluster_of(self, name: str) -> Cluster:
+    def cluster_of(self, name: str) -> RaftCluster:
         """Return the cluster that a process belongs to."""
         cluster = self.processes[name].cluster
         if cluster is None:
             raise ValueError(f"{name} has no data: it belongs to no cluster")
         return cluster
 
-    def has_quorum(self, cluster: Cluster) -> bool:
+    def has_quorum(self, cluster: RaftCluster) -> bool:
         """Whether a majority of the voters runs, connected and caught up."""
         return bool(self._electable(cluster))
 
-    def hears(self, process: Process, other: Process) -> bool:
+    def hears(self, process: FakeEtcdProcess, other: FakeEtcdProcess) -> bool:
         """Whether a process counts another as connected."""
         if not process.is_connected or not other.is_running or other.is_partitioned or process.deaf_to == other.name:
             return False
@@ -377,11 +377,11 @@ class EtcdHosts:
     def _now(self) -> float:
         return self._clock.now() if self._clock else 0.0
 
-    def _run(self, process: Process) -> None:
+    def _run(self, process: FakeEtcdProcess) -> None:
         self.count()
         process.started_at = self.time() if self.time else None
         process.counters = Counters()
-        process.open_files = Process.open_files
+        process.open_files = FakeEtcdProcess.open_files
         process.is_accept_queue_full = False
         if process.cluster is not None:
             process.cluster.have_run.add(process.member_id)
@@ -391,7 +391,7 @@ class EtcdHosts:
         process.connected_at = self._now()
         self._settle()
 
-    def _join(self, process: Process) -> bool:
+    def _join(self, process: FakeEtcdProcess) -> bool:
         for cluster in self.clusters:
             for member in cluster.members.values():
                 if process.peer_url in member.peer_urls and member.member_id not in cluster.have_run:
@@ -405,7 +405,7 @@ class EtcdHosts:
         """Let a member miss so much of the log that it gets a copy of the leader's database."""
         self._copy(self.processes[name], self.cluster_of(name))
 
-    def _copy(self, process: Process, cluster: Cluster) -> None:
+    def _copy(self, process: FakeEtcdProcess, cluster: RaftCluster) -> None:
         leader = self._process_of(cluster, cluster.leader_id)
         process.damage, process.copies = leader.damage if leader else 0, process.copies + 1
 
@@ -426,7 +426,7 @@ class EtcdHosts:
                 if self._leader_of(process) and math.isfinite(process.sync_s):
                     self._replicate(process, cluster)
 
-    def _electable(self, cluster: Cluster) -> set[MemberId]:
+    def _electable(self, cluster: RaftCluster) -> set[MemberId]:
         """Return the voters that can become the leader or stay it: they reach a majority, and send heartbeats."""
         acting = self._acting_processes(cluster)
         majority = len(cluster.voters) // 2 + 1
@@ -438,28 +438,28 @@ class EtcdHosts:
         # Nobody can win an election against the leader, so a leader whose disk hangs keeps its role.
         return {p.member_id for p in connected}
 
-    def _spread_leader(self, cluster: Cluster) -> None:
+    def _spread_leader(self, cluster: RaftCluster) -> None:
         for process in self.processes.values():
             if process.cluster is cluster and math.isfinite(process.sync_s):
                 leader = self._leader_of(process)
                 is_heard = leader is not None and math.isfinite(self._commit_s(leader))
                 process.known_leader = cluster.leader_id if is_heard else None
 
-    def _leader_of(self, process: Process) -> Process | None:
+    def _leader_of(self, process: FakeEtcdProcess) -> FakeEtcdProcess | None:
         """Return the leader, if the process is connected to it."""
         if process.cluster is None or not process.is_connected:
             return None
         leader = self._process_of(process.cluster, process.cluster.leader_id)
         return None if leader is None or self.is_cut(process.name, leader.name) else leader
 
-    def _commit_s(self, leader: Process) -> float:
+    def _commit_s(self, leader: FakeEtcdProcess) -> float:
         """Return the sync time that limits a commit: the leader's, or the slowest one of the fastest majority."""
         cluster = self.cluster_of(leader.name)
         syncs_s = sorted(p.sync_s for p in self._acting_processes(cluster) if not self.is_cut(leader.name, p.name))
         majority = len(cluster.voters) // 2 + 1
         return max(leader.sync_s, syncs_s[majority - 1]) if len(syncs_s) >= majority else math.inf
 
-    def lead(self, cluster: Cluster, leader_id: MemberId | None) -> None:
+    def lead(self, cluster: RaftCluster, leader_id: MemberId | None) -> None:
         """Change the leader. A new leader has not seen any member catch up yet."""
         if cluster.leader_id != leader_id:
             self.count()
@@ -468,7 +468,7 @@ class EtcdHosts:
             cluster.in_sync.clear()
             self._spread_leader(cluster)
 
-    def _replicate(self, process: Process, cluster: Cluster) -> None:
+    def _replicate(self, process: FakeEtcdProcess, cluster: RaftCluster) -> None:
         if process.is_caught_up:
             process.applied_index = cluster.index
             cluster.in_sync.add(process.member_id)
@@ -480,11 +480,11 @@ class EtcdHosts:
                 client_urls=(endpoint_of(process.peer_url),),
             )
 
-    def _acting(self, cluster: Cluster) -> set[MemberId]:
+    def _acting(self, cluster: RaftCluster) -> set[MemberId]:
         """Return the voters that vote and store."""
         return {process.member_id for process in self._acting_processes(cluster)}
 
-    def _acting_processes(self, cluster: Cluster) -> list[Process]:
+    def _acting_processes(self, cluster: RaftCluster) -> list[FakeEtcdProcess]:
         voters = {v.member_id for v in cluster.voters}
         return [
             p
@@ -492,11 +492,11 @@ class EtcdHosts:
             if p.cluster is cluster and p.member_id in voters and p.is_connected and p.is_caught_up
         ]
 
-    def _process_of(self, cluster: Cluster, member_id: MemberId | None) -> Process | None:
+    def _process_of(self, cluster: RaftCluster, member_id: MemberId | None) -> FakeEtcdProcess | None:
         processes = self.processes.values()
         return next((p for p in processes if p.cluster is cluster and p.member_id == member_id), None)
 
-    def _at(self, endpoint: str) -> Process:
+    def _at(self, endpoint: str) -> FakeEtcdProcess:
         """Return the process at an endpoint; the running one, where an address had several."""
         here = [p for p in self.processes.values() if endpoint_of(p.peer_url) == endpoint]
         if not here:

@@ -206,7 +206,7 @@ class AutoScalingClient(_Client):
 
 
 @dataclass
-class Outbox:
+class RecordingOutbox:
     """Keeps what Auto Scaling sends: lab.local_aws.autoscaling.ports.Outbox."""
 
     events: list[dict[str, Any]] = field(default_factory=list)
@@ -219,7 +219,7 @@ class Outbox:
         self.transitions.append(record)
 
 
-def auto_scaling(clock: Clock, ec2: FakeEc2, outbox: Outbox, pace: Pace) -> AutoScaling:
+def auto_scaling(clock: Clock, ec2: FakeEc2, outbox: RecordingOutbox, pace: Pace) -> AutoScaling:
     """Return an account's Auto Scaling without a group."""
     numbers = itertools.count(1)
     return AutoScaling(

@@ -23,7 +23,7 @@ from lab.local_aws.autoscaling.ports import Pace
 
 from .failures import Failures
 from .fake_clock import FakeClock
-from .fake_ec2 import SUBNETS, TEMPLATE, AutoScalingClient, FakeEc2, Outbox, auto_scaling
+from .fake_ec2 import SUBNETS, TEMPLATE, AutoScalingClient, FakeEc2, RecordingOutbox, auto_scaling
 
 HOOKS = {Transition.LAUNCHING: "etcd-launch", Transition.TERMINATING: "etcd-terminate"}
 _PASS_BY_THEMSELVES = {State.PENDING, State.PENDING_PROCEED, State.TERMINATING}
@@ -46,7 +46,7 @@ class FakeGroup(AutoScalingInstanceGroup):
         self.name = name
         self.instances = FakeEc2(clock)
         self.pace = Pace(0, 0, 0)
-        self._aws = auto_scaling(clock, self.instances, Outbox(), self.pace)
+        self._aws = auto_scaling(clock, self.instances, RecordingOutbox(), self.pace)
         self.api = AutoScalingClient(self._aws)
         super().__init__(autoscaling=self.api, ec2=self.instances, name=name, hook_names=HOOKS)  # type: ignore[arg-type]
         self.api.create_auto_scaling_group(

@@ -117,7 +117,7 @@ class FakeAws:
         return Scripted(404, b"")
 
 
-class Handler(BaseHTTPRequestHandler):
+class FakeAwsHandler(BaseHTTPRequestHandler):
     """Hands every request to the FakeAws of its server."""
 
     protocol_version = "HTTP/1.1"
@@ -158,12 +158,12 @@ class Handler(BaseHTTPRequestHandler):
             self.wfile.write(bytes([byte]))
 
 
-class Server:
+class FakeAwsServer:
     """Serves a FakeAws on an ephemeral loopback port."""
 
     def __init__(self, fake: FakeAws, *, tls: ssl.SSLContext | None = None) -> None:
         self._stopping = threading.Event()
-        handler = type("HandlerOfThisServer", (Handler,), {"fake": fake, "stopping": self._stopping})
+        handler = type("HandlerOfThisServer", (FakeAwsHandler,), {"fake": fake, "stopping": self._stopping})
         self._server = ThreadingHTTPServer(("127.0.0.1", 0), handler)
         self._server.daemon_threads = True
         self._server.block_on_close = False

@@ -23,7 +23,15 @@ from etcd_aws_cluster.core.ports import Clock
 from etcd_aws_cluster.etcd.v3 import NO_LEADER
 from etcd_aws_cluster.etcd.wire import with_error
 from tests.fakes import etcd_rules as rules_
-from tests.fakes.etcd_hosts import CONTROLLER, MAX_OPEN_FILES, Cluster, EtcdHosts, Process, endpoint_of, id_of
+from tests.fakes.etcd_hosts import (
+    CONTROLLER,
+    MAX_OPEN_FILES,
+    EtcdHosts,
+    FakeEtcdProcess,
+    RaftCluster,
+    endpoint_of,
+    id_of,
+)
 from tests.fakes.etcd_rules import Rules, Voters, refuses_addition, refuses_promotion, refuses_removal
 
 HEALTH_INTERVAL_S = 5.0
@@ -190,7 +198,7 @@ class FakeEtcd(EtcdHosts):
 
         self._commit("move_leadership", process, apply, f"{target:x}")
 
-    def fragment(self, cluster: Cluster, *, free_bytes: int) -> None:
+    def fragment(self, cluster: RaftCluster, *, free_bytes: int) -> None:
         """Leave free space in the database files of all members."""
         self.free_bytes |= {p.name: free_bytes for p in self.processes.values() if p.cluster is cluster}
 
@@ -279,7 +287,7 @@ class FakeEtcd(EtcdHosts):
         self._reach_voter(endpoint)
         self.alarms.discard(alarm)
 
-    def _new_id(self, cluster: Cluster, peer_url: str) -> MemberId:
+    def _new_id(self, cluster: RaftCluster, peer_url: str) -> MemberId:
         self._serial += 1
         return MemberId(id_of(cluster.token, peer_url, str(int(self._now()) if self._clock else self._serial)))
 
@@ -287,11 +295,11 @@ class FakeEtcd(EtcdHosts):
         if why:
             raise refusal(rules_.V2_REJECTION if self._is_v2 else why)
 
-    def _voters(self, process: Process, cluster: Cluster) -> Voters:
+    def _voters(self, process: FakeEtcdProcess, cluster: RaftCluster) -> Voters:
         voters = cluster.voters
         return Voters(len(voters), sum(v.name != "" for v in voters), self._connected_to(process, cluster))
 
-    def _reach(self, endpoint: str) -> tuple[Process, Cluster]:
+    def _reach(self, endpoint: str) -> tuple[FakeEtcdProcess, RaftCluster]:
         here = [p for p in self.processes.values() if endpoint_of(p.peer_url) == endpoint and p.is_running]
         if not here or here[0].cluster is None:
             raise EtcdError(f"{endpoint}: connection refused", symptom=Symptom.REFUSED)
@@ -301,14 +309,14 @@ class FakeEtcd(EtcdHosts):
             raise EtcdError(f"{endpoint}: no answer", timed_out=True)
         return here[0], here[0].cluster
 
-    def _reach_voter(self, endpoint: str) -> tuple[Process, Cluster]:
+    def _reach_voter(self, endpoint: str) -> tuple[FakeEtcdProcess, RaftCluster]:
         process, cluster = self._reach(endpoint)
         member = cluster.members.get(process.member_id)
         if member is not None and member.is_learner:
             raise refusal(rules_.NOT_FOR_LEARNERS)
         return process, cluster
 
-    def _connected_to(self, process: Process, cluster: Cluster) -> int:
+    def _connected_to(self, process: FakeEtcdProcess, cluster: RaftCluster) -> int:
         """Return how many voters the process has been connected to for long enough, itself included."""
         now, wait_s = self._now(), HEALTH_INTERVAL_S if self._clock else 0.0
         return sum(
@@ -321,7 +329,7 @@ class FakeEtcd(EtcdHosts):
             for v in cluster.voters
         )
 
-    def _check_removal(self, process: Process, cluster: Cluster, member_id: MemberId) -> None:
+    def _check_removal(self, process: FakeEtcdProcess, cluster: RaftCluster, member_id: MemberId) -> None:
         left = [v.name != "" for v in cluster.voters if v.member_id != member_id]
         other = self._process_of(cluster, member_id)
         is_down = member_id != process.member_id and (other is None or not self.hears(process, other))
@@ -333,7 +341,7 @@ class FakeEtcd(EtcdHosts):
         waiting = self._failures.get(call)
         return waiting.pop(0) if waiting else None
 
-    def _commit(self, call: str, process: Process, apply: Callable[[], bool], what: str) -> None:
+    def _commit(self, call: str, process: FakeEtcdProcess, apply: Callable[[], bool], what: str) -> None:
         after_applying = self._takes_failure(call)
         cluster = process.cluster
         if after_applying is False:

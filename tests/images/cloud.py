@@ -13,7 +13,7 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from tests.fakes.fake_host_aws import FakeAws, Handler, Scripted
+from tests.fakes.fake_host_aws import FakeAws, FakeAwsHandler, Scripted
 from tests.fakes.fake_signer_aws import SIGNER, PkiAws
 
 ADDRESS = "169.254.169.254"
@@ -80,7 +80,7 @@ class CloudServer:
     """Serves a cloud inside a machine's network namespace. ``enter`` runs a function there."""
 
     def __init__(self, cloud: Cloud, enter: Callable[[Callable[[], socket.socket]], socket.socket]) -> None:
-        handler = type("HandlerOfThisCloud", (Handler,), {"fake": cloud, "stopping": threading.Event()})
+        handler = type("HandlerOfThisCloud", (FakeAwsHandler,), {"fake": cloud, "stopping": threading.Event()})
         self._server = _Server((ADDRESS, 80), handler, bind_and_activate=False)
         self._server.socket.close()
         self._server.socket = enter(lambda: socket.create_server((ADDRESS, 80)))

@@ -9,7 +9,7 @@ from typing import Any
 from lab.local_aws.autoscaling.operations import OPERATIONS
 from lab.local_aws.autoscaling.ports import Pace
 from tests.fakes.fake_clock import FakeClock
-from tests.fakes.fake_ec2 import SUBNETS, TEMPLATE, FakeEc2, Outbox, auto_scaling
+from tests.fakes.fake_ec2 import SUBNETS, TEMPLATE, FakeEc2, RecordingOutbox, auto_scaling
 
 START = 1_700_000_000.0
 GROUP = "etcd"
@@ -32,7 +32,7 @@ class SimulatedGroup:
     def __init__(self) -> None:
         self.clock = FakeClock(START)
         self.fleet = FakeEc2(self.clock)
-        self.outbox = Outbox()
+        self.outbox = RecordingOutbox()
         self.scaling = auto_scaling(self.clock, self.fleet, self.outbox, Pace(1, 1, 1))
 
     def call(self, operation: str, name: str | None = GROUP, /, **request: object) -> dict[str, Any]:
@@ -63,9 +63,9 @@ class SimulatedGroup:
 
     def states(self) -> dict[str, str]:
         """The group's instances with their lifecycle states, as DescribeAutoScalingGroups shows them."""
-        return {each["InstanceId"]: each["LifecycleState"] for each in self.shown()["Instances"]}
+        return {each["InstanceId"]: each["LifecycleState"] for each in self.describe()["Instances"]}
 
-    def shown(self) -> dict[str, Any]:
+    def describe(self) -> dict[str, Any]:
         """The group, as DescribeAutoScalingGroups shows it."""
         answer: dict[str, Any] = self.call("DescribeAutoScalingGroups", None, AutoScalingGroupNames=[GROUP])
         group: dict[str, Any] = answer["AutoScalingGroups"][0]
@@ -81,7 +81,7 @@ class SimulatedGroup:
         )
         self.pass_time(0)
 
-    def settled(self, *, size: int = 3, hooks: Collection[dict[str, Any]] = (), **more: object) -> list[str]:
+    def create_in_service(self, *, size: int = 3, hooks: Collection[dict[str, Any]] = (), **more: object) -> list[str]:
         """Make a group whose instances are all in service, their launches continued; returns their ids."""
         self.create(size=size, hooks=hooks, **more)
         self.pass_time(2)
@@ -91,7 +91,7 @@ class SimulatedGroup:
         self.pass_time(1)
         return list(self.states())
 
-    def path(self, instance_id: str) -> list[str]:
+    def state_history(self, instance_id: str) -> list[str]:
         """The lifecycle states that the instance went through."""
         return [
             each["to"]

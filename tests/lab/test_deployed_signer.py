@@ -31,7 +31,7 @@ OTHER_ACCOUNT = "111122223333"
 CSR = csr(new_key())
 
 
-class World:
+class DeployedSigner:
     """An Auto Scaling group ``orders``, whose instances have a role of that name, and its signer."""
 
     def __init__(self, lab: Lab) -> None:
@@ -86,7 +86,7 @@ def trust(*principals: Mapping[str, str]) -> str:
 
 
 @pytest.fixture(scope="module")
-def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
+def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DeployedSigner]:
     with Lab(tmp_path_factory.mktemp("lab")) as lab, pytest.MonkeyPatch.context() as patch:
         patch.setenv("AWS_ENDPOINT_URL", lab.state.aws_endpoint)
         lab.add_old_group("orders", size=1)
@@ -96,7 +96,7 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
             lab.autoscaling.create_auto_scaling_group(AutoScalingGroupName=group, MinSize=1, MaxSize=1, **same)
         for group in ("orders", "others", "ended"):
             lab.wait_in_service(1, SETTLE_S, group)
-        yield World(lab)
+        yield DeployedSigner(lab)
 
 
 def names(certificate: x509.Certificate) -> list[Any]:
@@ -104,7 +104,7 @@ def names(certificate: x509.Certificate) -> list[Any]:
     return [str(each.value) for each in found]
 
 
-def test_an_instance_of_the_group_gets_its_members_certificate(world: World) -> None:
+def test_an_instance_of_the_group_gets_its_members_certificate(world: DeployedSigner) -> None:
     certificate, (signing, other) = world.issue(world.on_instance("orders"))
     certificate.verify_directly_issued_by(signing)
     assert signing.subject.rfc4514_string() == "CN=orders CA 2,O=orders"
@@ -115,24 +115,26 @@ def test_an_instance_of_the_group_gets_its_members_certificate(world: World) -> 
 
 
 @pytest.mark.parametrize(("role", "subject"), [("app", "CN=app,O=orders"), ("patroni", "O=orders")])
-def test_a_listed_role_gets_a_clients_certificate_for_its_etcd_user(world: World, role: str, subject: str) -> None:
+def test_a_listed_role_gets_a_clients_certificate_for_its_etcd_user(
+    world: DeployedSigner, role: str, subject: str
+) -> None:
     certificate, _ = world.issue(world.role(role))
     assert certificate.subject.rfc4514_string() == subject
     assert (certificate.not_valid_after_utc - certificate.not_valid_before_utc).total_seconds() == 24 * 3600 + 300
 
 
-def test_attack_1_another_accounts_role_that_is_named_like_the_hosts_role(world: World) -> None:
+def test_attack_1_another_accounts_role_that_is_named_like_the_hosts_role(world: DeployedSigner) -> None:
     mallory = world.role("orders", world.instance("orders")[0], account=OTHER_ACCOUNT)
     with pytest.raises(RefusedError, match=f"{OTHER_ACCOUNT}:assumed-role/orders/i-.* is not a role of this account"):
         world.issue(mallory)
 
 
-def test_attack_2_a_role_named_root_that_is_not_listed(world: World) -> None:
+def test_attack_2_a_role_named_root_that_is_not_listed(world: DeployedSigner) -> None:
     with pytest.raises(RefusedError, match="the role root is not in etcd:client_roles"):
         world.issue(world.role("root"))
 
 
-def test_attack_3_an_instance_with_the_hosts_role_outside_the_group(world: World) -> None:
+def test_attack_3_an_instance_with_the_hosts_role_outside_the_group(world: DeployedSigner) -> None:
     outside = world.on_instance("others")
     with pytest.raises(RefusedError, match=r"i-\w+ is not an instance of the Auto Scaling group orders"):
         world.issue(outside)
@@ -142,7 +144,7 @@ def test_attack_3_an_instance_with_the_hosts_role_outside_the_group(world: World
         listed.issue({"csr": CSR, "proof": proof(outside, CSR)})
 
 
-def test_attack_4_a_proof_that_was_changed_or_belongs_to_another_request(world: World) -> None:
+def test_attack_4_a_proof_that_was_changed_or_belongs_to_another_request(world: DeployedSigner) -> None:
     good = proof(world.role("app"), CSR)
     asked = world.lab.control.calls()["sts:GetCallerIdentity"]
     for changed, reason in (
@@ -161,7 +163,7 @@ def test_attack_4_a_proof_that_was_changed_or_belongs_to_another_request(world: 
 
 
 @contextmanager
-def opened_role(world: World) -> Iterator[None]:
+def opened_role(world: DeployedSigner) -> Iterator[None]:
     """Let others than EC2 assume the hosts' role."""
     iam, ec2 = world.admin.client("iam"), {"Service": "ec2.amazonaws.com"}
     everybody = trust(ec2, {"AWS": f"arn:aws:iam::{ACCOUNT}:root"})
@@ -172,7 +174,7 @@ def opened_role(world: World) -> Iterator[None]:
         iam.update_assume_role_policy(RoleName="orders", PolicyDocument=trust(ec2))
 
 
-def test_attack_5_a_session_of_the_hosts_role_that_is_named_like_a_member(world: World) -> None:
+def test_attack_5_a_session_of_the_hosts_role_that_is_named_like_a_member(world: DeployedSigner) -> None:
     with (
         opened_role(world),
         pytest.raises(RefusedError, match="the role orders can be assumed by principals other than EC2"),
@@ -181,7 +183,7 @@ def test_attack_5_a_session_of_the_hosts_role_that_is_named_like_a_member(world:
 
 
 @contextmanager
-def failing_iam(world: World, code: str = "ServiceUnavailable", status: int = 503) -> Iterator[None]:
+def failing_iam(world: DeployedSigner, code: str = "ServiceUnavailable", status: int = 503) -> Iterator[None]:
     """Have IAM refuse to say who may assume a role."""
     world.lab.control.tell("/faults", action="iam:GetRole", count=100, code=code, status=status)
     try:
@@ -190,7 +192,7 @@ def failing_iam(world: World, code: str = "ServiceUnavailable", status: int = 50
         world.lab.control.tell("/faults/clear")
 
 
-def test_an_instance_gets_its_certificate_while_iam_is_unavailable(world: World) -> None:
+def test_an_instance_gets_its_certificate_while_iam_is_unavailable(world: DeployedSigner) -> None:
     instance = world.on_instance("orders")
     world.issue(instance)
     another_environment = Signer(world.settings, world.admin)
@@ -205,7 +207,7 @@ def test_an_instance_gets_its_certificate_while_iam_is_unavailable(world: World)
             another_environment.issue(request)
 
 
-def test_the_preflight_check_reports_why_members_would_get_no_certificates(world: World) -> None:
+def test_the_preflight_check_reports_why_members_would_get_no_certificates(world: DeployedSigner) -> None:
     with opened_role(world):
         assert "Remove those principals" in world.signer.run_preflight()[0]
     with failing_iam(world, "AccessDenied", 403):
@@ -213,7 +215,7 @@ def test_the_preflight_check_reports_why_members_would_get_no_certificates(world
     assert world.signer.run_preflight() == []
 
 
-def test_the_response_of_iam_is_cached_for_a_week(world: World) -> None:
+def test_the_response_of_iam_is_cached_for_a_week(world: DeployedSigner) -> None:
     def role(days: int) -> MemberRole:
         iam, secrets_manager = world.admin.client("iam"), world.admin.client("secretsmanager")
         secret = world.settings.ca_secret
@@ -229,7 +231,7 @@ def test_the_response_of_iam_is_cached_for_a_week(world: World) -> None:
         assert role(12).is_only_for_ec2()
 
 
-def test_attack_6_the_hosts_role_was_opened_before_iam_failed(world: World) -> None:
+def test_attack_6_the_hosts_role_was_opened_before_iam_failed(world: DeployedSigner) -> None:
     world.issue(world.on_instance("orders"))
     mallory = world.role("orders", world.instance("orders")[0])
     with opened_role(world):
@@ -239,7 +241,7 @@ def test_attack_6_the_hosts_role_was_opened_before_iam_failed(world: World) -> N
             world.issue(mallory)
 
 
-def test_a_terminated_instance_gets_no_certificate(world: World) -> None:
+def test_a_terminated_instance_gets_no_certificate(world: DeployedSigner) -> None:
     gone = world.on_instance("ended")
     settings = world.settings._replace(cluster="ended")
     Signer(settings, world.admin).issue({"csr": CSR, "proof": proof(gone, CSR)})
@@ -249,7 +251,7 @@ def test_a_terminated_instance_gets_no_certificate(world: World) -> None:
         Signer(settings, world.admin).issue({"csr": CSR, "proof": proof(gone, CSR)})
 
 
-def test_the_ca_is_kept_beside_the_secrets_generated_value(world: World) -> None:
+def test_the_ca_is_kept_beside_the_secrets_generated_value(world: DeployedSigner) -> None:
     _, (signing, _) = world.issue(world.role("app"))
     secrets = world.admin.client("secretsmanager")
     assert secrets.get_secret_value(SecretId="ca")["SecretString"] == "a generated password"

@@ -18,7 +18,7 @@ PROTOCOL = QueryProtocol("autoscaling")
 
 
 def test_an_event_has_what_the_controllers_rule_matches(simulated: SimulatedGroup) -> None:
-    simulated.settled(size=1, hooks=HOOKS)
+    simulated.create_in_service(size=1, hooks=HOOKS)
     simulated.call("SetDesiredCapacity", DesiredCapacity=0)
     simulated.pass_time(1)
     assert [(e["source"], e["detail-type"], e["detail"]["AutoScalingGroupName"]) for e in simulated.outbox.events] == [
@@ -37,7 +37,7 @@ def parsed(operation: str, body: bytes) -> dict[str, Any]:
 
 
 def test_a_group_is_described_as_boto3_expects_it(simulated: SimulatedGroup) -> None:
-    simulated.settled(size=1, hooks=HOOKS, InstanceLifecyclePolicy=RETAIN)
+    simulated.create_in_service(size=1, hooks=HOOKS, InstanceLifecyclePolicy=RETAIN)
     simulated.call("PutWarmPool", MinSize=0, MaxGroupPreparedCapacity=0)
     answer = simulated.call("DescribeAutoScalingGroups", None)
     (group,) = parsed("DescribeAutoScalingGroups", PROTOCOL.answer("DescribeAutoScalingGroups", answer, "r-1"))[

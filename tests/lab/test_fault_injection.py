@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.real_etcd, pytest.mark.timeout(900)]
 VISIBILITY_TIMEOUT_S = 1
 
 
-class Cluster:
+class MemberClient:
     """Reads and writes through single members."""
 
     def __init__(self, lab: Lab) -> None:
@@ -59,14 +59,14 @@ class Cluster:
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MemberClient]:
     directory = tmp_path_factory.mktemp("lab")
     with Lab(directory, links=True, small_disks=True, clock_steps=True) as lab:
         # http is enough: none of these faults involves TLS.
         lab.deploy({**TIMEOUTS, "etcd:etcd_client_scheme": "http", "etcd:etcd_peer_scheme": "http"})
         lab.wait_in_service(3, SETTLE_S)
         _disable_schedule(lab)
-        yield Cluster(lab)
+        yield MemberClient(lab)
 
 
 def _disable_schedule(lab: Lab) -> None:
@@ -79,7 +79,7 @@ def _disable_schedule(lab: Lab) -> None:
 
 
 def test_a_leader_that_is_cut_off_acknowledges_nothing_and_catches_up_when_the_network_is_back(
-    cluster: Cluster,
+    cluster: MemberClient,
 ) -> None:
     lab, old = cluster.lab, eventually(cluster.leader)
     others = [each for each in lab.instances() if each != old]
@@ -93,7 +93,7 @@ def test_a_leader_that_is_cut_off_acknowledges_nothing_and_catches_up_when_the_n
     eventually(lambda: cluster.has(old, key))
 
 
-def test_etcd_exits_on_a_full_disk_and_recovers_when_space_is_freed(cluster: Cluster) -> None:
+def test_etcd_exits_on_a_full_disk_and_recovers_when_space_is_freed(cluster: MemberClient) -> None:
     lab = cluster.lab
     if not lab.can_fill_disks:
         pytest.skip("not run: mounting is not allowed here")
@@ -116,7 +116,7 @@ def test_etcd_exits_on_a_full_disk_and_recovers_when_space_is_freed(cluster: Clu
 
 
 @pytest.mark.parametrize("offset_s", [200, -200])
-def test_the_function_sees_the_clock_that_was_stepped(cluster: Cluster, offset_s: int) -> None:
+def test_the_function_sees_the_clock_that_was_stepped(cluster: MemberClient, offset_s: int) -> None:
     lab = cluster.lab
     if not lab.can_step_clock:
         pytest.skip("not run: no libfaketime for this machine")
@@ -133,7 +133,7 @@ def test_the_function_sees_the_clock_that_was_stepped(cluster: Cluster, offset_s
 
 
 @pytest.mark.parametrize("after_effect", [False, True])
-def test_a_killed_run_is_repeated_when_sqs_redelivers_its_message(cluster: Cluster, *, after_effect: bool) -> None:
+def test_a_killed_run_is_repeated_when_sqs_redelivers_its_message(cluster: MemberClient, *, after_effect: bool) -> None:
     lab = cluster.lab
     lab.run_now(SETTLE_S)
     after = lab.newest_transition()
@@ -144,7 +144,7 @@ def test_a_killed_run_is_repeated_when_sqs_redelivers_its_message(cluster: Clust
     assert ended["cold_start"]
 
 
-def test_a_function_that_is_killed_between_two_runs_starts_cold(cluster: Cluster) -> None:
+def test_a_function_that_is_killed_between_two_runs_starts_cold(cluster: MemberClient) -> None:
     lab = cluster.lab
     eventually(lambda: lab.run_now(SETTLE_S) and not lab.kill_function())  # another run may have begun at once
     assert lab.run_now(SETTLE_S)["cold_start"]

@@ -11,11 +11,11 @@ HOOKS = (LAUNCH_HOOK, TERMINATE_HOOK)
 
 
 def zones(simulated: SimulatedGroup) -> list[str]:
-    return sorted(each["AvailabilityZone"] for each in simulated.shown()["Instances"])
+    return sorted(each["AvailabilityZone"] for each in simulated.describe()["Instances"])
 
 
 def test_instances_are_spread_over_the_zones(simulated: SimulatedGroup) -> None:
-    simulated.settled(size=5)
+    simulated.create_in_service(size=5)
     assert zones(simulated) == ["us-east-1a", "us-east-1a", "us-east-1b", "us-east-1b", "us-east-1c"]
 
 
@@ -37,7 +37,7 @@ def test_the_activities_show_a_refused_launch_until_one_succeeds(simulated, monk
 
 def test_uneven_zones_are_evened_out_and_the_replacement_serves_first(simulated: SimulatedGroup) -> None:
     """https://docs.aws.amazon.com/autoscaling/ec2/userguide/auto-scaling-benefits.html ."""
-    simulated.settled(size=3, hooks=HOOKS, VPCZoneIdentifier="subnet-a", MaxSize=3)
+    simulated.create_in_service(size=3, hooks=HOOKS, VPCZoneIdentifier="subnet-a", MaxSize=3)
     simulated.scaling.pace.rebalance_s = 60
     simulated.call("UpdateAutoScalingGroup", VPCZoneIdentifier=SUBNETS)
     in_service = []
@@ -53,7 +53,7 @@ def test_uneven_zones_are_evened_out_and_the_replacement_serves_first(simulated:
 
 
 def test_scaling_in_takes_the_oldest_of_the_fullest_zone(simulated: SimulatedGroup) -> None:
-    simulated.settled(size=4)
+    simulated.create_in_service(size=4)
     simulated.call("SetDesiredCapacity", DesiredCapacity=3)
     simulated.pass_time(3)
     assert (list(simulated.states()), zones(simulated)) == (
@@ -63,7 +63,7 @@ def test_scaling_in_takes_the_oldest_of_the_fullest_zone(simulated: SimulatedGro
 
 
 def test_scaling_in_takes_the_oldest_launch_template_before_the_oldest_instance(simulated: SimulatedGroup) -> None:
-    simulated.settled(size=3, VPCZoneIdentifier="subnet-a")
+    simulated.create_in_service(size=3, VPCZoneIdentifier="subnet-a")
     simulated.call("SetInstanceProtection", InstanceIds=["i-0001"], ProtectedFromScaleIn=True)
     simulated.fleet.latest = 2
     simulated.call("SetDesiredCapacity", DesiredCapacity=4)
@@ -77,7 +77,7 @@ def test_scaling_in_takes_the_oldest_launch_template_before_the_oldest_instance(
 def test_the_newest_instance_is_taken_unless_another_zone_is_fuller(
     simulated: SimulatedGroup, subnets: str, taken: str
 ) -> None:
-    simulated.settled(size=2, VPCZoneIdentifier=subnets, TerminationPolicies=["NewestInstance"])
+    simulated.create_in_service(size=2, VPCZoneIdentifier=subnets, TerminationPolicies=["NewestInstance"])
     simulated.call("UpdateAutoScalingGroup", VPCZoneIdentifier="subnet-a,subnet-b", DesiredCapacity=3)
     simulated.pass_time(3)
     simulated.call("SetDesiredCapacity", DesiredCapacity=2)
@@ -86,7 +86,7 @@ def test_the_newest_instance_is_taken_unless_another_zone_is_fuller(
 
 
 def test_a_protected_instance_is_not_scaled_in(simulated: SimulatedGroup) -> None:
-    simulated.settled(size=2, NewInstancesProtectedFromScaleIn=True)
+    simulated.create_in_service(size=2, NewInstancesProtectedFromScaleIn=True)
     simulated.call("SetDesiredCapacity", DesiredCapacity=0)
     simulated.pass_time(10)
     assert list(simulated.states().values()) == ["InService", "InService"]
@@ -96,7 +96,7 @@ def test_with_a_maintenance_policy_the_replacement_of_an_unhealthy_instance_serv
     simulated: SimulatedGroup,
 ) -> None:
     policy = {"MinHealthyPercentage": 100, "MaxHealthyPercentage": 110}
-    simulated.settled(size=3, hooks=HOOKS, InstanceMaintenancePolicy=policy)
+    simulated.create_in_service(size=3, hooks=HOOKS, InstanceMaintenancePolicy=policy)
     simulated.call("SetInstanceHealth", None, InstanceId="i-0002", HealthStatus="Unhealthy")
     simulated.pass_time(3)
     assert simulated.states() == {
@@ -114,7 +114,7 @@ def test_with_a_maintenance_policy_the_replacement_of_an_unhealthy_instance_serv
 def test_an_instance_that_ec2_reports_as_bad_becomes_unhealthy_and_its_termination_hook_fires(
     simulated: SimulatedGroup, how: str
 ) -> None:
-    simulated.settled(size=1, hooks=HOOKS)
+    simulated.create_in_service(size=1, hooks=HOOKS)
     if how == "terminated in EC2":
         simulated.fleet.set_state("i-0001", "terminated")
     else:
@@ -133,25 +133,25 @@ def test_an_instance_in_a_wait_state_is_not_health_checked(simulated: SimulatedG
 
 
 def test_unhealthy_is_ignored_in_the_grace_period_unless_the_request_overrides_it(simulated: SimulatedGroup) -> None:
-    simulated.settled(size=1, HealthCheckGracePeriod=300)
+    simulated.create_in_service(size=1, HealthCheckGracePeriod=300)
     request = {"InstanceId": "i-0001", "HealthStatus": "Unhealthy"}
     simulated.call("SetInstanceHealth", None, **request)
-    assert simulated.shown()["Instances"][0]["HealthStatus"] == "Healthy"
+    assert simulated.describe()["Instances"][0]["HealthStatus"] == "Healthy"
     simulated.call("SetInstanceHealth", None, **request, ShouldRespectGracePeriod=False)
-    assert simulated.shown()["Instances"][0]["HealthStatus"] == "Unhealthy"
+    assert simulated.describe()["Instances"][0]["HealthStatus"] == "Unhealthy"
 
 
 def test_a_forced_deletion_runs_no_hooks_and_is_reported_as_in_progress(simulated: SimulatedGroup) -> None:
-    simulated.settled(size=2, hooks=HOOKS)
+    simulated.create_in_service(size=2, hooks=HOOKS)
     simulated.call("DeleteAutoScalingGroup", ForceDelete=True)
-    assert simulated.shown()["Status"] == "Delete in progress"
+    assert simulated.describe()["Status"] == "Delete in progress"
     simulated.pass_time(3)
     assert simulated.call("DescribeAutoScalingGroups", None) == {"AutoScalingGroups": []}
-    assert "Terminating:Wait" not in simulated.path("i-0001")
+    assert "Terminating:Wait" not in simulated.state_history("i-0001")
 
 
 def test_a_group_that_is_protected_from_forced_deletion_is_deleted_when_it_is_empty(simulated: SimulatedGroup) -> None:
-    simulated.settled(size=1, DeletionProtection="prevent-force-deletion")
+    simulated.create_in_service(size=1, DeletionProtection="prevent-force-deletion")
     with pytest.raises(ApiError, match="prevent-force-deletion"):
         simulated.call("DeleteAutoScalingGroup", ForceDelete=True)
     simulated.call("SetDesiredCapacity", DesiredCapacity=0)
@@ -179,6 +179,6 @@ def test_a_group_that_is_protected_from_forced_deletion_is_deleted_when_it_is_em
 def test_an_invalid_request_gets_the_error_message_of_aws(
     simulated: SimulatedGroup, operation: str, request_: dict[str, object], words: str
 ) -> None:
-    simulated.settled(size=3, MinSize=3, MaxSize=3, hooks=HOOKS, InstanceLifecyclePolicy=RETAIN)
+    simulated.create_in_service(size=3, MinSize=3, MaxSize=3, hooks=HOOKS, InstanceLifecyclePolicy=RETAIN)
     with pytest.raises(ApiError, match=words):
         simulated.call(operation, **request_)

@@ -194,7 +194,7 @@ def test_an_instance_goes_through_the_documented_states(simulated: SimulatedGrou
     simulated.pass_time(2)
     for step in filter(None, case.steps.split("; ")):
         run_step(simulated, step)
-    assert ", ".join(simulated.path("i-0001")) == case.states, GUIDE + case.page
+    assert ", ".join(simulated.state_history("i-0001")) == case.states, GUIDE + case.page
     assert simulated.fleet.state("i-0001") == case.ec2
     assert ", ".join(state for i, state in simulated.states().items() if i != "i-0001") == case.others
 
@@ -233,7 +233,7 @@ def test_the_global_timeout_is_never_above_48_hours(simulated: SimulatedGroup) -
 
 
 def test_an_instance_that_ec2_lost_is_not_retained(simulated: SimulatedGroup) -> None:
-    (leaving,) = simulated.settled(size=1, hooks=HOOKS, InstanceLifecyclePolicy=RETAIN)
+    (leaving,) = simulated.create_in_service(size=1, hooks=HOOKS, InstanceLifecyclePolicy=RETAIN)
     simulated.fleet.set_state(leaving, "terminated")
     simulated.pass_time(3)
     assert simulated.states()[leaving] == "Terminating:Wait"
@@ -256,7 +256,7 @@ def test_an_instance_that_ec2_lost_is_not_retained(simulated: SimulatedGroup) ->
 def test_a_retained_instance_cannot_be_protected_or_terminated_with_a_decrement(
     simulated: SimulatedGroup, operation: str, request_: dict[str, object], message: str
 ) -> None:
-    (leaving,) = simulated.settled(size=1, hooks=HOOKS, InstanceLifecyclePolicy=RETAIN)
+    (leaving,) = simulated.create_in_service(size=1, hooks=HOOKS, InstanceLifecyclePolicy=RETAIN)
     simulated.call("TerminateInstanceInAutoScalingGroup", InstanceId=leaving, **KEEP_CAPACITY)
     simulated.pass_time(2)
     simulated.complete(leaving, "ABANDON", hook="etcd-terminate")

@@ -33,7 +33,7 @@ def drive(simulated: SimulatedGroup) -> list[int]:
 
 @pytest.mark.parametrize("most", [100, 110])
 def test_a_refresh_from_100_percent_never_serves_with_fewer_than_desired(simulated: SimulatedGroup, most: int) -> None:
-    old = set(simulated.settled(size=3, hooks=HOOKS))
+    old = set(simulated.create_in_service(size=3, hooks=HOOKS))
     simulated.call("StartInstanceRefresh", Preferences=LAUNCH_FIRST | {"MaxHealthyPercentage": most})
     in_service = drive(simulated)
     assert (min(in_service), max(in_service)) == (3, 3)
@@ -42,7 +42,7 @@ def test_a_refresh_from_100_percent_never_serves_with_fewer_than_desired(simulat
 
 
 def test_a_refresh_up_to_100_percent_terminates_one_and_launches_at_the_same_time(simulated: SimulatedGroup) -> None:
-    old = set(simulated.settled(size=3, hooks=HOOKS))
+    old = set(simulated.create_in_service(size=3, hooks=HOOKS))
     simulated.call("StartInstanceRefresh", Preferences={})
     simulated.pass_time(2)
     assert sorted(simulated.states().values()) == ["InService", "InService", "Pending:Wait", "Terminating:Wait"]
@@ -52,7 +52,7 @@ def test_a_refresh_up_to_100_percent_terminates_one_and_launches_at_the_same_tim
 
 
 def test_a_refresh_replaces_several_at_a_time_when_the_percentages_allow(simulated: SimulatedGroup) -> None:
-    simulated.settled(size=4, hooks=HOOKS)
+    simulated.create_in_service(size=4, hooks=HOOKS)
     simulated.call("StartInstanceRefresh", Preferences={"MinHealthyPercentage": 50})
     simulated.pass_time(2)
     assert count(simulated, "Terminating:Wait") == 2
@@ -61,7 +61,7 @@ def test_a_refresh_replaces_several_at_a_time_when_the_percentages_allow(simulat
 @pytest.mark.parametrize("health_data_s", [0, 80])
 def test_a_refresh_waits_for_health_data_and_warmup(simulated: SimulatedGroup, health_data_s: int) -> None:
     simulated.scaling.pace.health_data_s = health_data_s
-    simulated.settled(size=1, hooks=HOOKS)
+    simulated.create_in_service(size=1, hooks=HOOKS)
     simulated.call("StartInstanceRefresh", Preferences=LAUNCH_FIRST | {"InstanceWarmup": 20})
     simulated.pass_time(2)
     simulated.complete("i-0002")
@@ -72,23 +72,23 @@ def test_a_refresh_waits_for_health_data_and_warmup(simulated: SimulatedGroup, h
 
 
 def test_skip_matching_keeps_instances_that_have_the_current_template(simulated: SimulatedGroup) -> None:
-    kept = simulated.settled(size=2, hooks=HOOKS)
+    kept = simulated.create_in_service(size=2, hooks=HOOKS)
     simulated.call("StartInstanceRefresh", Preferences={"SkipMatching": True})
     simulated.pass_time(2)
     assert (list(simulated.states()), newest(simulated)["Status"]) == (kept, "Successful")
 
 
 def test_a_refresh_applies_the_desired_launch_template(simulated: SimulatedGroup) -> None:
-    simulated.settled(size=1, hooks=HOOKS)
+    simulated.create_in_service(size=1, hooks=HOOKS)
     wanted = {"LaunchTemplate": {"LaunchTemplateId": "lt-1", "Version": "2"}}
     simulated.call("StartInstanceRefresh", Preferences=LAUNCH_FIRST, DesiredConfiguration=wanted)
     drive(simulated)
-    assert simulated.shown()["Instances"][0]["LaunchTemplate"]["Version"] == "2"
-    assert simulated.shown()["LaunchTemplate"]["Version"] == "2"
+    assert simulated.describe()["Instances"][0]["LaunchTemplate"]["Version"] == "2"
+    assert simulated.describe()["LaunchTemplate"]["Version"] == "2"
 
 
 def test_a_cancelled_refresh_waits_for_its_launch_and_starts_no_other(simulated: SimulatedGroup) -> None:
-    old = simulated.settled(size=3, hooks=HOOKS, TerminationPolicies=["NewestInstance"])
+    old = simulated.create_in_service(size=3, hooks=HOOKS, TerminationPolicies=["NewestInstance"])
     simulated.call("StartInstanceRefresh", Preferences=LAUNCH_FIRST)
     simulated.pass_time(2)
     simulated.call("CancelInstanceRefresh")
@@ -106,7 +106,7 @@ def test_a_cancelled_refresh_waits_for_its_launch_and_starts_no_other(simulated:
 def test_a_refresh_whose_new_instances_never_serve_fails_after_an_hour_and_has_replaced_none(
     simulated: SimulatedGroup,
 ) -> None:
-    old = simulated.settled(size=3, hooks=HOOKS, TerminationPolicies=["NewestInstance"])
+    old = simulated.create_in_service(size=3, hooks=HOOKS, TerminationPolicies=["NewestInstance"])
     simulated.call("StartInstanceRefresh", Preferences=LAUNCH_FIRST)
     simulated.pass_time(3599)
     assert newest(simulated)["Status"] == "InProgress"
@@ -116,7 +116,7 @@ def test_a_refresh_whose_new_instances_never_serve_fails_after_an_hour_and_has_r
 
 
 def test_an_image_named_by_a_parameter_allows_only_a_plain_refresh(simulated: SimulatedGroup) -> None:
-    simulated.settled(size=1, hooks=HOOKS)
+    simulated.create_in_service(size=1, hooks=HOOKS)
     simulated.fleet.image_id = "resolve:ssm:/aws/service/image"
     skipping = {"Preferences": {"SkipMatching": True}}
     configured = {"DesiredConfiguration": {"LaunchTemplate": {"LaunchTemplateId": "lt-1", "Version": "2"}}}
@@ -127,7 +127,7 @@ def test_an_image_named_by_a_parameter_allows_only_a_plain_refresh(simulated: Si
 
 
 def test_a_second_refresh_is_refused_while_one_is_in_progress(simulated: SimulatedGroup) -> None:
-    simulated.settled(size=1, hooks=HOOKS)
+    simulated.create_in_service(size=1, hooks=HOOKS)
     simulated.call("StartInstanceRefresh")
     assert newest(simulated)["Status"] == "Pending"
     assert "StartTime" not in newest(simulated)
@@ -137,7 +137,7 @@ def test_a_second_refresh_is_refused_while_one_is_in_progress(simulated: Simulat
 
 
 def test_the_warm_pool_fills_to_the_prepared_capacity_and_stops_its_instances(simulated: SimulatedGroup) -> None:
-    simulated.settled(size=1, hooks=HOOKS)
+    simulated.create_in_service(size=1, hooks=HOOKS)
     simulated.call("PutWarmPool", MaxGroupPreparedCapacity=3)
     simulated.pass_time(2)
     pool = simulated.call("DescribeWarmPool")
@@ -154,14 +154,14 @@ def test_the_warm_pool_fills_to_the_prepared_capacity_and_stops_its_instances(si
 def test_scaling_out_takes_an_instance_from_the_warm_pool_through_the_launch_hook_again(
     simulated: SimulatedGroup,
 ) -> None:
-    simulated.settled(size=1, hooks=HOOKS)
+    simulated.create_in_service(size=1, hooks=HOOKS)
     simulated.call("PutWarmPool", MaxGroupPreparedCapacity=2, PoolState="Running")
     simulated.pass_time(2)
     simulated.complete("i-0002")
     simulated.call("SetDesiredCapacity", DesiredCapacity=2)
     simulated.pass_time(2)
     simulated.complete("i-0002")
-    assert simulated.path("i-0002") == [
+    assert simulated.state_history("i-0002") == [
         "Warmed:Pending",
         "Warmed:Pending:Wait",
         "Warmed:Pending:Proceed",
@@ -174,7 +174,7 @@ def test_scaling_out_takes_an_instance_from_the_warm_pool_through_the_launch_hoo
 
 
 def test_deleting_the_warm_pool_terminates_its_instances_through_the_hook(simulated: SimulatedGroup) -> None:
-    simulated.settled(size=1, hooks=[TERMINATE_HOOK])
+    simulated.create_in_service(size=1, hooks=[TERMINATE_HOOK])
     simulated.call("PutWarmPool", MaxGroupPreparedCapacity=2)
     simulated.pass_time(3)
     simulated.call("DeleteWarmPool")
@@ -190,7 +190,7 @@ def test_a_cancelled_refresh_terminates_the_extra_instance_if_the_old_ones_are_p
 ) -> None:
     """Without protection an old instance would be terminated, because it has the oldest launch template."""
     simulated.scaling.pace.cancel_s = 0
-    old = simulated.settled(size=3, hooks=HOOKS)
+    old = simulated.create_in_service(size=3, hooks=HOOKS)
     simulated.call("UpdateAutoScalingGroup", LaunchTemplate={"LaunchTemplateId": "lt-1", "Version": "2"})
     preferences = LAUNCH_FIRST | {"SkipMatching": True, "ScaleInProtectedInstances": "Refresh"}
     simulated.call("SetInstanceProtection", InstanceIds=old, ProtectedFromScaleIn=True)
@@ -204,7 +204,7 @@ def test_a_cancelled_refresh_terminates_the_extra_instance_if_the_old_ones_are_p
 
 
 def test_a_refresh_replaces_protected_instances_only_if_its_preferences_allow_it(simulated: SimulatedGroup) -> None:
-    old = simulated.settled(size=2, hooks=HOOKS)
+    old = simulated.create_in_service(size=2, hooks=HOOKS)
     simulated.call("SetInstanceProtection", InstanceIds=old, ProtectedFromScaleIn=True)
     simulated.call("StartInstanceRefresh", Preferences=LAUNCH_FIRST)
     drive(simulated)

@@ -61,7 +61,7 @@ def template(cidr: str, *, instance_type: str = "t4g.micro", size: int = 2) -> s
     )
 
 
-class Stack:
+class GroupStack:
     """The stack, and what its group has."""
 
     def __init__(self, lab: Lab) -> None:
@@ -97,9 +97,9 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
 
 
 @pytest.fixture
-def stack(lab: Lab) -> Iterator[Stack]:
+def stack(lab: Lab) -> Iterator[GroupStack]:
     """The stack, made when its two instances were in service."""
-    made = Stack(lab)
+    made = GroupStack(lab)
     made.formation.create_stack(StackName=STACK, TemplateBody=template(lab.state.cidr))
     assert made.settle() == "CREATE_COMPLETE"
     assert list(lab.instances().values()) == ["InService"] * 2
@@ -108,7 +108,7 @@ def stack(lab: Lab) -> Iterator[Stack]:
     made.formation.get_waiter("stack_delete_complete").wait(StackName=STACK, WaiterConfig=SOON)
 
 
-def test_a_changed_launch_template_replaces_all_instances_and_a_size_set_by_hand_stays(stack: Stack) -> None:
+def test_a_changed_launch_template_replaces_all_instances_and_a_size_set_by_hand_stays(stack: GroupStack) -> None:
     stack.lab.scale(3)
     stack.update(instance_type="t4g.small")
     assert stack.settle() == "UPDATE_COMPLETE"
@@ -116,7 +116,7 @@ def test_a_changed_launch_template_replaces_all_instances_and_a_size_set_by_hand
     assert stack.versions() == ["2"] * 3
 
 
-def test_a_changed_size_replaces_no_instance(stack: Stack) -> None:
+def test_a_changed_size_replaces_no_instance(stack: GroupStack) -> None:
     before = set(stack.lab.instances())
     stack.update(size=3)
     assert stack.settle() == "UPDATE_COMPLETE"
@@ -125,7 +125,7 @@ def test_a_changed_size_replaces_no_instance(stack: Stack) -> None:
 
 @pytest.mark.parametrize(("after", "version"), [("old", "1"), ("new", "3"), ("failed", "2")])
 def test_a_cancelled_refresh_rolls_back_the_size_and_the_launch_template(
-    stack: Stack, after: str, version: str
+    stack: GroupStack, after: str, version: str
 ) -> None:
     stack.lab.control.tell("/rollback", version=after)
     before = set(stack.lab.instances())

@@ -14,7 +14,7 @@ from tests.support.agent_records import INITIAL_CLUSTER_TOKEN
 
 
 @dataclass
-class Host:
+class AgentHost:
     """The disk and the environment of one instance."""
 
     root: Path
@@ -33,22 +33,22 @@ class Host:
     def marker_file(self) -> Path:
         return self.root / "lib" / "etcd.incarnation"
 
-    def has_run_before(self) -> None:
+    def write_wal(self) -> None:
         wal = self.data_dir / "member" / "wal"
         wal.mkdir(parents=True)
         (wal / "0000000000000000-0000000000000000.wal").write_text("precious")
 
-    def has_marker(self, *, incarnation: str = "g1", token: str = INITIAL_CLUSTER_TOKEN) -> None:
+    def write_marker(self, *, incarnation: str = "g1", token: str = INITIAL_CLUSTER_TOKEN) -> None:
         self.marker_file.parent.mkdir(parents=True, exist_ok=True)
         self.marker_file.write_text(json.dumps({"token": token, "incarnation": incarnation}))
 
-    def has_peers_file(self, name: str = INSTANCE) -> str:
+    def write_peers_file(self, name: str = INSTANCE) -> str:
         text = f'ETCD_INITIAL_CLUSTER_STATE=existing\nETCD_NAME={name}\nETCD_INITIAL_CLUSTER="{name}=http://x:1"\n'
         self.peers_file.parent.mkdir(parents=True, exist_ok=True)
         self.peers_file.write_text(text)
         return text
 
-    def precious(self) -> list[Path]:
+    def wal_files(self) -> list[Path]:
         """Return every write-ahead log on this disk."""
         return sorted((self.root / "lib").rglob("*.wal"))
 
@@ -59,7 +59,7 @@ class Host:
             for path in sorted(self.root.rglob("*"))
         }
 
-    def values(self) -> dict[str, str]:
+    def peers_variables(self) -> dict[str, str]:
         """Return the peers file as systemd would read it."""
         lines = self.peers_file.read_text().splitlines()
         return {key: value.strip('"') for key, value in (line.split("=", 1) for line in lines)}

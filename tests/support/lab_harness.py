@@ -60,7 +60,7 @@ class LabHarness:
             return self.lab.etcdctl.voters()
         return set()
 
-    def names(self) -> dict[tuple[str, str], set[str]]:
+    def dns_records(self) -> dict[tuple[str, str], set[str]]:
         """Return the values of the cluster's DNS records, by name and type."""
         route53 = self.lab.client("route53")
         (zone,) = route53.list_hosted_zones()["HostedZones"]

@@ -7,20 +7,20 @@ from pathlib import Path
 
 import pytest
 
-from tests.fakes.fake_host_aws import FakeAws, Server
-from tests.support.agent_host import Host
+from tests.fakes.fake_host_aws import FakeAws, FakeAwsServer
+from tests.support.agent_host import AgentHost
 
 
 @pytest.fixture
 def aws() -> Iterator[FakeAws]:
     fake = FakeAws()
-    server = Server(fake)
+    server = FakeAwsServer(fake)
     yield fake
     server.close()
 
 
 @pytest.fixture
-def host(tmp_path: Path, aws: FakeAws) -> Host:
+def host(tmp_path: Path, aws: FakeAws) -> AgentHost:
     root = tmp_path / "host"
     (root / "lib" / "etcd").mkdir(parents=True)
     env = {
@@ -32,4 +32,4 @@ def host(tmp_path: Path, aws: FakeAws) -> Host:
         "AWS_ENDPOINT_URL": aws.url,
         "AWS_EC2_METADATA_SERVICE_ENDPOINT": aws.url,
     }
-    return Host(root, env)
+    return AgentHost(root, env)

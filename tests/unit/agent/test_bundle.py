@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 
 from bootstrap_agent.build import SERVICES, build, without_comments
-from tests.fakes.fake_host_aws import INSTANCE, FakeAws, Server, parameter
+from tests.fakes.fake_host_aws import INSTANCE, FakeAws, FakeAwsServer, parameter
 from tests.support.agent_authority import Authority, key_pem, new_key
-from tests.support.agent_host import Host
+from tests.support.agent_host import AgentHost
 from tests.support.agent_records import a_record, an_entry, two_others
 from tests.support.host_pythons import host_pythons
 
@@ -38,7 +38,7 @@ def bundle(built: Path, tmp_path: Path) -> Path:
     return Path(shutil.copy(built, folder))
 
 
-def start(host: Host, python: str, bundle: Path | str, *arguments: str) -> subprocess.Popen[str]:
+def start(host: AgentHost, python: str, bundle: Path | str, *arguments: str) -> subprocess.Popen[str]:
     environment = {**host.env, "PATH": os.environ["PATH"]}
     command = [python, str(bundle), *arguments]
     return subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
@@ -55,14 +55,14 @@ def unpacked(bundle: Path) -> list[Path]:
 
 
 @pytest.fixture
-def ca(aws: FakeAws, host: Host, tmp_path: Path) -> Iterator[Path]:
+def ca(aws: FakeAws, host: AgentHost, tmp_path: Path) -> Iterator[Path]:
     """Let Parameter Store use TLS. Returns the file with its CA, which no host trusts."""
     authority, key = Authority(), new_key()
     certificate = tmp_path / "server.pem"
     certificate.write_text(authority.issue(key.public_key(), "ssm", ["127.0.0.1"]) + key_pem(key))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(certificate)
-    server = Server(aws, tls=context)
+    server = FakeAwsServer(aws, tls=context)
     host.env["AWS_ENDPOINT_URL_SSM"] = aws.url
     (tmp_path / "ca.pem").write_text(authority.pem)
     yield tmp_path / "ca.pem"
@@ -71,7 +71,7 @@ def ca(aws: FakeAws, host: Host, tmp_path: Path) -> Iterator[Path]:
 
 @pytest.mark.parametrize("python", host_pythons())
 def test_the_bundle_runs_and_trusts_only_known_cas(
-    python: str, bundle: Path, host: Host, aws: FakeAws, ca: Path
+    python: str, bundle: Path, host: AgentHost, aws: FakeAws, ca: Path
 ) -> None:
     aws.ssm = [LISTED]
     host.env.update(AGENT_DEADLINE_S="0.1", AWS_CA_BUNDLE="")  # with an empty one, botocore verifies nothing
@@ -83,11 +83,11 @@ def test_the_bundle_runs_and_trusts_only_known_cas(
 
     host.env["AWS_CA_BUNDLE"] = str(ca)
     assert end(start(host, python, bundle))[0] == 0
-    assert host.values()["ETCD_NAME"] == INSTANCE
+    assert host.peers_variables()["ETCD_NAME"] == INSTANCE
     assert unpacked(bundle) == [folder]
 
 
-def test_concurrent_first_starts_leave_one_world_readable_folder(bundle: Path, host: Host) -> None:
+def test_concurrent_first_starts_leave_one_world_readable_folder(bundle: Path, host: AgentHost) -> None:
     (bundle.parent / ".unpacking-dead" / "lib").mkdir(parents=True)  # left by a start that was killed
     old_umask = os.umask(0o022)
     try:
@@ -101,7 +101,7 @@ def test_concurrent_first_starts_leave_one_world_readable_folder(bundle: Path, h
     assert modes == {0o755, 0o644}
 
 
-def test_the_bundle_runs_from_a_read_only_folder(bundle: Path, host: Host, tmp_path: Path) -> None:
+def test_the_bundle_runs_from_a_read_only_folder(bundle: Path, host: AgentHost, tmp_path: Path) -> None:
     scratch = tmp_path / "scratch"
     scratch.mkdir()
     host.env["TMPDIR"] = str(scratch)
@@ -113,7 +113,7 @@ def test_the_bundle_runs_from_a_read_only_folder(bundle: Path, host: Host, tmp_p
     assert list(scratch.iterdir()) == []
 
 
-def test_a_proxy_stops_on_sigterm(bundle: Path, host: Host, aws: FakeAws) -> None:
+def test_a_proxy_stops_on_sigterm(bundle: Path, host: AgentHost, aws: FakeAws) -> None:
     aws.ssm = [LISTED]
     host.env["PROXY_ASG"] = "etcd"
     process = start(host, OLDEST, bundle, "--watch", "3600")
@@ -124,7 +124,7 @@ def test_a_proxy_stops_on_sigterm(bundle: Path, host: Host, aws: FakeAws) -> Non
     process.send_signal(signal.SIGTERM)
 
     assert end(process)[0] == 0
-    assert host.values()["ETCD_PROXY"] == "on"
+    assert host.peers_variables()["ETCD_PROXY"] == "on"
 
 
 def test_the_build_is_reproducible(built: Path, tmp_path: Path) -> None:

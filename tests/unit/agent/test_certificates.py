@@ -16,10 +16,10 @@ from cryptography.hazmat.primitives.serialization import BestAvailableEncryption
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from etcd_aws_agent.errors import ExitCode
-from tests.fakes.fake_host_aws import ADDRESS, INSTANCE, Scripted, Server
+from tests.fakes.fake_host_aws import ADDRESS, INSTANCE, FakeAwsServer, Scripted
 from tests.fakes.fake_signer_aws import SIGNER, PkiAws
 from tests.support.agent_authority import HOUR_S, Authority, key_pem, new_key
-from tests.support.agent_host import Host
+from tests.support.agent_host import AgentHost
 
 ARN = "arn:aws:secretsmanager:eu-west-1:123456789012:secret:etcd/{instance_id}-AbCdEf"
 FILLED = ARN.replace("{instance_id}", INSTANCE)
@@ -31,19 +31,19 @@ FAILED = Scripted(200, b'{"errorMessage": "GetSecretValue failed: AccessDenied"}
 @pytest.fixture
 def aws() -> Iterator[PkiAws]:
     fake = PkiAws(ca=CA)
-    server = Server(fake)
+    server = FakeAwsServer(fake)
     yield fake
     server.close()
 
 
 @pytest.fixture
-def pki(host: Host) -> Path:
+def pki(host: AgentHost) -> Path:
     host.env.update(CERTIFICATE_SIGNER=SIGNER, ETCD_PKI_DIR=str(host.root / "pki"))
     return host.root / "pki"
 
 
 @pytest.fixture
-def own(host: Host, pki: Path) -> Path:
+def own(host: AgentHost, pki: Path) -> Path:
     del host.env["CERTIFICATE_SIGNER"]
     host.env["HOST_TLS_SOURCE"] = ARN
     return pki
@@ -61,7 +61,7 @@ def given(ca: Authority = CA, address: str = ADDRESS, **changes: object) -> dict
 
 
 def test_a_new_member_has_its_own_key_certified_before_its_peers_file_is_written(
-    host: Host, aws: PkiAws, pki: Path
+    host: AgentHost, aws: PkiAws, pki: Path
 ) -> None:
     assert host.run() == 0
 
@@ -73,13 +73,13 @@ def test_a_new_member_has_its_own_key_certified_before_its_peers_file_is_written
         x509.load_pem_x509_csr(csr.encode()).public_key()
     )
     assert [stat.S_IMODE((pki / name).stat().st_mode) for name in files] == [0o644, 0o644, 0o600]
-    assert host.values()["ETCD_PEER_CERT_FILE"] == str(pki / "host.crt")
+    assert host.peers_variables()["ETCD_PEER_CERT_FILE"] == str(pki / "host.crt")
     assert "PRIVATE" not in "".join(body for *_, body in aws.requests)
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
 def test_if_a_container_does_not_know_the_user_the_files_belong_to_the_folders_owner(
-    host: Host, aws: PkiAws, pki: Path
+    host: AgentHost, aws: PkiAws, pki: Path
 ) -> None:
     assert aws
     host.env["ETCD_USER"] = "only-on-the-host"
@@ -91,7 +91,7 @@ def test_if_a_container_does_not_know_the_user_the_files_belong_to_the_folders_o
     assert {(path.stat().st_uid, path.stat().st_gid) for path in pki.iterdir()} == {(232, 233)}
 
 
-def test_valid_certificates_are_reused_without_calling_the_signer(host: Host, aws: PkiAws, pki: Path) -> None:
+def test_valid_certificates_are_reused_without_calling_the_signer(host: AgentHost, aws: PkiAws, pki: Path) -> None:
     assert host.run() == 0
     before = texts(pki)
     assert host.run() == 0
@@ -100,7 +100,7 @@ def test_valid_certificates_are_reused_without_calling_the_signer(host: Host, aw
 
 @pytest.mark.parametrize("change", ["expired", "of another host", "damaged"])
 def test_an_invalid_certificate_is_replaced_together_with_its_key(
-    host: Host, aws: PkiAws, pki: Path, change: str
+    host: AgentHost, aws: PkiAws, pki: Path, change: str
 ) -> None:
     if change == "expired":
         aws.validity = {"until_s": -60.0}
@@ -117,7 +117,7 @@ def test_an_invalid_certificate_is_replaced_together_with_its_key(
 
 
 def test_a_refusal_is_logged_and_the_request_repeated(
-    host: Host, aws: PkiAws, pki: Path, capsys: pytest.CaptureFixture[str]
+    host: AgentHost, aws: PkiAws, pki: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     aws.failures = [REFUSED, FAILED, Scripted(503, b"{}")]
     assert host.run() == 0
@@ -128,7 +128,9 @@ def test_a_refusal_is_logged_and_the_request_repeated(
     assert len(texts(pki)) == 3
 
 
-def test_without_a_certificate_etcd_is_not_started_and_nothing_is_written(host: Host, aws: PkiAws, pki: Path) -> None:
+def test_without_a_certificate_etcd_is_not_started_and_nothing_is_written(
+    host: AgentHost, aws: PkiAws, pki: Path
+) -> None:
     aws.failures = [REFUSED] * 99
     assert host.run() == 20
     assert host.slept_s >= 60
@@ -136,7 +138,7 @@ def test_without_a_certificate_etcd_is_not_started_and_nothing_is_written(host: 
     assert not texts(pki)
 
 
-def test_old_files_stay_until_there_are_new_ones(host: Host, aws: PkiAws, pki: Path) -> None:
+def test_old_files_stay_until_there_are_new_ones(host: AgentHost, aws: PkiAws, pki: Path) -> None:
     """They may work again, for example when a wrong clock is right."""
     aws.validity = {"until_s": -60.0}
     assert host.run() == 0
@@ -146,7 +148,7 @@ def test_old_files_stay_until_there_are_new_ones(host: Host, aws: PkiAws, pki: P
     assert texts(pki) == before
 
 
-def test_renewal_keeps_the_key_so_that_one_file_changes(host: Host, aws: PkiAws, pki: Path) -> None:
+def test_renewal_keeps_the_key_so_that_one_file_changes(host: AgentHost, aws: PkiAws, pki: Path) -> None:
     assert host.run() == 0
     before = texts(pki)
 
@@ -174,7 +176,7 @@ def test_a_client_gets_a_new_key_only_after_its_key_file_is_deleted(host, aws):
     assert renewed_key() != first
 
 
-def test_a_client_gets_its_files_with_one_command(host: Host, aws: PkiAws) -> None:
+def test_a_client_gets_its_files_with_one_command(host: AgentHost, aws: PkiAws) -> None:
     folder = host.root / "a" / "client"
     del host.env["CLUSTER_NAME"]
     command = ("certificate", "--signer", SIGNER, "--directory", str(folder), "--user", "app")
@@ -191,7 +193,9 @@ def test_a_client_gets_its_files_with_one_command(host: Host, aws: PkiAws) -> No
     assert not [path for path in aws.paths() if "/latest/" in path]  # it may be no instance at all
 
 
-def test_own_certificates_are_read_from_the_secret_and_region_of_the_arn(host: Host, aws: PkiAws, own: Path) -> None:
+def test_own_certificates_are_read_from_the_secret_and_region_of_the_arn(
+    host: AgentHost, aws: PkiAws, own: Path
+) -> None:
     good = given()
     aws.secrets[FILLED] = json.dumps(good)
 
@@ -204,7 +208,7 @@ def test_own_certificates_are_read_from_the_secret_and_region_of_the_arn(host: H
 
 
 def test_own_certificates_may_be_in_a_parameter_and_include_intermediate_cas(
-    host: Host, aws: PkiAws, own: Path
+    host: AgentHost, aws: PkiAws, own: Path
 ) -> None:
     between = Authority("between", root=CA)
     good = given(between)
@@ -215,7 +219,7 @@ def test_own_certificates_may_be_in_a_parameter_and_include_intermediate_cas(
     assert texts(own)["host.crt"] == good["cert"]
 
 
-def test_a_proxy_renews_its_host_certificate(host: Host, aws: PkiAws, own: Path) -> None:
+def test_a_proxy_renews_its_host_certificate(host: AgentHost, aws: PkiAws, own: Path) -> None:
     host.env["PROXY_ASG"] = host.env.pop("CLUSTER_NAME")
     aws.secrets[FILLED] = json.dumps(given())
     assert host.run() == 0
@@ -249,7 +253,7 @@ def encrypted_key() -> str:
     ],
 )
 def test_invalid_own_certificates_are_refused_and_the_old_files_kept(
-    host: Host, aws: PkiAws, own: Path, source: str, problem: str
+    host: AgentHost, aws: PkiAws, own: Path, source: str, problem: str
 ) -> None:
     aws.secrets[FILLED] = json.dumps(given())
     assert host.run() == 0
@@ -267,7 +271,7 @@ def test_invalid_own_certificates_are_refused_and_the_old_files_kept(
 
 
 def test_a_dry_run_reports_missing_certificates_and_changes_nothing(
-    host: Host, aws: PkiAws, pki: Path, capsys: pytest.CaptureFixture[str]
+    host: AgentHost, aws: PkiAws, pki: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert host.run("--dry-run") == 20
     assert "key and certificate cannot be used together" in capsys.readouterr().err
@@ -275,7 +279,7 @@ def test_a_dry_run_reports_missing_certificates_and_changes_nothing(
     assert not aws.csrs
 
 
-def test_a_clients_own_certificate_need_not_be_valid_for_servers(host: Host, aws: PkiAws, own: Path) -> None:
+def test_a_clients_own_certificate_need_not_be_valid_for_servers(host: AgentHost, aws: PkiAws, own: Path) -> None:
     key = new_key()
     certificate = CA.issue(key.public_key(), "app", [], usages=[ExtendedKeyUsageOID.CLIENT_AUTH])
     aws.secrets[FILLED] = json.dumps({"ca": CA.pem, "cert": certificate, "key": key_pem(key)})

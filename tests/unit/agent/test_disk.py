@@ -14,13 +14,13 @@ import pytest
 from etcd_aws_agent import disk
 from etcd_aws_agent.plan import Identity, Local
 from tests.fakes.fake_host_aws import ADDRESS, INSTANCE
-from tests.support.agent_host import Host
+from tests.support.agent_host import AgentHost
 
 ME = Identity(instance_id=INSTANCE, private_ip=ADDRESS, region="us-east-1")
 AGENT = Path(disk.__file__).parents[1]
 
 
-def inspect(host: Host) -> Local:
+def inspect(host: AgentHost) -> Local:
     return disk.inspect(host.data_dir, host.peers_file, ME)
 
 
@@ -87,23 +87,23 @@ def test_a_failed_write_leaves_only_the_old_file(tmp_path: Path, monkeypatch: py
     assert path.read_text() == "OLD=1\n"
 
 
-def test_old_data_is_moved_next_to_the_data_directory_which_keeps_its_mode(host: Host) -> None:
+def test_old_data_is_moved_next_to_the_data_directory_which_keeps_its_mode(host: AgentHost) -> None:
     host.data_dir.chmod(0o700)
 
     for _ in range(3):  # within a second, too
-        host.has_run_before()
+        host.write_wal()
         target = disk.move_data_aside(host.data_dir)
         assert target.parent == host.data_dir.parent
         assert not inspect(host).has_wal
 
-    assert [path.read_text() for path in host.precious()] == ["precious"] * 3
+    assert [path.read_text() for path in host.wal_files()] == ["precious"] * 3
     assert stat.S_IMODE(host.data_dir.stat().st_mode) == 0o700
 
 
 def test_old_data_stays_inside_a_data_directory_that_is_a_mount_point(
-    host: Host, monkeypatch: pytest.MonkeyPatch
+    host: AgentHost, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    host.has_run_before()
+    host.write_wal()
     really_rename = os.rename
 
     def rename(source: Path, target: Path) -> None:
@@ -116,26 +116,26 @@ def test_old_data_stays_inside_a_data_directory_that_is_a_mount_point(
     target = disk.move_data_aside(host.data_dir)
 
     assert target.parent == host.data_dir
-    assert [path.read_text() for path in host.precious()] == ["precious"]
+    assert [path.read_text() for path in host.wal_files()] == ["precious"]
     assert not inspect(host).has_wal
 
 
 @pytest.mark.parametrize("content", ["", "{", "[]", '"x"', "{}", '{"token": "t"}', "\x00\xff", "[" * 4000])
-def test_a_corrupt_marker_is_treated_as_missing(host: Host, content: str) -> None:
+def test_a_corrupt_marker_is_treated_as_missing(host: AgentHost, content: str) -> None:
     host.marker_file.write_text(content)
 
     assert inspect(host).marker is None
 
 
-def test_the_peers_file_of_another_instance_does_not_count_as_its_own(host: Host) -> None:
-    host.has_peers_file(INSTANCE + "4")
+def test_the_peers_file_of_another_instance_does_not_count_as_its_own(host: AgentHost) -> None:
+    host.write_peers_file(INSTANCE + "4")
     assert not inspect(host).has_own_peers_file
 
-    host.has_peers_file(INSTANCE)
+    host.write_peers_file(INSTANCE)
     assert inspect(host).has_own_peers_file
 
 
-def test_a_wal_directory_without_logs_is_no_wal(host: Host) -> None:
+def test_a_wal_directory_without_logs_is_no_wal(host: AgentHost) -> None:
     (host.data_dir / "member" / "wal").mkdir(parents=True)
 
     assert not inspect(host).has_wal

@@ -19,7 +19,7 @@ from tests.fakes.fake_host_aws import (
     tags_error,
     tags_page,
 )
-from tests.support.agent_host import Host
+from tests.support.agent_host import AgentHost
 from tests.support.agent_records import INITIAL_CLUSTER_TOKEN, a_record, an_entry, two_others
 
 LISTED = parameter(a_record(an_entry(), *two_others()))
@@ -29,16 +29,16 @@ NO_RECORD = ssm_error("ParameterNotFound")
 DENIED = ssm_error("AccessDeniedException", message="not authorized")
 
 
-def test_a_new_instance_gets_its_marker_and_its_peers_file(host: Host, aws: FakeAws) -> None:
+def test_a_new_instance_gets_its_marker_and_its_peers_file(host: AgentHost, aws: FakeAws) -> None:
     aws.ssm = [LISTED]
 
     assert host.run() == 0
 
-    assert host.values()["ETCD_NAME"] == INSTANCE
+    assert host.peers_variables()["ETCD_NAME"] == INSTANCE
     assert json.loads(host.marker_file.read_text()) == {"token": INITIAL_CLUSTER_TOKEN, "incarnation": "g1"}
 
 
-def test_files_of_an_interrupted_restore_are_deleted_before_a_member_joins(host: Host, aws: FakeAws) -> None:
+def test_files_of_an_interrupted_restore_are_deleted_before_a_member_joins(host: AgentHost, aws: FakeAws) -> None:
     rest = host.data_dir / ".restoring" / "snapshot.db"
     rest.parent.mkdir()
     rest.write_text("half of it")
@@ -49,7 +49,9 @@ def test_files_of_an_interrupted_restore_are_deleted_before_a_member_joins(host:
     assert not list(host.data_dir.iterdir())
 
 
-def test_the_agent_reads_only_its_record_and_uses_the_instance_role_through_imdsv2(host: Host, aws: FakeAws) -> None:
+def test_the_agent_reads_only_its_record_and_uses_the_instance_role_through_imdsv2(
+    host: AgentHost, aws: FakeAws
+) -> None:
     aws.ssm = [LISTED]
     host.run()
 
@@ -63,7 +65,7 @@ def test_the_agent_reads_only_its_record_and_uses_the_instance_role_through_imds
     assert all("x-aws-ec2-metadata-token" in headers for headers in gets)
 
 
-def test_the_agent_never_falls_back_to_imdsv1(host: Host, aws: FakeAws) -> None:
+def test_the_agent_never_falls_back_to_imdsv1(host: AgentHost, aws: FakeAws) -> None:
     aws.tokens = 0
 
     assert host.run() == 11
@@ -75,7 +77,7 @@ def test_the_agent_never_falls_back_to_imdsv1(host: Host, aws: FakeAws) -> None:
     assert all("x-aws-ec2-metadata-token" in headers for method, _, headers, _ in aws.requests if method == "GET")
 
 
-def test_a_role_that_arrives_late_is_found(host: Host, aws: FakeAws) -> None:
+def test_a_role_that_arrives_late_is_found(host: AgentHost, aws: FakeAws) -> None:
     aws.ssm = [LISTED]
     aws.roleless = 3
 
@@ -83,7 +85,7 @@ def test_a_role_that_arrives_late_is_found(host: Host, aws: FakeAws) -> None:
     assert aws.roleless == 0
 
 
-def test_credentials_and_region_from_the_environment_take_precedence(host: Host, aws: FakeAws) -> None:
+def test_credentials_and_region_from_the_environment_take_precedence(host: AgentHost, aws: FakeAws) -> None:
     aws.ssm = [LISTED]
     host.env.update(AWS_ACCESS_KEY_ID="ENVKEY", AWS_SECRET_ACCESS_KEY="s", AWS_REGION="eu-west-1")
 
@@ -105,7 +107,7 @@ def test_credentials_and_region_from_the_environment_take_precedence(host: Host,
     ],
 )
 def test_each_invalid_field_of_the_identity_document_has_its_exit_code(
-    host: Host, aws: FakeAws, document: dict[str, str | None] | bytes, exit_code: int
+    host: AgentHost, aws: FakeAws, document: dict[str, str | None] | bytes, exit_code: int
 ) -> None:
     aws.raw_document = document if isinstance(document, bytes) else json.dumps({**aws.document, **document}).encode()
 
@@ -113,19 +115,19 @@ def test_each_invalid_field_of_the_identity_document_has_its_exit_code(
     assert not host.peers_file.exists()
 
 
-def nothing(_host: Host) -> None:
+def nothing(_host: AgentHost) -> None:
     """A new disk."""
 
 
-def own_data(host: Host) -> None:
-    host.has_run_before()
-    host.has_marker()
-    host.has_peers_file()
+def own_data(host: AgentHost) -> None:
+    host.write_wal()
+    host.write_marker()
+    host.write_peers_file()
 
 
-def data_of_another_cluster(host: Host) -> None:
-    host.has_run_before()
-    host.has_marker(token="etcd-other-g7")
+def data_of_another_cluster(host: AgentHost) -> None:
+    host.write_wal()
+    host.write_marker(token="etcd-other-g7")
 
 
 @pytest.mark.parametrize(
@@ -147,43 +149,43 @@ def data_of_another_cluster(host: Host) -> None:
     ],
 )
 def test_each_outcome_has_its_exit_code_and_moves_no_data(
-    host: Host, aws: FakeAws, answer: Scripted, disk: Callable[[Host], None], exit_code: int
+    host: AgentHost, aws: FakeAws, answer: Scripted, disk: Callable[[AgentHost], None], exit_code: int
 ) -> None:
     aws.ssm = [answer]
     disk(host)
-    before, wal_files = host.contents(), host.precious()
+    before, wal_files = host.contents(), host.wal_files()
 
     assert host.run() == exit_code
 
-    assert host.precious() == wal_files
+    assert host.wal_files() == wal_files
     if exit_code:
         assert host.contents() == before
         assert host.slept_s == pytest.approx(60 if exit_code in {12, 13} else 0)
 
 
 @pytest.mark.parametrize("path", ["/proc/etcd-peers", "/dev/null/etcd-peers"])
-def test_a_disk_that_cannot_be_written_has_an_exit_code(host: Host, aws: FakeAws, path: str) -> None:
+def test_a_disk_that_cannot_be_written_has_an_exit_code(host: AgentHost, aws: FakeAws, path: str) -> None:
     aws.ssm = [LISTED]
     host.env["ETCD_PEERS_FILE"] = path
 
     assert host.run() == 19
 
 
-def test_data_of_another_member_is_moved_and_then_the_file_written(host: Host, aws: FakeAws) -> None:
+def test_data_of_another_member_is_moved_and_then_the_file_written(host: AgentHost, aws: FakeAws) -> None:
     aws.ssm = [LISTED]
-    host.has_run_before()
+    host.write_wal()
 
     assert host.run() == 0
 
-    assert [path.read_text() for path in host.precious()] == ["precious"]
+    assert [path.read_text() for path in host.wal_files()] == ["precious"]
     assert not (host.data_dir / "member").exists()
     assert host.peers_file.exists()
 
 
-def test_a_member_that_restarts_before_it_is_recorded_as_started_keeps_its_data(host: Host, aws: FakeAws) -> None:
+def test_a_member_that_restarts_before_it_is_recorded_as_started_keeps_its_data(host: AgentHost, aws: FakeAws) -> None:
     aws.ssm = [LISTED]
     host.run()
-    host.has_run_before()
+    host.write_wal()
     before = host.contents()
 
     assert host.run() == 0
@@ -191,7 +193,7 @@ def test_a_member_that_restarts_before_it_is_recorded_as_started_keeps_its_data(
 
 
 def test_the_agent_waits_until_the_record_lists_its_instance(
-    host: Host, aws: FakeAws, capsys: pytest.CaptureFixture[str]
+    host: AgentHost, aws: FakeAws, capsys: pytest.CaptureFixture[str]
 ) -> None:
     late, again = (parameter(a_record(an_entry(), *two_others(), previous_version=n)) for n in (5, 0))
     aws.ssm = [NO_RECORD, NO_RECORD, UNLISTED, late, again]
@@ -203,7 +205,7 @@ def test_the_agent_waits_until_the_record_lists_its_instance(
     assert {f"instance={INSTANCE}", "cluster=etcd", "state=existing", "changed=true", "exit=0"} <= set(lines[-1])
 
 
-def test_a_deadline_of_zero_means_no_deadline(host: Host, aws: FakeAws) -> None:
+def test_a_deadline_of_zero_means_no_deadline(host: AgentHost, aws: FakeAws) -> None:
     host.env["AGENT_DEADLINE_S"] = "0"
 
     assert host.run(ends_after_s=2 * 3600) is None
@@ -221,7 +223,7 @@ def test_a_deadline_of_zero_means_no_deadline(host: Host, aws: FakeAws) -> None:
     ],
     ids=lambda scripted: f"{scripted.status}-{scripted.body[:36]!r}",
 )
-def test_a_failed_call_is_retried(host: Host, aws: FakeAws, failure: Scripted) -> None:
+def test_a_failed_call_is_retried(host: AgentHost, aws: FakeAws, failure: Scripted) -> None:
     aws.ssm = [failure, LISTED]
 
     assert host.run() == 0
@@ -229,7 +231,7 @@ def test_a_failed_call_is_retried(host: Host, aws: FakeAws, failure: Scripted) -
 
 
 def test_access_denied_is_logged_once_with_action_and_parameter(
-    host: Host, aws: FakeAws, capsys: pytest.CaptureFixture[str]
+    host: AgentHost, aws: FakeAws, capsys: pytest.CaptureFixture[str]
 ) -> None:
     aws.ssm = [DENIED, DENIED, DENIED, LISTED]
 
@@ -240,7 +242,7 @@ def test_access_denied_is_logged_once_with_action_and_parameter(
     assert "not authorized" in log
 
 
-def test_an_aws_outage_delays_a_restart_only_by_seconds(host: Host, aws: FakeAws) -> None:
+def test_an_aws_outage_delays_a_restart_only_by_seconds(host: AgentHost, aws: FakeAws) -> None:
     aws.ssm = [ssm_error("InternalServerError", 500)]
     own_data(host)
 
@@ -249,10 +251,10 @@ def test_an_aws_outage_delays_a_restart_only_by_seconds(host: Host, aws: FakeAws
 
 
 def test_a_dry_run_prints_the_file_and_changes_nothing(
-    host: Host, aws: FakeAws, capsys: pytest.CaptureFixture[str]
+    host: AgentHost, aws: FakeAws, capsys: pytest.CaptureFixture[str]
 ) -> None:
     aws.ssm = [LISTED]
-    host.has_run_before()
+    host.write_wal()
     before = host.contents()
 
     assert host.run("--dry-run") == 0
@@ -264,7 +266,9 @@ def test_a_dry_run_prints_the_file_and_changes_nothing(
     assert "moves_data_aside=true" in captured.err
 
 
-def test_the_cached_member_list_of_a_proxy_is_deleted_so_that_it_uses_the_peers_file(host: Host, aws: FakeAws) -> None:
+def test_the_cached_member_list_of_a_proxy_is_deleted_so_that_it_uses_the_peers_file(
+    host: AgentHost, aws: FakeAws
+) -> None:
     aws.ssm = [NO_RECORD, UNLISTED]
     host.env["PROXY_ASG"] = "other"
     last_known = host.data_dir / "proxy" / "cluster"
@@ -276,13 +280,13 @@ def test_the_cached_member_list_of_a_proxy_is_deleted_so_that_it_uses_the_peers_
     assert host.run() == 0
 
     assert not last_known.exists()
-    assert host.values()["ETCD_PROXY"] == "on"
+    assert host.peers_variables()["ETCD_PROXY"] == "on"
     assert json.loads(aws.posts()[-1][1])["Name"] == "/etcd-aws-cluster/other/record"
     assert not host.marker_file.exists()
 
 
 def test_a_proxy_that_watches_keeps_the_last_good_file(
-    host: Host, aws: FakeAws, capsys: pytest.CaptureFixture[str]
+    host: AgentHost, aws: FakeAws, capsys: pytest.CaptureFixture[str]
 ) -> None:
     changed = parameter(a_record(*two_others()[:1]))
     aws.ssm = [UNLISTED, DENIED, parameter("{"), NO_RECORD, UNLISTED, changed]
@@ -297,7 +301,7 @@ def test_a_proxy_that_watches_keeps_the_last_good_file(
     assert ["changed=true" in words for words in log[5:7]] == [False, True]
 
 
-def test_a_proxy_finds_the_group_by_the_exact_name_tag(host: Host, aws: FakeAws) -> None:
+def test_a_proxy_finds_the_group_by_the_exact_name_tag(host: AgentHost, aws: FakeAws) -> None:
     tag = "etcd & friends"
     aws.tags = [
         groups_page([("asg-1", "Name", tag + " 2"), ("asg-2", "Role", tag)], "more"),
@@ -319,7 +323,7 @@ def test_a_proxy_finds_the_group_by_the_exact_name_tag(host: Host, aws: FakeAws)
     assert json.loads(get_parameter)["Name"] == "/etcd-aws-cluster/asg-3/record"
 
 
-def test_a_proxy_that_may_only_describe_tags_is_denied_once(host: Host, aws: FakeAws) -> None:
+def test_a_proxy_that_may_only_describe_tags_is_denied_once(host: AgentHost, aws: FakeAws) -> None:
     aws.tags = [tags_error("AccessDenied", 403), tags_page([("asg-1", "Name", "etcd")])]
     aws.ssm = [UNLISTED]
     host.env.update(PROXY_ASG="etcd", ASG_BY_TAG="true")
@@ -338,10 +342,12 @@ def test_a_proxy_that_may_only_describe_tags_is_denied_once(host: Host, aws: Fak
             "Filters.member.2.Name": "value",
             "Filters.member.2.Values.member.1": "etcd",
         }
-    assert host.values()["ETCD_PROXY"] == "on"
+    assert host.peers_variables()["ETCD_PROXY"] == "on"
 
 
-def test_a_container_without_the_data_directory_does_not_report_lost_data(host: Host, aws: FakeAws, capsys) -> None:
+def test_a_container_without_the_data_directory_does_not_report_lost_data(
+    host: AgentHost, aws: FakeAws, capsys
+) -> None:
     aws.ssm = [STARTED]
     host.env.update(AGENT_IN_CONTAINER="1", ETCD_DATA_DIR="/not-mounted/data")
 
@@ -356,7 +362,9 @@ def test_a_container_without_the_data_directory_does_not_report_lost_data(host: 
     "tags",
     [[], [("asg-1", "Name", "etcd"), ("asg-2", "Name", "etcd")]],
 )
-def test_the_name_tag_must_match_exactly_one_group(host: Host, aws: FakeAws, tags: list[tuple[str, str, str]]) -> None:
+def test_the_name_tag_must_match_exactly_one_group(
+    host: AgentHost, aws: FakeAws, tags: list[tuple[str, str, str]]
+) -> None:
     # A failure says nothing about the group.
     aws.tags = [
         tags_error("Throttling", 400),
@@ -378,24 +386,24 @@ def test_the_name_tag_must_match_exactly_one_group(host: Host, aws: FakeAws, tag
     ],
 )
 def test_wrong_usage_has_its_own_exit_code(
-    host: Host, capsys: pytest.CaptureFixture[str], arguments: list[str], message: str
+    host: AgentHost, capsys: pytest.CaptureFixture[str], arguments: list[str], message: str
 ) -> None:
     assert host.run(*arguments) == 64
     assert message in capsys.readouterr().err
 
 
-def test_an_invalid_endpoint_is_wrong_usage(host: Host) -> None:
+def test_an_invalid_endpoint_is_wrong_usage(host: AgentHost) -> None:
     host.env["AWS_ENDPOINT_URL_SSM"] = "127.0.0.1:1"
 
     assert host.run() == 64
 
 
-def test_an_unknown_flag_exits_with_64_because_2_means_a_missing_instance_id(host: Host) -> None:
+def test_an_unknown_flag_exits_with_64_because_2_means_a_missing_instance_id(host: AgentHost) -> None:
     assert host.run("--colour") == 64
 
 
 def test_ignored_settings_of_the_bash_container_are_logged(
-    host: Host, aws: FakeAws, capsys: pytest.CaptureFixture[str]
+    host: AgentHost, aws: FakeAws, capsys: pytest.CaptureFixture[str]
 ) -> None:
     aws.ssm = [LISTED]
     host.env.update(RETRY_TIMES="10", ETCD_CURLOPTS="-k")
@@ -407,7 +415,7 @@ def test_ignored_settings_of_the_bash_container_are_logged(
     assert "ETCD_CURLOPTS" in log
 
 
-def test_no_secret_is_ever_logged(host: Host, aws: FakeAws, capsys: pytest.CaptureFixture[str]) -> None:
+def test_no_secret_is_ever_logged(host: AgentHost, aws: FakeAws, capsys: pytest.CaptureFixture[str]) -> None:
     secret = base64.b64encode(b"a secret of some length").decode()
     aws.ssm = [DENIED, Scripted(500, b""), LISTED]
     host.env.update(AWS_ACCESS_KEY_ID="ENVKEY", AWS_SECRET_ACCESS_KEY=secret, AWS_SESSION_TOKEN=secret[::-1])

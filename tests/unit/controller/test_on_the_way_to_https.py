@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.policy import Policy
-from tests.fakes.etcd_hosts import Cluster, Process
+from tests.fakes.etcd_hosts import FakeEtcdProcess, RaftCluster
 from tests.fakes.fake_membership import FakeEtcd
 from tests.world import World
 
@@ -16,7 +16,7 @@ HTTPS = Policy(client_scheme="https", peer_scheme="https")
 class BothWays(FakeEtcd):
     """Serves clients with and without TLS on one port."""
 
-    def _reach(self, endpoint: str) -> tuple[Process, Cluster]:
+    def _reach(self, endpoint: str) -> tuple[FakeEtcdProcess, RaftCluster]:
         address = endpoint.partition("://")[2]
         with suppress(EtcdError):
             return super()._reach(f"http://{address}")
