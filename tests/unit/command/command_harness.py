@@ -80,6 +80,13 @@ class CommandHarness:
         monkeypatch.setattr("etcd_aws.commands.status.describe_missing_recipients", lambda *_: None)
         monkeypatch.setattr("boto3.session.Session", lambda **_: self.session)
 
+    @property
+    def generation(self):
+        return self.world.store.record.generation
+
+    def describe_group(self):
+        return self.describe_auto_scaling_groups(AutoScalingGroupNames=["etcd"])["AutoScalingGroups"][0]
+
     def run(self, line):
         """Return the command's exit code, and all that it has printed."""
         exit_code = main(line.split(), self.clock)

@@ -8,7 +8,9 @@ import pytest
 from etcd_aws.__main__ import GROUPS
 from etcd_aws.client.functions import Function
 from etcd_aws.parser import Parser
+from tests.fakes.fake_session import ScriptedSession
 from tests.support.restore_stack import Stack
+from tests.unit.command.command_harness import CommandHarness
 
 
 @pytest.fixture(autouse=True)
@@ -39,3 +41,16 @@ def stack(monkeypatch):
     monkeypatch.setattr(Function, "invoke", lambda _, **event: stack.invoke(**event))
     monkeypatch.setattr("etcd_aws.commands.restore.target.current_pause", lambda *_: None)
     return stack
+
+
+@pytest.fixture
+def cluster(monkeypatch, capsys):
+    return CommandHarness(monkeypatch, capsys)
+
+
+@pytest.fixture
+def aws(monkeypatch):
+    """The session that the command gets. A test prepares each response."""
+    session = ScriptedSession()
+    monkeypatch.setattr("boto3.session.Session", lambda **_: session)
+    return session

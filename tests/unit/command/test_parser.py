@@ -1,18 +1,14 @@
-"""The command line: help, options, suggestions and completion."""
+"""The command line: help, options and suggestions."""
 
 from __future__ import annotations
 
-import os
 import re
 import shlex
-import subprocess
-import sys
 
 import pytest
 
-from etcd_aws.__main__ import GROUPS, main
+from etcd_aws.__main__ import GROUPS
 from etcd_aws.parser import Parser
-from etcd_aws_cluster.api.version import VERSION
 
 PARSER = Parser(GROUPS)
 COMMANDS = [each for group in GROUPS.values() for each in group]
@@ -101,42 +97,3 @@ def test_no_typo_is_corrected_to_a_command_that_changes_something(typed, hint, c
     message = refusal(typed, capsys)
     assert hint in message
     assert "Did you mean" not in message
-
-
-def test_bash_completes_commands_and_options(capsys):
-    assert main(["completion", "bash"]) == 0
-    ask = 'COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); '
-    ask += '$(complete -p etcd-aws | grep -o "_shtab[a-z_]*"); echo "${COMPREPLY[@]}"'
-    script = f"{capsys.readouterr().out}\n{ask}"
-    for words, expected in ((["sta"], {"status", "start"}), (["restore", "--fr"], {"--from"})):
-        assert (
-            set(subprocess.check_output(["bash", "-c", script, "-", "etcd-aws", *words], text=True).split()) == expected
-        )
-
-
-@pytest.mark.parametrize("lines", ["0", "-1", "many"])
-def test_history_refuses_fewer_than_one_line(lines, capsys):
-    with pytest.raises(SystemExit, match="2"):
-        main(["history", "orders", "/app/", "--lines", lines])
-    assert f"--lines: got '{lines}', expected a whole number of 1 or more" in capsys.readouterr().err
-
-
-def test_version_prints_the_number_of_the_release(capsys):
-    with pytest.raises(SystemExit, match="0"):
-        main(["--version"])
-    assert capsys.readouterr().out == f"etcd-aws {VERSION}\n"
-
-
-def test_a_reader_that_stops_early_causes_no_traceback():
-    command = [sys.executable, "-m", "etcd_aws", "explain"]
-    reader, writer = os.pipe()
-    os.close(reader)
-    done = subprocess.run(command, stdout=writer, stderr=subprocess.PIPE, check=False)
-    os.close(writer)
-    assert (done.returncode, done.stderr) == (141, b"")
-
-
-def test_the_command_starts_without_modules_that_few_subcommands_need():
-    code = "import sys, etcd_aws.__main__; print(*sys.modules)"
-    modules = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
-    assert not {"aws_cdk", "pydantic", "rich.progress", "etcd_aws_cluster.core.facts.model"} & set(modules)

@@ -2,7 +2,6 @@
 
 import pytest
 
-from etcd_aws.commands.template.settings_file import read_file
 from etcd_aws_cdk.settings.hours import Hours, Window
 from etcd_aws_cdk.settings.lookalikes import lookalikes
 from etcd_aws_cdk.settings.model import Settings, SettingsError
@@ -134,26 +133,3 @@ def test_a_setting_without_its_prefix_is_reported(name):
 def test_the_keys_that_identify_a_cluster_are_refused_without_their_prefix(key):
     with pytest.raises(SettingsError, match="expected the key etcd:"):
         parse_settings({key: 1})
-
-
-def test_the_file_may_have_comments_and_trailing_commas(tmp_path):
-    path = tmp_path / "etcd.json"
-    lines = ("// ours", '{"cluster_name": null, "size": 5, /* "size": 7, */', '"etcd_url": "https://a//b", # c')
-    path.write_text("\n".join([*lines, '"tags": ["a=b",],', "}"]))
-    settings = read_file(path, "orders").settings
-    assert (settings.size, settings.etcd_url, settings.tags) == (5, "https://a//b", "a=b")
-
-
-@pytest.mark.parametrize(
-    ("text", "said"),
-    [
-        ("# ours\nsize: 5\n", "YAML"),
-        ("---\nsize: 5", "YAML"),
-        ("size = 5\n", "tfvars"),
-        ('"etcd:size": 5,', "without braces"),
-    ],
-)
-def test_a_file_in_another_format_is_identified(tmp_path, text, said):
-    (tmp_path / "etcd.json").write_text(text)
-    with pytest.raises(SettingsError, match=said):
-        read_file(tmp_path / "etcd.json", "orders")

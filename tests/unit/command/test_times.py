@@ -89,3 +89,13 @@ def test_the_time_is_echoed_in_a_form_that_can_be_typed():
     (echo,) = describe_selection("2 hours ago", wanted, NOW)
     assert echo == "'2 hours ago' means 2026-12-17 10:00:00 UTC (Thu 15:30 IST your time, 2 h ago)."
     assert read_selection(show_time("2026-12-17T10:00:00+00:00", NOW), NOW)["until"] == wanted["until"]
+
+
+@pytest.mark.parametrize("typed", ["revision=9", "revision 9", " Revision: 9 ", "rev=9"])
+def test_a_revision_is_read_as_people_type_it(typed):
+    assert read_selection(typed, NOW) == {"revision": 9}
+
+
+def test_a_function_of_0_4_0_is_not_sent_the_precision_of_a_time():
+    """It would take such a time for the name of any cluster's snapshot of that second."""
+    assert read_selection("2026-12-17T03:20:00", NOW).keys() == {"until"}

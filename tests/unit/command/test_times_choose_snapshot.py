@@ -2,11 +2,9 @@
 
 import time
 
-import boto3.session
 import pytest
 
-from etcd_aws.client.backups import BackupClient, Snapshot, as_table
-from etcd_aws.client.functions import Function
+from etcd_aws.client.backups import Snapshot
 from etcd_aws.errors import CommandError
 from etcd_aws.times import read_selection, show_time
 from etcd_aws_cluster.api.snapshots import NoSuchSnapshotError, choose, seconds_of
@@ -94,11 +92,6 @@ def test_the_error_explains_why_no_snapshot_matches(when, problem):
         chosen(when)
 
 
-@pytest.mark.parametrize("typed", ["revision=9", "revision 9", " Revision: 9 ", "rev=9"])
-def test_a_revision_is_read_as_people_type_it(typed):
-    assert read_selection(typed, NOW) == {"revision": 9}
-
-
 def test_a_time_is_shown_in_utc_in_local_time_and_as_an_age():
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("TZ", "PST8")
@@ -106,25 +99,3 @@ def test_a_time_is_shown_in_utc_in_local_time_and_as_an_age():
         shown = show_time(KEPT[2].time, NOW)
     time.tzset()
     assert shown == "2026-12-17 03:00:00 UTC (Wed 19:00 PST your time, 9 h ago)"
-
-
-def test_the_function_of_a_later_release_may_return_more_keys(monkeypatch):
-    backups = BackupClient(boto3.session.Session("key", "secret", region_name="eu-west-1"), "orders")
-    answer = [{**each._asdict(), "revision": 7} for each in KEPT]
-    monkeypatch.setattr(Function, "invoke", lambda _, **event: answer if event == {"list": True} else answer[0])
-    assert backups.list() == KEPT
-    assert backups.take() == KEPT[0]
-
-
-def test_the_table_has_one_scheduled_snapshot_of_each_hour_and_the_number_of_the_others():
-    often = [
-        Snapshot(f"2026-12-17T0{n // 60}:{n % 60:02}:00+00:00", "hourly.db", f"{n}", 1) for n in range(119, -1, -1)
-    ]
-    lines = as_table([{**snapshot.as_payload(), "origin": None} for snapshot in (KEPT[1], *often)]).splitlines()
-    assert [line.split()[0] for line in lines[1:-1]] == [KEPT[1].time, often[0].time, often[60].time]
-    assert "not shown: 118" in lines[-1]
-
-
-def test_a_function_of_0_4_0_is_not_sent_the_precision_of_a_time():
-    """It would take such a time for the name of any cluster's snapshot of that second."""
-    assert read_selection("2026-12-17T03:20:00", NOW).keys() == {"until"}

@@ -17,18 +17,12 @@ from botocore.exceptions import (
 )
 
 from etcd_aws.__main__ import GROUPS
-from etcd_aws.client.group import Group, Size
 from etcd_aws.client.pause import current_pause
-from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_session import aws_error
 from tests.support.operations import has_all_data, running, scale
 from tests.unit.command.command_harness import CommandHarness
 from tests.unit.command.toolbox import LOST_KEYS, SNAPSHOT_FILE, OperatedWithTools
 from tests.unit.command.unreliable_aws import Fault, UnreliableAws
-
-
-def generation(cluster):
-    return cluster.world.store.record.generation
 
 
 def kinds_of_snapshots(cluster):
@@ -72,7 +66,7 @@ def disabled(cluster):
 
 def is_restored(cluster, output):
     assert "is back" in output
-    assert generation(cluster) == 2
+    assert cluster.generation == 2
     assert len(cluster.world.in_service()) == 1
     assert cluster.world.write()
 
@@ -93,7 +87,7 @@ def is_stopped(cluster, output):
 
 def is_started(cluster, output):
     assert "is ready" in output
-    assert generation(cluster) == 2
+    assert cluster.generation == 2
     assert has_all_data(cluster.world)
 
 
@@ -369,19 +363,3 @@ def test_a_stopped_cluster_gets_no_request_if_its_group_may_not_be_resized(monke
 
     assert cluster.run("restore etcd --yes")[0] == 2
     assert "restore-request" not in cluster.world.store.parameters
-
-
-@pytest.mark.parametrize(("old_size_lasts_s", "expected_size"), [(20, 0), (3600, 3)])
-def test_the_size_from_before_a_resize_is_believed_only_if_it_lasts(old_size_lasts_s, expected_size):
-    clock = FakeClock()
-
-    def describe(**_request):
-        size = 3 if clock.monotonic() < old_size_lasts_s else 0
-        return {"AutoScalingGroups": [{"DesiredCapacity": size}]}
-
-    autoscaling = Mock(describe_auto_scaling_groups=describe)
-    group = Group(Mock(client=lambda _: autoscaling), "etcd", clock)
-    group.read()
-    group.resize(Size(0, 0))
-
-    assert group.read()["DesiredCapacity"] == expected_size

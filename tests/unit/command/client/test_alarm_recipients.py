@@ -7,7 +7,6 @@ import pytest
 from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
 from etcd_aws_cluster.api.alarms import cluster_marker
-from tests.fakes.fake_session import ScriptedSession
 from tests.support.aws_stubs import asg
 from tests.support.statuses import status
 from tests.world import formed
@@ -15,13 +14,6 @@ from tests.world import formed
 TOPIC = "arn:aws:sns:eu-west-1:111122223333:email"
 OTHER_TOPIC = "arn:aws:sns:eu-west-1:111122223333:on-call"
 CONFIRMED = f"{TOPIC}:1"
-
-
-@pytest.fixture
-def aws(monkeypatch):
-    session = ScriptedSession()
-    monkeypatch.setattr("boto3.session.Session", lambda **_: session)
-    return session
 
 
 @pytest.fixture

@@ -1,31 +1,21 @@
-"""What the commands say about a deployment that has failed, and about calls that AWS refuses."""
+"""What ``etcd-aws status`` and the CDK app say about a deployment that has failed."""
 
 from datetime import datetime
 from unittest.mock import Mock
 
 import pytest
-from botocore.exceptions import NoCredentialsError
 
 from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
 from etcd_aws.errors import NotFoundError
-from etcd_aws.messages.first_deployment import lacks_clients
-from etcd_aws_cdk.settings.parse import parse_settings
 from etcd_aws_cdk.support.failed_creation import is_first_deployment, protected_failed_creation
-from tests.fakes.fake_session import PLACE, ScriptedSession
+from tests.fakes.fake_session import PLACE
 from tests.support.aws_stubs import asg
 from tests.support.statuses import status
 from tests.world import formed
 
 STACK = "etcd-aws-cluster-orders"
 REFUSED = "Received response status [FAILED] from custom resource. Message returned: The port cannot change"
-
-
-@pytest.fixture
-def aws(monkeypatch):
-    session = ScriptedSession()
-    monkeypatch.setattr("boto3.session.Session", lambda **_: session)
-    return session
 
 
 @pytest.fixture
@@ -144,34 +134,3 @@ def test_a_deployment_counts_as_the_first_until_the_stack_is_created(aws, state,
 def test_a_deployment_is_the_first_for_a_missing_stack_and_unknown_for_an_unreadable_one(aws, message, is_first):
     aws["cloudformation"].add_client_error("describe_stacks", "ValidationError", message)
     assert is_first_deployment(aws, STACK) is is_first
-
-
-@pytest.mark.parametrize(
-    ("context", "has_notice"),
-    [
-        ({}, True),
-        ({"etcd:client_roles": "shop"}, False),
-        ({"etcd:clients": [{"role": "shop", "user": "shop", "admin": True}]}, False),
-        ({"etcd:etcd_client_scheme": "http"}, False),
-        ({"etcd:pki": "own", "etcd:controller_tls_source": "ssm:/tls"}, False),
-        ({"etcd:attach": True}, False),
-    ],
-)
-def test_the_app_reports_missing_clients_only_if_nobody_could_connect(context, has_notice):
-    assert lacks_clients(parse_settings(context)) is has_notice
-
-
-@pytest.mark.parametrize(
-    ("code", "remedy"), [("AccessDeniedException", "explain permissions"), ("ExpiredTokenException", "aws login")]
-)
-def test_a_refused_call_gets_a_remedy(aws, code, remedy, capsys):
-    aws["lambda"].add_client_error("invoke", code)
-    assert main(["status", "orders"]) == 2
-    assert remedy in capsys.readouterr().err
-
-
-@pytest.mark.usefixtures("aws")
-def test_missing_credentials_get_a_remedy(monkeypatch, capsys):
-    monkeypatch.setattr(Function, "invoke", Mock(side_effect=NoCredentialsError()))
-    assert main(["status", "orders"]) == 2
-    assert "Sign in with `aws login`" in capsys.readouterr().err

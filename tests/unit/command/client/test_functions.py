@@ -8,7 +8,6 @@ import boto3.session
 import pytest
 from botocore.exceptions import ReadTimeoutError
 
-from etcd_aws.client.backups import BackupClient
 from etcd_aws.client.functions import Function
 from etcd_aws.errors import CommandError
 from tests.fakes.fake_clock import FakeClock
@@ -26,17 +25,6 @@ def test_a_lost_connection_is_reported_and_the_call_is_not_repeated() -> None:
     with pytest.raises(CommandError, match="may still be running"):
         function.invoke(take="manual")
     assert len(sent) == 1
-
-
-def test_a_missing_backup_function_names_the_setting_that_creates_it():
-    def invoke(**_request):
-        raise aws_error("ResourceNotFoundException", 404)
-
-    client = SimpleNamespace(invoke=invoke, meta=SimpleNamespace(region_name="eu-west-1"))
-    session = SimpleNamespace(client=lambda *_, **__: client)
-
-    with pytest.raises(CommandError, match=r"has no backups\. To get them, remove etcd:backup_interval_min=0"):
-        BackupClient(session, "orders").take()
 
 
 def function_that_fails(errors, clock):

@@ -1,13 +1,15 @@
-"""What would keep a restore waiting for ever, as AWS describes it."""
+"""What keeps Auto Scaling from terminating instances, and late reads of the group's size."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
-from etcd_aws.client.group import termination_blockers
+from etcd_aws.client.group import Group, Size, termination_blockers
+from tests.fakes.fake_clock import FakeClock
 
 
 def group(state: str = "InService", *, protected: bool = False, suspended: str = "AZRebalance") -> Mapping[str, Any]:
@@ -42,3 +44,19 @@ def test_each_obstacle_is_reported_with_the_command_that_removes_it(
     (said,) = termination_blockers(kept)
     assert reason in said
     assert command in said
+
+
+@pytest.mark.parametrize(("old_size_lasts_s", "expected_size"), [(20, 0), (3600, 3)])
+def test_the_size_from_before_a_resize_is_believed_only_if_it_lasts(old_size_lasts_s, expected_size):
+    clock = FakeClock()
+
+    def describe(**_request):
+        size = 3 if clock.monotonic() < old_size_lasts_s else 0
+        return {"AutoScalingGroups": [{"DesiredCapacity": size}]}
+
+    autoscaling = Mock(describe_auto_scaling_groups=describe)
+    group = Group(Mock(client=lambda _: autoscaling), "etcd", clock)
+    group.read()
+    group.resize(Size(0, 0))
+
+    assert group.read()["DesiredCapacity"] == expected_size

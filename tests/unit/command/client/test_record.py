@@ -10,15 +10,9 @@ from etcd_aws.console import Consent
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.core.errors import RecordError
 from etcd_aws_cluster.core.stored.record import ClusterRecord
-from tests.unit.command.command_harness import CommandHarness
 
 LATER_RELEASE = [{"new_key": {"a": 1}, "saving_for": "new-purpose"}, {"schema": 2, "new_key": 1}]
 INVALID = [{"token": "a b"}, {"state": "unheard-of"}, {"members": None}, {"schema": "one"}]
-
-
-@pytest.fixture
-def cluster(monkeypatch, capsys):
-    return CommandHarness(monkeypatch, capsys)
 
 
 def show_the_command(cluster, changes):

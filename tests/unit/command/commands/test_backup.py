@@ -1,17 +1,20 @@
-"""``etcd-aws backup --list`` in a bucket that clusters share."""
+"""``etcd-aws backup``, and ``--list`` in a bucket that clusters share. test_transfer_choice.py has ``--out``."""
 
 import json
 from argparse import Namespace
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
-from unittest.mock import Mock
+from unittest.mock import MagicMock, Mock
 
 import pytest
 
+from etcd_aws.__main__ import main
+from etcd_aws.client.functions import Function
 from etcd_aws.commands.backup import backup
 from etcd_aws_cluster.backup import listing
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.errors import AwsError
+from tests.support.restore_stack import BACKUP, REPLACED
 from tests.support.transfer_stack import TransferStack
 
 NOON = datetime(2026, 1, 20, 12, tzinfo=UTC)
@@ -77,3 +80,17 @@ def test_an_object_that_cannot_be_read_is_listed_but_not_as_the_clusters_own(sta
 def test_a_function_of_0_4_0_reports_no_origins(stack, capsys):
     stack._invoke = Mock(return_value=stack.backups().list())
     assert {kind for _, kind in rows(listed(stack, capsys))} == {"notes.txt", "hourly.db"}
+
+
+@pytest.fixture
+def respond(monkeypatch):
+    """Return a function that sets the response of the stack's functions."""
+    monkeypatch.setattr("boto3.session.Session", lambda **_: MagicMock())
+    return lambda response: monkeypatch.setattr(Function, "invoke", lambda *_, **__: response)
+
+
+@pytest.mark.parametrize(("snapshot", "warns"), [(REPLACED, True), (BACKUP, False)])
+def test_backup_warns_if_the_members_have_different_data(respond, capsys, snapshot, warns):
+    respond(snapshot.as_payload())
+    assert main(["backup", "etcd"]) == 0
+    assert ("may be corrupt" in capsys.readouterr().err) is warns

@@ -1,20 +1,22 @@
-"""``connect`` with the profiles that people have. botocore resolves them, against a server on the loopback address."""
+"""To which member ``etcd-aws connect`` opens its tunnel. test_credentials.py runs the tunnel."""
 
 import json
 import os
 import re
 import sys
 import threading
-from datetime import UTC, datetime
 from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
+from unittest.mock import MagicMock, Mock
 
 import pytest
 from botocore.credentials import AssumeRoleProvider
 
 from etcd_aws.__main__ import main
-from etcd_aws.commands.connect import _run
+from etcd_aws.client.functions import Function
+from etcd_aws.commands import connect
+from tests.support.statuses import oldest_status
 
 CONFIG = """
 [profile user]
@@ -140,55 +142,33 @@ def connect(aws_server, monkeypatch, tmp_path):
     return run
 
 
+@pytest.fixture
+def respond(monkeypatch):
+    """Return a function that sets the response of the stack's functions."""
+    monkeypatch.setattr("boto3.session.Session", lambda **_: MagicMock())
+    return lambda response: monkeypatch.setattr(Function, "invoke", lambda *_, **__: response)
+
+
+def voter(instance, *, running=True, behind=None, healthy=False):
+    member = {"instance": instance, "role": "voter", "version": None}
+    return member | {"running": running, "behind": behind, "healthy": healthy}
+
+
 @pytest.mark.parametrize(
-    ("profile", "options", "variables"),
+    "members",
     [
-        ("mfa", ["--profile", "mfa"], {}),
-        ("mfa", [], {"AWS_PROFILE": "mfa"}),
-        ("chained", ["--profile", "chained"], {}),
-        (
-            "mfa",
-            ["--profile", "mfa"],
-            {
-                "AWS_DEFAULT_PROFILE": "user",
-                "AWS_ACCESS_KEY_ID": "other",
-                "AWS_SECURITY_TOKEN": "other",
-                "AWS_CREDENTIAL_EXPIRATION": "2020-01-01T00:00:00Z",
-            },
-        ),
+        [voter("i-dead", running=False), voter("i-best")],
+        [voter("i-unread"), voter("i-behind", behind=5), voter("i-best", behind=0)],
+        [voter("i-cut-off", behind=0), voter("i-best", behind=1, healthy=True)],
     ],
-    ids=["option", "variable", "source profile", "shell with other credentials"],
+    ids=["running", "newest", "healthy"],
 )
-def test_a_profile_with_mfa_is_asked_for_one_code(connect, monkeypatch, profile, options, variables):
-    for name, value in variables.items():
-        monkeypatch.setenv(name, value)
+def test_connect_chooses_the_best_running_member(respond, monkeypatch, members):
+    respond(oldest_status(members=members, client_scheme="http"))
+    tunnel = MagicMock()
+    monkeypatch.setattr(connect, "tunnel", tunnel)
+    monkeypatch.setattr(connect, "require_programs", Mock())
 
-    result = connect(*options)
+    assert main(["connect", "etcd", "--", "true"]) == 0
 
-    assert len(result.prompts) == 1
-    assert result.invoking_keys == {"assumed"}
-    assert result.tunnel == {"profile": profile, "source": "env", "key": "assumed", "token": "token"}
-    assert "=assumed" not in result.program_environment
-
-
-def test_closing_a_long_session_asks_for_no_second_code(connect, aws_server, monkeypatch):
-    def run_until_credentials_expire(*arguments):
-        monkeypatch.setattr("botocore.credentials._local_now", lambda: datetime(2098, 12, 31, 23, 59, tzinfo=UTC))
-        monkeypatch.setattr("botocore.credentials.RefreshableCredentials._seconds_remaining", lambda _: 60)
-        return _run(*arguments)
-
-    monkeypatch.setattr("etcd_aws.commands.connect._run", run_until_credentials_expire)
-
-    assert len(connect("--profile", "mfa").prompts) == 1
-    assert aws_server.terminated_sessions == ["one"]
-
-
-@pytest.mark.parametrize(
-    ("profile", "source", "key"), [("role", "assume-role", "assumed"), ("process", "custom-process", "process")]
-)
-def test_the_tunnel_of_another_profile_renews_its_own_credentials(connect, profile, source, key):
-    result = connect("--profile", profile)
-
-    assert result.prompts == []
-    assert result.invoking_keys == {key}
-    assert result.tunnel["source"] == source
+    assert "i-best" in tunnel.call_args.args

@@ -83,3 +83,10 @@ def test_an_older_stack_is_searched_as_far_back_as_it_supports(stack):
     stack.response = OLD_RESPONSE
     assert "only back to the cluster's last start" in stack.run("history", "orders", "/app/")
     assert "too old for --at" in stack.run("history", "orders", "/app/", "--at", "1 hour ago", exit_code=2)
+
+
+@pytest.mark.parametrize("lines", ["0", "-1", "many"])
+def test_history_refuses_fewer_than_one_line(lines, capsys):
+    with pytest.raises(SystemExit, match="2"):
+        main(["history", "orders", "/app/", "--lines", lines])
+    assert f"--lines: got '{lines}', expected a whole number of 1 or more" in capsys.readouterr().err

@@ -1,5 +1,6 @@
-"""What ``stop``, ``start`` and ``refresh`` refuse. test_newcomer.py runs them."""
+"""What ``stop``, ``start`` and ``refresh`` refuse, and what they report of the data. test_newcomer.py runs them."""
 
+import json
 from unittest.mock import MagicMock
 
 import pytest
@@ -7,6 +8,7 @@ import pytest
 from etcd_aws.__main__ import main
 from etcd_aws.client.functions import Function
 from tests.fakes.fake_clock import FakeClock
+from tests.support.operations import ask, discard, has_all_data, request_restore
 from tests.support.statuses import oldest_status, status
 from tests.world import formed
 
@@ -84,3 +86,44 @@ def test_a_cluster_that_fills_up_while_it_starts_is_not_reported_as_ready(run):
 
 def test_a_cancelled_refresh_is_an_error(run):
     assert "has not succeeded (Cancelled)" in run("refresh etcd -y", {})[0]
+
+
+def test_stop_names_its_final_snapshot_and_the_skipped_checks(cluster):
+    exit_code, output = cluster.run("stop etcd --yes")
+    assert (exit_code, "last.db" in output) == (0, True)
+    assert cluster.data_of("v1") == cluster.world.written
+
+    report = json.loads(cluster.world.store.parameters["last-snapshot"])
+    cluster.world.store.parameters["last-snapshot"] = json.dumps(report | {"skipped": "etcd was not started."})
+    assert "Skipped checks: etcd was not started." in cluster.run("stop etcd --yes")[1]
+
+    assert cluster.run("start etcd")[0] == 0
+    assert has_all_data(cluster.world)
+
+
+def test_stop_promises_no_snapshot_of_discarded_data(cluster):
+    discard(cluster.world)
+    exit_code, output = cluster.run("stop etcd --yes")
+    assert (exit_code, "WITHOUT a final snapshot" in output) == (0, True)
+
+
+def test_stop_is_refused_if_the_data_is_discarded_during_the_prompt(cluster, monkeypatch):
+    monkeypatch.setattr("builtins.input", lambda _: discard(cluster.world) or "yes")
+    assert cluster.run("stop etcd")[0] == 2
+    assert not cluster.resizes
+
+
+@pytest.mark.parametrize("line", ["stop etcd --yes", "refresh etcd --yes"])
+def test_a_command_that_would_interfere_with_a_restore_is_refused(cluster, line):
+    cluster.describe_instance_refreshes = lambda **_: {"InstanceRefreshes": []}
+    request_restore(cluster.world)
+    exit_code, output = cluster.run(line)
+    assert (exit_code, "a restore is replacing" in output) == (2, True)
+    assert not cluster.resizes
+
+
+def test_stop_is_refused_while_an_earlier_restore_request_could_still_apply(cluster):
+    ask(cluster.world)
+    assert cluster.run("stop etcd --yes")[0] == 2
+    cluster.world.live(minutes=2)
+    assert cluster.run("stop etcd --yes")[0] == 0

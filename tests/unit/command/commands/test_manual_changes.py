@@ -7,13 +7,10 @@ import re
 
 import pytest
 
-from etcd_aws.client.status import parse_status
-from etcd_aws.commands.status import show, show_status
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.restore import Phase
 from etcd_aws_cluster.controller.reconcile import BackgroundTask
 from etcd_aws_cluster.controller.tasks.hook_check import report_broken_hooks
-from etcd_aws_cluster.core.facts.policy import Policy
 from tests.support.manual_changes import (
     BROKEN_HOOK,
     BROKEN_TERMINATE_HOOK,
@@ -24,19 +21,12 @@ from tests.support.manual_changes import (
     change_hooks,
     delete_hooks,
     follow,
-    suspend,
 )
 from tests.support.operations import has_all_data, request_restore, running, scale, with_data
 from tests.support.troubles import poll_every
-from tests.unit.command.command_harness import CommandHarness
 
 WITHOUT_LAUNCH_HOOK = {"launch hook deleted", "both hooks deleted"}
 WITHOUT_TERMINATE_HOOK = {"terminate hook deleted", "both hooks deleted"}
-
-
-@pytest.fixture
-def cluster(monkeypatch, capsys):
-    return CommandHarness(monkeypatch, capsys)
 
 
 # Each operation runs a command, and returns its exit code and output. If it succeeds, it checks the data.
@@ -322,37 +312,7 @@ def test_the_status_advises_no_termination_while_a_missing_record_may_hide_data(
     assert "terminate-instance" not in output
 
 
-# What the status says
-
-
-def test_the_status_says_what_a_scheduled_stop_loses_without_the_terminate_hook(cluster, capsys):
-    delete_hooks(cluster.world.group, TERMINATE)
-    assert "a scheduled stop or a size of 0 loses all data" in cluster.run("status etcd")[1]
-
-    show(show_status(parse_status(cluster.status() | {"backup": {"time": None, "bytes": None, "error": ""}})))
-    assert "loses all writes since the last backup" in capsys.readouterr().out
-
-
 def test_the_repairs_are_in_an_order_that_aws_accepts(cluster):
     for change in ("no retention", "both hooks deleted", "scaling suspended"):
         CHANGES[change](cluster.world.group)
     assert repair_as_the_status_says(cluster, "all") == 1
-
-
-def test_a_hook_with_the_wrong_transition_counts_as_missing_and_other_hooks_are_ignored(cluster):
-    launching = "autoscaling:EC2_INSTANCE_LAUNCHING"
-    change_hooks(cluster.world.group, "warm-up", TERMINATE, LifecycleTransition=launching, DefaultResult="CONTINUE")
-    (problem,) = cluster.status()["group_problems"]
-    assert (problem["code"], problem["hook"]) == ("hook-missing", TERMINATE)
-
-
-def test_the_status_says_that_the_hooks_are_unknown(cluster):
-    CHANGES["check denied"](cluster.world.group)
-    assert "Lifecycle hooks: unknown. DescribeLifecycleHooks for etcd failed" in cluster.run("status etcd")[1]
-
-
-@pytest.mark.parametrize("has_working_hours", [True, False])
-def test_suspended_scheduled_actions_matter_only_with_working_hours(cluster, has_working_hours):
-    cluster.world.policy = Policy(has_working_hours=has_working_hours)
-    suspend(cluster.world.group, "ScheduledActions")
-    assert ("--scaling-processes ScheduledActions" in cluster.run("status etcd")[1]) == has_working_hours

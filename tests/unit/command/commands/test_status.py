@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -26,13 +25,12 @@ from etcd_aws_cluster.status.function import (
     find_overdue,
     problem_of_size_zero,
 )
+from lab.paths import ROOT
 from tests.fakes.fake_clock import FakeClock
 from tests.support.aws_stubs import SESSION
 from tests.support.function_settings import read
 from tests.support.statuses import hang, observed, printed, status
 from tests.world import World, formed
-
-ROOT = Path(__file__).parents[3]
 
 
 @pytest.fixture(autouse=True)
@@ -116,41 +114,6 @@ Authentication is disabled. Every client can read and write everything (docs/use
 Would:    remove member: 15b014379efa80fb (i-0002, http://10.0.0.5:2380)
 Because:  the instance is terminated"""
     )
-
-
-@pytest.mark.parametrize(
-    ("count", "step_without_backups"), [(2, "#most-members-are-lost"), (3, "#all-members-are-lost")]
-)
-def test_with_most_voters_terminated_the_first_step_is_a_restore(count, step_without_backups, capsys):
-    world = formed()
-    for instance in world.group.in_service()[:count]:
-        world.group.lose(instance)
-    world.let_hosts_act()
-
-    text = printed(capsys, status(world))
-
-    assert f"First: The quorum cannot return, with {count} of 3 voters terminated." in text
-    assert "\n  Then:  etcd-aws restore etcd\n" in text
-    assert "start them" not in text
-
-    text = printed(capsys, status(world) | {"size_zero_code": "no-backups", "size_zero": "there are no backups"})
-    assert step_without_backups in text
-    assert ("Do not set the group's size to 0" in text) is (count < 3)  # the remedy for a total loss does just that
-    assert "etcd-aws restore" not in text
-
-
-def test_an_unresponsive_voter_does_not_count_as_terminated(capsys):
-    world = formed()
-    terminated, unresponsive, _ = world.group.in_service()
-    world.group.lose(terminated)
-    world.let_hosts_act()
-    hang(world, unresponsive)
-
-    assert "First: Terminate nothing. If instances are stopped, start them." in printed(capsys, status(world))
-
-    text = printed(capsys, status(world) | {"size_zero_code": "no-backups"})
-    assert "If instances are stopped, start them." in text
-    assert "etcd-aws restore" not in text
 
 
 def test_five_voters_are_not_healthy_if_one_is_unresponsive() -> None:
@@ -305,25 +268,6 @@ def test_a_backup_is_overdue_after_three_intervals_but_not_after_a_night(
     assert [*find_overdue(view, settings, None, {"time": None, "unchanged_until": None, "error": "AccessDenied"})] == []
 
 
-def test_manual_changes_are_reported_with_the_command_that_undoes_them(capsys: pytest.CaptureFixture[str]) -> None:
-    refresh = {"status": "InProgress", "percent": 33, "since": "2023-11-14T22:00:00+00:00", "reason": "Waiting."}
-    group = {
-        "suspended": ["AlarmNotification", "HealthCheck"],
-        "protected": ["i-0001"],
-        "is_deleting": True,
-        "launch_error": "No capacity.",
-    }
-    found = status(formed()) | {"group": {**group, "refresh": refresh}}
-    del found["group_problems"]  # as in a stack of 0.6.0
-    text = printed(capsys, found)
-    assert "resume-processes --auto-scaling-group-name etcd --scaling-processes HealthCheck\n" in text
-    assert "\nInstance refresh: InProgress since 2023-11-14 22:00 UTC, 33 %. Waiting.\n" in text
-    assert "\nAWS could not launch an instance: No capacity.\n" in text
-    assert "etcd-aws destroy etcd" in text
-    assert "i-0001 is protected" not in text
-    assert "i-0001 is protected from scale-in: aws autoscaling" in printed(capsys, found | {"well": False})
-
-
 def test_every_reason_to_refuse_has_a_remedy(capsys: pytest.CaptureFixture[str]) -> None:
     code = "".join(path.read_text("utf-8") for path in (ROOT / "lambda_src").rglob("*.py"))
     refused = set(re.findall(r"Refuse\(\s*reason=Reason\.(\w+)", code)) | {"LAST_VOTER"}
@@ -412,3 +356,11 @@ def test_the_memory_alarm_is_shown_but_leaves_the_cluster_healthy(alarm, is_heal
     found = add_alarms(status(formed()), [alarm])
     assert found["well"] is is_healthy
     assert alarm in printed(capsys, found)
+
+
+def test_status_says_when_monitoring_is_off(capsys):
+    world = formed()
+    unreadable_alarms = status(world) | {"alarms_error": "AccessDenied"}
+
+    assert "\nMonitoring is off" in printed(capsys, status(world, has_monitoring=False))
+    assert "Monitoring" not in printed(capsys, unreadable_alarms)

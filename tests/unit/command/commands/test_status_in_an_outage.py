@@ -10,7 +10,7 @@ from etcd_aws.commands.log import ControllerLog
 from etcd_aws.commands.status import show, show_status
 from etcd_aws_cluster.api.alarms import ALARMS
 from etcd_aws_cluster.core.facts.model import MemberStatus
-from etcd_aws_cluster.status.function import add_alarms, describe, obstacle_to_final_snapshot
+from etcd_aws_cluster.status.function import add_alarms, describe
 from tests.fakes.fake_clock import FakeClock
 from tests.support.aws_stubs import SESSION
 from tests.support.function_settings import read
@@ -162,15 +162,3 @@ def test_the_controller_logs_a_warning_while_the_members_have_different_data():
         world.damage(instance)
     world.run()
     assert world.telemetry.outages == ["the members have different data (Corrupt)"]
-
-
-def test_a_corrupt_cluster_must_not_be_stopped_unless_its_data_is_discarded():
-    world = formed()
-    assert obstacle_to_final_snapshot(observed(world)) is None
-
-    world.damage(world.group.in_service()[0])
-    view = observed(world)
-    assert obstacle_to_final_snapshot(view) == "data-differs"
-
-    discarded = replace(view, stored=replace(view.stored, discard_until=view.observed_at + 60))
-    assert obstacle_to_final_snapshot(discarded) is None

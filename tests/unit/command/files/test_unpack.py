@@ -13,7 +13,6 @@ import tempfile
 import tracemalloc
 import zipfile
 import zlib
-from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -24,6 +23,7 @@ from etcd_aws.errors import CommandError
 from etcd_aws.files import unpack
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cluster.snapshot.bolt_meta import read_meta
+from lab.paths import ROOT
 from tests.support.backup_files import gzipped, zipped
 from tests.support.transfer_stack import TransferStack, snapshot_of
 
@@ -225,7 +225,7 @@ def test_an_s3_object_is_downloaded_only_if_it_needs_conversion(stack):
 
 def test_the_limit_is_above_the_largest_quota_and_in_the_manual():
     assert Settings.model_json_schema()["properties"]["quota_mib"]["maximum"] * 1024**2 < unpack.MAX_BYTES
-    assert f"{unpack.MAX_BYTES // 1024**3} GiB" in (Path(__file__).parents[3] / "docs/migrate.md").read_text()
+    assert f"{unpack.MAX_BYTES // 1024**3} GiB" in (ROOT / "docs/migrate.md").read_text()
 
 
 def test_a_database_that_claims_to_be_above_the_limit_is_refused_at_once(stack, source_with):

@@ -1,17 +1,14 @@
-"""Normal states look normal in the status, and its advice does not contradict itself."""
+"""A member that is joining asks for no repair in the status, and hides no problem."""
 
 import pytest
 
-from etcd_aws_cluster.api.restore import AcceptedLoss
 from etcd_aws_cluster.api.symptoms import Fault
 from etcd_aws_cluster.status.function import add_alarms
-from tests.support.operations import fail_hosts, request_restore, with_data
 from tests.support.statuses import printed, status
 from tests.world import World, formed
 
 GROUP = {"suspended": [], "protected": [], "is_deleting": False, "launch_error": "", "refresh": None}
 NO_CAPACITY = GROUP | {"launch_error": "No capacity."}
-REFRESH = {"status": "InProgress", "percent": 0, "since": None, "reason": ""}
 REPAIR = "Fix what keeps the controller from replacing the voter"
 
 
@@ -101,33 +98,3 @@ def test_a_member_that_is_overdue_is_unhealthy(capsys):
 
     assert "i-0004 is unhealthy" in output
     assert "joining" not in output
-
-
-def test_status_says_when_monitoring_is_off(capsys):
-    world = formed()
-    unreadable_alarms = status(world) | {"alarms_error": "AccessDenied"}
-
-    assert "\nMonitoring is off" in printed(capsys, status(world, has_monitoring=False))
-    assert "Monitoring" not in printed(capsys, unreadable_alarms)
-
-
-def test_status_names_an_old_host_that_may_still_run_after_a_restore(capsys):
-    world = with_data()
-    stuck = fail_hosts(world, ["i-0001"])
-    request_restore(world, accepted_loss=AcceptedLoss.UNREAD_MEMBERS)
-    world.live(minutes=3)
-
-    output = printed(capsys, status(world))
-    assert "etcd may still run on i-0001, with the data from before the restore" in output
-    assert "--skip-os-shutdown --instance-ids i-0001" in output
-
-    stuck.clear()
-    world.live(minutes=1)
-    assert "may still run" not in printed(capsys, status(world))
-
-
-def test_a_refresh_that_waits_for_capacity_is_cancelled_before_the_next_deployment(capsys):
-    output = printed(capsys, status(formed()) | {"group": NO_CAPACITY | {"refresh": REFRESH}})
-
-    assert "Before you deploy, cancel the instance refresh" in output
-    assert "aws autoscaling cancel-instance-refresh --auto-scaling-group-name etcd" in output

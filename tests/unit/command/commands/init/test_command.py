@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import importlib.metadata
-import io
 import json
 import re
 import tomllib
@@ -16,40 +15,8 @@ from etcd_aws.__main__ import main
 from etcd_aws.commands.template.settings_file import read_file
 from etcd_aws_cdk.settings.clusters import clusters_from_context
 from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION, TRIAL
-from tests.fakes.fake_session import ScriptedSession
-
-ROOT = Path(__file__).parents[3]
-
-
-@pytest.fixture(autouse=True)
-def _empty_folder(tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
-
-
-@pytest.fixture
-def aws(monkeypatch):
-    session = ScriptedSession()
-    monkeypatch.setattr("boto3.session.Session", lambda **_: session)
-    return session
-
-
-def make_clone():
-    """Make the current folder look like a clone, and return its cdk.json."""
-    Path("infra/etcd_aws_cdk").mkdir(parents=True)
-    config = json.loads((ROOT / "cdk.json").read_text())
-    config["context"] = {key: value for key, value in config["context"].items() if not key.startswith("etcd:")}
-    Path("cdk.json").write_text(json.dumps(config))
-    return config
-
-
-def answers(monkeypatch, *lines):
-    terminal = io.StringIO("".join(f"{line}\n" for line in lines))
-    terminal.isatty = lambda: True
-    monkeypatch.setattr("sys.stdin", terminal)
-
-
-def written():
-    return json.loads(Path("etcd.json").read_text())
+from lab.paths import ROOT
+from tests.unit.command.commands.init.user_side import answers, make_clone, written
 
 
 def test_by_default_init_writes_the_recommended_settings_and_warns_of_missing_ones(capsys):
@@ -79,67 +46,6 @@ def test_prompts_and_flags_yield_the_same_settings_and_an_invalid_answer_repeats
     assert PRODUCTION.items() <= asked.items()
     settings = read_file(Path("etcd.json"), "orders").settings
     assert (settings.backup_operator_role, settings.clients[0].admin, settings.size) == ("team/Admin", True, 3)
-
-
-PRODUCTION_WITH_ADMIN = ["init", "orders", "--production", "--admin-role=arn:aws:iam::111122223333:role/Admin"]
-
-
-@pytest.mark.parametrize("has_terminal", [True, False])
-def test_without_questions_the_window_and_the_gateways_are_only_recommended(has_terminal, monkeypatch, capsys):
-    answers(monkeypatch)
-    monkeypatch.setattr("sys.stdin.isatty", lambda: has_terminal)
-
-    assert main([*PRODUCTION_WITH_ADMIN, *(["--yes"] if has_terminal else [])]) == 0
-
-    assert written().keys() == {"cluster_name", "clients", "backup_operator_role", *NEW_CLUSTER, *PRODUCTION}
-    output = capsys.readouterr().out
-    assert re.search('Recommended: set maintenance_window to "Sun 03:00".*experimental', output)
-    assert re.search(r"Recommended: set nat_gateways to 3.*\$73 a month more", output)
-    assert "Nobody gets the alarms" in output
-
-
-@pytest.mark.parametrize(
-    ("answer", "window"),
-    [("", "Sun 03:00"), ("Yes", "Sun 03:00"), ("Sat 04:00 Europe/Berlin", "Sat 04:00 Europe/Berlin"), ("No", None)],
-)
-def test_the_proposed_window_can_be_accepted_changed_or_declined(answer, window, monkeypatch, capsys):
-    answers(monkeypatch, "sometime", answer)
-
-    assert main([*PRODUCTION_WITH_ADMIN, "--alarm-email=", "--vpc-id=vpc-0123abcd", "--no-new-account"]) == 0
-
-    assert written().get("maintenance_window") == window
-    output = capsys.readouterr().out
-    assert "experimental" in output.partition("Maintenance window, in UTC")[0]
-    assert "maintenance_window: got 'sometime'" in output
-    assert "NAT gateway" not in output  # the VPC exists
-
-
-@pytest.mark.parametrize(
-    ("answer", "expected"),
-    [
-        ("a@example.com", {"alarm_email": "a@example.com"}),
-        ("arn:aws:sns:eu-west-1:111122223333:ops", {"alarm_topic_arn": "arn:aws:sns:eu-west-1:111122223333:ops"}),
-        ("None", {}),
-    ],
-)
-def test_production_needs_an_explicit_answer_about_the_alarms(answer, expected, monkeypatch, capsys):
-    answers(monkeypatch, "", answer, "none")
-
-    assert main([*PRODUCTION_WITH_ADMIN, "--vpc-id=vpc-0123abcd", "--no-new-account"]) == 0
-
-    assert {name: value for name, value in written().items() if name.startswith("alarm_")} == expected
-    output = capsys.readouterr().out
-    assert output.count("Who gets the alarms?") == 2
-    assert ("Nobody gets the alarms" in output) is (not expected)
-
-
-def test_a_test_cluster_needs_no_recipient_and_gets_no_recommendation(monkeypatch, capsys):
-    answers(monkeypatch, "", "", "")
-
-    assert main(["init", "orders", "--test", "--no-new-account"]) == 0
-
-    assert written() == {"cluster_name": "orders", **NEW_CLUSTER}
-    assert "Recommended" not in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(("options", "row"), [([], "in a new VPC"), (["--vpc-id=vpc-0123abcd"], "own VPC")])
@@ -239,23 +145,6 @@ def test_in_a_clone_init_writes_into_cdk_json_and_keeps_its_other_keys(capsys):
 
     ours = {f"etcd:{name}": value for name, value in {"cluster_name": "orders", **NEW_CLUSTER}.items()}
     assert json.loads(Path("cdk.json").read_text()) == before | {"context": ours | before["context"]}
-
-
-@pytest.mark.usefixtures("aws")
-def test_the_next_commands_have_the_profile_and_a_region_that_the_shell_lacks(monkeypatch, capsys):
-    monkeypatch.setenv("AWS_REGION", "us-east-1")
-    command = ["init", "orders", "--yes", "--profile=my work", "--region=eu-west-1"]
-    flags = "--profile 'my work' --region eu-west-1"
-
-    assert main(command) == 0
-    assert capsys.readouterr().out.endswith(f"Next: etcd-aws template orders {flags}\n")
-
-    make_clone()
-    assert main(command) == 0
-    assert capsys.readouterr().out.endswith(f"Next: npx cdk bootstrap {flags} && npx cdk deploy {flags}\n")
-
-    assert main(["init", "orders", "--yes", "--force"]) == 0
-    assert capsys.readouterr().out.endswith("Next: npx cdk bootstrap && npx cdk deploy\n")
 
 
 def test_init_does_not_advise_adding_a_cluster_that_the_file_already_has(capsys):

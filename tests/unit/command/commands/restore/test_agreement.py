@@ -4,7 +4,6 @@ test_command.py has the shipped controller, and tests/end_to_end/test_backups.py
 """
 
 import pytest
-from botocore.exceptions import ClientError
 
 from etcd_aws.client.functions import Function, FunctionFailedError
 from etcd_aws.errors import CommandError
@@ -132,64 +131,6 @@ def test_an_unresponsive_member_whose_instance_is_gone_needs_no_force(stack):
     assert stack.restore() == "replaced"
 
 
-@pytest.mark.parametrize("record", [{}, {"state": "new"}, {"state": "retired"}])
-def test_instances_in_service_are_not_replaced_because_the_record_lacks_them(stack, record):
-    stack.record = record
-    assert stack.refuses("nothing was changed")
-    assert "etcd-aws repair-record orders" in stack.said[-1]
-
-
-def test_new_instances_have_no_data_to_save(stack):
-    stack.record, stack.lifecycle = {"state": "new", "generation": 1}, "Pending:Wait"
-    assert stack.restore() == "backup"
-    assert not stack.request["replaced"]
-
-
-def test_a_restore_that_may_not_change_the_groups_size_leaves_no_request(stack):
-    """The controller would follow it if a schedule set the size to 0 within the hour."""
-
-    def denied(**_request):
-        raise ClientError({"Error": {"Code": "AccessDenied"}}, "UpdateAutoScalingGroup")
-
-    stack.update_auto_scaling_group = denied
-    with pytest.raises(ClientError, match="AccessDenied"):
-        stack.restore()
-    assert not stack.calls
-
-
-def test_a_stopped_cluster_gets_its_configured_size_and_not_an_earlier_restores_size(stack):
-    stack.desired, stack.record = 0, {"state": "retired", "restored_at": stack.requested_at}
-    stack.request = {"version": "earlier", "size": [5, 5]}
-    stack.restore()
-    assert stack.calls[-1] == "size 1"
-
-
-def test_nothing_changes_if_another_cluster_has_formed_during_the_prompt(stack, monkeypatch):
-    def restore_meanwhile(_question):
-        stack.record = {"state": "existing", "generation": 2}
-        return "orders"
-
-    monkeypatch.setattr("builtins.input", restore_meanwhile)
-    assert stack.refuses("has replaced the cluster meanwhile", ask=True)
-
-
-@pytest.mark.parametrize("has_quorum", [True, False])
-def test_a_completed_restore_is_repeated_only_if_its_cluster_has_no_quorum(stack, has_quorum):
-    stack.restore()
-    stack.calls.clear()
-    stack.new_cluster = iter([{"state": "existing", "generation": 3}])
-    if not has_quorum:
-        stack.lose_quorum(revision=1)
-    stack.restore(force=True)
-    assert bool(stack.calls) != has_quorum
-
-
-def test_without_the_status_a_restore_by_resizing_needs_force(stack):
-    stack.status_error = CommandError("the function has timed out")
-    assert stack.refuses("add --force")
-    assert stack.restore(force=True) == "backup"
-
-
 def test_the_writes_of_a_quorum_that_returns_during_the_second_prompt_are_not_rolled_back(stack, monkeypatch):
     states = iter([SURVIVOR, SURVIVOR | {"revision": 10}])
 
@@ -199,28 +140,3 @@ def test_the_writes_of_a_quorum_that_returns_during_the_second_prompt_are_not_ro
 
     monkeypatch.setattr("builtins.input", change_cluster)
     assert stack.refuses("revision 10 instead of 9", ask=True)
-
-
-# Waiting
-
-
-def test_restore_fails_if_the_cluster_has_formed_from_other_data(stack):
-    stack.new_cluster = iter([{"state": "existing", "generation": 2, "restored_at": 5}])
-    with pytest.raises(CommandError, match="has not formed from the requested snapshot"):
-        stack.restore()
-
-
-def test_a_long_wait_prints_its_reason_and_advises_no_undo(stack):
-    stack.new_cluster = iter([{"state": "restoring", "generation": 2}])
-    with pytest.raises(CommandError, match="gave up after 45 minutes") as raised:
-        stack.restore()
-    assert stack.said.count("  i-1 is not ready: connection refused") == 1
-    assert "  Controller: the members are restoring the snapshot" in stack.said
-    assert str(raised.value).endswith("To watch it: etcd-aws status orders")
-
-
-@pytest.mark.parametrize("after", [{"state": "retired", "generation": 2}, {"state": "restoring", "generation": 3}])
-def test_a_cluster_that_does_not_form_is_an_error_with_undo_instructions(stack, after):
-    stack.new_cluster = iter([{"state": "restoring", "generation": 2}, after])
-    with pytest.raises(CommandError, match=r"(?s)did not form.*To go back to the data from before this restore"):
-        stack.restore()

@@ -3,30 +3,11 @@
 import re
 
 import pytest
-from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.restore import RestoreRequest
 from tests.support.operations import discard, has_all_data, keep_new_hosts_from_booting, request_restore, scale
-from tests.unit.command.command_harness import CommandHarness
 
 USERS = {"taken_over": ["shop"], "unmanaged": ["bob"], "root_has_password": True, "root_lacks_role": True}
-
-
-@pytest.fixture
-def cluster(monkeypatch, capsys):
-    return CommandHarness(monkeypatch, capsys)
-
-
-@pytest.fixture
-def backup(cluster):
-    """A snapshot's name and data. More is written after it."""
-    backup = cluster.back_up()
-    cluster.step()
-    return backup
-
-
-def generation(cluster):
-    return cluster.world.store.record.generation
 
 
 def has_data_of(cluster, backup_data, *, lost):
@@ -62,7 +43,7 @@ def test_an_interrupted_command_changes_nothing_about_the_restore_and_attaches_a
     exit_code, output = cluster.run("restore etcd --yes")
 
     assert (exit_code, "Continuing the restore" in output) == (0, True)
-    assert generation(cluster) == 2
+    assert cluster.generation == 2
     assert cluster.world.data() >= backup[1]
 
 
@@ -203,7 +184,7 @@ def test_restore_fails_if_another_restore_replaces_its_data_before_the_cluster_i
     read_status = cluster.status
 
     def restore_other_data_first():
-        if generation(cluster) == 2 and cluster.world.store.record.restore_progress.phase == "done":
+        if cluster.generation == 2 and cluster.world.store.record.restore_progress.phase == "done":
             request_restore(cluster.world, "other")
             cluster.world.live(minutes=5)
         return read_status()
@@ -224,17 +205,4 @@ def test_a_request_that_boto3_writes_twice_is_carried_out(cluster):
 
     cluster.put_parameter = lose_first_response
     assert cluster.run("restore etcd --yes")[0] == 0
-    assert generation(cluster) == 2
-
-
-@pytest.mark.usefixtures("backup")
-def test_status_says_who_requested_the_last_restore_if_it_may_read_that(cluster):
-    def deny(**_request):
-        raise ClientError({"Error": {"Code": "AccessDeniedException", "Message": ""}}, "GetParameterHistory")
-
-    cluster.run("restore etcd --yes")
-    assert "The last restore was requested by alice" in cluster.run("status etcd")[1]
-
-    cluster.get_parameter_history = deny
-    exit_code, output = cluster.run("status etcd")
-    assert (exit_code, "requested by" in output) == (0, False)
+    assert cluster.generation == 2

@@ -15,18 +15,6 @@ def cluster(request, monkeypatch, capsys):
     return cluster
 
 
-@pytest.fixture
-def backup(cluster):
-    """A snapshot's name and data. More is written after it."""
-    backup = cluster.back_up()
-    cluster.step()
-    return backup
-
-
-def generation(cluster):
-    return cluster.world.store.record.generation
-
-
 def test_a_restore_replaces_the_data_and_names_the_snapshot_that_undoes_it(cluster, backup):
     old_data = set(cluster.world.data())
 
@@ -60,38 +48,7 @@ def test_a_restore_that_loses_a_race_during_the_prompt_changes_nothing(cluster, 
 
     assert (exit_code, "nothing was changed" in output) == (2, True)
     cluster.world.live(minutes=3)
-    assert generation(cluster) == 2
-
-
-@pytest.mark.usefixtures("backup")
-def test_a_completed_restore_is_not_repeated_although_there_are_new_automatic_snapshots(cluster):
-    cluster.run("restore etcd --yes")
-    cluster.back_up()
-    exit_code, output = cluster.run("restore etcd --yes")
-    assert (exit_code, "done already" in output, generation(cluster)) == (0, True, 2)
-    assert not re.search("replaced data|Restore: ", output)
-
-    exit_code, output = cluster.run("restore etcd --yes --again")
-    assert (exit_code, generation(cluster)) == (0, 3)
-    assert "restores it again" in output
-    assert "done already" not in output
-
-
-@pytest.mark.usefixtures("backup")
-def test_a_restore_after_a_new_manual_snapshot_is_not_a_repetition(cluster):
-    cluster.run("restore etcd --yes")
-    cluster.back_up("manual.db")
-    assert cluster.run("restore etcd --yes")[0] == 0
-    assert generation(cluster) == 3
-
-
-@pytest.mark.usefixtures("backup")
-def test_a_completed_restore_is_repeated_if_its_cluster_is_lost(cluster):
-    cluster.run("restore etcd --yes")
-    lose(cluster, 3)
-    exit_code, output = cluster.run("restore etcd --yes --force")
-    assert (exit_code, generation(cluster)) == (0, 3), output
-    assert cluster.world.write()
+    assert cluster.generation == 2
 
 
 @pytest.mark.usefixtures("backup")

@@ -5,8 +5,10 @@ from botocore.exceptions import ClientError
 
 from etcd_aws.client.ready import require_writable
 from etcd_aws.client.status import parse_status
+from etcd_aws_cluster.api.restore import AcceptedLoss
 from etcd_aws_cluster.core.stored.stage import is_retired
-from tests.support.operations import fail_hosts, request_restore, stored_record
+from tests.support.operations import fail_hosts, request_restore, stored_record, with_data
+from tests.support.statuses import printed, status
 from tests.unit.command.command_harness import CommandHarness
 
 TWO = ["i-0001", "i-0002"]
@@ -120,3 +122,18 @@ def test_a_denied_termination_in_a_group_that_launches_first_waits_with_a_remedy
     world.live(minutes=3)
     assert len(world.in_service() - old_instances) == 3
     assert world.write()
+
+
+def test_status_names_an_old_host_that_may_still_run_after_a_restore(capsys):
+    world = with_data()
+    stuck = fail_hosts(world, ["i-0001"])
+    request_restore(world, accepted_loss=AcceptedLoss.UNREAD_MEMBERS)
+    world.live(minutes=3)
+
+    output = printed(capsys, status(world))
+    assert "etcd may still run on i-0001, with the data from before the restore" in output
+    assert "--skip-os-shutdown --instance-ids i-0001" in output
+
+    stuck.clear()
+    world.live(minutes=1)
+    assert "may still run" not in printed(capsys, status(world))

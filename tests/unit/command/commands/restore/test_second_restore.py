@@ -99,11 +99,6 @@ class Mistake:
         return self.world.written - self.world.data().union(*self.world.backups.stored.values())
 
 
-@pytest.fixture
-def cluster(monkeypatch, capsys):
-    return CommandHarness(monkeypatch, capsys)
-
-
 @pytest.mark.parametrize(
     ("is_terminal_closed", "boot_s"), [(False, BOOT_S), (True, BOOT_S), (True, TOO_SLOW_TO_WAIT_FOR_S)]
 )

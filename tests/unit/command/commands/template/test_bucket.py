@@ -1,0 +1,41 @@
+"""Which buckets ``etcd-aws template`` refuses for a stack's files."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from etcd_aws.commands.template.bucket import Bucket, takes_files_away
+from etcd_aws.errors import CommandError
+from tests.fakes.fake_session import PLACE, ScriptedSession
+
+
+@pytest.mark.parametrize(
+    ("rule", "is_refused"),
+    [
+        ({"Filter": {}}, True),
+        ({"Prefix": "etcd"}, True),
+        ({"Expiration": {}, "Transitions": [{"StorageClass": "GLACIER"}]}, True),
+        ({"Filter": {"And": {"Prefix": "logs/", "ObjectSizeGreaterThan": 1}}}, False),
+        ({"Filter": {"Tag": {"Key": "old", "Value": "yes"}}}, False),
+        ({"Expiration": {"ExpiredObjectDeleteMarker": True}}, False),
+        ({"Status": "Disabled"}, False),
+    ],
+)
+def test_only_lifecycle_rules_that_affect_the_agents_files_are_refused(
+    rule: dict[str, Any], *, is_refused: bool
+) -> None:
+    assert takes_files_away({"Status": "Enabled", "Expiration": {"Days": 30}} | rule) is is_refused
+
+
+def test_a_bucket_that_cannot_serve_the_cluster_is_refused(aws: ScriptedSession) -> None:
+    aws["s3"].add_client_error("head_bucket", "404")
+    aws["s3"].add_client_error("head_bucket", "403")
+    for region in ("us-east-2", PLACE.region):
+        aws["s3"].add_response("head_bucket", {"BucketRegion": region})
+    rule = {"ID": "tidy", "Status": "Enabled", "Expiration": {"Days": 30}}
+    aws["s3"].add_response("get_bucket_lifecycle_configuration", {"Rules": [rule]})
+    for message in ("aws s3 mb s3://files", "to account 111122223333", "not in us-east-2", "rule 'tidy', which"):
+        with pytest.raises(CommandError, match=message):
+            Bucket(aws, PLACE, "orders").check()

@@ -1,0 +1,15 @@
+"""The status's advice while AWS cannot launch instances."""
+
+from tests.support.statuses import printed, status
+from tests.world import formed
+
+GROUP = {"suspended": [], "protected": [], "is_deleting": False, "launch_error": "", "refresh": None}
+NO_CAPACITY = GROUP | {"launch_error": "No capacity."}
+REFRESH = {"status": "InProgress", "percent": 0, "since": None, "reason": ""}
+
+
+def test_a_refresh_that_waits_for_capacity_is_cancelled_before_the_next_deployment(capsys):
+    output = printed(capsys, status(formed()) | {"group": NO_CAPACITY | {"refresh": REFRESH}})
+
+    assert "Before you deploy, cancel the instance refresh" in output
+    assert "aws autoscaling cancel-instance-refresh --auto-scaling-group-name etcd" in output

@@ -1,0 +1,25 @@
+"""A call that AWS refuses is reported with its remedy."""
+
+from unittest.mock import Mock
+
+import pytest
+from botocore.exceptions import NoCredentialsError
+
+from etcd_aws.__main__ import main
+from etcd_aws.client.functions import Function
+
+
+@pytest.mark.parametrize(
+    ("code", "remedy"), [("AccessDeniedException", "explain permissions"), ("ExpiredTokenException", "aws login")]
+)
+def test_a_refused_call_gets_a_remedy(aws, code, remedy, capsys):
+    aws["lambda"].add_client_error("invoke", code)
+    assert main(["status", "orders"]) == 2
+    assert remedy in capsys.readouterr().err
+
+
+@pytest.mark.usefixtures("aws")
+def test_missing_credentials_get_a_remedy(monkeypatch, capsys):
+    monkeypatch.setattr(Function, "invoke", Mock(side_effect=NoCredentialsError()))
+    assert main(["status", "orders"]) == 2
+    assert "Sign in with `aws login`" in capsys.readouterr().err
