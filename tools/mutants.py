@@ -61,7 +61,7 @@ AREAS: Final = {
             "backup/test_final_snapshot.py",
             "backup/test_snapshot_owner.py",
             "backup/test_surviving_member.py",
-            "command/test_times_choose_snapshot.py",
+            "api/test_snapshots.py",
             "core/rules/test_scale_to_zero.py",
             "core/rules/test_corruption.py",
         ],

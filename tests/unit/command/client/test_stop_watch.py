@@ -36,8 +36,6 @@ def test_destroy_does_not_mistake_a_stopped_cluster_for_a_lost_quorum(cluster):
         return parse_status(status | {"plan": status["plan"] | {"reason": "QUORUM_LOST"}})
 
     cluster.world.group.desired = 0
-    watch = StopWatch(
-        cluster.clock, lambda: cluster.describe_group(), slow_status, lambda: read_record(cluster, "etcd")
-    )
+    watch = StopWatch(cluster.clock, cluster.describe_group, slow_status, lambda: read_record(cluster, "etcd"))
 
     assert watch.describe() == STOPPED
