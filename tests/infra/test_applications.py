@@ -3,7 +3,6 @@
 import functools
 import json
 import runpy
-import tempfile
 
 import aws_cdk as cdk
 import pytest
@@ -18,7 +17,7 @@ from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cluster.api.clients import user_secret_name
 from etcd_aws_cluster.api.names import client_security_group_export
 from tests.infra.permissions import ACCOUNT, REGION, Call, Policies
-from tests.support.templates import APPS, ATTACHED, ROOT, SOMEWHERE, UNBUNDLED, lint, of_type, only
+from tests.support.templates import ATTACHED, ROOT, SOMEWHERE, UNBUNDLED, lint, make_app, of_type, only
 
 SHOP = ROOT / "examples" / "shop"
 GET_SECRET = "secretsmanager:GetSecretValue"
@@ -49,7 +48,7 @@ APPLICATIONS = {"Lambda": add_function, "Ecs": add_service, "Ec2": add_instance}
 
 
 def new_cluster(**arguments):
-    app = cdk.App(context=UNBUNDLED, outdir=tempfile.mkdtemp(dir=APPS.name))
+    app = make_app()
     data = cdk.Stack(app, "Data")
     key = kms.Key(data, "Key")
     small = {"monitoring": False, "backup_interval_min": 0}  # saves time

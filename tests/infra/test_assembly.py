@@ -1,36 +1,19 @@
-"""The whole template: determinism, cdk-nag, cfn-lint; and the bundling that needs no Docker."""
+"""The whole template: determinism, cdk-nag, cfn-lint, handlers and physical names."""
 
 import importlib
 import inspect
-import json
-import os
-import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
-import aws_cdk as cdk
 import pytest
 from aws_cdk import assertions
 
 from etcd_aws_cdk.parts.archives import ARCHIVES
 from etcd_aws_cdk.parts.guard import DELETION, GUARD
 from etcd_aws_cdk.parts.preflight import ACCOUNT_CHECK, PREFLIGHT
-from etcd_aws_cdk.settings.model import Settings
-from etcd_aws_cdk.support.bundling import function_code
 from etcd_aws_cluster.api.handlers import Handler
 from lab.settings import PRODUCTION
-from tests.support.templates import (
-    ATTACHED,
-    ENDPOINTS,
-    HTTPS,
-    ROOT,
-    SOMEWHERE,
-    check_with_cdk_nag,
-    lint,
-    make_stack,
-    of_type,
-)
+from tests.support.templates import ATTACHED, ENDPOINTS, HTTPS, SOMEWHERE, check_with_cdk_nag, lint, make_stack, of_type
 
 Template = dict[str, Any]
 
@@ -118,73 +101,3 @@ def test_only_the_group_has_a_physical_name(
     called = ("Backups", "Repair", "Status")  # by etcd-aws
     functions = [name for name in of_type(template, "AWS::Lambda::Function") if name.startswith(called)]
     assert named == functions + list(of_type(template, "AWS::AutoScaling::AutoScalingGroup"))
-
-
-def bundled(source: Path, out: Path) -> str:
-    """Bundle ``source`` as a function's code, and return the name of the result."""
-    stack = cdk.Stack(cdk.App(outdir=str(out)), "Stack")
-    location = function_code(source, "requirements.lock", Settings()).bind(stack).s3_location
-    assert location
-    return location.object_key
-
-
-def test_the_bundle_changes_only_with_its_sources(tmp_path: Path) -> None:
-    source = tmp_path / "src"
-    package = source / "package"
-    (package / "__pycache__").mkdir(parents=True)
-    (source / "requirements.lock").write_text("", encoding="utf-8")
-    (package / "__init__.py").write_text("", encoding="utf-8")
-    (package / "__pycache__" / "stale.pyc").write_text("", encoding="utf-8")
-    first = bundled(source, tmp_path / "one")
-    (folder,) = (tmp_path / "one").glob(f"asset.{first.removesuffix('.zip')}")
-    # The compiled file is there only if this machine has the runtime's Python.
-    files = [path for path in folder.rglob("*") if path.is_file() and not path.match("__init__.*.pyc")]
-    assert files == [folder / "package" / "__init__.py"]
-
-    (package / "__pycache__" / "another.pyc").write_text("", encoding="utf-8")
-    assert bundled(source, tmp_path / "two") == first
-    (package / "__init__.py").write_text("changed = True", encoding="utf-8")
-    assert bundled(source, tmp_path / "three") != first
-
-
-@pytest.mark.parametrize(
-    ("context", "expected"),
-    [
-        ({"etcd:size": "4"}, "etcd:size: got '4', expected one of 1, 3, 5, 7, 9"),
-        ({"etcd:vpc_id": "vpc-12345678"}, "etcd:vpc_id: got 'vpc-12345678', expected AWS credentials"),
-    ],
-)
-def test_the_app_exits_with_a_message_and_creates_nothing(
-    tmp_path: Path, context: dict[str, str], expected: str
-) -> None:
-    unknown = dict.fromkeys(("CDK_DEFAULT_ACCOUNT", "CDK_DEFAULT_REGION"), "")
-    done = subprocess.run(
-        [sys.executable, "app.py"],
-        cwd=ROOT,
-        env={**os.environ, **unknown, "CDK_OUTDIR": str(tmp_path), "CDK_CONTEXT_JSON": json.dumps(context)},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert done.returncode == 1
-    assert done.stderr.splitlines()[-1].startswith(expected)
-    assert not list(tmp_path.iterdir())
-
-
-def test_the_app_warns_of_settings_that_cdk_ignores(tmp_path: Path) -> None:
-    (tmp_path / "cdk.json").write_text('{"etcd:size": 5, "context": {"etcd:auth": false, "etcd:auth": true}}')
-    context = {"etcd:vpc_id": "vpc-12345678", "author": "us"}  # without an account, the VPC ends the app early
-    variables = {"CDK_DEFAULT_ACCOUNT": "", "CDK_OUTDIR": str(tmp_path), "CDK_CONTEXT_JSON": json.dumps(context)}
-
-    done = subprocess.run(
-        [sys.executable, ROOT / "app.py"],
-        cwd=tmp_path,
-        env={**os.environ, **variables},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-
-    assert "Warning: author is not a setting" in done.stderr
-    assert "Warning: etcd:auth is in cdk.json twice" in done.stderr
-    assert "Warning: etcd:size has no effect" in done.stderr

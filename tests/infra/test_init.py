@@ -9,9 +9,12 @@ from unittest.mock import Mock
 import pytest
 from aws_cdk.assertions import Template
 
+from etcd_aws import cost
 from etcd_aws.__main__ import main
+from etcd_aws.commands.template.content import count_resources
 from etcd_aws_cdk.parts.guard import GUARD
 from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED, TESTED
+from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.api.names import stack_name
 from etcd_aws_cluster.core.facts.releases import minor_change_obstacle, minor_of
@@ -236,3 +239,10 @@ def test_outside_a_clone_the_steps_use_the_plain_template_and_keep_its_parameter
     *_, (command, settings) = follow_steps(output, written)
     assert command.startswith("etcd-aws template etcd")
     assert settings == written | {"vpc_id": "parameter"}
+
+
+def test_init_prints_the_cost_of_the_template_and_each_address_gets_the_alarms():
+    context = as_context(production=True) | {"etcd:alarm_email": ["a@example.com", "b@example.com"]}
+    template, settings = synthesize(HTTPS | context | {"etcd:dns_zone_name": "etcd.internal"}), read_settings(context)
+    assert cost.estimate(settings) == [*cost.describe(count_resources(template), settings)][-1]
+    assert len(of_type(template, "AWS::SNS::Subscription")) == 2

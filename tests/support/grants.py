@@ -59,10 +59,10 @@ class Grant:
 
 def grants_of(role: str, document: Mapping[str, Any]) -> Iterator[Grant]:
     """Yield what a policy document grants; one that denies grants nothing."""
-    for statement in _several(document["Statement"]):
+    for statement in as_list(document["Statement"]):
         if statement["Effect"] == "Allow":
-            for action in _several(statement["Action"]):
-                for resource in _several(statement["Resource"]):
+            for action in as_list(statement["Action"]):
+                for resource in as_list(statement["Resource"]):
                     yield Grant(role, action, resource)
 
 
@@ -82,5 +82,6 @@ def not_granted(grants: Iterable[Grant], calls: Iterable[Mapping[str, Any]]) -> 
     ]
 
 
-def _several(value: Any) -> list[Any]:
+def as_list(value: Any) -> list[Any]:
+    """Return a policy's element as a list. IAM accepts a single value in place of a list."""
     return value if isinstance(value, list) else [value]

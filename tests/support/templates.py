@@ -2,6 +2,7 @@
 
 import atexit
 import json
+import re
 import sys
 import tempfile
 from collections.abc import Iterator, Mapping
@@ -70,11 +71,15 @@ GROUP = "AWS::AutoScaling::AutoScalingGroup"
 LAUNCH_TEMPLATE = "AWS::EC2::LaunchTemplate"
 
 
+def make_app(context: Mapping[str, Any] | None = None) -> cdk.App:
+    """Return an empty app that bundles nothing. Its output is deleted when the process exits."""
+    return cdk.App(context=UNBUNDLED | dict(context or {}), outdir=tempfile.mkdtemp(dir=APPS.name))
+
+
 def make_stack(context: Mapping[str, Any] | None = None, *, env: cdk.Environment | None = None) -> EtcdClusterStack:
     """The stack of an app with this context; without TLS and DNS name unless that says so."""
     context = HTTP | dict(context or {})
-    app = cdk.App(context=UNBUNDLED | context, outdir=tempfile.mkdtemp(dir=APPS.name))
-    return EtcdClusterStack(app, "Cluster", settings=read_settings(context), env=env)
+    return EtcdClusterStack(make_app(context), "Cluster", settings=read_settings(context), env=env)
 
 
 def synthesize(context: Mapping[str, Any] | None = None, *, env: cdk.Environment | None = None) -> dict[str, Any]:
@@ -90,6 +95,11 @@ def of_type(template: Mapping[str, Any], resource_type: str) -> dict[str, dict[s
     return {name: body for name, body in template["Resources"].items() if body["Type"] == resource_type}
 
 
+def properties_of(template: Mapping[str, Any], resource_type: str) -> dict[str, dict[str, Any]]:
+    """Return the properties of the resources of a type, by logical id."""
+    return {logical_id: resource["Properties"] for logical_id, resource in of_type(template, resource_type).items()}
+
+
 def only(template: Mapping[str, Any], resource_type: str) -> dict[str, Any]:
     """The properties of the one resource of a type."""
     ((_, body),) = of_type(template, resource_type).items()
@@ -102,6 +112,14 @@ def function(template: Mapping[str, Any], handler: str) -> dict[str, Any]:
     found = (body["Properties"] for body in of_type(template, "AWS::Lambda::Function").values())
     (properties,) = (each for each in found if each["Handler"] == handler)
     return dict(properties)
+
+
+def alarms_by_name(template: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
+    """Return the properties of each alarm by its name in ``ALARMS``."""
+    return {
+        re.sub(r"^Monitoring(\w+?)[0-9A-F]{8}$", r"\1", logical_id): alarm["Properties"]
+        for logical_id, alarm in of_type(template, "AWS::CloudWatch::Alarm").items()
+    }
 
 
 def text(value: Any) -> str:

@@ -1,7 +1,6 @@
-"""Declared clients: how they are read, what the stack creates for them, and AWS's limits."""
+"""What the stack creates for declared clients, its warnings, and AWS's limits."""
 
 import json
-import tempfile
 
 import aws_cdk as cdk
 import pytest
@@ -10,43 +9,19 @@ from aws_cdk.assertions import Annotations, Match, Template
 
 from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.settings.model import SettingsError
-from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.api.clients import MAX_CLIENTS, Client
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.api.settings import from_known
 from etcd_aws_cluster.api.settings import read_settings as read_environment
 from etcd_aws_cluster.certificates.signer import SignerSettings
-from tests.infra.permissions import ACCOUNT, REGION, Call, Policies
-from tests.support.templates import (
-    APPS,
-    HTTPS,
-    UNBUNDLED,
-    check_with_cdk_nag,
-    function,
-    lint,
-    make_stack,
-    of_type,
-    text,
-)
+from tests.infra.parts.declared_clients import AUTH, SHOP, stack_of, template_of
+from tests.support.templates import HTTPS, check_with_cdk_nag, function, lint, make_app, make_stack, of_type, text
 
-AUTH = HTTPS | {"etcd:auth": True, "etcd:etcd_version": "3.7", "etcd:client_roles": ""}
-SHOP = {"role": "shop-role", "user": "shop", "write": ["/shop/"]}
 READER = {"role": "reader", "user": "shop"}
 PATRONI = {"role": "patroni-role", "user": "patroni", "write": ["/service/"], "password": True}
 JWT = "--auth-token=jwt,priv-key=/etc/etcd-jwt.key,sign-method=ES256"
 SSO = "AWSReservedSSO_Admin_0123456789abcdef"
 SSO_PATH = f"aws-reserved/sso.amazonaws.com/eu-west-1/{SSO}"
-
-
-def stack_of(*clients, **settings):
-    """Return a stack with these clients. By default it has no dashboard, which takes a fifth of the time."""
-    settings.setdefault("dashboard", False)
-    context = AUTH | {"etcd:clients": list(clients)} | {f"etcd:{key}": value for key, value in settings.items()}
-    return make_stack({key: value for key, value in context.items() if value is not None})
-
-
-def template_of(*clients, **settings):
-    return Template.from_stack(stack_of(*clients, **settings)).to_json()
 
 
 def warnings_of(*clients, **settings):
@@ -69,41 +44,6 @@ def principals(template):
 
 
 @pytest.mark.parametrize(
-    "typed",
-    [
-        json.dumps([SHOP]),
-        SHOP,
-        [SHOP | {"write": "/shop/", "user": " shop ", "admin": "false", "read": None}],
-    ],
-    ids=["JSON text", "without a list", "as people type it"],
-)
-def test_common_spellings_of_a_client_entry_are_accepted(typed):
-    assert read_settings({"etcd:clients": typed}).clients == (Client("shop-role", "shop", write=("/shop/",)),)
-
-
-@pytest.mark.parametrize(
-    ("typed", "message"),
-    [
-        ("shop", "got 'shop', expected a list such as"),
-        ([SHOP, SHOP | {"writes": []}], "entry 2, writes: no such key; expected write"),
-        ([SHOP | {"user": ""}], "entry 1, user: got '', expected 1 to 64"),
-        ([SHOP | {"user": "root"}], "user: got 'root', expected another name"),
-        ([SHOP | {"user": "etcd-aws"}], "user: got 'etcd-aws', expected another name"),
-        ([SHOP | {"write": ["/shop/*"]}], r"write: got \['/shop/\*'\], expected a list of key prefixes"),
-        ([SHOP | {"read": [1]}], "read: got"),
-        ([SHOP | {"read": ["x" * 4000]}], "at most 3000 bytes"),
-        ([SHOP | {"admin": "perhaps"}], "admin: got 'perhaps', expected true or false"),
-        ([SHOP | {"certificate_hours": 8761}], "certificate_hours: got 8761, expected a whole number from 1 to 8760"),
-        ([SHOP | {"role": "arn:aws:iam::123456789012:user/me"}], "role: got .* expected the name or the ARN"),
-        ([{"user": "shop"}], "role: got None"),
-    ],
-)
-def test_the_error_for_an_invalid_client_names_the_field(typed, message):
-    with pytest.raises(SettingsError, match=f"^etcd:clients: .*{message}"):
-        read_settings({"etcd:clients": typed})
-
-
-@pytest.mark.parametrize(
     ("clients", "settings", "message"),
     [
         ([SHOP, SHOP | {"role": "team/Shop-Role", "user": "other"}], {}, "named twice"),
@@ -122,7 +62,7 @@ def test_conflicting_clients_are_refused(clients, settings, message):
 
 
 def test_an_empty_list_inherits_no_permissions_in_any_order():
-    stack = cdk.Stack(cdk.App(context=UNBUNDLED, outdir=tempfile.mkdtemp(dir=APPS.name)), "Etcd")
+    stack = cdk.Stack(make_app(), "Etcd")
     clients = [READER | {"read": []}, {"role": "alone", "user": "by-hand", "read": []}]
     cluster = EtcdCluster(stack, "Orders", etcd_version="3.7", auth=True, clients=clients)
     for role, permissions in {"owner": {"write": ["/shop/"]}, "later": {"write": []}, "sharing": {}}.items():
@@ -175,11 +115,6 @@ def test_an_ordinary_client_gets_no_warning(clients, settings):
     assert warnings_of(*clients, **settings) == ""
 
 
-def test_a_prefix_with_a_warning_is_not_changed():
-    (client,) = read_settings({"etcd:clients": [SHOP | {"write": [" /a/", "/b/,/c/"]}]}).clients
-    assert client.write == (" /a/", "/b/,/c/")
-
-
 def test_a_role_is_given_by_name_path_or_arn():
     roles = ["a", "team/b", "arn:aws:iam::123456789012:role/c", f"arn:aws:iam::123456789012:role/{SSO_PATH}"]
     roles += ["arn:aws:sts::123456789012:assumed-role/d/me@example.com", f"{SSO}0"]
@@ -220,16 +155,6 @@ def test_exactly_the_functions_with_an_administrators_password_may_get_a_certifi
     assert all(any(logical_id in role for role in allowed) for logical_id in roles_with_password)
 
 
-def test_the_status_function_can_read_the_declared_clients():
-    template = template_of(SHOP | {"password": True})
-    status, controller = (function(template, handler) for handler in (Handler.STATUS, Handler.CONTROLLER))
-    client_id = status["Environment"]["Variables"]["CLIENTS"]
-    assert client_id == controller["Environment"]["Variables"]["CLIENTS"]
-
-    parameter = f"arn:aws:ssm:{REGION}:{ACCOUNT}:parameter/etcd-aws-clients/etcd/{client_id}"
-    assert Policies(template).wrong([Call("StatusFunction", "ssm:GetParameters", parameter)]) == []
-
-
 def test_users_that_are_set_up_by_hand_get_a_warning_about_an_old_release():
     secret = "arn:aws:secretsmanager:eu-west-1:123456789012:secret:etcd-AbCdEf"
     stack = make_stack(HTTPS | {"etcd:etcd_user_secret_arn": secret})
@@ -264,7 +189,7 @@ def test_cdk_nag_accepts_users_and_secrets():
 
 
 def test_a_role_of_another_stack_gets_its_own_permissions_without_a_cycle():
-    app = cdk.App(context=UNBUNDLED, outdir=tempfile.mkdtemp(dir=APPS.name))
+    app = make_app()
     cluster = EtcdCluster(cdk.Stack(app, "Etcd"), "Orders", etcd_version="3.7", auth=True)
     stacks = [cdk.Stack(app, name) for name in ("Shop", "Bank")]
     for stack in stacks:

@@ -1,34 +1,26 @@
-"""The maintenance window, and what else the stack has for patching and for ``etcd-aws connect``."""
+"""The maintenance window."""
 
 import json
-import tempfile
 
 import aws_cdk as cdk
 import pytest
 from aws_cdk import assertions
-from aws_cdk import aws_iam as iam
 
-from etcd_aws import cost
 from etcd_aws.commands.template.bucket import Place
-from etcd_aws.commands.template.content import count_resources
 from etcd_aws.commands.template.lookups import Lookups
 from etcd_aws.commands.template.settings_file import SOME_VPC, SettingsFile
 from etcd_aws.commands.template.synth import synthesize as plain_template
 from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.settings.model import Settings, SettingsError
-from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cdk.settings.rules import read_settings
 from tests.fakes.fake_session import ScriptedSession
-from tests.infra.permissions import ACCOUNT, REGION, Call, Policies
+from tests.infra.permissions import ACCOUNT, REGION
 from tests.support.templates import (
-    APPS,
     ATTACHED,
     HTTPS,
-    SOMEWHERE,
     UNBUNDLED,
     check_with_cdk_nag,
     lint,
-    make_stack,
     needed_by,
     of_type,
     only,
@@ -37,10 +29,6 @@ from tests.support.templates import (
 )
 
 WINDOW = {"etcd:maintenance_window": "Sun 03:00 Europe/Berlin"}
-
-
-def own_stack():
-    return cdk.Stack(cdk.App(context=UNBUNDLED, outdir=tempfile.mkdtemp(dir=APPS.name)), "Shop")
 
 
 def test_only_the_schedule_may_update_the_stack_and_a_new_image_replaces_the_launch_template(tmp_path):
@@ -104,68 +92,8 @@ def test_a_window_that_cannot_work_is_refused(context, reason):
     assert read_settings(WINDOW | {"etcd:working_hours": "Sat 22:00-06:00 Europe/Berlin"})
 
 
-def test_a_window_is_refused_in_a_stack_with_other_parameters():
-    stack = own_stack()
+def test_a_window_is_refused_in_a_stack_with_other_parameters(stack):
     EtcdCluster(stack, "Orders", maintenance_window="Sun 3:00")
     cdk.CfnParameter(stack, "Release")
     with pytest.raises(RuntimeError, match="stack parameters: Shop/Release"):
         assertions.Template.from_stack(stack)
-
-
-def test_grant_connect_allows_a_tunnel_to_the_members_and_no_shell():
-    stack = own_stack()
-    cluster = EtcdCluster(stack, "Orders", session_manager=True)
-    cluster.grant_connect(iam.Role(stack, "Developer", assumed_by=iam.ServicePrincipal("ec2.amazonaws.com")))
-    instance, tag = f"arn:aws:ec2:{REGION}:{ACCOUNT}:instance/i-1", "ssm:resourceTag/etcd-aws-cluster"
-    unchecked = {tag: "Orders", "ssm:SessionDocumentAccessCheck": "false"}
-    session, me = f"arn:aws:ssm:{REGION}:{ACCOUNT}:session/alice-0a1b2c3d4e5f", "AROAEXAMPLE:alice"
-    calls = [
-        *(
-            Call(
-                "Developer",
-                action,
-                session,
-                allowed=owner == me,
-                context={"aws:userid": me, "ssm:resourceTag/aws:ssmmessages:session-id": owner},
-            )
-            for action in ("ssm:ResumeSession", "ssm:TerminateSession")
-            for owner in (me, f"{me}2")
-        ),
-        Call("Developer", "ssmmessages:OpenDataChannel", "*"),
-        Call("Developer", "ssm:StartSession", instance, context={tag: "Orders"}),
-        Call("Developer", "ssm:StartSession", instance, allowed=False, context={tag: "Users"}),
-        Call("Developer", "ssm:StartSession", instance, allowed=False, context=unchecked),
-        Call("Developer", "ssm:SendCommand", instance, allowed=False, context={tag: "Orders"}),
-        Call(
-            "Developer",
-            "ssm:StartSession",
-            f"arn:aws:ssm:{REGION}:{ACCOUNT}:document/SSM-SessionManagerRunShell",
-            allowed=False,
-        ),
-    ]
-    assert Policies(assertions.Template.from_stack(stack).to_json()).wrong(calls) == []
-
-
-def test_grant_connect_needs_session_manager():
-    stack = own_stack()
-    with pytest.raises(SettingsError, match="session_manager=True"):
-        EtcdCluster(stack, "Orders").grant_connect(iam.Role.from_role_name(stack, "Developer", "developer"))
-
-
-def test_a_role_arn_of_another_account_is_refused():
-    with pytest.raises(SettingsError, match="backup_operator_role: got a role of account 999999999999"):
-        make_stack({"etcd:backup_operator_role": "arn:aws:iam::999999999999:role/ops"}, env=SOMEWHERE)
-
-
-def test_context_keys_of_another_app_cause_at_most_a_warning():
-    context = {**UNBUNDLED, "etcdSize": 5, "etcdEndpoint": "x", "vpcId": "x"}
-    stack = cdk.Stack(cdk.App(context=context, outdir=tempfile.mkdtemp(dir=APPS.name)), "Shop")
-    warnings = [each.data for each in EtcdCluster(stack, "Orders").node.metadata if each.type == "aws:cdk:warning"]
-    assert [each.split()[0] for each in warnings if "context" in each] == ["etcdSize"]
-
-
-def test_init_prints_the_cost_of_the_template_and_each_address_gets_the_alarms():
-    context = as_context(production=True) | {"etcd:alarm_email": ["a@example.com", "b@example.com"]}
-    template, settings = synthesize(HTTPS | context | {"etcd:dns_zone_name": "etcd.internal"}), read_settings(context)
-    assert cost.estimate(settings) == [*cost.describe(count_resources(template), settings)][-1]
-    assert len(of_type(template, "AWS::SNS::Subscription")) == 2

@@ -1,6 +1,5 @@
-"""Alarms, topics and dashboard: what rings when, whom it tells, and that the runbook knows."""
+"""The alarms: their conditions, whom they notify, and their sections in the runbook."""
 
-import json
 import re
 from typing import Any
 
@@ -9,47 +8,14 @@ import pytest
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cluster.api.alarms import ALARMS
 from etcd_aws_cluster.api.metrics import Metric
-from tests.support.templates import HTTPS, ROOT, needed_by, of_type, only, settings_of, synthesize
+from tests.infra.parts.template_alarms import alarms
+from tests.support.templates import HTTPS, ROOT, needed_by, of_type, only, synthesize
 from tools.runbook import render
 
 Template = dict[str, Any]
 TOPIC = "arn:aws:sns:eu-west-1:111122223333:on-call"
 AT_LEAST, BELOW = "GreaterThanOrEqualToThreshold", "LessThanThreshold"
 RUNBOOK = (ROOT / "docs" / "runbook.md").read_text(encoding="utf-8")
-
-
-def alarms(template: Template) -> dict[str, dict[str, Any]]:
-    """The alarms by the names of their constructs."""
-    return {
-        re.sub(r"^Monitoring(\w+?)[0-9A-F]{8}$", r"\1", name): of_one_metric(alarm["Properties"])
-        for name, alarm in of_type(template, "AWS::CloudWatch::Alarm").items()
-    }
-
-
-def of_one_metric(alarm: dict[str, Any]) -> dict[str, Any]:
-    """An alarm with an expression, as if the expression were a statistic of its first metric."""
-    if "Metrics" not in alarm:
-        return alarm
-    expression, *read = alarm["Metrics"]
-    read.sort(key=lambda query: query["Id"] == "exempt")
-    statistic, stats = expression["Expression"], [each["MetricStat"] for each in read]
-    for each in read:
-        operand = each["MetricStat"]["Stat"]
-        if each["MetricStat"]["Metric"] != stats[0]["Metric"]:
-            operand += f"({each['MetricStat']['Metric']['MetricName']})"
-        statistic = statistic.replace(each["Id"], operand)
-    assert len({stat["Period"] for stat in stats}) == 1
-    found: dict[str, Any] = alarm | stats[0]["Metric"] | {"Statistic": statistic, "Period": stats[0]["Period"]}
-    return found
-
-
-AUTH = {"etcd:auth": True, "etcd:etcd_version": "3.7"}
-
-
-@pytest.fixture(scope="module")
-def with_tls() -> Template:
-    features = {"etcd:continuous_backup": True, "etcd:backup_copy": "copy", "etcd:etcd_alarm_days": 120}
-    return synthesize(HTTPS | features | AUTH)
 
 
 OWN_PKI = {"etcd:pki": "own", "etcd:controller_tls_source": "ssm:/tls"}
@@ -87,8 +53,6 @@ WATCHED = {
     "Outdated": f"OutdatedImageAge Minimum/900 s {AT_LEAST} 60, 1 of 1, ignore",
     "EtcdOutdated": f"EtcdAge Minimum/900 s {AT_LEAST} 120, 1 of 1, ignore",
 }
-
-OF_BACKUPS = {"BackupSize", "BackupKeys", "ChangesStored", "BackupsInDoubt", "CopyLag"}
 
 
 def watched(alarm: dict[str, Any]) -> str:
@@ -130,21 +94,6 @@ def test_alarms_are_created_last(template: Template) -> None:
         assert needed_by(template, alarm) >= sources | {group}
 
 
-def test_an_alarm_or_the_dashboard_reads_each_metric(with_tls: Template) -> None:
-    read = {alarm["MetricName"] for alarm in alarms(with_tls).values()}
-    dashboard = json.dumps(only(with_tls, "AWS::CloudWatch::Dashboard")).replace("\\", "")
-    read |= set(re.findall(r'"EtcdAwsCluster","(\w+)"', dashboard))
-    assert read - {"Errors", "ApproximateNumberOfMessagesVisible"} == set(Metric)
-
-
-def test_each_alarm_has_a_graph_and_the_database_comes_first(with_tls):
-    dashboard = json.dumps(only(with_tls, "AWS::CloudWatch::Dashboard")).replace("\\", "")
-    for alarm in alarms(with_tls).values():
-        assert f'"{alarm["Namespace"]}","{alarm["MetricName"]}"' in dashboard
-    sections = re.findall(r"## (\w+)", dashboard)
-    assert (sections[:5], sections[-1]) == (["Health", "Latency", "Load", "Capacity", "Backups"], "Controller")
-
-
 def test_each_alarm_says_whether_to_wake_somebody_up(with_tls):
     said = {
         name: re.findall("Wake somebody up|Open a ticket", each["AlarmDescription"])
@@ -170,14 +119,6 @@ def test_alarms_notify_topic_and_email_and_only_the_topic_is_notified_of_ok(with
     for alarm in alarms(with_email).values():
         assert alarm["AlarmActions"] == [TOPIC, {"Ref": topic}]
         assert alarm["OKActions"] == [TOPIC]
-
-
-def test_without_a_dashboard_only_metrics_of_alarms_are_published(with_tls: Template) -> None:
-    without = synthesize(HTTPS | AUTH | {"etcd:dashboard": "false"})
-    assert not of_type(without, "AWS::CloudWatch::Dashboard")
-    read = {alarm["MetricName"] for alarm in alarms(without).values() if alarm["Namespace"] == "EtcdAwsCluster"}
-    assert settings_of(without).published_metrics == read | OF_BACKUPS | {"ToleratedBlindRuns", "EtcdAge"}
-    assert settings_of(with_tls).published_metrics == set(Metric)
 
 
 # The runbook

@@ -385,3 +385,12 @@ def test_an_interface_endpoint_has_one_subnet_in_each_zone() -> None:
     interfaces = [each for each in found if each["VpcEndpointType"] == "Interface"]
     assert len(interfaces) == 4
     assert {tuple(each["SubnetIds"]) for each in interfaces} == {("subnet-cccc0001", "subnet-cccc0002")}
+
+
+def test_only_the_metrics_security_group_reaches_the_metrics_port_and_it_reaches_no_other_port():
+    template = synthesize({"etcd:metrics_port": 2381})
+    group = template["Outputs"]["MetricsSecurityGroupId"]["Value"]
+    rules = [each["Properties"] for each in of_type(template, "AWS::EC2::SecurityGroupIngress").values()]
+    assert [each["SourceSecurityGroupId"] for each in rules if each["FromPort"] == 2381] == [group]
+    assert [each["FromPort"] for each in rules if each["SourceSecurityGroupId"] == group] == [2381]
+    assert "MetricsSecurityGroupId" not in synthesize()["Outputs"]

@@ -148,3 +148,12 @@ def test_the_roles_of_functions_in_the_vpc_outlive_their_security_group(request,
         group, role = (part["Fn::GetAtt"][0] for part in (each["VpcConfig"]["SecurityGroupIds"][0], each["Role"]))
         assert role in needed_by(template, group)
         assert group not in needed_by(template, role)
+
+
+@pytest.mark.parametrize(
+    ("context", "is_checked"), [(ATTACHED, True), (ATTACHED | {"etcd:backup_interval_min": 0}, False), ({}, False)]
+)
+def test_the_route_to_s3_is_checked_for_backups_in_an_existing_vpc(context, is_checked):
+    template = synthesize(context, env=SOMEWHERE)
+
+    assert ("RouteToS3" in only(template, ACCOUNT_CHECK)) is is_checked

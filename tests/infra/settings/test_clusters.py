@@ -2,18 +2,16 @@
 
 import itertools
 import json
-import tempfile
 from collections.abc import Iterator
 from typing import Any
 
-import aws_cdk as cdk
 import pytest
 
 from etcd_aws_cdk.settings.clusters import clusters_from_context
 from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cdk.stack import EtcdClusterStack
 from etcd_aws_cluster.api.names import stack_name
-from tests.support.templates import APPS, UNBUNDLED
+from tests.support.templates import make_app
 
 NAMES = ["orders-1", "orders-11", "users"]
 BAD_SIZE = "etcd:size: got 4, expected one of 1, 3, 5, 7, 9 (an even size adds no fault tolerance)"
@@ -128,7 +126,7 @@ def test_each_cluster_name_has_a_valid_stack_name() -> None:
 def several() -> dict[str, Template]:
     """The templates of several clusters in one app."""
     context = {"etcd:clusters": [{"cluster_name": name} for name in NAMES]}
-    app = cdk.App(context=UNBUNDLED | context, outdir=tempfile.mkdtemp(dir=APPS.name))
+    app = make_app(context)
     for settings in clusters_from_context(app.node.get_all_context()):
         EtcdClusterStack(app, stack_name(settings.cluster_name), settings=settings)
     assembly = app.synth()

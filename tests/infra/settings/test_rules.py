@@ -1,147 +1,14 @@
-"""Settings: how they are read, and which are refused."""
+"""Combinations of settings that are refused."""
 
-import re
 from typing import Any
 
 import pytest
 
-from etcd_aws_cdk.settings.etcd_versions import DEFAULT, TESTED
-from etcd_aws_cdk.settings.hours import Hours
-from etcd_aws_cdk.settings.known_releases import known_sha256, newest
-from etcd_aws_cdk.settings.model import Settings, SettingsError
-from etcd_aws_cdk.settings.parse import parse_settings
+from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
-from tests.support.templates import ROOT
-from tools.settings_table import ARGUMENTS, DOCUMENT, render, render_arguments
-
-
-def refusal(**given: object) -> str:
-    """Return the error message for these settings, which must have exactly one problem."""
-    with pytest.raises(SettingsError) as refused:
-        read_settings({f"etcd:{key}": value for key, value in given.items()})
-    (line,) = str(refused.value).splitlines()
-    return line
-
-
-def test_keys_of_other_tools_are_ignored() -> None:
-    keys = ("@aws-cdk/core:something", "cli-telemetry", "availability-zones:account=1:region=eu-west-1", "aws-cdk:size")
-    assert read_settings(dict.fromkeys(keys, "x")) == read_settings({}) == Settings()
-
-
-@pytest.mark.parametrize(("key", "meant"), [("size", "size"), ("cluster-name", "cluster_name"), ("vpcid", "vpc_id")])
-def test_a_key_without_its_prefix_is_refused_with_the_correct_key(key: str, meant: str) -> None:
-    with pytest.raises(SettingsError, match=f"^{key}: this key has no effect, expected the key etcd:{meant}[.] .*'5'"):
-        read_settings({key: "5"})
-
-
-@pytest.mark.parametrize("key", ["etcd_size", "etcd-size", "etcd.size", "Etcd:size", " etcd:size", "Size"])
-def test_a_misspelled_prefix_is_refused_with_the_correct_key(key: str) -> None:
-    with pytest.raises(
-        SettingsError, match=f"^{re.escape(key)}: this key has no effect, expected the key etcd:size[.] .*value 5,"
-    ):
-        read_settings({key: 5})
-
-
-@pytest.mark.parametrize(
-    ("name", "clean", "typed"),
-    [
-        ("size", 5, [" 5 ", "5.0", "'5'"]),
-        ("alarm_email", "you@example.com", ["you@example.com ", "'you@example.com'"]),
-        ("alarm_email", "sean.o'brien@example.com", ['"sean.o\'brien@example.com"']),
-        ("ami_id", "ami-0123456789abcdef0", ["ami-0123456789ABCDEF0 "]),
-        ("etcd_version", "3.5.33", ["v3.5.33", "3.5.33\n"]),
-        ("zones", "eu-west-1a,eu-west-1b", [["eu-west-1a", "eu-west-1b"], "eu-west-1a, eu-west-1b"]),
-        ("client_roles", "My-app:app,patroni", [["My-app:app", "patroni"], "My-app:app , patroni"]),
-        ("etcd_flags", "--snapshot-count=5 --max-wals=2", [["--snapshot-count=5", "--max-wals=2"]]),
-        ("operating_system", "ubuntu", ["Ubuntu"]),
-        ("instance_type", "m7g.large", ["M7g.Large"]),
-        ("log_level", "DEBUG", ["debug"]),
-        ("dashboard", False, ["False", " false "]),
-    ],
-)
-def test_alternative_spellings_of_a_value_are_normalized(name: str, clean: object, typed: list[object]) -> None:
-    wanted = parse_settings({f"etcd:{name}": clean})
-    assert getattr(wanted, name) == clean
-    for value in typed:
-        assert parse_settings({f"etcd:{name}": value}) == wanted
-
-
-def test_an_unknown_key_is_refused_with_the_closest_setting() -> None:
-    assert refusal(az_counts=5) == "etcd:az_counts: no such setting; did you mean etcd:az_count?"
-    assert refusal(qqq=5) == "etcd:qqq: no such setting; docs/settings.md lists all settings"
-
-
-def test_renamed_settings_still_work_and_removed_settings_are_explained() -> None:
-    assert read_settings({"etcd:etcd_server_port": 2390}).etcd_peer_port == 2390
-    assert refusal(etcd_server_port=2390, etcd_peer_port=2391).startswith("etcd:etcd_server_port: no such setting")
-    assert refusal(rollout="automatic").startswith("etcd:rollout: this setting is gone, because each deployment")
-
-
-def test_all_problems_are_reported_at_once() -> None:
-    with pytest.raises(SettingsError) as refused:
-        read_settings({"etcd:size": 4, "etcd:az_counts": 5, "etcd:log_level": "x"})
-    assert len(str(refused.value).splitlines()) == 3
-
-
-@pytest.mark.parametrize("five", [5, "5", 5.0])
-def test_a_number_may_come_from_the_command_line_or_from_json(five: object) -> None:
-    settings = read_settings({"etcd:size": five, "etcd:log_retention_days": five, "etcd:az_count": five})
-    assert (settings.size, settings.log_retention_days, settings.az_count) == (5, 5, 5)
-
-
-@pytest.mark.parametrize(("given", "meant"), [(True, True), ("true", True), (False, False), ("false", False)])
-def test_a_boolean_may_come_from_the_command_line_or_from_json(given: object, *, meant: bool) -> None:
-    assert read_settings({"etcd:dashboard": given}).dashboard is meant
-
+from tests.infra.settings.reading import SECRET, refusal, settings
 
 IMAGE = f"registry.example.com/agent@sha256:{'0' * 64}"
-SECRET = "arn:aws:secretsmanager:eu-west-1:111122223333:secret:etcd"
-
-
-@pytest.mark.parametrize(
-    ("key", "value", "expected"),
-    [
-        *(("size", value, "one of 1, 3, 5, 7, 9") for value in ("4", 0, 11, "-3", "three", 3.5, True, [3], "٣")),
-        *(("az_count", value, "a whole number from 1 to 6") for value in (0, "7", 2.5, True, "two", [2])),
-        *(
-            ("cluster_name", value, "starting with a letter")
-            for value in ("", "my cluster", "a/b", "9lives", "under_score", "ends-", "et\ncd", "x" * 64, 7)
-        ),
-        ("etcd_client_port", 80, "from 1024 to 65535"),
-        ("etcd_peer_scheme", "tls", "one of http, https"),
-        ("dashboard", "perhaps", "true or false"),
-        ("alarm_email", "two words@example.com", "e-mail addresses"),
-        *(("vpc_cidr", value, "/16 to /24") for value in ("10.0.0.1/16", "10.0.0.0", "10.0.0.0/8", "fd00::/16", 7)),
-        ("subnet_ids", "subnet-12345678;subnet-12345679", "subnet ids"),
-        ("create_vpc_endpoints", "ssm,kms", "some of ssm, autoscaling"),
-        *(
-            ("working_hours", value, "such as ")
-            for value in ("7:60-8", "work 7-19", "7-19 Europe/Berlinn", "mon-fri", 7)
-        ),
-        ("dns_zone_name", "internal", "at least two labels"),
-        ("instance_type", "u-6tb1.metal", "instance type"),
-        ("agent_image", "registry.example.com/etcd-aws-agent:1", "with its digest"),
-        *(
-            ("etcd_version", value, "one of 2.3, 3.4, 3.5, 3.6, 3.7, or a")
-            for value in ("3.8", "3", "newest", 3.1, True)
-        ),
-        ("etcd_flags", "heartbeat-interval 200", "such as --heartbeat-interval=200"),
-        ("etcd_flags", "--log-level=$(reboot)", "flags with values"),
-        ("etcd_url", "http://example.com/etcd.tar.gz", "https:// or s3://"),
-        ("etcd_url", "https://example.com/'; reboot; '", "https:// or s3://"),
-        ("etcd_url", "https://example.com/{oops}", "https:// or s3://"),
-        ("controller_tls_source", "ssm:/tls/{instance_id}", "ssm:/name of a SecureString"),
-        ("host_tls_source", "ssm:/tls/{hostname}", "{instance_id} and {private_ip}"),
-        ("host_tls_source", "ssm:/{private_ip}", "not at its start"),
-        ("host_tls_source", f"{SECRET.removesuffix('etcd')}{{instance_id}}", "not at its start"),
-    ],
-)
-def test_a_wrong_value_is_refused_with_key_value_and_what_was_expected(key: str, value: object, expected: str) -> None:
-    line = refusal(**{key: value})
-    assert line.startswith(
-        f"etcd:{key}: got {repr(value) if value else 'nothing' if value == '' else value}, expected "
-    )
-    assert expected in line
 
 
 FLATCAR = {"operating_system": "flatcar", "ami_id": "ami-01234567", "agent_image": IMAGE}
@@ -231,22 +98,6 @@ def test_settings_that_contradict_each_other_are_refused(given: dict[str, Any], 
     assert named in line
 
 
-@pytest.mark.parametrize(
-    ("text", "begin", "end", "zone"),
-    [
-        ("Mon-Fri 7:00-19:00 Europe/Berlin", "0 7 * * 1,2,3,4,5", "0 19 * * 1,2,3,4,5", "Europe/Berlin"),
-        ("monday - friday  07:30 - 19 europe/berlin", "30 7 * * 1,2,3,4,5", "0 19 * * 1,2,3,4,5", "Europe/Berlin"),
-        ("sat-mon 0-23:59 utc", "0 0 * * 6,0,1", "59 23 * * 6,0,1", "Etc/UTC"),
-        ("Tue 8-18", "0 8 * * 2", "0 18 * * 2", "Etc/UTC"),
-        ("8-18", "0 8 * * *", "0 18 * * *", "Etc/UTC"),
-    ],
-)
-def test_working_hours_may_be_typed_in_many_ways(text: str, begin: str, end: str, zone: str) -> None:
-    assert read_settings({"etcd:working_hours": text}).working_hours == text
-    hours = Hours.parse(text)
-    assert (hours.start_cron, hours.stop_cron, hours.time_zone) == (begin, end, zone)
-
-
 @pytest.mark.parametrize("name", ["m7gd.medium", "c6id.large", "r5dn.xlarge", "i4i.large", "im4gn.large", "g5.xlarge"])
 def test_types_with_local_disks_are_recognized(name: str) -> None:
     assert read_settings({"etcd:data_volume": "instance-store", "etcd:instance_type": name})
@@ -257,68 +108,15 @@ def test_types_without_local_disks_are_recognized(name: str) -> None:
     assert f"{name} has none" in refusal(data_volume="instance-store", instance_type=name)
 
 
-@pytest.mark.parametrize("version", ["3.5.21", TESTED[DEFAULT], "3.6.0", TESTED["3.6"], TESTED["3.7"]])
-def test_known_releases_need_no_checksum(version: str) -> None:
-    assert read_settings({"etcd:etcd_version": version}).etcd_version == version
-    assert set(known_sha256(version)) == {"amd64", "arm64"}
-
-
-@pytest.mark.parametrize("typed", ["3.6", " 3.6 ", "v3.6", 3.6])
-def test_a_minor_version_means_its_newest_known_release(typed: object) -> None:
-    version = read_settings({"etcd:etcd_version": typed}).etcd_version
-    assert version == newest("3.6")
-    assert known_sha256(version)
-    assert not known_sha256(f"3.6.{int(version.rpartition('.')[2]) + 1}")
-
-
 @pytest.mark.parametrize(
-    ("version", "flags", "instead"),
+    "given",
     [
-        (
-            "3.5",
-            "--feature-gates=CompactHashCheck=true,FastLeaseKeepAlive=true",
-            "expected --experimental-compact-hash-check-enabled, because etcd 3.5 has no flag --feature-gates",
-        ),
-        ("3.5", "--corrupt-check-time=1h", "expected --experimental-corrupt-check-time=1h, because"),
-        ("3.5", "--hartbeat-interval=200", "expected --heartbeat-interval=200, because etcd 3.5 has no flag"),
-        ("3.6", "--enable-v2=true", "expected nothing (move your clients to the v3 API), because"),
-        (
-            "3.6",
-            "--experimental-initial-corrupt-check=true --feature-gates=InitialCorruptCheck=true",
-            "expected --feature-gates=InitialCorruptCheck=true without --experimental-initial-corrupt-check",
-        ),
-        (
-            "3.7",
-            "--experimental-initial-corrupt-check=true",
-            "expected --feature-gates=InitialCorruptCheck=true, because",
-        ),
-        ("3.7", "--experimental-corrupt-check-time=1h", "expected --corrupt-check-time=1h, because"),
-        ("3.7", "--experimental-nothing=2", "expected nothing, because etcd 3.7 has no flag --experimental-nothing"),
+        {"metrics_port": 80},
+        {"metrics_port": 2379},
+        {"metrics_port": 2380},
+        {"metrics_port": 2381, "etcd_flags": "--listen-metrics-urls=http://127.0.0.1:2381"},
     ],
 )
-def test_a_flag_that_the_version_lacks_is_refused_with_its_replacement(version: str, flags: str, instead: str) -> None:
-    assert instead in refusal(etcd_version=version, etcd_flags=flags)
-
-
-@pytest.mark.parametrize(
-    ("version", "flags"),
-    [
-        ("3.5", "--enable-v2=true --experimental-initial-corrupt-check=true"),
-        ("3.6", "--experimental-initial-corrupt-check=true --feature-gates=CompactHashCheck=true"),
-        ("3.7", "--corrupt-check-time=1h --feature-gates=InitialCorruptCheck=true"),
-    ],
-)
-def test_a_flag_that_the_version_has_is_accepted(version: str, flags: str) -> None:
-    assert read_settings({"etcd:etcd_version": version, "etcd:etcd_flags": flags})
-
-
-def test_a_certificate_is_renewed_at_least_twice_before_it_expires() -> None:
-    timer = (ROOT / "infra/etcd_aws_cdk/user_data/files/etcd-certificates.timer").read_text(encoding="utf-8")
-    assert "OnCalendar=hourly\nRandomizedDelaySec=30min\n" in timer  # at most 1.5 hours between two runs
-    read_settings({"etcd:certificate_hours": 8})
-    assert "from 8 to" in refusal(certificate_hours=7)
-
-
-def test_documentation_and_arguments_are_up_to_date() -> None:
-    assert DOCUMENT.read_text(encoding="utf-8") == render(), "run: python -m tools.settings_table"
-    assert ARGUMENTS.read_text(encoding="utf-8") == render_arguments(), "run: python -m tools.settings_table"
+def test_a_metrics_port_that_etcd_cannot_open_is_refused(given):
+    with pytest.raises(SettingsError, match="etcd:metrics_port: got"):
+        settings(**given)

@@ -1,4 +1,4 @@
-"""The size of etcd's log, the values of its flags, and the port for metrics."""
+"""The sizes of etcd's log, its database and its volume."""
 
 import re
 import shutil
@@ -8,16 +8,10 @@ import pytest
 from aws_cdk.assertions import Annotations, Match
 
 from etcd_aws_cdk.settings.model import SettingsError
-from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cdk.settings.sizing import log_warning, retention_warning, usable_mib, volume_warning
 from etcd_aws_cdk.user_data.host_files import agent_environment
-from etcd_aws_cluster.api.handlers import Handler
-from etcd_aws_cluster.runtime.settings import FunctionSettings
-from tests.support.templates import HTTPS, ROOT, function, make_stack, of_type, synthesize, text
-
-
-def settings(**values):
-    return read_settings({f"etcd:{key}": value for key, value in values.items()})
+from tests.infra.settings.reading import settings
+from tests.support.templates import ROOT, make_stack
 
 
 @pytest.mark.parametrize(
@@ -83,52 +77,18 @@ def test_the_data_volumes_file_system_leaves_the_planned_space(tmp_path, gib):
     assert free_bytes >= usable_mib(gib) * 1024**2
 
 
-@pytest.mark.parametrize(
-    ("flags", "said"),
-    [
-        ("--election-timeout=5s", "--election-timeout to be milliseconds without a unit, such as 1000, not 5s"),
-        ("--max-request-bytes=10MB", "--max-request-bytes to be a whole number without a unit, not 10MB"),
-        (
-            "--heartbeat-interval=500",
-            "5 times the --heartbeat-interval and 50000 ms. The timeout is 1000 ms, and the interval is 500 ms",
-        ),
-        ("--experimental-warning-unary-request-duration=1s", "expected nothing, because etcd 3.5 has no flag"),
-    ],
-)
-def test_the_error_for_an_invalid_flag_names_the_flag_and_the_expected_value(flags, said):
-    with pytest.raises(SettingsError, match=re.escape(said)):
-        settings(etcd_flags=flags)
+EIGHT_GIB = {"etcd:quota_mib": 8192, "etcd:volume_gib": 40, "etcd:size": 9}
 
 
 @pytest.mark.parametrize(
-    "given",
+    ("context", "warns"),
     [
-        {"metrics_port": 80},
-        {"metrics_port": 2379},
-        {"metrics_port": 2380},
-        {"metrics_port": 2381, "etcd_flags": "--listen-metrics-urls=http://127.0.0.1:2381"},
+        (EIGHT_GIB | {"etcd:continuous_backup": True}, True),
+        (EIGHT_GIB | {"etcd:continuous_backup": True, "etcd:quota_mib": 4608}, False),
+        (EIGHT_GIB, False),
     ],
 )
-def test_a_metrics_port_that_etcd_cannot_open_is_refused(given):
-    with pytest.raises(SettingsError, match="etcd:metrics_port: got"):
-        settings(**given)
+def test_synthesis_warns_if_the_database_can_outgrow_the_continuous_backup(context, warns):
+    annotations = Annotations.from_stack(make_stack(context))
 
-
-def test_only_the_metrics_security_group_reaches_the_metrics_port_and_it_reaches_no_other_port():
-    template = synthesize({"etcd:metrics_port": 2381})
-    group = template["Outputs"]["MetricsSecurityGroupId"]["Value"]
-    rules = [each["Properties"] for each in of_type(template, "AWS::EC2::SecurityGroupIngress").values()]
-    assert [each["SourceSecurityGroupId"] for each in rules if each["FromPort"] == 2381] == [group]
-    assert [each["FromPort"] for each in rules if each["SourceSecurityGroupId"] == group] == [2381]
-    assert "MetricsSecurityGroupId" not in synthesize()["Outputs"]
-
-
-def test_the_status_function_knows_the_endpoint_and_plans_with_the_policy_of_the_controller():
-    template = synthesize(HTTPS | {"etcd:dns_zone_name": "etcd.internal"})
-
-    def read(handler):
-        variables = function(template, handler)["Environment"]["Variables"]
-        return FunctionSettings.from_environment({name: text(value) for name, value in variables.items()})
-
-    assert read(Handler.STATUS).endpoint == "https://etcd.etcd.internal:2379"
-    assert read(Handler.STATUS).policy == read(Handler.CONTROLLER).policy
+    assert bool(annotations.find_info("*", Match.string_like_regexp("may not be restorable"))) is warns

@@ -8,9 +8,11 @@ import sys
 from pathlib import Path
 from types import SimpleNamespace
 
+import aws_cdk as cdk
 import pytest
 
-from etcd_aws_cdk.support.bundling import compile_for
+from etcd_aws_cdk.settings.model import Settings
+from etcd_aws_cdk.support.bundling import compile_for, function_code
 from lab.paths import ROOT
 
 SOURCE = ROOT / "lambda_src"
@@ -58,3 +60,30 @@ def test_a_python_that_only_uv_can_find_compiles_the_code(tmp_path: Path, monkey
         )
         assert compile_for(runtime, tmp_path)
     assert list(tmp_path.glob("__pycache__/some.*.pyc"))
+
+
+def bundled(source: Path, out: Path) -> str:
+    """Bundle ``source`` as a function's code, and return the name of the result."""
+    stack = cdk.Stack(cdk.App(outdir=str(out)), "Stack")
+    location = function_code(source, "requirements.lock", Settings()).bind(stack).s3_location
+    assert location
+    return location.object_key
+
+
+def test_the_bundle_changes_only_with_its_sources(tmp_path: Path) -> None:
+    source = tmp_path / "src"
+    package = source / "package"
+    (package / "__pycache__").mkdir(parents=True)
+    (source / "requirements.lock").write_text("", encoding="utf-8")
+    (package / "__init__.py").write_text("", encoding="utf-8")
+    (package / "__pycache__" / "stale.pyc").write_text("", encoding="utf-8")
+    first = bundled(source, tmp_path / "one")
+    (folder,) = (tmp_path / "one").glob(f"asset.{first.removesuffix('.zip')}")
+    # The compiled file is there only if this machine has the runtime's Python.
+    files = [path for path in folder.rglob("*") if path.is_file() and not path.match("__init__.*.pyc")]
+    assert files == [folder / "package" / "__init__.py"]
+
+    (package / "__pycache__" / "another.pyc").write_text("", encoding="utf-8")
+    assert bundled(source, tmp_path / "two") == first
+    (package / "__init__.py").write_text("changed = True", encoding="utf-8")
+    assert bundled(source, tmp_path / "three") != first

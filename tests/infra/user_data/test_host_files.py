@@ -1,4 +1,4 @@
-"""The user data of each kind of instance. tests/images boots machines with it."""
+"""The files of each kind of instance."""
 
 from __future__ import annotations
 
@@ -14,81 +14,18 @@ from etcd_aws_agent.plan import Identity
 from etcd_aws_agent.record import parse_record
 from etcd_aws_agent.render import member_file
 from etcd_aws_agent.settings import Settings as AgentSettings
-from etcd_aws_cdk.settings.etcd_flags import with_hash_check
 from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
-from etcd_aws_cdk.user_data import MAX_BYTES, host_files, render_user_data
-from etcd_aws_cdk.user_data.cloud_config import render_cloud_config
+from etcd_aws_cdk.user_data import host_files
 from etcd_aws_cluster.core.facts.policy import Policy
 from lab.paths import ROOT
 from tests.fakes.fake_host_aws import ADDRESS, INSTANCE
+from tests.infra.user_data.rendering import rendered, variables
 from tests.support.agent_records import a_record, an_entry
-from tests.support.host_kinds import (
-    KILOBYTE_OF_FLAGS,
-    KINDS,
-    SCHEMES,
-    SYSTEMS,
-    UNKNOWN,
-    VOLUMES,
-    read_files,
-    settings_of,
-)
+from tests.support.host_kinds import read_files
 from tests.support.templates import TOOLS
 
 UNITS = "/etc/systemd/system/"
-
-
-def rendered(system: str, volume: str = "root", scheme: str = "http") -> str:
-    """The user data of a kind."""
-    return render_user_data(settings_of(system, volume, scheme), architecture="arm64", unknown=UNKNOWN)
-
-
-def variables(system: str, name: str, scheme: str = "http", **more: object) -> dict[str, str]:
-    """An environment file of a host."""
-    settings = read_settings({**SCHEMES[scheme], **more}) if more else settings_of(system, "root", scheme)
-    text = read_files(render_user_data(settings, architecture="arm64", unknown=UNKNOWN))
-    lines = text[f"/etc/etcd-aws-cluster/{name}.env"].text.splitlines()
-    return dict(line.split("=", 1) for line in lines)
-
-
-@pytest.mark.parametrize(("system", "volume", "scheme"), KINDS)
-def test_the_user_data_fits_and_contains_every_file(system: str, volume: str, scheme: str) -> None:
-    text = rendered(system, volume, scheme)
-    assert len(text.encode()) <= MAX_BYTES
-    assert "@{" not in text
-    assert "__" not in text
-    meant = host_files(settings_of(system, volume, scheme), architecture="arm64")
-    read = read_files(text)
-    assert {file.path for file in meant} == read.keys()
-    for file in meant:
-        found = read[file.path]
-        assert found.text == UNKNOWN.fill_in(file.text)
-        assert (found.is_program, found.is_started) == (file.is_program, file.is_started)
-
-
-@pytest.mark.parametrize(("system", "volume", "scheme"), KINDS)
-def test_a_kilobyte_of_flags_fits_beside_everything_else(system, volume, scheme):
-    largest = {
-        "etcd:cluster_name": "n" * 40,
-        "etcd:member_logs": system != "flatcar",
-        "etcd:etcd_flags": KILOBYTE_OF_FLAGS,
-    }
-    settings = read_settings(SYSTEMS[system] | VOLUMES[volume] | SCHEMES[scheme] | largest)
-
-    text = render_user_data(settings, architecture="arm64", unknown=UNKNOWN)
-
-    assert len(text.encode()) <= MAX_BYTES
-    expected = {file.path: UNKNOWN.fill_in(file.text) for file in host_files(settings, architecture="arm64")}
-    assert {path: file.text for path, file in read_files(text).items()} == expected
-
-
-def test_flags_that_are_one_byte_too_long_in_the_deployed_user_data_are_refused() -> None:
-    files = host_files(settings_of("ubuntu", "root", "http"), architecture="arm64")
-    compressed = UNKNOWN.fill_in(render_cloud_config(files, compress_programs=True))
-    room = MAX_BYTES - len(compressed) - len("    ETCD_LOG_OUTPUTS=\n")
-    flags = f"--log-outputs={'a' * (room + 1)}"
-    with pytest.raises(SettingsError, match=r"etcd:etcd_flags: got '--log-outputs.*…', expected shorter flags"):
-        variables("", "agent", **{"etcd:etcd_flags": flags})
 
 
 def test_the_programs_pass_shellcheck(tmp_path: Path) -> None:
@@ -103,12 +40,6 @@ def test_the_programs_pass_shellcheck(tmp_path: Path) -> None:
         command = [str(TOOLS / "shellcheck"), "--severity=style"]
         done = subprocess.run([*command, str(path)], capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stdout
-
-
-@pytest.mark.parametrize("volume", VOLUMES)
-@pytest.mark.parametrize("scheme", SCHEMES)
-def test_ubuntu_has_the_same_user_data_as_amazon_linux(volume: str, scheme: str) -> None:
-    assert rendered("ubuntu", volume, scheme) == rendered("amazon-linux-2023", volume, scheme)
 
 
 @pytest.mark.parametrize(
@@ -175,24 +106,6 @@ def test_etcd_flags_are_passed_to_etcd() -> None:
     found = variables("", "agent", "https", **{"etcd:etcd_flags": flags, "etcd:etcd_version": "3.6"})
     assert found["ETCD_HEARTBEAT_INTERVAL"] == "200"
     assert found["ETCD_FEATURE_GATES"] == "CompactHashCheck=true,StopGRPCServiceOnDefrag=true"
-
-
-@pytest.mark.parametrize(
-    ("release", "yours", "found"),
-    [
-        ("3.4.45", "", ""),
-        ("3.5.9", "", ""),
-        ("3.5.10", "", "experimental-compact-hash-check-enabled=true"),
-        ("3.5.33", "experimental-compact-hash-check-enabled=false", "experimental-compact-hash-check-enabled=false"),
-        ("3.6.17", "", "feature-gates=CompactHashCheck=true"),
-        ("3.6.17", "feature-gates=CompactHashCheck=false", "feature-gates=CompactHashCheck=false"),
-        # etcd does not start with both flags.
-        ("3.6.17", "experimental-compact-hash-check-enabled=false", "experimental-compact-hash-check-enabled=false"),
-    ],
-)
-def test_the_hash_check_is_enabled_unless_a_flag_overrides_it(release: str, yours: str, found: str) -> None:
-    flags = with_hash_check(dict(flag.split("=", 1) for flag in yours.split()), tuple(map(int, release.split("."))))
-    assert " ".join(f"{name}={value}" for name, value in flags.items() if not name.endswith("time")) == found
 
 
 def test_a_flag_that_the_instances_set_themselves_is_refused() -> None:

@@ -1,0 +1,45 @@
+"""The check of an existing group during synthesis."""
+
+from collections.abc import Mapping
+
+import boto3
+import pytest
+from aws_cdk import App, Environment
+from aws_cdk.assertions import Annotations, Match
+
+from etcd_aws_cdk.attach import at_synth
+from etcd_aws_cdk.settings.rules import read_settings
+from tests.infra.attach.existing_groups import DENIED, SPOT, Answer, answers_for, described, session_with
+from tests.support.templates import ATTACHED, SOMEWHERE, make_stack
+
+ACCOUNT: dict[str, Answer] = {"GetCallerIdentity": {"Account": SOMEWHERE.account}}
+
+
+def notes_of(
+    answers: Mapping[str, Answer], monkeypatch: pytest.MonkeyPatch, env: Environment = SOMEWHERE
+) -> Annotations:
+    stack = make_stack(ATTACHED, env=env)
+    assert isinstance(stack.node.root, App)
+    monkeypatch.setattr(boto3.session, "Session", lambda **_: session_with(answers))
+    at_synth.check_group(stack, read_settings(ATTACHED), env)
+    return Annotations.from_stack(stack)
+
+
+def test_refusals_and_failed_calls_become_synthesis_errors(monkeypatch: pytest.MonkeyPatch) -> None:
+    none: dict[str, Answer] = {"DescribeAutoScalingGroups": {"AutoScalingGroups": []}}
+    for answers, message in ((none, "0 Auto Scaling groups"), (DENIED, "could not be checked.*not authorized")):
+        notes_of(ACCOUNT | answers, monkeypatch).has_error("*", Match.string_like_regexp(message))
+
+
+def test_spot_instances_cause_no_warning_that_would_fail_a_strict_deployment(monkeypatch):
+    answers = ACCOUNT | answers_for("legacy") | SPOT["InstanceMarketOptions"] | described(MaxSize=3)
+    notes = notes_of(answers, monkeypatch)
+    notes.has_warning("*", Match.string_like_regexp("MaxSize is 3"))
+    notes.has_no_warning("*", Match.string_like_regexp("Spot"))
+
+
+def test_without_credentials_of_the_account_there_is_a_warning(monkeypatch: pytest.MonkeyPatch) -> None:
+    for answer in ({"Account": "444455556666"}, "ExpiredToken: expired"):
+        notes = notes_of({"GetCallerIdentity": answer}, monkeypatch)
+        notes.has_warning("*", Match.string_like_regexp("run etcd-aws check-group legacy_etcd.prod"))
+        notes.has_no_error("*", Match.any_value())

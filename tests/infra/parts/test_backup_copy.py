@@ -1,0 +1,44 @@
+"""The replication of snapshots to another bucket."""
+
+import pytest
+
+from etcd_aws.commands.copy_template import make_template
+from tests.infra.permissions import ACCOUNT, REGION, Call
+from tests.infra.protected import COPY_KEY, KEY, with_admins
+from tests.support.templates import lint, of_type, only, without_archives
+
+
+def test_encrypted_snapshots_are_replicated_and_nobody_can_delete_a_snapshot(protected_template, protected_stack):
+    buckets = of_type(without_archives(protected_template), "AWS::S3::Bucket")
+    (name,) = (name for name, each in buckets.items() if "ReplicationConfiguration" in each["Properties"])
+    (rule,) = buckets[name]["Properties"]["ReplicationConfiguration"]["Rules"]
+    assert rule["SourceSelectionCriteria"] == {"SseKmsEncryptedObjects": {"Status": "Enabled"}}
+    assert rule["Destination"]["EncryptionConfiguration"] == {"ReplicaKmsKeyID": COPY_KEY}
+    assert protected_stack.termination_protection
+    policies = with_admins(protected_template, "Operator", "Admin")
+    bucket, deletions = policies.arn(name), ("s3:DeleteObject", "s3:DeleteObjectVersion", "s3:UpdateObjectEncryption")
+    calls = [
+        Call("BackupsBucketCopy", "s3:GetObjectVersionForReplication", f"{bucket}/daily.db"),
+        Call("BackupsBucketCopy", "s3:GetObjectRetention", f"{bucket}/daily.db"),
+        Call("BackupsBucketCopy", "s3:GetObjectLegalHold", f"{bucket}/daily.db"),
+        Call("BackupsBucketCopy", "kms:GenerateDataKey", KEY, context={"kms:ViaService": f"s3.{REGION}.amazonaws.com"}),
+        Call("BackupsBucketCopy", "s3:ReplicateObject", "arn:aws:s3:::the-copy/daily.db"),
+        Call("BackupsBucketCopy", "s3:ReplicateDelete", "arn:aws:s3:::the-copy/daily.db", allowed=False),
+        *(Call("Operator", action, f"{bucket}/daily.db") for action in ("s3:GetObjectVersion", "s3:PutObject")),
+        *(
+            Call(role, action, f"{policies.arn(each)}/daily.db", allowed=False)
+            for role in ("Operator", "Admin")
+            for action in deletions
+            for each in buckets
+        ),
+        # The stack updates the bucket, and its owner can delete it on purpose.
+        *(Call("Admin", f"s3:{each}", bucket) for each in ("PutLifecycleConfiguration", "DeleteBucketPolicy")),
+    ]
+    assert policies.wrong(calls) == []
+
+
+@pytest.mark.parametrize("options", [{"has_key": False, "lock_days": 0}, {"has_key": True, "lock_days": 35}])
+def test_the_template_of_the_copy_is_valid(options, tmp_path):
+    copy = make_template("orders", ACCOUNT, "recovery", **options)
+    lint(copy, tmp_path)
+    assert ("ObjectLockConfiguration" in only(copy, "AWS::S3::Bucket")) is options["has_key"]

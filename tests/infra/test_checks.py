@@ -1,0 +1,41 @@
+"""The checks that depend on a cluster's stack and app, and the warnings of synthesis."""
+
+import aws_cdk as cdk
+import pytest
+from aws_cdk import aws_ec2 as ec2
+from aws_cdk.assertions import Annotations, Match
+
+from etcd_aws_cdk import EtcdCluster
+from etcd_aws_cdk.settings.model import SettingsError
+from tests.support.templates import SOMEWHERE, make_app, make_stack
+
+
+def test_synthesis_warns_of_an_etcd_release_that_can_corrupt_data(stack: cdk.Stack, vpc: ec2.IVpc) -> None:
+    for version in ("3.5.22", "3.5.23"):
+        EtcdCluster(stack, f"Etcd{version[-2:]}", vpc=vpc, etcd_version=version)
+    (warning,) = Annotations.from_stack(stack).find_warning("*", Match.string_like_regexp("can corrupt its data"))
+    assert warning.id == "/Shop/Etcd22"
+    assert "Set etcd:etcd_version=3.5, which selects the newest" in str(warning.entry.data)
+
+
+def test_a_cluster_without_etcd_version_gets_the_default_and_a_notice(stack: cdk.Stack, vpc: ec2.IVpc) -> None:
+    EtcdCluster(stack, "Old", vpc=vpc)
+    EtcdCluster(stack, "New", vpc=vpc, etcd_version="3.5")
+    (note,) = Annotations.from_stack(stack).find_info("*", Match.string_like_regexp("etcd_version is not set"))
+    assert note.id == "/Shop/Old"
+    assert "runs etcd 3.5. For a new cluster, set it to 3.7." in str(note.entry.data)
+
+
+def test_two_clusters_with_the_same_name_in_one_environment_are_refused() -> None:
+    app = make_app()
+    here, there = (cdk.Environment(account="111122223333", region=region) for region in ("eu-west-1", "eu-west-2"))
+    for name, env in (("A", here), ("B", there), ("C", None), ("D", None)):
+        EtcdCluster(cdk.Stack(app, name, env=env), "Orders")
+    for name, env in (("E", here), ("F", there)):
+        with pytest.raises(SettingsError, match="etcd:cluster_name: got 'Orders', expected another name"):
+            EtcdCluster(cdk.Stack(app, name, env=env), "Orders")
+
+
+def test_a_role_arn_of_another_account_is_refused():
+    with pytest.raises(SettingsError, match="backup_operator_role: got a role of account 999999999999"):
+        make_stack({"etcd:backup_operator_role": "arn:aws:iam::999999999999:role/ops"}, env=SOMEWHERE)
