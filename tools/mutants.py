@@ -56,20 +56,18 @@ AREAS: Final = {
             "etcd_aws_cluster/buckets/chain.py",
         ],
         [
-            "backup/test_backup_handler.py",
-            "backup/test_chain_of_changes.py",
-            "backup/test_final_snapshot.py",
-            "backup/test_snapshot_owner.py",
-            "backup/test_surviving_member.py",
+            "backup/test_function.py",
+            "buckets/test_chain.py",
+            "backup/test_saving.py",
+            "backup/test_restores.py",
+            "backup/test_unfenced.py",
             "api/test_snapshots.py",
             "core/rules/test_scale_to_zero.py",
             "core/rules/test_corruption.py",
         ],
     ),
-    "backup-handler": Area(["etcd_aws_cluster/backup/function.py"], ["backup/test_backup_handler.py"]),
-    "ownership": Area(
-        ["etcd_aws_cluster/buckets/metadata.py"], ["backup/test_backup_handler.py", "backup/test_snapshot_owner.py"]
-    ),
+    "backup-handler": Area(["etcd_aws_cluster/backup/function.py"], ["backup/test_function.py"]),
+    "ownership": Area(["etcd_aws_cluster/buckets/metadata.py"], ["backup/test_function.py", "backup/test_restores.py"]),
     "guard": Area(
         [
             "etcd_aws_cluster/deployment/guard/checks.py",
@@ -79,7 +77,7 @@ AREAS: Final = {
             "etcd_aws_cluster/deployment/guard/properties.py",
             "etcd_aws_cluster/deployment/guard/quota.py",
         ],
-        ["deployment/test_guard_handler.py", "deployment/test_deployment_guard.py", "deployment/test_quota.py"],
+        ["deployment/guard/test_handler.py", "deployment/guard/test_checks.py", "deployment/guard/test_quota.py"],
     ),
     "users": Area(
         ["etcd_aws_cluster/core/access/users.py", "etcd_aws_cluster/controller/tasks/users.py"],

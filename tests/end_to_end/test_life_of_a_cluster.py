@@ -307,7 +307,7 @@ def test_the_roles_used_all_their_permissions_and_needed_no_others(deployed: Lab
     # What the deployment's role does is in test_change.py: this cluster is deployed once.
     grants = roles.grants("Controller", "Members")
     # Members read snapshots in test_backups.py, and the controller asks for the last one in test_stop_and_start.py.
-    # It deletes parameters only after 30 generations: test_old_generations.py.
+    # It deletes parameters only after 30 generations: tests/unit/aws/test_parameter_store.py.
     elsewhere = {"s3:GetObjectVersion", "lambda:InvokeFunction", "ssm:DeleteParameters"}
     assert [each for each in unused(grants, calls) if each.action not in elsewhere] == []
 

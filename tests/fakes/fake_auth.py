@@ -1,6 +1,6 @@
 """etcd's users and roles in memory, behind the calls of its JSON gateway.
 
-tests/contract/test_fake_auth.py makes the same calls on real etcd.
+tests/contract/fakes/test_fake_auth.py makes the same calls on real etcd.
 """
 
 from dataclasses import dataclass, field

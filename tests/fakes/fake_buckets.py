@@ -1,6 +1,6 @@
 """Versioned S3 buckets in memory, with the calls of boto3 that the backup function and the transfers make.
 
-tests/contract/test_fake_buckets.py makes the same calls on the lab's S3.
+tests/contract/fakes/test_fake_buckets.py makes the same calls on the lab's S3.
 """
 
 import hashlib

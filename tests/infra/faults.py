@@ -1,6 +1,6 @@
 """The faults that an ``Incident`` can have, and the situations that are made of them.
 
-tests/contract/test_partial_failures.py checks that the fake etcd reacts to slow disks and leaks as real etcd does.
+tests/contract/fakes/test_partial_failures.py checks that the fake etcd reacts to slow disks and leaks like real etcd.
 """
 
 from __future__ import annotations

@@ -16,7 +16,7 @@ def _names(text: str) -> frozenset[str]:
     return frozenset(text.split())
 
 
-# tests/contract/test_flags.py compares these lists with the etcd binaries.
+# tests/contract/infra/settings/test_etcd_flags.py compares these lists with the etcd binaries.
 _ADDED = {
     (3, 4): _names(
         """

@@ -1,4 +1,7 @@
-"""Finds flag values with which etcd does not start. tests/contract/test_flags.py checks the rules against etcd."""
+"""Finds flag values with which etcd does not start.
+
+tests/contract/infra/settings/test_etcd_flags.py checks the rules against etcd.
+"""
 
 import re
 from collections.abc import Iterator, Mapping

@@ -1,4 +1,4 @@
-"""Parses the response to GET /metrics. tests/contract/test_member_metrics.py checks the names against each version."""
+"""Parses the response to GET /metrics. tests/contract/etcd/test_metrics.py checks the names against each version."""
 
 import re
 from collections import defaultdict

@@ -289,7 +289,7 @@ def test_without_a_quorum_the_member_with_the_newest_log_is_saved(backup, newest
 
 
 def test_with_the_stacks_own_user_and_ca_the_etcd_client_can_get_a_certificate_for_root(backup):
-    """A login with a password needs a quorum. tests/contract/test_without_quorum.py uses such a client."""
+    """A login with a password needs a quorum. tests/contract/etcd/test_grpc_status.py uses such a client."""
     signer = backup.add_signer()
     backup.configure(own_user_secret="arn:secret", policy={"client_scheme": "https"})
     backup.invoke({"list": True})

@@ -1,4 +1,4 @@
-"""What the client does when a member cannot check a password. tests/contract/test_without_quorum.py uses real etcd."""
+"""The client while a member cannot check a password. tests/contract/etcd/test_grpc_status.py has real etcd."""
 
 import ssl
 from datetime import timedelta

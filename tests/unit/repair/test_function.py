@@ -1,4 +1,7 @@
-"""The repair function checks a host's memory. tests/contract/test_defragmentation.py checks the estimate itself."""
+"""The repair function's errors, and its check of a host's memory.
+
+tests/contract/core/rules/test_defragmentation.py checks the estimate of the memory.
+"""
 
 from dataclasses import replace
 from unittest.mock import Mock

@@ -1,4 +1,4 @@
-"""What the repair function decides, without etcd. tests/contract/test_repair_calls.py has real ones."""
+"""What the repair function decides, without etcd. tests/contract/repair/test_function.py has real ones."""
 
 from __future__ import annotations
 

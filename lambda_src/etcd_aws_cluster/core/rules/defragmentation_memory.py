@@ -1,7 +1,7 @@
 """Estimates whether a member's host has enough memory for a defragmentation (docs/capacity.md).
 
 etcd copies 10,000 consecutive entries in one transaction, whatever their size (``defragLimit``), and the kernel cannot
-reclaim that memory. tests/contract/test_defragmentation.py checks the estimate under a real limit.
+reclaim that memory. tests/contract/core/rules/test_defragmentation.py checks the estimate under a real limit.
 """
 
 from ..facts.model import MemberStatus

@@ -1,4 +1,4 @@
-"""What ``restore --from`` accepts and refuses. tests/contract/test_imported_files.py has files of real etcd."""
+"""What ``restore --from`` accepts and refuses. tests/contract/command/files/test_unpack.py has files of real etcd."""
 
 import bz2
 import errno

@@ -1,6 +1,6 @@
 """The controller's task for users: what a client loses when its declaration changes, and what the task remembers.
 
-tests/contract/test_users.py shows what real etcd then allows.
+tests/contract/controller/tasks/test_users.py shows what real etcd then allows.
 """
 
 import copy
@@ -172,7 +172,7 @@ REMOVALS = {
     "admin": (EVERYTHING, {"admin"}),
     "password": (EVERYTHING, {"password of shop"}),
     "secret": (EVERYTHING._replace(password=False, secret=True), {"password of shop"}),
-    # The signer enforces these two: see tests/unit/certificates/test_client_credentials.py.
+    # The signer enforces these two: see tests/unit/certificates/test_signer_clients.py.
     "role": (EVERYTHING, set()),
     "certificate_hours": (EVERYTHING, set()),
 }
