@@ -43,7 +43,7 @@ needs_names = pytest.mark.skipif(not can_resolve(), reason="needs to mount, and 
 @pytest.fixture
 def etcdctl(deployed: LabHarness, tmp_path: Path) -> Iterator[EtcdctlInVpc]:
     resolver_of_the_vpc = str(ipaddress.ip_network(deployed.lab.state.cidr)[2])
-    with Resolver(resolver_of_the_vpc, deployed.names, tmp_path) as resolver:
+    with Resolver(resolver_of_the_vpc, deployed.dns_records, tmp_path) as resolver:
         yield EtcdctlInVpc(deployed, resolver)
 
 
