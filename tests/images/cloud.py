@@ -17,7 +17,9 @@ from tests.fakes.fake_host_aws import FakeAws, FakeAwsHandler, Scripted
 from tests.fakes.fake_signer_aws import SIGNER, PkiAws
 
 ADDRESS = "169.254.169.254"
-_SIGNED = re.compile(r"AWS4-HMAC-SHA256 Credential=([^/]+)/[^ ]*, ?SignedHeaders=([^,]+), ?Signature=([0-9a-f]+)")
+_AUTHORIZATION = re.compile(
+    r"AWS4-HMAC-SHA256 Credential=([^/]+)/[^ ]*, ?SignedHeaders=([^,]+), ?Signature=([0-9a-f]+)"
+)
 # The credentials that FakeAws gives the instance.
 _ROLE = Credentials("ROLEKEY", "s", "session")
 
@@ -27,8 +29,8 @@ class Cloud(FakeAws):
     """A FakeAws with S3 and a signer.
 
     Attributes:
-        objects: by bucket/key.
-        before_download: is called with the object's name, and may delay the answer.
+        objects: The contents of S3, by ``bucket/key``.
+        before_download: Is called with the object's name, and may delay the response.
     """
 
     objects: dict[str, bytes] = field(default_factory=dict)
@@ -36,41 +38,50 @@ class Cloud(FakeAws):
     before_download: Callable[[str], object] = str
 
     def answer(self, method: str, path: str, headers: dict[str, str], body: str) -> Scripted:
-        """Answer one request."""
+        """Return the response to one request."""
         if SIGNER in path:
             return self.signer.answer(method, path, headers, body)
         if method != "GET" or path.startswith("/latest/"):
             return super().answer(method, path, headers, body)
+
         self.requests.append((method, path, headers, body))
         if not is_signed(path, headers, _ROLE):
             return Scripted(403, b"<Error><Code>SignatureDoesNotMatch</Code></Error>")
         if path.startswith("/in-another-region/"):
             return Scripted(301, b"<Error><Code>PermanentRedirect</Code></Error>")
-        self.before_download(path[1:])
-        found = self.objects.get(path[1:])
-        return Scripted(404, b"<Error><Code>NoSuchKey</Code></Error>") if found is None else Scripted(200, found)
+
+        name = path.removeprefix("/")
+        self.before_download(name)
+        if name not in self.objects:
+            return Scripted(404, b"<Error><Code>NoSuchKey</Code></Error>")
+        return Scripted(200, self.objects[name])
 
     def downloads(self) -> list[str]:
-        """The objects that were asked for."""
+        """Return the names of the objects that were requested."""
         return [path[1:] for method, path, *_ in self.requests if method == "GET" and not path.startswith("/latest/")]
 
 
 def is_signed(path: str, headers: dict[str, str], credentials: Credentials) -> bool:
-    """Whether botocore would have signed a GET of an object in us-east-1 like that."""
-    given = _SIGNED.fullmatch(headers.get("authorization", ""))
-    if not given or given[1] != credentials.access_key or headers.get("x-amz-security-token") != credentials.token:
+    """Whether a GET of an object in us-east-1 has the signature that botocore computes for it."""
+    authorization = _AUTHORIZATION.fullmatch(headers.get("authorization", ""))
+    if not authorization:
         return False
-    signed = {name: headers.get(name, "") for name in given[2].split(";")}
-    if not {"host", "x-amz-content-sha256", "x-amz-date", "x-amz-security-token"} <= signed.keys():
+    access_key, header_names, signature = authorization.groups()
+    if access_key != credentials.access_key or headers.get("x-amz-security-token") != credentials.token:
         return False
-    request = AWSRequest("GET", f"http://{headers['host']}{path}", headers=signed)
+
+    signed_headers = {name: headers.get(name, "") for name in header_names.split(";")}
+    if not {"host", "x-amz-content-sha256", "x-amz-date", "x-amz-security-token"} <= signed_headers.keys():
+        return False
+
+    request = AWSRequest("GET", f"http://{headers['host']}{path}", headers=signed_headers)
     request.context.update(timestamp=headers["x-amz-date"], payload_signing_enabled=False)
     signer = S3SigV4Auth(credentials, "s3", "us-east-1")
-    right: str = signer.signature(signer.string_to_sign(request, signer.canonical_request(request)), request)
-    return given[3] == right
+    string_to_sign = signer.string_to_sign(request, signer.canonical_request(request))
+    return signature == signer.signature(string_to_sign, request)
 
 
-class _Server(socketserver.ThreadingMixIn, socketserver.TCPServer):
+class _ThreadedTcpServer(socketserver.ThreadingMixIn, socketserver.TCPServer):
     daemon_threads = True
     block_on_close = False
     allow_reuse_address = True
@@ -81,14 +92,14 @@ class CloudServer:
 
     def __init__(self, cloud: Cloud, enter: Callable[[Callable[[], socket.socket]], socket.socket]) -> None:
         handler = type("HandlerOfThisCloud", (FakeAwsHandler,), {"fake": cloud, "stopping": threading.Event()})
-        self._server = _Server((ADDRESS, 80), handler, bind_and_activate=False)
+        self._server = _ThreadedTcpServer((ADDRESS, 80), handler, bind_and_activate=False)
         self._server.socket.close()
         self._server.socket = enter(lambda: socket.create_server((ADDRESS, 80)))
         self._thread = threading.Thread(target=self._server.serve_forever, kwargs={"poll_interval": 0.02}, daemon=True)
         self._thread.start()
 
     def close(self) -> None:
-        """Stop."""
+        """Stop serving."""
         self._server.shutdown()
         self._thread.join()
         self._server.server_close()

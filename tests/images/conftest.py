@@ -11,45 +11,45 @@ import pytest
 
 from bootstrap_agent.build import build
 from tests.images.cloud import Cloud, CloudServer
-from tests.images.instance import AGENT_KEY, ALONE, ARCHIVE_KEY, Instance, etcd_archive
-from tests.images.machine import Machine, why_not
+from tests.images.instance import AGENT_KEY, ALONE, ARCHIVE_KEY, MachineInstance, etcd_archive
+from tests.images.machine import Machine, missing_requirement
 
 
 @pytest.fixture(scope="session")
 def artifacts(tmp_path_factory: pytest.TempPathFactory) -> dict[str, bytes]:
-    """The agent as it is built, and an archive of etcd."""
+    """The built agent and an archive of etcd, by their bucket and key in S3."""
     agent = build(tmp_path_factory.mktemp("agent") / "agent.pyz")
     return {ARCHIVE_KEY: etcd_archive("3.5"), AGENT_KEY: agent.read_bytes()}
 
 
 @pytest.fixture(scope="session")
 def requires_machine() -> None:
-    """Skip, saying why, where no machine can be booted."""
-    if reason := why_not():
+    """Skip the test if no machine can boot on this computer."""
+    if reason := missing_requirement():
         pytest.skip(reason)
 
 
 @pytest.fixture
-def assembled(requires_machine: None, tmp_path: Path) -> Iterator[Callable[..., Machine]]:
-    """Make machines."""
-    made: list[Machine] = []
+def make_machine(requires_machine: None, tmp_path: Path) -> Iterator[Callable[..., Machine]]:
+    """A function that assembles a machine. All machines are removed after the test."""
+    machines: list[Machine] = []
 
-    def assemble(**more: Any) -> Machine:
-        machine = Machine(tmp_path / f"machine-{len(made)}", **more)
-        made.append(machine)
+    def assemble(**options: Any) -> Machine:
+        machine = Machine(tmp_path / f"machine-{len(machines)}", **options)
+        machines.append(machine)
         machine.assemble()
         return machine
 
     yield assemble
-    for machine in made:
+    for machine in machines:
         machine.scrap()
 
 
 @pytest.fixture
-def instance(assembled: Callable[..., Machine], artifacts: dict[str, bytes]) -> Iterator[Instance]:
-    """An instance that is off and has no user data yet; the record lists it as a new cluster's only member."""
-    machine = assembled()
+def instance(make_machine: Callable[..., Machine], artifacts: dict[str, bytes]) -> Iterator[MachineInstance]:
+    """An instance that is off and has no user data yet. The record lists it as a new cluster's only member."""
+    machine = make_machine()
     cloud = Cloud(ssm=[ALONE], objects=dict(artifacts))
     server = CloudServer(cloud, machine.in_its_network)
-    yield Instance(machine, cloud, hashlib.sha256(artifacts[ARCHIVE_KEY]).hexdigest())
+    yield MachineInstance(machine, cloud, hashlib.sha256(artifacts[ARCHIVE_KEY]).hexdigest())
     server.close()

@@ -1,4 +1,4 @@
-"""Podman in place of the Docker engine: the same Dockerfile, the same command line, storage of its own."""
+"""Runs Podman in place of Docker, with the same Dockerfile and command line, and with its own storage."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ IMAGE = "localhost/etcd-aws-agent:latest"
 _LIMITS = ("--ulimit=nofile=1024:1024", "--ulimit=nproc=1024:1024")
 
 
-def why_not() -> str:
-    """Why no image can be built and run here; nothing if one can."""
+def missing_requirement() -> str | None:
+    """Return why no image can be built and run on this computer, or None if that is possible."""
     missing = [name for name in ("podman", "runc") if not shutil.which(name)]
-    return f"needs {' and '.join(missing)}" if missing else ""
+    return f"needs {' and '.join(missing)}" if missing else None
 
 
 @dataclass(frozen=True)
@@ -27,33 +27,35 @@ class Engine:
 
     folder: Path
 
-    def do(self, *command: str, network: str = "") -> subprocess.CompletedProcess[str]:
+    def podman(self, *command: str, network: str = "") -> subprocess.CompletedProcess[str]:
         """Run podman, in the network namespace at the path ``network`` if that is given."""
         enter = ["nsenter", f"--net={network}"] if network else []
         storage = ["--storage-driver=overlay", f"--root={self.folder}/store", f"--runroot={self.folder}/run"]
         runtime = ["--runtime=runc", "--cgroup-manager=cgroupfs", "--log-level=error"]
-        podman = [*enter, "podman", *storage, *runtime, *command]
-        return subprocess.run(podman, capture_output=True, text=True, timeout=200, check=False)
+        command_line = [*enter, "podman", *storage, *runtime, *command]
+        return subprocess.run(command_line, capture_output=True, text=True, timeout=200, check=False)
 
     def build(self, dockerfile: Path, context: Path) -> None:
         """Build the Dockerfile on the plain Debian root, so that no registry is needed."""
         root = self.folder / "root.tar"
-        left_out = (f"--exclude=./{path}/*" for path in ("dev", "usr/share/doc", "usr/share/locale", "usr/share/man"))
-        subprocess.run(["tar", "-C", ROOTFS, *left_out, "-cf", root, "."], check=True)
-        imported = self.do("import", str(root), BASE)
+        exclusions = (f"--exclude=./{path}/*" for path in ("dev", "usr/share/doc", "usr/share/locale", "usr/share/man"))
+        subprocess.run(["tar", "-C", ROOTFS, *exclusions, "-cf", root, "."], check=True)
+        imported = self.podman("import", str(root), BASE)
         assert imported.returncode == 0, imported.stderr
         root.unlink()
+
         flags = ["--isolation=chroot", f"--build-arg=BASE={BASE}", f"--file={dockerfile}", f"--tag={IMAGE}"]
-        done = self.do("build", *flags, str(context))
-        assert done.returncode == 0, done.stdout[-2000:] + done.stderr[-2000:]
+        built = self.podman("build", *flags, str(context))
+        assert built.returncode == 0, built.stdout[-2000:] + built.stderr[-2000:]
 
     def run(self, *command: str, network: str) -> subprocess.CompletedProcess[str]:
-        """``docker run --network host``, in the given network namespace."""
-        host = () if {"--network", "--net=host"} & set(command) else ("--network=host",)
-        return self.do("run", *_LIMITS, *host, *command, network=network)
+        """Do what ``docker run --network host`` does, in the given network namespace."""
+        chooses_network = "--network" in command or "--net=host" in command
+        network_options = [] if chooses_network else ["--network=host"]
+        return self.podman("run", *_LIMITS, *network_options, *command, network=network)
 
     def close(self) -> None:
-        """Remove everything; ``podman system reset`` would also remove files outside this folder."""
-        self.do("rm", "--all", "--force", "--volumes")
+        """Remove the containers and the storage. ``podman system reset`` would also remove files elsewhere."""
+        self.podman("rm", "--all", "--force", "--volumes")
         subprocess.run(["umount", f"{self.folder}/store/overlay"], capture_output=True, check=False)
         shutil.rmtree(self.folder, ignore_errors=True)

@@ -10,7 +10,7 @@ from tests.images.vpc import CALLERS
 Template = dict[str, Any]
 
 
-class Denied(NamedTuple):
+class DeniedConnection(NamedTuple):
     """A connection that the security group has dropped."""
 
     direction: str
@@ -53,12 +53,12 @@ def apply_security_group(machine: Machine, template: Template, cidr: str) -> Non
     _nft(machine, "--file", "/security-group.nft")
 
 
-def denied_connections(machine: Machine) -> set[Denied]:
+def denied_connections(machine: Machine) -> set[DeniedConnection]:
     denied = set()
     for direction in _DIRECTIONS:
         listing = json.loads(_nft(machine, "--json", "list", "set", "inet", "security_group", direction.name))
         for element in listing["nftables"][1]["set"].get("elem", []):
-            denied.add(Denied(direction.name, *element["concat"]))
+            denied.add(DeniedConnection(direction.name, *element["concat"]))
     return denied
 
 

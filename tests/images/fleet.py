@@ -12,24 +12,27 @@ from etcd_aws_cluster.api.names import stack_name
 from lab import Lab
 from lab.site import METADATA_PORT
 from tests.images import vpc
-from tests.images.firewall import Denied, Template, apply_security_group, denied_connections
+from tests.images.firewall import DeniedConnection, Template, apply_security_group, denied_connections
 from tests.images.machine import Machine
 
 _CLOUDWATCH_AGENT = "opt/aws/amazon-cloudwatch-agent/bin/amazon-cloudwatch-agent-ctl"
 
 
-class Host:
+class FleetHost:
     """The machine of one instance."""
 
     def __init__(self, lab: Lab, instance: dict[str, Any]) -> None:
-        self.instance_id, self.address = instance["instance_id"], instance["address"]
+        self.instance_id = instance["instance_id"]
+        self.address = instance["address"]
         self.machine = Machine(lab.directory / "machines" / self.instance_id)
         self._lab = lab
         self._user_data = base64.b64decode(instance["user_data"]).decode()
         self._relays: list[vpc.Relay] = []
 
     def launch(self, link: str, template: Template) -> None:
-        machine, state = self.machine, self._lab.state
+        machine = self.machine
+        state = self._lab.state
+
         machine.assemble()
         vpc.connect(machine, link=link, address=self.address, cidr=state.cidr)
         apply_security_group(machine, template, state.cidr)
@@ -71,27 +74,27 @@ class Host:
         subprocess.run(["chroot", root, "/usr/sbin/useradd", "--system", "cwagent"], check=True)
 
 
-class Fleet:
+class MachineFleet:
     """Follows the lab's instances in the background, until it is closed."""
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
-        self._hosts: dict[str, Host] = {}
+        self._hosts: dict[str, FleetHost] = {}
         self._launches = 0
-        self._denied_on_terminated: set[Denied] = set()
+        self._denied_on_terminated: set[DeniedConnection] = set()
         self._lock = threading.Lock()
         self._closing = threading.Event()
         self._executor = ThreadPoolExecutor(1)
         self._follower = self._executor.submit(self._follow)
 
-    def hosts(self) -> list[Host]:
+    def hosts(self) -> list[FleetHost]:
         """Return the hosts that exist now. If one could not be launched or terminated, raise that error."""
         if self._follower.done():
             self._follower.result()
         with self._lock:
             return list(self._hosts.values())
 
-    def denied_connections(self) -> set[Denied]:
+    def denied_connections(self) -> set[DeniedConnection]:
         """Return what the security group has dropped, on all hosts since the first launch."""
         with self._lock:
             on_running = (denied_connections(host.machine) for host in self._hosts.values())
@@ -121,7 +124,8 @@ class Fleet:
             self._hosts.pop(instance_id).terminate()
         elif not host and instance["powered"] and instance["state"] == "running":
             self._launches += 1
-            host = self._hosts[instance_id] = Host(self._lab, instance)
+            host = FleetHost(self._lab, instance)
+            self._hosts[instance_id] = host
             host.launch(f"host{self._launches}", self._template())
 
     def _template(self) -> Template:

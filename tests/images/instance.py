@@ -28,45 +28,50 @@ _ENDPOINT = f"[Service]\nEnvironment=AWS_ENDPOINT_URL=http://{ADDRESS}\n"
 
 
 @dataclass
-class Instance:
-    """A machine and the AWS that it sees."""
+class MachineInstance:
+    """A machine and the fake AWS that it calls.
+
+    Attributes:
+        sha256: The checksum of etcd's archive in the fake S3.
+    """
 
     machine: Machine
     cloud: Cloud
     sha256: str
 
-    def settings(self, **more: str) -> Settings:
+    def settings(self, **overrides: str) -> Settings:
         """Return the settings of a cluster whose etcd comes from the machine's S3. By default it has no TLS."""
-        given = {"etcd_url": f"s3://{ARCHIVE_KEY}", "etcd_sha256": self.sha256, **more}
-        return read_settings(HTTP | {f"etcd:{key}": value for key, value in given.items()})
+        values = {"etcd_url": f"s3://{ARCHIVE_KEY}", "etcd_sha256": self.sha256, **overrides}
+        return read_settings(HTTP | {f"etcd:{key}": value for key, value in values.items()})
 
-    def has_user_data(self, **more: str) -> str:
-        """Give it the user data for these settings, and return the user data."""
-        agent = hashlib.sha256(self.cloud.objects[AGENT_KEY]).hexdigest()
-        unknown = DeployTimeValues(
-            region="us-east-1", url_suffix="amazonaws.com", agent_url=f"s3://{AGENT_KEY}", agent_sha256=agent
+    def set_user_data(self, **overrides: str) -> str:
+        """Give the machine the user data for these settings, and return that user data."""
+        agent_sha256 = hashlib.sha256(self.cloud.objects[AGENT_KEY]).hexdigest()
+        deploy_time_values = DeployTimeValues(
+            region="us-east-1", url_suffix="amazonaws.com", agent_url=f"s3://{AGENT_KEY}", agent_sha256=agent_sha256
         )
-        text = render_user_data(self.settings(**more), architecture="amd64", unknown=unknown)
-        self.machine.seed_cloud_init(text, "i-0a1b2c3d")
-        self.has_endpoint()
-        return text
+        user_data = render_user_data(self.settings(**overrides), architecture="amd64", unknown=deploy_time_values)
 
-    def has_endpoint(self) -> None:
-        """Let etcd's unit find the services."""
+        self.machine.seed_cloud_init(user_data, "i-0a1b2c3d")
+        self.set_aws_endpoint()
+        return user_data
+
+    def set_aws_endpoint(self) -> None:
+        """Make etcd's unit call the fake AWS."""
         drop_in = self.machine.root / "etc/systemd/system/etcd.service.d"
         drop_in.mkdir(parents=True)
         (drop_in / "endpoint.conf").write_text(_ENDPOINT)
 
 
 def etcd_serves(machine: Machine, etcdctl: str = "etcdctl") -> None:
-    """Wait until etcd tells systemd that it is ready, and check a linearizable read."""
+    """Wait until etcd reports to systemd that it is ready, and check a linearizable read."""
     eventually(lambda: machine.unit_is("etcd.service", "active"), "etcd", lambda: machine.journal("etcd.service"))
-    healthy = machine.run(etcdctl, "endpoint", "health")
-    assert healthy.returncode == 0, healthy.stderr
+    health = machine.run(etcdctl, "endpoint", "health")
+    assert health.returncode == 0, health.stderr
 
 
 def member_id(machine: Machine) -> int:
-    """The id of the only member."""
+    """Return the id of the only member."""
     (member,) = json.loads(machine.run("etcdctl", "member", "list", "--write-out=json").stdout)["members"]
     assert member["name"] == INSTANCE
     return int(member["ID"])

@@ -1,4 +1,4 @@
-"""A machine: a Debian root whose own systemd is the first process, with a network and a cgroup of its own."""
+"""Boots a Debian root with systemd as its first process, in its own namespaces and cgroup."""
 
 from __future__ import annotations
 
@@ -10,13 +10,15 @@ import shutil
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TypeVar
 
+from lab.paths import ROOT
+
 _T = TypeVar("_T")
-ROOTFS = Path(__file__).parents[2] / ".cache" / "rootfs"
+ROOTFS = ROOT / ".cache" / "rootfs"
 WAIT_S = 120.0
 _HERE = Path(__file__).parent
 _PATH = "PATH=/usr/local/bin:/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -24,71 +26,75 @@ _NAMESPACES = ("--mount", "--pid", "--net", "--uts", "--ipc", "--cgroup")
 _numbers = itertools.count(1)
 
 
-def why_not() -> str:
-    """Why no machine can be booted here; an empty text if one can."""
+def missing_requirement() -> str | None:
+    """Return why no machine can boot on this computer, or None if machines can boot."""
     if os.geteuid() != 0:
         return "needs root: namespaces, mounts"
     if not ROOTFS.exists():
         return "there is no Debian root: make hosts, which needs root and apt"
     if not shutil.which("unshare") or not shutil.which("nsenter"):
         return "needs unshare and nsenter (util-linux)"
-    if not _cgroups():
+    if not _cgroup_mounts():
         return "needs cgroup2 mounted"
-    tried = subprocess.run(
+
+    probe = subprocess.run(
         ["unshare", "--mount", "--pid", "--net", "--cgroup", "--fork", "mount", "-t", "cgroup2", "none", "/mnt"],
         capture_output=True,
         text=True,
         check=False,
     )
-    return "" if tried.returncode == 0 else f"no namespaces here: {tried.stderr.strip()}"
+    if probe.returncode != 0:
+        return f"no namespaces here: {probe.stderr.strip()}"
+    return None
 
 
-def eventually(ask: Callable[[], _T], what: str, explain: Callable[[], str] = str) -> _T:
-    """Return the first true answer.
+def eventually(condition: Callable[[], _T], what: str, explain: Callable[[], str] = str) -> _T:
+    """Call ``condition`` until its result is true, and return that result.
 
     Raises:
-        AssertionError: There was none within WAIT_S.
+        AssertionError: ``WAIT_S`` has passed. The message has ``what`` and the result of ``explain``.
     """
     deadline = time.monotonic() + WAIT_S
-    while not (answer := ask()):
+    while not (result := condition()):
         if time.monotonic() > deadline:
             raise AssertionError(f"not within {WAIT_S} s: {what}; {explain()}")
         time.sleep(0.1)
-    return answer
+    return result
 
 
 @dataclass
 class Machine:
-    """Off until :meth:`power_on`. What is written to it stays in ``folder``, as on a disk.
+    """A machine, which is off until :meth:`power_on`.
 
-    Args:
-        folder: for its files.
-        disks: files with the contents of its NVMe disks, by device name, with the model name of each.
+    Attributes:
+        folder: Holds everything that the machine writes, so that the files survive a reboot.
+        disks: The image file and the model name of each NVMe disk, by device name.
     """
 
     folder: Path
     disks: dict[str, tuple[Path, str]] = field(default_factory=dict)
     _process: subprocess.Popen[bytes] | None = None
-    _network: subprocess.Popen[bytes] | None = None
-    _loops: list[str] = field(default_factory=list)
+    _network_holder: subprocess.Popen[bytes] | None = None
+    _loop_devices: list[str] = field(default_factory=list)
     _cgroup: Path | None = None
 
     @property
     def root(self) -> Path:
-        """Its root directory, as seen from outside."""
+        """The machine's root directory, as seen from outside."""
         return self.folder / "root"
 
     def assemble(self) -> None:
-        """Put its root together, and its network: loopback, IMDS's address, and the machine's own."""
+        """Mount the root, and create a network with loopback, the address of IMDS, and the machine's address."""
         for name in ("root", "upper", "work", "disks/sys"):
             (self.folder / name).mkdir(parents=True)
         layers = f"lowerdir={ROOTFS},upperdir={self.folder}/upper,workdir={self.folder}/work"
-        _do("mount", "-t", "overlay", "overlay", "-o", layers, str(self.root))
-        self._network = subprocess.Popen(["unshare", "--net", "sleep", "infinity"])
-        mine = Path("/proc/self/ns/net").readlink()
-        eventually(lambda: self._network_of(mine), "a network namespace")
+        _check_output("mount", "-t", "overlay", "overlay", "-o", layers, str(self.root))
+
+        self._network_holder = subprocess.Popen(["unshare", "--net", "sleep", "infinity"])
+        own_network = Path("/proc/self/ns/net").readlink()
+        eventually(lambda: self._has_other_network_than(own_network), "a network namespace")
         for command in ("link set lo up", "addr add 169.254.169.254/32 dev lo", "addr add 10.0.0.4/32 dev lo"):
-            _do("nsenter", f"--net={self.network}", "chroot", str(self.root), "ip", *command.split())
+            _check_output("nsenter", f"--net={self.network}", "chroot", str(self.root), "ip", *command.split())
 
     def seed_cloud_init(self, user_data: str, instance_id: str) -> None:
         """Have cloud-init run this user data at the first boot."""
@@ -99,53 +105,47 @@ class Machine:
         config = "datasource_list: [NoCloud]\nnetwork: {config: disabled}\nlocale: false\n"
         (self.root / "etc/cloud/cloud.cfg.d/99-here.cfg").write_text(config)
 
-    def _network_of(self, mine: Path) -> bool:
-        return self._network is not None and Path(self.network).readlink() != mine
+    def _has_other_network_than(self, namespace: Path) -> bool:
+        return self._network_holder is not None and Path(self.network).readlink() != namespace
 
     @property
     def network(self) -> str:
-        """Path of its network namespace."""
-        assert self._network is not None
-        return f"/proc/{self._network.pid}/ns/net"
+        """The path of the machine's network namespace."""
+        assert self._network_holder is not None
+        return f"/proc/{self._network_holder.pid}/ns/net"
 
-    def in_its_network(self, make: Callable[[], _T]) -> _T:
+    def in_its_network(self, function: Callable[[], _T]) -> _T:
         """Call a function inside the machine's network namespace, and return its result."""
-        made: list[_T] = []
+        results: list[_T] = []
 
-        def enter() -> None:
+        def enter_and_call() -> None:
             with Path(self.network).open("rb") as namespace:
                 assert ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), 0) == 0
-            made.append(make())
+            results.append(function())
 
-        thread = threading.Thread(target=enter)
+        # setns moves only the calling thread.
+        thread = threading.Thread(target=enter_and_call)
         thread.start()
         thread.join()
-        return made[0]
+        return results[0]
 
     def power_on(self) -> None:
         """Boot, and wait for multi-user.target."""
         self.start_booting()
-        eventually(self._is_up, "multi-user.target", lambda: self.said("list-jobs"))
+        eventually(self._is_up, "multi-user.target", lambda: self.systemctl("list-jobs"))
 
     def start_booting(self) -> None:
         """Boot without waiting."""
-        self._attach()
-        self._cgroup = _cgroups()[0] / f"machine-{os.getpid()}-{next(_numbers)}"
+        self._attach_disks()
+        self._cgroup = _cgroup_mounts()[0] / f"machine-{os.getpid()}-{next(_numbers)}"
         self._cgroup.mkdir()
-        command = ["unshare", *(name for name in _NAMESPACES if name != "--net"), "--fork", "--kill-child"]
-        boot = [*command, "sh", str(_HERE / "power_on.sh"), str(self.root), str(self.folder / "disks")]
-        self._process = subprocess.Popen(
-            [
-                "nsenter",
-                f"--net={self.network}",
-                "sh",
-                "-c",
-                'echo $$ >"$0/cgroup.procs"; exec "$@"',
-                self._cgroup,
-                *boot,
-            ],
-            stdin=subprocess.DEVNULL,
-        )
+
+        enter_network = ["nsenter", f"--net={self.network}"]
+        enter_cgroup = ["sh", "-c", 'echo $$ >"$0/cgroup.procs"; exec "$@"', self._cgroup]
+        other_namespaces = [option for option in _NAMESPACES if option != "--net"]
+        unshare = ["unshare", *other_namespaces, "--fork", "--kill-child"]
+        boot = ["sh", str(_HERE / "power_on.sh"), str(self.root), str(self.folder / "disks")]
+        self._process = subprocess.Popen([*enter_network, *enter_cgroup, *unshare, *boot], stdin=subprocess.DEVNULL)
 
     def shut_down(self) -> None:
         """Have systemd stop all units, and wait until the machine is off."""
@@ -157,52 +157,54 @@ class Machine:
     def _is_up(self) -> bool:
         assert self._process is not None
         assert self._process.poll() is None, "the machine's first process has ended"
-        return bool(self._first()) and self.unit_is("multi-user.target", "active")
+        return bool(self._systemd_pid()) and self.unit_is("multi-user.target", "active")
 
     def cut_power(self) -> None:
-        """End everything on it at once; what was synced to its disks is there at the next boot."""
+        """Kill all processes at once. Data that was synced to the disks is still there at the next boot."""
         if self._process is not None:
             self._process.kill()
             self._process.wait()
             self._process = None
         if self._cgroup is not None:
-            eventually(self._is_quiet, "the end of its processes")
+            eventually(self._has_no_processes, "the end of its processes")
             _remove_cgroup(self._cgroup)
             self._cgroup = None
-        for loop in self._loops:
-            _do("losetup", "--detach", loop)
-        self._loops.clear()
+        for loop in self._loop_devices:
+            _check_output("losetup", "--detach", loop)
+        self._loop_devices.clear()
 
-    def _is_quiet(self) -> bool:
+    def _has_no_processes(self) -> bool:
         assert self._cgroup is not None
         return "populated 0" in (self._cgroup / "cgroup.events").read_text()
 
     def scrap(self) -> None:
-        """Stop it, and remove its network and its mounts."""
+        """Stop the machine, and remove its network and its mounts."""
         self.cut_power()
-        if self._network is not None:
-            self._network.kill()
-            self._network.wait()
+        if self._network_holder is not None:
+            self._network_holder.kill()
+            self._network_holder.wait()
         subprocess.run(["umount", self.root], check=False)
 
-    def _attach(self) -> None:
+    def _attach_disks(self) -> None:
+        """Attach each disk to a loop device, and write the device numbers and sysfs files that power_on.sh needs."""
         folder = self.folder / "disks"
         shutil.rmtree(folder)
         (folder / "sys").mkdir(parents=True)
         for name, (image, model) in self.disks.items():
-            loop = _do("losetup", "--find", "--show", str(image)).strip()
-            self._loops.append(loop)
+            loop = _check_output("losetup", "--find", "--show", str(image)).strip()
+            self._loop_devices.append(loop)
             number = os.stat(loop).st_rdev  # noqa: PTH116 - of a device
             (folder / name).write_text(f"{os.major(number)} {os.minor(number)}\n")
-            shown = folder / "sys" / name
-            (shown / "device").mkdir(parents=True)
-            (shown / "holders").mkdir()
-            # As the kernel shows it: filled up with spaces.
-            (shown / "device" / "model").write_text(f"{model:40}\n")
-            (shown / "size").write_text(f"{image.stat().st_size // 512}\n")
 
-    def _first(self) -> int | None:
-        """Process id, as seen from outside, of its systemd; None before there is one."""
+            sysfs = folder / "sys" / name
+            (sysfs / "device").mkdir(parents=True)
+            (sysfs / "holders").mkdir()
+            # The kernel pads the model name with spaces.
+            (sysfs / "device" / "model").write_text(f"{model:40}\n")
+            (sysfs / "size").write_text(f"{image.stat().st_size // 512}\n")
+
+    def _systemd_pid(self) -> int | None:
+        """Return the outside process id of the machine's systemd, or None if systemd is not running."""
         if self._process is None:
             return None
         with contextlib.suppress(OSError, ValueError):
@@ -212,44 +214,44 @@ class Machine:
         return None
 
     def run(self, *command: str, timeout_s: float = WAIT_S) -> subprocess.CompletedProcess[str]:
-        """Run a command on it, as root."""
-        first = self._first()
-        assert first is not None, "the machine is off"
-        enter = ["nsenter", f"--target={first}", *_NAMESPACES, "--root", "--wd=/", "env", "-i", _PATH]
+        """Run a command on the machine, as root."""
+        pid = self._systemd_pid()
+        assert pid is not None, "the machine is off"
+        enter = ["nsenter", f"--target={pid}", *_NAMESPACES, "--root", "--wd=/", "env", "-i", _PATH]
         return subprocess.run([*enter, *command], capture_output=True, text=True, timeout=timeout_s, check=False)
 
-    def said(self, *systemctl: str) -> str:
-        """Return the output of systemctl, or an empty text before systemd runs."""
-        return self.run("systemctl", "--no-pager", *systemctl).stdout if self._first() else ""
+    def systemctl(self, *arguments: str) -> str:
+        """Return the output of systemctl, or an empty string if systemd is not running."""
+        if not self._systemd_pid():
+            return ""
+        return self.run("systemctl", "--no-pager", *arguments).stdout
 
     def unit_is(self, unit: str, state: str) -> bool:
-        """Whether a unit is active, failed, activating, ..."""
-        return self.said("show", "--property=ActiveState", "--value", unit).strip() == state
+        """Whether a unit is in this state, such as ``active`` or ``failed``."""
+        return self.systemctl("show", "--property=ActiveState", "--value", unit).strip() == state
 
     def journal(self, unit: str) -> str:
         """Return a unit's log since the last boot."""
         return self.run("journalctl", "--no-pager", "--boot", "--unit", unit, "--output=cat").stdout
 
 
-def _do(*command: str) -> str:
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, f"{' '.join(command)}: {done.stderr}"
-    return done.stdout
+def _check_output(*command: str) -> str:
+    process = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert process.returncode == 0, f"{' '.join(command)}: {process.stderr}"
+    return process.stdout
 
 
 def _children(pid: int) -> str:
     return (Path("/proc") / str(pid) / "task" / str(pid) / "children").read_text().strip()
 
 
-def _cgroups() -> list[Path]:
-    lines = Path("/proc/mounts").read_text().splitlines()
-    return [Path(where) for _, where, kind, *_ in (line.split() for line in lines) if kind == "cgroup2"]
+def _cgroup_mounts() -> list[Path]:
+    mounts = [line.split() for line in Path("/proc/mounts").read_text().splitlines()]
+    return [Path(mount_point) for _, mount_point, file_system, *_ in mounts if file_system == "cgroup2"]
 
 
-def _remove_cgroup(folder: Path) -> None:
-    for below in sorted(_folders(folder), reverse=True):
-        below.rmdir()
-
-
-def _folders(folder: Path) -> Iterator[Path]:
-    return (path for path in (folder, *folder.rglob("*")) if path.is_dir())
+def _remove_cgroup(cgroup: Path) -> None:
+    """Remove a cgroup and all cgroups in it, the innermost first."""
+    folders = [path for path in (cgroup, *cgroup.rglob("*")) if path.is_dir()]
+    for folder in sorted(folders, reverse=True):
+        folder.rmdir()

@@ -9,7 +9,7 @@ import yaml
 
 from tests.fakes.fake_host_aws import INSTANCE
 from tests.images.cloud import ADDRESS
-from tests.images.instance import STARTED, Instance
+from tests.images.instance import STARTED, MachineInstance
 from tests.images.machine import Machine, eventually
 from tests.support import attach_guide
 from tools.etcd import etcd
@@ -35,7 +35,7 @@ STAND_INS = {
 }
 
 
-def boot(instance: Instance, unit: str) -> Machine:
+def boot(instance: MachineInstance, unit: str) -> Machine:
     machine = instance.machine
     shutil.copy(etcd("2.3") / "etcd", machine.root / "usr/bin/etcd2")
     (machine.root / "opt/agent.pyz").write_bytes(instance.cloud.objects["assets/agent.pyz"])
@@ -51,7 +51,7 @@ def boot(instance: Instance, unit: str) -> Machine:
     return machine
 
 
-def assert_starts_and_keeps_its_data(instance: Instance, unit: str) -> None:
+def assert_starts_and_keeps_its_data(instance: MachineInstance, unit: str) -> None:
     machine = instance.machine
 
     def call(path, *options):
@@ -72,7 +72,7 @@ def assert_starts_and_keeps_its_data(instance: Instance, unit: str) -> None:
     assert "the member has run before and has its data" in machine.journal(unit)
 
 
-def test_the_lines_for_hosts_with_python(instance: Instance) -> None:
+def test_the_lines_for_hosts_with_python(instance: MachineInstance) -> None:
     machine = boot(instance, "etcd.service")
     sha256 = hashlib.sha256(instance.cloud.objects["assets/agent.pyz"]).hexdigest()
     lines = attach_guide.PYTHON_HOST_LINES
@@ -83,7 +83,7 @@ def test_the_lines_for_hosts_with_python(instance: Instance) -> None:
     assert_starts_and_keeps_its_data(instance, "etcd.service")
 
 
-def test_the_drop_in_for_etcd2(instance: Instance) -> None:
+def test_the_drop_in_for_etcd2(instance: MachineInstance) -> None:
     machine = boot(instance, "etcd2.service")
 
     for file in yaml.safe_load(attach_guide.COREOS_FILES)["write_files"]:

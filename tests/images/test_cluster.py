@@ -20,8 +20,8 @@ from lab import Lab
 from lab.clients import Clients
 from lab.paths import LabError
 from lab.settings import PRODUCTION
-from tests.images.firewall import Denied
-from tests.images.fleet import Fleet
+from tests.images.firewall import DeniedConnection
+from tests.images.fleet import MachineFleet
 from tests.images.instance import etcd_archive
 from tests.images.machine import eventually
 from tests.images.vpc import CALLERS, private_network
@@ -68,7 +68,7 @@ def cluster(requires_machine, tmp_path_factory):
         private_network(),
         github_with(archive) as github,
         Lab(folder / "lab", simulated_hosts=False) as lab,
-        closing(Fleet(lab)) as fleet,
+        closing(MachineFleet(lab)) as fleet,
     ):
         # Only the functions reach it, so the hosts depend on the stack's copy of the archive.
         lab.control.tell("/account", github=github)
@@ -119,8 +119,8 @@ def wait_until_healthy(lab, fleet):
 def assert_no_unit_has_failed(fleet):
     for host in fleet.hosts():
         machine = host.machine
-        eventually(lambda machine=machine: not machine.said("list-jobs", "--no-legend"), "the end of the boot")
-        assert machine.said("--failed", "--no-legend", "--plain") == "", journals(fleet)
+        eventually(lambda machine=machine: not machine.systemctl("list-jobs", "--no-legend"), "the end of the boot")
+        assert machine.systemctl("--failed", "--no-legend", "--plain") == "", journals(fleet)
         assert machine.unit_is("etcd-certificates.timer", "active")
 
 
@@ -138,13 +138,13 @@ def served_serial_number(lab, host):
 def assert_renewal_needs_no_restart(lab, fleet):
     for host in fleet.hosts():
         serial_number = served_serial_number(lab, host)
-        process = host.machine.said("show", "--property=MainPID", "etcd.service")
+        process = host.machine.systemctl("show", "--property=MainPID", "etcd.service")
 
         renewal = host.machine.run("systemctl", "start", "etcd-certificates.service")
 
         assert renewal.returncode == 0, host.machine.journal("etcd-certificates.service")
         assert served_serial_number(lab, host) != serial_number
-        assert host.machine.said("show", "--property=MainPID", "etcd.service") == process
+        assert host.machine.systemctl("show", "--property=MainPID", "etcd.service") == process
 
 
 def wait_for_a_write(clients):
@@ -243,4 +243,4 @@ def test_the_security_group_has_denied_nothing_that_the_cluster_needs(fleet):
     # The rules were in force: they drop a connection to another port.
     with pytest.raises(TimeoutError):
         socket.create_connection((fleet.hosts()[0].address, SSH_PORT), timeout=1)
-    assert fleet.denied_connections() == {Denied("Ingress", CALLERS, SSH_PORT)}
+    assert fleet.denied_connections() == {DeniedConnection("Ingress", CALLERS, SSH_PORT)}

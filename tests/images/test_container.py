@@ -16,6 +16,7 @@ import yaml
 from bootstrap_agent.build import build
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cdk.user_data import host_files
+from lab.paths import ROOT
 from tests.fakes.fake_host_aws import INSTANCE
 from tests.images import engine as engines
 from tests.images.cloud import ADDRESS, Cloud, CloudServer
@@ -23,7 +24,7 @@ from tests.images.engine import IMAGE, Engine
 from tests.images.instance import ALONE, STARTED
 from tests.images.machine import Machine
 from tests.support import attach_guide
-from tests.support.templates import HTTP, ROOT, TOOLS
+from tests.support.templates import HTTP, TOOLS
 
 pytestmark = pytest.mark.debian_root
 
@@ -40,7 +41,7 @@ _ENDPOINT = ("--env", f"AWS_ENDPOINT_URL=http://{ADDRESS}")
 @pytest.fixture(scope="module")
 def engine(requires_machine: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engine]:
     """An engine with the image."""
-    if reason := engines.why_not():
+    if reason := engines.missing_requirement():
         pytest.skip(reason)
     # Podman takes no long path.
     made = Engine(Path(tempfile.mkdtemp(prefix="engine-")))
@@ -52,7 +53,7 @@ def engine(requires_machine: None, tmp_path_factory: pytest.TempPathFactory) -> 
 
 
 @dataclass
-class Host:
+class ContainerHost:
     """Folders of a host, and the network in which its containers run."""
 
     root: Path
@@ -66,15 +67,15 @@ class Host:
 
 
 @pytest.fixture
-def host(assembled: Callable[..., Machine], tmp_path: Path) -> Iterator[Host]:
+def host(make_machine: Callable[..., Machine], tmp_path: Path) -> Iterator[ContainerHost]:
     """A host with the network and the AWS of a machine that is off."""
-    machine = assembled()
+    machine = make_machine()
     cloud = Cloud(ssm=[ALONE])
     server = CloudServer(cloud, machine.in_its_network)
     root = tmp_path / "host"
     for folder in ("etc/sysconfig", "etc/etcd", "etc/etcd-aws-cluster", "opt/bin", "var/lib/etcd"):
         (root / folder).mkdir(parents=True)
-    yield Host(root, machine.network, cloud)
+    yield ContainerHost(root, machine.network, cloud)
     server.close()
 
 
@@ -83,7 +84,7 @@ def test_the_dockerfile_passes_hadolint() -> None:
     assert done.returncode == 0, done.stdout
 
 
-def test_the_bash_containers_command_line_writes_the_same_keys(engine: Engine, host: Host) -> None:
+def test_the_bash_containers_command_line_writes_the_same_keys(engine: Engine, host: ContainerHost) -> None:
     done = engine.run(
         *("-v", f"{host.root}/etc/sysconfig/:/etc/sysconfig/", "-e", "CLUSTER_NAME=etcd"),
         *_ENDPOINT,
@@ -98,7 +99,7 @@ def test_the_bash_containers_command_line_writes_the_same_keys(engine: Engine, h
     ]
 
 
-def test_a_started_member_needs_its_data_directory_mounted(engine: Engine, host: Host) -> None:
+def test_a_started_member_needs_its_data_directory_mounted(engine: Engine, host: ContainerHost) -> None:
     host.cloud.ssm = [STARTED]
     options = ("-v", f"{host.root}/etc/sysconfig/:/etc/sysconfig/", "-e", "CLUSTER_NAME=etcd", *_ENDPOINT)
 
@@ -112,7 +113,7 @@ def test_a_started_member_needs_its_data_directory_mounted(engine: Engine, host:
     assert "its data is gone" in empty.stderr
 
 
-def test_the_guides_command_line_sees_the_members_data(engine: Engine, host: Host) -> None:
+def test_the_guides_command_line_sees_the_members_data(engine: Engine, host: ContainerHost) -> None:
     agent_env, drop_in = (file["content"] for file in yaml.safe_load(attach_guide.COREOS_FILES)["write_files"])
     command = attach_guide.DOCKER_RUN_DIFF.splitlines()[1].removeprefix("+")
     assert f"ExecStartPre=/usr/bin/{command}\n" in drop_in
@@ -130,7 +131,7 @@ def test_the_guides_command_line_sees_the_members_data(engine: Engine, host: Hos
     assert f"ETCD_NAME={INSTANCE}" in host.peers
 
 
-def test_the_image_runs_without_root_if_its_user_owns_the_folders(engine: Engine, host: Host) -> None:
+def test_the_image_runs_without_root_if_its_user_owns_the_folders(engine: Engine, host: ContainerHost) -> None:
     for folder in (host.root / "etc/sysconfig", host.root / "var/lib/etcd"):
         os.chown(folder, 1234, 1234)
     done = engine.run(
@@ -145,7 +146,7 @@ def test_the_image_runs_without_root_if_its_user_owns_the_folders(engine: Engine
     assert (host.root / "etc/sysconfig/etcd-peers").stat().st_uid == 1234
 
 
-def test_the_container_stops_on_sigterm(engine: Engine, host: Host) -> None:
+def test_the_container_stops_on_sigterm(engine: Engine, host: ContainerHost) -> None:
     name = f"waits-{os.getpid()}"
     host.cloud.ssm = Cloud().ssm
     started = engine.run(
@@ -154,12 +155,12 @@ def test_the_container_stops_on_sigterm(engine: Engine, host: Host) -> None:
     assert started.returncode == 0, started.stderr
 
     # If it ignored SIGTERM, the engine would kill it after 60 s, and the exit code would be 137.
-    assert engine.do("stop", "--time=60", name).returncode == 0
+    assert engine.podman("stop", "--time=60", name).returncode == 0
 
-    assert engine.do("wait", name).stdout.strip() == str(128 + 15)
+    assert engine.podman("wait", name).stdout.strip() == str(128 + 15)
 
 
-def test_flatcars_unit_has_all_that_the_agent_needs_and_no_more_rights(engine: Engine, host: Host) -> None:
+def test_flatcars_unit_has_all_that_the_agent_needs_and_no_more_rights(engine: Engine, host: ContainerHost) -> None:
     files = {file.path: file.text for file in host_files(read_settings(FLATCAR | HTTP), architecture="amd64")}
     environment = files["/etc/etcd-aws-cluster/agent.env"].replace("__REGION__", "us-east-1")
     environment = environment.replace("__BACKUP_BUCKET__", "backups")

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.fakes.fake_host_aws import INSTANCE, Scripted
-from tests.images.instance import STARTED, TLS, Instance, etcd_serves, member_id
+from tests.images.instance import STARTED, TLS, MachineInstance, etcd_serves, member_id
 from tests.images.machine import WAIT_S, eventually
 from tests.support.agent_authority import key_pem, new_key
 
@@ -25,9 +25,9 @@ def written(root: Path) -> dict[str, bytes]:
     return {str(path.relative_to(root)): path.read_bytes() for path in paths if path.is_file()}
 
 
-def test_a_first_boot_ends_with_etcd_up_and_the_file_written(instance: Instance) -> None:
+def test_a_first_boot_ends_with_etcd_up_and_the_file_written(instance: MachineInstance) -> None:
     machine = instance.machine
-    instance.has_user_data()
+    instance.set_user_data()
 
     machine.power_on()
 
@@ -39,16 +39,16 @@ def test_a_first_boot_ends_with_etcd_up_and_the_file_written(instance: Instance)
     ]
     done = machine.run("cloud-init", "status", "--wait", "--long")
     assert "status: done" in done.stdout, done.stdout + machine.run("cat", "/var/log/cloud-init.log").stdout[-2000:]
-    assert machine.said("is-enabled", "etcd.service").strip() == "enabled"
-    process = machine.said("show", "--property=MainPID", "--value", "etcd.service").strip()
+    assert machine.systemctl("is-enabled", "etcd.service").strip() == "enabled"
+    process = machine.systemctl("show", "--property=MainPID", "--value", "etcd.service").strip()
     assert machine.run("stat", "--format=%U", f"/proc/{process}").stdout == "etcd\n"
     assert machine.run("stat", "--format=%U %a", "/var/lib/etcd").stdout.strip() == "etcd 700"
     assert machine.run("etcdutl", "version").returncode == 0
 
 
-def test_a_second_run_of_the_script_changes_nothing_and_makes_no_request(instance: Instance) -> None:
+def test_a_second_run_of_the_script_changes_nothing_and_makes_no_request(instance: MachineInstance) -> None:
     machine = instance.machine
-    instance.has_user_data()
+    instance.set_user_data()
     machine.power_on()
     etcd_serves(machine)
     before, asked = written(machine.root), len(instance.cloud.requests)
@@ -66,9 +66,9 @@ def test_a_second_run_of_the_script_changes_nothing_and_makes_no_request(instanc
     etcd_serves(machine)
 
 
-def test_a_reboot_keeps_data_and_membership_and_fetches_nothing(instance: Instance) -> None:
+def test_a_reboot_keeps_data_and_membership_and_fetches_nothing(instance: MachineInstance) -> None:
     machine = instance.machine
-    instance.has_user_data()
+    instance.set_user_data()
     machine.power_on()
     etcd_serves(machine)
     assert machine.run("etcdctl", "put", "precious", "value").returncode == 0
@@ -86,9 +86,9 @@ def test_a_reboot_keeps_data_and_membership_and_fetches_nothing(instance: Instan
     assert not instance.cloud.downloads()
 
 
-def test_an_archive_with_another_checksum_is_not_installed(instance: Instance) -> None:
+def test_an_archive_with_another_checksum_is_not_installed(instance: MachineInstance) -> None:
     machine = instance.machine
-    instance.has_user_data(etcd_sha256="0" * 64)
+    instance.set_user_data(etcd_sha256="0" * 64)
 
     machine.power_on()
 
@@ -100,9 +100,9 @@ def test_an_archive_with_another_checksum_is_not_installed(instance: Instance) -
     eventually(lambda: "FAILED" in machine.run("cat", "/run/console").stdout, "the refusal in the console")
 
 
-def test_an_agent_that_somebody_replaced_in_s3_does_not_run(instance: Instance) -> None:
+def test_an_agent_that_somebody_replaced_in_s3_does_not_run(instance: MachineInstance) -> None:
     machine = instance.machine
-    instance.has_user_data()
+    instance.set_user_data()
     instance.cloud.objects["assets/agent.pyz"] += b"and more"
 
     machine.power_on()
@@ -112,10 +112,10 @@ def test_an_agent_that_somebody_replaced_in_s3_does_not_run(instance: Instance) 
     assert not machine.unit_is("etcd.service", "active")
 
 
-def test_a_failed_download_is_retried(instance: Instance) -> None:
+def test_a_failed_download_is_retried(instance: MachineInstance) -> None:
     machine = instance.machine
     archive = instance.cloud.objects.pop("archives/etcd.tar.gz")
-    instance.has_user_data()
+    instance.set_user_data()
     machine.power_on()
     eventually(lambda: "archives/etcd.tar.gz" in instance.cloud.downloads(), "a download")
 
@@ -124,8 +124,8 @@ def test_a_failed_download_is_retried(instance: Instance) -> None:
     etcd_serves(machine)
 
 
-def test_a_bucket_in_another_region_is_reported(instance: Instance) -> None:
-    instance.has_user_data(etcd_url="s3://in-another-region/etcd.tar.gz")
+def test_a_bucket_in_another_region_is_reported(instance: MachineInstance) -> None:
+    instance.set_user_data(etcd_url="s3://in-another-region/etcd.tar.gz")
 
     instance.machine.power_on()
 
@@ -133,10 +133,10 @@ def test_a_bucket_in_another_region_is_reported(instance: Instance) -> None:
     eventually(lambda: message in instance.machine.journal("etcd.service"), "the reason")
 
 
-def test_the_certificate_is_requested_while_etcd_is_downloading(instance: Instance) -> None:
+def test_the_certificate_is_requested_while_etcd_is_downloading(instance: MachineInstance) -> None:
     machine, may_download = instance.machine, threading.Event()
     instance.cloud.before_download = lambda name: name.endswith(".pyz") or may_download.wait(2 * WAIT_S)
-    instance.has_user_data(**TLS)
+    instance.set_user_data(**TLS)
 
     machine.power_on()
 
@@ -146,23 +146,23 @@ def test_the_certificate_is_requested_while_etcd_is_downloading(instance: Instan
     assert len(instance.cloud.signer.csrs) == 1
 
 
-def test_a_signer_that_fails_once_does_not_fail_the_unit(instance: Instance) -> None:
+def test_a_signer_that_fails_once_does_not_fail_the_unit(instance: MachineInstance) -> None:
     machine = instance.machine
     instance.cloud.signer.failures = [Scripted(200, b'{"refused": "not yet"}')]
-    instance.has_user_data(**TLS)
+    instance.set_user_data(**TLS)
 
     machine.power_on()
 
     eventually(lambda: machine.unit_is("etcd.service", "active"), "etcd", lambda: machine.journal("etcd.service"))
-    assert machine.said("show", "--property=NRestarts", "--value", "etcd.service").strip() == "0"
+    assert machine.systemctl("show", "--property=NRestarts", "--value", "etcd.service").strip() == "0"
 
 
-def test_a_key_that_came_with_the_image_is_replaced(instance: Instance) -> None:
+def test_a_key_that_came_with_the_image_is_replaced(instance: MachineInstance) -> None:
     machine, old = instance.machine, key_pem(new_key())
     key = machine.root / "etc/etcd/pki/host.key"
     key.parent.mkdir(parents=True)
     key.write_text(old)
-    instance.has_user_data(**TLS)
+    instance.set_user_data(**TLS)
 
     machine.power_on()
 
@@ -170,9 +170,9 @@ def test_a_key_that_came_with_the_image_is_replaced(instance: Instance) -> None:
     assert key.read_text() != old
 
 
-def test_etcd_gets_your_flags_and_serves_without_the_cloudwatch_agent(instance: Instance) -> None:
+def test_etcd_gets_your_flags_and_serves_without_the_cloudwatch_agent(instance: MachineInstance) -> None:
     machine = instance.machine
-    instance.has_user_data(member_logs="true", etcd_flags="--heartbeat-interval=200 --election-timeout=2000")
+    instance.set_user_data(member_logs="true", etcd_flags="--heartbeat-interval=200 --election-timeout=2000")
 
     machine.power_on()
 

@@ -13,9 +13,9 @@ import pytest
 
 from etcd_aws_cdk.user_data import HostFile, render_user_data
 from tests.fakes.fake_host_aws import INSTANCE
-from tests.images.instance import Instance, etcd_serves
+from tests.images.instance import MachineInstance, etcd_serves
 from tests.images.machine import Machine, eventually
-from tests.support.host_kinds import KINDS, SYSTEMS, UNKNOWN, read_files, settings_of
+from tests.support.host_kinds import DEPLOY_TIME_VALUES, KINDS, SYSTEMS, read_files, settings_of
 
 pytestmark = pytest.mark.debian_root
 
@@ -55,7 +55,7 @@ def write(root: Path, files: Iterable[HostFile]) -> None:
 
 def rendered(kind: tuple[str, str, str]) -> str:
     """The user data of a kind."""
-    return render_user_data(settings_of(*kind), architecture="arm64", unknown=UNKNOWN)
+    return render_user_data(settings_of(*kind), architecture="arm64", unknown=DEPLOY_TIME_VALUES)
 
 
 @pytest.mark.parametrize("kind", KINDS, ids="-".join)
@@ -79,8 +79,8 @@ def test_the_validators_reject_invalid_user_data(judge: Machine) -> None:
 
 # Ubuntu gets the same units as Amazon Linux (tests/infra).
 @pytest.mark.parametrize("kind", [kind for kind in KINDS if kind[0] != "ubuntu"], ids="-".join)
-def test_the_units_pass_systemd_analyze(assembled: Callable[..., Machine], kind: tuple[str, str, str]) -> None:
-    machine: Machine = assembled()
+def test_the_units_pass_systemd_analyze(make_machine: Callable[..., Machine], kind: tuple[str, str, str]) -> None:
+    machine: Machine = make_machine()
     files = read_files(rendered(kind))
     write(machine.root, files.values())
     (machine.root / "etc/cloud/cloud-init.disabled").touch()
@@ -102,16 +102,18 @@ def test_the_units_pass_systemd_analyze(assembled: Callable[..., Machine], kind:
     assert open_to.returncode == 0, open_to.stdout
 
 
-def test_flatcars_units_start_etcd_and_download_only_once(instance: Instance) -> None:
+def test_flatcars_units_start_etcd_and_download_only_once(instance: MachineInstance) -> None:
     """This is not Flatcar itself: the test writes the files, and a script stands in for Docker."""
     machine, agent = instance.machine, instance.cloud.objects["assets/agent.pyz"]
     image = instance.cloud.objects["assets/agent-image.tar"] = _tar_of(agent)
     settings = {key.removeprefix("etcd:"): value for key, value in SYSTEMS["flatcar"].items()}
     settings["agent_image"] = f"s3://assets/agent-image.tar@sha256:{hashlib.sha256(image).hexdigest()}"
     text = render_user_data(
-        instance.settings(**settings), architecture="amd64", unknown=dataclasses.replace(UNKNOWN, region="us-east-1")
+        instance.settings(**settings),
+        architecture="amd64",
+        unknown=dataclasses.replace(DEPLOY_TIME_VALUES, region="us-east-1"),
     )
-    instance.has_endpoint()
+    instance.set_aws_endpoint()
     files = read_files(text)
     write(machine.root, files.values())
     docker = HostFile(path="/usr/bin/docker", text=_DOCKER, is_program=True)

@@ -86,7 +86,7 @@ def add_agent(root):
 @pytest.fixture
 def machine(instance):
     """A machine whose etcd serves already. It has no CloudWatch agent, and the unit that installs one is stopped."""
-    instance.has_user_data(member_logs="true")
+    instance.set_user_data(member_logs="true")
     instance.machine.power_on()
     etcd_serves(instance.machine)
     shell(instance.machine, f"systemctl stop {UNIT}")

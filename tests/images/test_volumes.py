@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.images.instance import STARTED, Instance, etcd_serves, member_id
+from tests.images.instance import STARTED, MachineInstance, etcd_serves, member_id
 from tests.images.machine import Machine, eventually
 from tests.support.disk_files import GIB, USES, formatted, label_of, new_disk
 
@@ -31,9 +31,9 @@ def contents(image: Path) -> str:
 
 
 @pytest.fixture
-def bare(assembled: Callable[..., Machine]) -> Machine:
+def bare(make_machine: Callable[..., Machine]) -> Machine:
     """A machine with the script and nothing else of ours, still off."""
-    machine: Machine = assembled()
+    machine: Machine = make_machine()
     script = machine.root / _SCRIPT[1:]
     script.parent.mkdir(parents=True)
     script.write_text((Path(__file__).parents[2] / "infra/etcd_aws_cdk/user_data/files/data-volume.sh").read_text())
@@ -150,12 +150,12 @@ def test_the_first_local_disk_is_chosen_and_is_found_by_its_label_after_a_reboot
     ids=["ebs", "instance-store"],
 )
 def test_etcd_lives_on_the_data_volume_and_a_reboot_keeps_it(
-    instance: Instance, tmp_path: Path, model: str, settings: dict[str, str]
+    instance: MachineInstance, tmp_path: Path, model: str, settings: dict[str, str]
 ) -> None:
     machine = instance.machine
     disk = a_disk(tmp_path, "data")
     machine.disks = {"nvme1n1": (disk, model)}
-    instance.has_user_data(**settings)
+    instance.set_user_data(**settings)
     machine.power_on()
     etcd_serves(machine)
     mounted = machine.run("findmnt", "--noheadings", "--output", "SOURCE,FSTYPE", "/var/lib/etcd").stdout
@@ -175,13 +175,13 @@ def test_etcd_lives_on_the_data_volume_and_a_reboot_keeps_it(
     assert machine.run("etcdctl", "get", "precious", "--print-value-only").stdout == "value\n"
 
 
-def test_user_data_that_fits_only_when_compressed_starts_etcd(instance: Instance, tmp_path: Path) -> None:
+def test_user_data_that_fits_only_when_compressed_starts_etcd(instance: MachineInstance, tmp_path: Path) -> None:
     machine = instance.machine
     disk = a_disk(tmp_path, "data")
     machine.disks = {"nvme1n1": (disk, EBS)}
     volume = {"data_volume": "ebs", "data_volume_gib": "1", "quota_mib": "256"}
     flags = f"--host-whitelist={'a' * 2000},127.0.0.1"
-    assert "encoding: gz+b64" in instance.has_user_data(member_logs="true", etcd_flags=flags, **volume)
+    assert "encoding: gz+b64" in instance.set_user_data(member_logs="true", etcd_flags=flags, **volume)
 
     machine.power_on()
 
@@ -190,11 +190,11 @@ def test_user_data_that_fits_only_when_compressed_starts_etcd(instance: Instance
 
 
 def test_a_wiped_local_disk_is_formatted_again_and_the_agent_refuses_to_start_without_data(
-    instance: Instance, tmp_path: Path
+    instance: MachineInstance, tmp_path: Path
 ) -> None:
     machine = instance.machine
     machine.disks = {"nvme1n1": (a_disk(tmp_path, "data"), LOCAL)}
-    instance.has_user_data(data_volume="instance-store", instance_type="m7gd.medium")
+    instance.set_user_data(data_volume="instance-store", instance_type="m7gd.medium")
     machine.power_on()
     etcd_serves(machine)
     instance.cloud.ssm = [STARTED]
@@ -208,9 +208,9 @@ def test_a_wiped_local_disk_is_formatted_again_and_the_agent_refuses_to_start_wi
     assert not machine.unit_is("etcd.service", "active")
 
 
-def test_a_missing_disk_stops_etcd_and_not_the_boot(instance: Instance) -> None:
+def test_a_missing_disk_stops_etcd_and_not_the_boot(instance: MachineInstance) -> None:
     machine = instance.machine
-    instance.has_user_data(data_volume="ebs", data_volume_gib="1", quota_mib="256")
+    instance.set_user_data(data_volume="ebs", data_volume_gib="1", quota_mib="256")
 
     machine.power_on()
 

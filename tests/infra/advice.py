@@ -1,4 +1,4 @@
-"""Finds the commands and settings in a piece of advice, and says why they cannot work in a stack."""
+"""Finds the commands and settings in a piece of advice, and reports those that cannot work in a stack."""
 
 import contextlib
 import io
@@ -14,9 +14,9 @@ from etcd_aws.__main__ import GROUPS, Parser, main
 from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.api.handlers import Handler
-from tests.support.templates import SOMEWHERE, function, of_type, synthesize
+from tests.support.templates import SOMEWHERE, alarms_by_name, function, properties_of, synthesize
 
-VALUE = "1"
+PLACEHOLDER = "1"
 """Stands for a value that the reader or an f-string fills in."""
 _COMMAND = re.compile(r"(?<![\w/-])(?:etcd-aws|aws) [a-z].*?(?=[`\n;)]|[.,:](?: |$)|$)", re.MULTILINE)
 _CLI_OPTIONS = {"region", "output", "query", "notification-endpoint"}
@@ -29,7 +29,7 @@ NO_BACKUPS = "the stack has no backup function"
 NO_SIZE = "the stack does not know the group's size"
 
 
-class Stack:
+class StackCapabilities:
     """What a stack can do, as its template shows it."""
 
     def __init__(self, context):
@@ -38,12 +38,13 @@ class Stack:
 
     @cached_property
     def template(self):
-        return synthesize(self.context, env=SOMEWHERE if "etcd:attach" in self.context else None)
+        env = SOMEWHERE if "etcd:attach" in self.context else None
+        return synthesize(self.context, env=env)
 
     @property
     def has_backups(self):
-        functions = of_type(self.template, "AWS::Lambda::Function").values()
-        return Handler.BACKUP in {resource["Properties"]["Handler"] for resource in functions}
+        functions = properties_of(self.template, "AWS::Lambda::Function").values()
+        return Handler.BACKUP in {properties["Handler"] for properties in functions}
 
     @property
     def size(self):
@@ -53,8 +54,7 @@ class Stack:
 
     @property
     def alarm_descriptions(self):
-        alarms = of_type(self.template, "AWS::CloudWatch::Alarm").values()
-        return [alarm["Properties"]["AlarmDescription"] for alarm in alarms]
+        return [alarm["AlarmDescription"] for alarm in alarms_by_name(self.template).values()]
 
     def obstacle(self, command):
         """Return what this stack lacks for a command, or None if it lacks nothing."""
@@ -70,7 +70,7 @@ class Stack:
         return None
 
     def refused_settings(self, advice):
-        """Return the settings in the advice that this stack refuses, unless it covers attached groups too."""
+        """Return the settings in the advice that this stack refuses, unless the advice mentions attached groups."""
         names = re.findall(r"etcd:([a-z_]+)", advice)
         unknown = [name for name in names if name not in Settings.model_fields]
         if "attached" in advice:
@@ -93,7 +93,7 @@ def commands_in(advice):
 
 def parse(command):
     """Parse a complete command of ``etcd-aws`` as the program does. A mistake raises SystemExit."""
-    words = [VALUE if word.isupper() else word for word in shlex.split(command)]
+    words = [PLACEHOLDER if word.isupper() else word for word in shlex.split(command)]
     return _parser().parse(words[1:])
 
 

@@ -1,4 +1,4 @@
-"""The faults that an ``Incident`` can have, and the situations that are made of them.
+"""The faults that can happen during an incident, and the situations that combine them.
 
 tests/contract/fakes/test_partial_failures.py checks that the fake etcd reacts to slow disks and leaks like real etcd.
 """
@@ -16,7 +16,7 @@ from botocore.exceptions import ClientError
 
 from lab.local_aws.autoscaling.ports import ApiError
 from tests.fakes.etcd_hosts import CONTROLLER
-from tests.infra.incident import Incident
+from tests.infra.incident import IncidentRecorder
 
 _MAX_INSTANCES = 99
 
@@ -38,7 +38,9 @@ class Trait(Flag):
     SLOWS = auto()
     """Clients are served, if slowly."""
     RESTARTS = auto()
+    """etcd crashes and starts again, repeatedly."""
     LEAKS = auto()
+    """A client leaks connections."""
     HIDES = auto()
     """The functions cannot read a member that works."""
     STARTS = auto()
@@ -46,18 +48,20 @@ class Trait(Flag):
     OF_AWS = auto()
     """The fault does nothing to etcd."""
     STOPS_CONTROLLER = auto()
+    """The controller cannot act."""
     STOPS_LAUNCHES = auto()
+    """No new member can start."""
 
 
-class Fault(NamedTuple):
-    """A fault.
+class IncidentFault(NamedTuple):
+    """A fault, the members that it strikes, and its traits.
 
     Attributes:
         inject: Begins the fault, given the incident and one member at a time. The member is None without a target.
         target: ``leader``, ``follower``, ``followers`` or ``all``. Each fault of a situation gets another follower.
     """
 
-    inject: Callable[[Incident, str | None], None]
+    inject: Callable[[IncidentRecorder, str | None], None]
     target: str | None = None
     traits: Trait = Trait.NONE
 
@@ -69,33 +73,38 @@ class Situation(NamedTuple):
     size: int = 3
 
     def __str__(self) -> str:
-        return "+".join(self.names) + ("" if self.size == 3 else f"_of_{self.size}")
+        name = "+".join(self.names)
+        return name if self.size == 3 else f"{name}_of_{self.size}"
 
     @property
-    def faults(self) -> list[Fault]:
+    def faults(self) -> list[IncidentFault]:
         return [FAULTS[name] for name in self.names]
 
     def count(self, traits: Trait) -> int:
         """Return how many faults have one of these traits."""
         return sum(bool(fault.traits & traits) for fault in self.faults)
 
+    def has_any(self, traits: Trait) -> bool:
+        """Whether some fault has one of these traits."""
+        return self.count(traits) > 0
+
     def has_only(self, traits: Trait) -> bool:
         """Whether each fault has one of these traits."""
         return self.count(traits) == len(self.names)
 
-    def begin(self, incident: Incident) -> set[str]:
+    def begin(self, incident: IncidentRecorder) -> set[str]:
         """Begin the faults, and return the members at fault."""
         targets = list(self._targets(incident))
         for fault, member in targets:
             fault.inject(incident, member)
         return {member for _, member in targets if member}
 
-    def replaceable(self, incident: Incident) -> set[str]:
+    def replaceable(self, incident: IncidentRecorder) -> set[str]:
         """Return the members that the faults may cost. Call this before they begin."""
         targets = self._targets(incident)
         return {member for fault, member in targets if member and Trait.COSTS_NO_VOTER not in fault.traits}
 
-    def _targets(self, incident: Incident) -> Iterator[tuple[Fault, str | None]]:
+    def _targets(self, incident: IncidentRecorder) -> Iterator[tuple[IncidentFault, str | None]]:
         leader = incident.world.leader()
         followers = incident.world.followers()
 
@@ -191,7 +200,7 @@ def stop_and_start(incident, _member):
     group = incident.world.group
     size = group.desired
     group.desired = 0
-    incident.live(5)
+    incident.run_minutes(5)
     assert not any(instance.is_up for instance in group.instances.values()), "the cluster has not stopped"
     group.desired = size
 
@@ -205,8 +214,10 @@ def _unavailable(**_request):
 
 def fail_auto_scaling(incident, _member):
     api = incident.world.group.api
-    api.describe_auto_scaling_groups = api.set_instance_health = _unavailable
-    api.complete_lifecycle_action = api.record_lifecycle_action_heartbeat = _unavailable
+    api.describe_auto_scaling_groups = _unavailable
+    api.set_instance_health = _unavailable
+    api.complete_lifecycle_action = _unavailable
+    api.record_lifecycle_action_heartbeat = _unavailable
 
 
 def fail_parameter_writes(incident, _member):
@@ -215,11 +226,12 @@ def fail_parameter_writes(incident, _member):
 
 def fail_parameter_store(incident, _member):
     ssm = incident.world.store.ssm
-    ssm.get_parameters = ssm.put_parameter = _unavailable
+    ssm.get_parameters = _unavailable
+    ssm.put_parameter = _unavailable
 
 
 def run_out_of_capacity(incident, _member):
-    """Let every launch fail, and let the group try one, so that an operator can know."""
+    """Let every launch fail. The group attempts one launch, so that its activities show the failure."""
 
     def refuse(*_):
         raise ApiError("InsufficientInstanceCapacity", "There is no capacity.")
@@ -234,7 +246,8 @@ def run_out_of_capacity(incident, _member):
 def break_image(incident, _member):
     """Let no new host boot."""
     world = incident.world
-    world.boots |= {f"i-{number:04x}": False for number in range(len(world.group.instances) + 1, _MAX_INSTANCES)}
+    future_numbers = range(len(world.group.instances) + 1, _MAX_INSTANCES)
+    world.boots |= {f"i-{number:04x}": False for number in future_numbers}
 
 
 def start_cold(incident, _member):
@@ -250,62 +263,62 @@ _LOAD = Trait.COSTS_NO_VOTER | Trait.SLOWS
 _BLOCKED = Trait.COSTS_NO_VOTER | Trait.HIDES
 _CRASH_LOOP = Trait.CURABLE | Trait.RATIONED | Trait.RESTARTS
 
-OF_MEMBERS: Mapping[str, Fault] = {
-    "lost_host": Fault(lose_host, "follower", Trait.CURABLE | Trait.KNOWN_TO_GROUP),
-    "etcd_down": Fault(stop_etcd, "follower", Trait.CURABLE),
-    "marked_unhealthy": Fault(mark_unhealthy, "follower", _MARKED),
-    "slow_follower": Fault(slow_disk(1.5), "follower", _SLOW_MEMBER),
-    "slow_leader": Fault(slow_disk(0.8), "leader", _SLOW_MEMBER),
-    "hanging_follower": Fault(slow_disk(math.inf), "follower", Trait.CURABLE),
-    "leak_at_follower": Fault(leak_connections, "follower", _LEAK),
-    "leak_at_leader": Fault(leak_connections, "leader", _LEAK),
-    "hidden_follower": Fault(cut_from_controller, "follower", _BLOCKED),
+OF_MEMBERS: Mapping[str, IncidentFault] = {
+    "lost_host": IncidentFault(lose_host, "follower", Trait.CURABLE | Trait.KNOWN_TO_GROUP),
+    "etcd_down": IncidentFault(stop_etcd, "follower", Trait.CURABLE),
+    "marked_unhealthy": IncidentFault(mark_unhealthy, "follower", _MARKED),
+    "slow_follower": IncidentFault(slow_disk(1.5), "follower", _SLOW_MEMBER),
+    "slow_leader": IncidentFault(slow_disk(0.8), "leader", _SLOW_MEMBER),
+    "hanging_follower": IncidentFault(slow_disk(math.inf), "follower", Trait.CURABLE),
+    "leak_at_follower": IncidentFault(leak_connections, "follower", _LEAK),
+    "leak_at_leader": IncidentFault(leak_connections, "leader", _LEAK),
+    "hidden_follower": IncidentFault(cut_from_controller, "follower", _BLOCKED),
 }
-OF_CLUSTER: Mapping[str, Fault] = {
-    "start": Fault(stop_and_start, None, Trait.STARTS),
-    "lost_quorum": Fault(stop_etcd, "followers"),
-    "stall": Fault(stall),
-    "all_crash": Fault(crash_loop(down_s=45, up_s=135), "all", Trait.RESTARTS),
-    "all_marked_unhealthy": Fault(mark_unhealthy, "all", _MARKED),
-    "all_slow": Fault(slow_disk(0.8), "all", _LOAD),
-    "hidden_majority": Fault(cut_from_controller, "followers", _BLOCKED),
+OF_CLUSTER: Mapping[str, IncidentFault] = {
+    "start": IncidentFault(stop_and_start, None, Trait.STARTS),
+    "lost_quorum": IncidentFault(stop_etcd, "followers"),
+    "stall": IncidentFault(stall),
+    "all_crash": IncidentFault(crash_loop(down_s=45, up_s=135), "all", Trait.RESTARTS),
+    "all_marked_unhealthy": IncidentFault(mark_unhealthy, "all", _MARKED),
+    "all_slow": IncidentFault(slow_disk(0.8), "all", _LOAD),
+    "hidden_majority": IncidentFault(cut_from_controller, "followers", _BLOCKED),
 }
-OF_AWS: Mapping[str, Fault] = {
-    "auto_scaling_errors": Fault(fail_auto_scaling, None, Trait.OF_AWS | Trait.STOPS_CONTROLLER),
-    "parameter_errors": Fault(fail_parameter_store, None, Trait.OF_AWS | Trait.STOPS_CONTROLLER),
-    "unwritable_record": Fault(fail_parameter_writes, None, Trait.OF_AWS | Trait.STOPS_CONTROLLER),
-    "no_capacity": Fault(run_out_of_capacity, None, Trait.OF_AWS | Trait.STOPS_LAUNCHES),
-    "broken_image": Fault(break_image, None, Trait.OF_AWS | Trait.STOPS_LAUNCHES),
-    "cold_starts": Fault(start_cold, None, Trait.OF_AWS),
+OF_AWS: Mapping[str, IncidentFault] = {
+    "auto_scaling_errors": IncidentFault(fail_auto_scaling, None, Trait.OF_AWS | Trait.STOPS_CONTROLLER),
+    "parameter_errors": IncidentFault(fail_parameter_store, None, Trait.OF_AWS | Trait.STOPS_CONTROLLER),
+    "unwritable_record": IncidentFault(fail_parameter_writes, None, Trait.OF_AWS | Trait.STOPS_CONTROLLER),
+    "no_capacity": IncidentFault(run_out_of_capacity, None, Trait.OF_AWS | Trait.STOPS_LAUNCHES),
+    "broken_image": IncidentFault(break_image, None, Trait.OF_AWS | Trait.STOPS_LAUNCHES),
+    "cold_starts": IncidentFault(start_cold, None, Trait.OF_AWS),
 }
-VARIANTS: Mapping[str, Fault] = {
-    "sluggish_leader": Fault(slow_disk(0.2), "leader", _LOAD),
-    "sluggish_follower": Fault(slow_disk(0.2), "follower", _LOAD),
-    "slow_replacements": Fault(slow_disk_and_replacement, "follower", Trait.RATIONED | Trait.SLOWS),
-    "all_sluggish": Fault(slow_disk(0.2), "all", _LOAD),
-    "barely_working_follower": Fault(slow_disk(4), "follower", Trait.CURABLE),
-    "all_barely_work": Fault(slow_disk(4), "all", _LOAD | Trait.HIDES),
-    "hanging_leader": Fault(slow_disk(math.inf), "leader", Trait.CURABLE),
-    "all_hang": Fault(slow_disk(math.inf), "all"),
-    "follower_mostly_down": Fault(crash_loop(down_s=100, up_s=10), "follower", _CRASH_LOOP),
-    "all_mostly_down": Fault(crash_loop(down_s=100, up_s=10), "all", Trait.RESTARTS),
-    "follower_half_down": Fault(crash_loop(down_s=40, up_s=30), "follower", _CRASH_LOOP),
-    "all_half_down": Fault(crash_loop(down_s=40, up_s=30), "all", Trait.RESTARTS),
-    "followers_crash": Fault(crash_loop(down_s=10, up_s=110), "followers", Trait.RESTARTS),
-    "cut_from_leader": Fault(cut_from_leader, "follower"),
-    "hidden_leader": Fault(cut_from_controller, "leader", _BLOCKED),
-    "all_hidden": Fault(cut_from_controller, "all", _BLOCKED),
-    "exhausted_leader": Fault(exhaust_connections, "leader", _LEAK),
-    "all_exhausted": Fault(exhaust_connections, "all", Trait.LEAKS | Trait.HIDES),
+VARIANTS: Mapping[str, IncidentFault] = {
+    "sluggish_leader": IncidentFault(slow_disk(0.2), "leader", _LOAD),
+    "sluggish_follower": IncidentFault(slow_disk(0.2), "follower", _LOAD),
+    "slow_replacements": IncidentFault(slow_disk_and_replacement, "follower", Trait.RATIONED | Trait.SLOWS),
+    "all_sluggish": IncidentFault(slow_disk(0.2), "all", _LOAD),
+    "barely_working_follower": IncidentFault(slow_disk(4), "follower", Trait.CURABLE),
+    "all_barely_work": IncidentFault(slow_disk(4), "all", _LOAD | Trait.HIDES),
+    "hanging_leader": IncidentFault(slow_disk(math.inf), "leader", Trait.CURABLE),
+    "all_hang": IncidentFault(slow_disk(math.inf), "all"),
+    "follower_mostly_down": IncidentFault(crash_loop(down_s=100, up_s=10), "follower", _CRASH_LOOP),
+    "all_mostly_down": IncidentFault(crash_loop(down_s=100, up_s=10), "all", Trait.RESTARTS),
+    "follower_half_down": IncidentFault(crash_loop(down_s=40, up_s=30), "follower", _CRASH_LOOP),
+    "all_half_down": IncidentFault(crash_loop(down_s=40, up_s=30), "all", Trait.RESTARTS),
+    "followers_crash": IncidentFault(crash_loop(down_s=10, up_s=110), "followers", Trait.RESTARTS),
+    "cut_from_leader": IncidentFault(cut_from_leader, "follower"),
+    "hidden_leader": IncidentFault(cut_from_controller, "leader", _BLOCKED),
+    "all_hidden": IncidentFault(cut_from_controller, "all", _BLOCKED),
+    "exhausted_leader": IncidentFault(exhaust_connections, "leader", _LEAK),
+    "all_exhausted": IncidentFault(exhaust_connections, "all", Trait.LEAKS | Trait.HIDES),
     # The controller never sees the member run out of files, so it cannot tell this from a blocked network.
-    "sudden_leak": Fault(fill_accept_queue, "follower", _BLOCKED | Trait.LEAKS),
-    "logins_at_leader": Fault(storm_of_logins, "leader", _LOAD),
-    "logins_at_all": Fault(storm_of_logins, "all", _LOAD),
-    "full_leader": Fault(fill_volume, "leader", Trait.CURABLE),
-    "all_full": Fault(fill_volume, "all"),
+    "sudden_leak": IncidentFault(fill_accept_queue, "follower", _BLOCKED | Trait.LEAKS),
+    "logins_at_leader": IncidentFault(storm_of_logins, "leader", _LOAD),
+    "logins_at_all": IncidentFault(storm_of_logins, "all", _LOAD),
+    "full_leader": IncidentFault(fill_volume, "leader", Trait.CURABLE),
+    "all_full": IncidentFault(fill_volume, "all"),
 }
 """These are tried only alone, because they differ little from a fault that is tried in pairs."""
-FAULTS: Mapping[str, Fault] = {**OF_MEMBERS, **OF_CLUSTER, **OF_AWS, **VARIANTS}
+FAULTS: Mapping[str, IncidentFault] = {**OF_MEMBERS, **OF_CLUSTER, **OF_AWS, **VARIANTS}
 
 
 def situations() -> Iterator[Situation]:

@@ -1,4 +1,4 @@
-"""Records an incident from two sides: what clients experienced, and what the product told its operator."""
+"""Records an incident from two sides: what clients experienced, and what the product reported to its operator."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import json
 import math
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 from dataclasses import asdict
 from datetime import timedelta
 from types import SimpleNamespace
@@ -40,8 +40,8 @@ from tests.fakes.etcd_hosts import FAST_SYNC_S
 from tests.fakes.fake_gateway import FakeGateway
 from tests.fakes.fake_group import HOOKS
 from tests.fakes.fake_membership import FakeEtcd
-from tests.infra.monitored import Monitored
-from tests.support.guarded_settings import PLAIN, runs
+from tests.infra.monitored import FakeEtcdAsClient, MonitoredCluster
+from tests.support.guarded_settings import PLAIN
 from tests.support.lambda_harness import LambdaContext
 from tests.support.troubles import poll_every
 from tests.world import InlineExecutor
@@ -65,7 +65,7 @@ _FUNCTION_SETTINGS = {
 
 
 class Minute(NamedTuple):
-    """One minute of an incident. All but the alarms and the log is the truth of the fakes.
+    """One minute of an incident. The alarms and the log come from the product, and all other fields from the fakes.
 
     Attributes:
         outage_share: The share of the minute in which no client could write.
@@ -90,12 +90,12 @@ class Minute(NamedTuple):
         return {name for name in self.alarms if ALARMS[name].is_urgent}
 
 
-class Answers(NamedTuple):
-    """What an operator was told at one moment.
+class OperatorReport(NamedTuple):
+    """What the status, the guard and the restore reported at one moment.
 
     Attributes:
-        can_write: Whether any client could write, before and after the questions. None if that has changed meanwhile.
-        failing: The members in DNS whose new clients failed, or were slow, before and after the questions.
+        can_write: Whether any client could write, before and after these calls. None if that has changed meanwhile.
+        failing: The members in DNS whose new clients failed, or were slow, before and after these calls.
         status: What ``etcd-aws status`` printed.
         guard: Why the guard refused a deployment that replaces the members. Empty if it accepted.
         window: Why the guard refused a new image in the maintenance window. Empty if it accepted.
@@ -111,10 +111,11 @@ class Answers(NamedTuple):
 
     @property
     def is_called_healthy(self) -> bool:
-        return " is healthy" in self.status.partition("\n")[0]
+        headline, _, _ = self.status.partition("\n")
+        return " is healthy" in headline
 
 
-class Incident(Monitored):
+class IncidentRecorder(MonitoredCluster):
     """A cluster with authentication. One client stays connected to each member, and new ones use each name in DNS."""
 
     ETCD_VERSION = "3.7.4"
@@ -157,7 +158,7 @@ class Incident(Monitored):
         self._attempts.clear()
         self._failures_by_name.clear()
         with patch.object(self.world.telemetry, "outage") as log_outage:
-            self.live(1)
+            self.run_minutes(1)
 
         world = self.world
         attempts = len(self._attempts)
@@ -174,8 +175,8 @@ class Incident(Monitored):
             log="\n".join(call.args[0] for call in log_outage.call_args_list),
         )
 
-    def ask(self) -> Answers | None:
-        """Ask the status, the guard and the restore, which changes nothing. Return None if AWS's errors prevent it."""
+    def operator_report(self) -> OperatorReport | None:
+        """Call the status, the guard and the checks of a restore. Return None if errors from AWS prevent that."""
         could_write = self._can_write()
         were_failing = self._failing_names()
 
@@ -190,8 +191,9 @@ class Incident(Monitored):
 
         output = io.StringIO()
         Console(file=output, width=1000).print(show_status(status), soft_wrap=True)
-        return Answers(
-            can_write=could_write if self._can_write() == could_write else None,
+        has_changed = self._can_write() != could_write
+        return OperatorReport(
+            can_write=None if has_changed else could_write,
             failing=were_failing & self._failing_names(),
             status=output.getvalue(),
             guard=guard_refusal,
@@ -205,13 +207,16 @@ class Incident(Monitored):
         self.alarms = {name: alarm for name, alarm in self.alarms.items() if name not in _BACKUP_ALARMS}
 
     def _read_member(self, endpoint: str):
-        """Read a member through the shipped client. That takes time, and changes nothing while etcd is fast."""
+        """Read a member through the shipped client, unless etcd is fast. The fake then returns the same, sooner."""
         etcd = self.world.etcd
         status = FakeEtcd.read(etcd, endpoint)
         if not status.is_linearizable or self.gateway.login_queue_s:
             return self.gateway.read(endpoint)
+
         (name,) = (member.name for member in status.members if member.member_id == status.member_id)
-        return status if etcd.write_s(name) < 2 * FAST_SYNC_S else self.gateway.read(endpoint)
+        if etcd.write_s(name) < 2 * FAST_SYNC_S:
+            return status
+        return self.gateway.read(endpoint)
 
     # The clients
 
@@ -220,8 +225,9 @@ class Incident(Monitored):
             labels = (record["Name"].partition(".")[0] for record in records)
             self._names_in_dns = [label for label in labels if label in self.world.group.instances]
 
-    def _advance_with_writes(self, by: timedelta) -> None:
-        end = self.now + by.total_seconds()
+    def _advance_with_writes(self, duration: timedelta) -> None:
+        """Advance the clock, and let the clients attempt a write every few seconds."""
+        end = self.now + duration.total_seconds()
         while self._next_write_at <= end:
             self._advance_at_once(timedelta(seconds=max(self._next_write_at - self.now, 0)))
             self._next_write_at += _WRITE_INTERVAL_S
@@ -257,7 +263,7 @@ class Incident(Monitored):
             "time.monotonic": world.clock.monotonic,
             "time.sleep": world.clock.sleep,
             "concurrent.futures.ThreadPoolExecutor.submit": InlineExecutor.submit,
-            "etcd_aws_cluster.runtime.connect.EtcdClient": lambda **_: _Client(world.etcd),
+            "etcd_aws_cluster.runtime.connect.EtcdClient": lambda **_: FakeEtcdAsClient(world.etcd),
             "etcd_aws_cluster.status.function.firing_alarms": lambda *_: sorted(self._firing_alarms()),
             "etcd_aws_cluster.status.function.oldest_image": lambda *_: None,
             "etcd_aws_cluster.deployment.guard.handler.is_rolling_back_from_vpc": lambda *_: False,
@@ -313,19 +319,3 @@ class Incident(Monitored):
         except CommandError as error:
             return str(error)
         return ""
-
-
-class _Client(nullcontext):
-    """The world's etcd, with what only the shipped client has."""
-
-    lacks_credentials = False
-
-    def __init__(self, etcd) -> None:
-        super().__init__()
-        self._etcd = etcd
-
-    def __getattr__(self, name):
-        return getattr(self._etcd, name)
-
-    def versions(self, _endpoint):
-        return runs(self._etcd.version)

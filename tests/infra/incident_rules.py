@@ -14,7 +14,7 @@ from typing import NamedTuple
 from etcd_aws_cluster.api.alarms import ALARMS
 from lab.truth import denies_writes, names_member
 from tests.infra.faults import Situation, Trait
-from tests.infra.incident import Answers, Minute
+from tests.infra.incident import Minute, OperatorReport
 
 MAX_MINUTES = 28
 """For how long an incident is followed, unless it is cured or somebody is paged before."""
@@ -27,14 +27,14 @@ _RESTARTS_COUNTED_MIN = 16
 _COMMAND = re.compile(r"\b(etcd-aws|etcdctl) [a-z]|run `")
 
 
-class Story(NamedTuple):
+class Timeline(NamedTuple):
     """The course of an incident.
 
     Attributes:
         members: The voters before the faults began.
         at_fault: The members that got a fault.
         replaceable: The members whose fault may cost their place in the cluster.
-        answers: What an operator was told, by the number of minutes that had passed.
+        reports: What the product reported to its operator, by the number of minutes that had passed.
     """
 
     situation: Situation
@@ -42,7 +42,7 @@ class Story(NamedTuple):
     at_fault: set[str]
     replaceable: set[str]
     minutes: Sequence[Minute]
-    answers: Mapping[int, Answers]
+    reports: Mapping[int, OperatorReport]
 
     @property
     def is_paged(self) -> bool:
@@ -54,110 +54,111 @@ class Story(NamedTuple):
         for end in range(length, len(unpaged) + 1):
             yield unpaged[end - length : end]
 
-    def keep_failing(self, number: int) -> frozenset[str]:
-        """Return the members whose clients failed when the operator asked, and had done so for two minutes."""
-        if number < 2:
-            return frozenset()
-        return self.answers[number].failing.intersection(*(m.failing for m in self.minutes[number - 2 : number]))
+    def has_lasting_failure(self, elapsed_min: int) -> bool:
+        """Whether some member had been failing for so long that the product must have noticed."""
+        return bool(self._persistently_failing(elapsed_min)) or self._keeps_restarting(elapsed_min)
 
-    def keeps_restarting(self, number: int) -> bool:
-        """Whether a member was still in its crash loop after that many minutes, and had started five times."""
-        is_present = bool(self.at_fault & self.minutes[number - 1].voters)
-        can_be_counted = not self.situation.count(Trait.STOPS_CONTROLLER)
-        return (
-            bool(self.situation.count(Trait.RESTARTS))
-            and is_present
-            and can_be_counted
-            and number >= _RESTARTS_COUNTED_MIN
-        )
+    def _persistently_failing(self, elapsed_min: int) -> frozenset[str]:
+        """Return the members whose clients failed when the operator asked, and had done so for two minutes."""
+        if elapsed_min < 2:
+            return frozenset()
+        first, second = self.minutes[elapsed_min - 2 : elapsed_min]
+        return self.reports[elapsed_min].failing & first.failing & second.failing
+
+    def _keeps_restarting(self, elapsed_min: int) -> bool:
+        """Whether a member was still in its crash loop after these minutes, and had started five times."""
+        is_present = bool(self.at_fault & self.minutes[elapsed_min - 1].voters)
+        can_be_counted = not self.situation.has_any(Trait.STOPS_CONTROLLER)
+        restarts = self.situation.has_any(Trait.RESTARTS)
+        return restarts and is_present and can_be_counted and elapsed_min >= _RESTARTS_COUNTED_MIN
 
 
 # Alarms
 
 
-def outages_page(story: Story) -> Iterator[str]:
-    limit_min = _START_PAGE_MIN if story.situation.count(Trait.STARTS) else _OUTAGE_PAGE_MIN
-    if story.situation.count(Trait.OF_AWS):
+def outages_page(timeline: Timeline) -> Iterator[str]:
+    limit_min = _START_PAGE_MIN if timeline.situation.has_any(Trait.STARTS) else _OUTAGE_PAGE_MIN
+    if timeline.situation.has_any(Trait.OF_AWS):
         limit_min += 2
 
-    for period in story.unpaged_periods(limit_min):
+    for period in timeline.unpaged_periods(limit_min):
         if all(minute.outage_share == 1 for minute in period):
             yield f"no page after {limit_min} minutes without writes"
 
 
-def recurring_outages_page(story: Story) -> Iterator[str]:
-    if story.situation.count(Trait.STARTS):
+def recurring_outages_page(timeline: Timeline) -> Iterator[str]:
+    if timeline.situation.has_any(Trait.STARTS):
         return
     for length_min, share in ((15, 0.5), (25, 0.05)):
-        for period in story.unpaged_periods(length_min):
+        for period in timeline.unpaged_periods(length_min):
             if mean(minute.outage_share for minute in period) > share:
                 yield f"no page although writes failed for over {share:.0%} of {length_min} minutes"
 
 
-def a_lasting_risk_pages(story: Story) -> Iterator[str]:
+def a_lasting_risk_pages(timeline: Timeline) -> Iterator[str]:
     """One more failure would end the quorum. A slow voter still counts for the quorum."""
-    if story.situation.count(Trait.STARTS | Trait.SLOWS):
+    if timeline.situation.has_any(Trait.STARTS | Trait.SLOWS):
         return
-    majority = story.situation.size // 2 + 1
-    for period in story.unpaged_periods(_AT_RISK_PAGE_MIN):
+    majority = timeline.situation.size // 2 + 1
+    for period in timeline.unpaged_periods(_AT_RISK_PAGE_MIN):
         if all(len(minute.working) <= majority for minute in period):
             yield f"no page after {_AT_RISK_PAGE_MIN} minutes without a voter to spare"
 
 
-def nobody_is_woken_needlessly(story: Story) -> Iterator[str]:
-    situation = story.situation
+def nobody_is_woken_needlessly(timeline: Timeline) -> Iterator[str]:
+    situation = timeline.situation
     # A new process that cannot read the record has no address at which it could confirm a quorum.
-    if not story.is_paged or {"parameter_errors", "cold_starts"} <= set(situation.names):
+    if not timeline.is_paged or {"parameter_errors", "cold_starts"} <= set(situation.names):
         return
     if situation.has_only(Trait.OF_AWS):
         yield "a page although nothing is wrong with etcd"
-    elif _is_curable(story):
+    elif _is_curable(timeline):
         yield "a page for what the controller can cure"
-    elif situation.has_only(Trait.COSTS_NO_VOTER | Trait.OF_AWS) and not situation.count(Trait.HIDES):
+    elif situation.has_only(Trait.COSTS_NO_VOTER | Trait.OF_AWS) and not situation.has_any(Trait.HIDES):
         yield "a page for load"
 
 
 # Members
 
 
-def failing_members_are_replaced(story: Story) -> Iterator[str]:
-    if not _is_curable(story):
+def failing_members_are_replaced(timeline: Timeline) -> Iterator[str]:
+    if not _is_curable(timeline):
         return
-    if any(minute.failing or not minute.is_settled for minute in story.minutes[_CURE_MIN:]):
+    if any(minute.failing or not minute.is_settled for minute in timeline.minutes[_CURE_MIN:]):
         yield f"not cured after {_CURE_MIN} minutes"
 
 
-def failing_clients_are_reported(story: Story) -> Iterator[str]:
-    if story.is_paged or len(story.minutes) < MAX_MINUTES:
+def failing_clients_are_reported(timeline: Timeline) -> Iterator[str]:
+    if timeline.is_paged or len(timeline.minutes) < MAX_MINUTES:
         return
-    if all(minute.failing for minute in story.minutes[-5:]) and not story.minutes[-1].alarms:
+    if all(minute.failing for minute in timeline.minutes[-5:]) and not timeline.minutes[-1].alarms:
         yield "clients keep failing, and no alarm is on"
 
 
-def working_voters_stay(story: Story) -> Iterator[str]:
-    if story.situation.count(Trait.STARTS):
+def working_voters_stay(timeline: Timeline) -> Iterator[str]:
+    if timeline.situation.has_any(Trait.STARTS):
         return
-    if story.members - story.replaceable - story.minutes[-1].voters:
+    if timeline.members - timeline.replaceable - timeline.minutes[-1].voters:
         yield "a voter was replaced, although that cannot help"
 
-    for before, after in itertools.pairwise(story.minutes):
+    for before, after in itertools.pairwise(timeline.minutes):
         has_lost_working_voter = bool(before.working - after.voters)
-        if has_lost_working_voter and len(after.voters) < story.situation.size - 1:
+        if has_lost_working_voter and len(after.voters) < timeline.situation.size - 1:
             yield "a working voter was removed, although another one was missing already"
 
 
-def replacements_are_rationed(story: Story) -> Iterator[str]:
-    all_voters = story.members.union(*(minute.voters for minute in story.minutes))
-    if story.situation.has_only(Trait.SLOWS) and len(all_voters - story.minutes[-1].voters) > 1:
+def replacements_are_rationed(timeline: Timeline) -> Iterator[str]:
+    all_voters = timeline.members.union(*(minute.voters for minute in timeline.minutes))
+    if timeline.situation.has_only(Trait.SLOWS) and len(all_voters - timeline.minutes[-1].voters) > 1:
         yield "two slow members were replaced within six hours"
 
 
-def _is_curable(story: Story) -> bool:
+def _is_curable(timeline: Timeline) -> bool:
     """Whether the controller has to cure all faults without a person."""
-    situation = story.situation
+    situation = timeline.situation
     if not situation.has_only(Trait.CURABLE | Trait.OF_AWS) or situation.count(Trait.RATIONED) > 1:
         return False
-    if situation.count(Trait.STOPS_CONTROLLER | Trait.STOPS_LAUNCHES):
+    if situation.has_any(Trait.STOPS_CONTROLLER | Trait.STOPS_LAUNCHES):
         return False
     # Two failing members of three leave no quorum that a change of members could rely on.
     failing_members = len(situation.names) - situation.count(Trait.OF_AWS | Trait.SPARES_ETCD)
@@ -167,53 +168,53 @@ def _is_curable(story: Story) -> bool:
 # The status
 
 
-def nothing_denies_working_writes(story: Story) -> Iterator[str]:
-    texts = [answers.status for answers in story.answers.values() if answers.can_write]
-    for minute in story.minutes:
-        if minute.outage_share == 0 and not story.situation.count(Trait.STARTS):
-            texts += [minute.log, *(ALARMS[name].notice for name in minute.alarms)]
+def nothing_denies_working_writes(timeline: Timeline) -> Iterator[str]:
+    messages = [report.status for report in timeline.reports.values() if report.can_write]
+    for minute in timeline.minutes:
+        if minute.outage_share == 0 and not timeline.situation.has_any(Trait.STARTS):
+            messages += [minute.log, *(ALARMS[name].notice for name in minute.alarms)]
 
-    for claim in filter(denies_writes, "\n".join(texts).splitlines()):
+    for claim in filter(denies_writes, "\n".join(messages).splitlines()):
         yield f"clients could write, but: {claim}"
 
 
-def the_status_admits_failures(story: Story) -> Iterator[str]:
-    for number, answers in story.answers.items():
-        if answers.is_called_healthy and (story.keep_failing(number) or story.keeps_restarting(number)):
+def the_status_admits_failures(timeline: Timeline) -> Iterator[str]:
+    for elapsed_min, report in timeline.reports.items():
+        if report.is_called_healthy and timeline.has_lasting_failure(elapsed_min):
             yield "the status says healthy while clients fail"
-        if story.minutes[number - 1].pages and " is adding members" in answers.status:
+        if timeline.minutes[elapsed_min - 1].pages and " is adding members" in report.status:
             yield "the status calls normal what somebody is paged for"
 
 
-def the_status_names_the_members_at_fault(story: Story) -> Iterator[str]:
+def the_status_names_the_members_at_fault(timeline: Timeline) -> Iterator[str]:
     """Within five minutes, a status names the members that have a single fault, and no other."""
-    situation = story.situation
-    if len(situation.names) > 1 or situation.size > 3 or situation.count(Trait.KNOWN_TO_GROUP):
+    situation = timeline.situation
+    if len(situation.names) > 1 or situation.size > 3 or situation.has_any(Trait.KNOWN_TO_GROUP):
         return
     if situation.faults[0].target in {None, "followers"}:  # without its followers, the leader is unhealthy too
         return
 
-    statuses = [answers.status for number, answers in story.answers.items() if number <= 5]
-    named = [{member for member in story.members if names_member(status, member)} for status in statuses]
-    if story.at_fault not in named:
+    statuses = [report.status for elapsed_min, report in timeline.reports.items() if elapsed_min <= 5]
+    named = [{member for member in timeline.members if names_member(status, member)} for status in statuses]
+    if timeline.at_fault not in named:
         yield "the status does not single out the members at fault"
 
 
-def the_status_gives_usable_advice(story: Story) -> Iterator[str]:
-    for answers in story.answers.values():
-        status = answers.status
-        is_failing = not story.situation.count(Trait.STARTS) and (answers.failing or answers.can_write is False)
-        if is_failing and not answers.is_called_healthy and not _COMMAND.search(status):
+def the_status_gives_usable_advice(timeline: Timeline) -> Iterator[str]:
+    for report in timeline.reports.values():
+        status = report.status
+        is_failing = not timeline.situation.has_any(Trait.STARTS) and (report.failing or report.can_write is False)
+        if is_failing and not report.is_called_healthy and not _COMMAND.search(status):
             yield "the status has no command to run"
         if "start no instance refresh" in status and "deploy another" in status:
             yield "the status forbids a refresh, and advises a deployment that starts one"
 
 
-def a_leak_is_not_blamed_on_the_network_alone(story: Story) -> Iterator[str]:
-    if not story.situation.count(Trait.LEAKS):
+def a_leak_is_not_blamed_on_the_network_alone(timeline: Timeline) -> Iterator[str]:
+    if not timeline.situation.has_any(Trait.LEAKS):
         return
-    for answers in story.answers.values():
-        for advice in (answers.status, answers.guard):
+    for report in timeline.reports.values():
+        for advice in (report.status, report.guard):
             if "security groups" in advice and not re.search("leak|out of connections", advice):
                 yield "a leak is blamed on the network"
 
@@ -221,42 +222,44 @@ def a_leak_is_not_blamed_on_the_network_alone(story: Story) -> Iterator[str]:
 # The guard, the window and the restore
 
 
-def the_guard_tells_the_truth(story: Story) -> Iterator[str]:
-    for answers in story.answers.values():
-        if answers.can_write and re.search("without a quorum|[Tt]o recover the cluster", answers.guard):
+def the_guard_tells_the_truth(timeline: Timeline) -> Iterator[str]:
+    for report in timeline.reports.values():
+        if report.can_write and re.search("without a quorum|[Tt]o recover the cluster", report.guard):
             yield "the guard says to recover a cluster that accepts writes"
-        if story.situation.has_only(Trait.COSTS_NO_VOTER) and "has replaced it" in answers.guard:
+        if timeline.situation.has_only(Trait.COSTS_NO_VOTER) and "has replaced it" in report.guard:
             yield "the guard says to wait for a replacement that will not come"
-        if "lost_quorum" in story.situation.names and not answers.guard:
+        if "lost_quorum" in timeline.situation.names and not report.guard:
             yield "the guard accepts a deployment without a quorum"
 
 
-def the_window_updates_only_a_healthy_cluster(story: Story) -> Iterator[str]:
-    for number, answers in story.answers.items():
-        if answers.window:
+def the_window_updates_only_a_healthy_cluster(timeline: Timeline) -> Iterator[str]:
+    for elapsed_min, report in timeline.reports.items():
+        if report.window:
             continue
-        if story.keep_failing(number) or story.keeps_restarting(number):
+        if timeline.has_lasting_failure(elapsed_min):
             yield "the window accepts an image while clients fail"
-        if story.situation.has_only(Trait.HIDES):
+        if timeline.situation.has_only(Trait.HIDES):
             yield "the window accepts an image although it cannot read a member"
 
 
-def a_healthy_cluster_can_be_updated(story: Story) -> Iterator[str]:
-    answers = story.answers.get(len(story.minutes))
-    has_recovered = _is_curable(story) and all(minute.is_settled for minute in story.minutes[-2:])
-    if answers and has_recovered and (answers.guard or answers.window):
-        yield f"a healthy cluster is refused: {answers.guard or answers.window}"
+def a_healthy_cluster_can_be_updated(timeline: Timeline) -> Iterator[str]:
+    report = timeline.reports.get(len(timeline.minutes))
+    has_recovered = _is_curable(timeline) and all(minute.is_settled for minute in timeline.minutes[-2:])
+    if report and has_recovered and (report.guard or report.window):
+        yield f"a healthy cluster is refused: {report.guard or report.window}"
 
 
-def a_restore_spares_a_working_cluster(story: Story) -> Iterator[str]:
+def a_restore_spares_a_working_cluster(timeline: Timeline) -> Iterator[str]:
     """While launches fail, ending a cluster that accepts writes needs --force. Ending one that is down does not."""
-    if "no_capacity" not in story.situation.names:
+    if "no_capacity" not in timeline.situation.names:
         return
-    for number, answers in story.answers.items():
-        if answers.can_write and "--force" not in answers.restore:
+
+    is_down = "lost_quorum" in timeline.situation.names or "stall" in timeline.situation.names
+    for elapsed_min, report in timeline.reports.items():
+        if report.can_write and "--force" not in report.restore:
             yield "restore --yes ends a working cluster, although launches fail"
-        is_known_down = number >= _OUTAGE_PAGE_MIN and not {"lost_quorum", "stall"}.isdisjoint(story.situation.names)
-        if is_known_down and answers.restore:
+        is_known_down = is_down and elapsed_min >= _OUTAGE_PAGE_MIN
+        if is_known_down and report.restore:
             yield "restore --yes refuses a cluster that is down"
 
 

@@ -4,9 +4,10 @@ import json
 import re
 from collections import defaultdict
 
+from lab.paths import ROOT
 from tests.infra.permissions import ACCOUNT, Policies
 from tests.support.grants import as_list
-from tests.support.templates import HTTPS, ROOT, properties_of
+from tests.support.templates import HTTPS, properties_of
 
 KEY = f"arn:aws:kms:eu-west-1:{ACCOUNT}:key/11111111-2222-3333-4444-555555555555"
 COPY_KEY = f"arn:aws:kms:eu-west-1:{ACCOUNT}:key/99999999-2222-3333-4444-555555555555"

@@ -1,6 +1,7 @@
-"""The table of all settings: another value for each, and what a running and a stopped cluster answer to that change.
+"""A change for each setting, and whether a running and a stopped cluster accept it.
 
-A synthesis takes a second. So add a harmless setting to one of the first two rows, and give only others their own.
+A synthesis takes a second. So add a harmless setting to one of the first two rows. Only a setting whose change can be
+refused needs its own row.
 """
 
 from collections.abc import Mapping
@@ -12,13 +13,15 @@ ACCEPTED = ""
 START_FIRST = "start the cluster first"
 
 
-class Change(NamedTuple):
-    """One deployment. Each answer is ``ACCEPTED``, or a part of the refusal.
+class SettingChange(NamedTuple):
+    """One deployment and its expected results. A result is ``ACCEPTED``, or a part of the refusal.
 
     Attributes:
         values: The settings that change, without their prefix. None removes a setting.
-        given: What is deployed already, in addition to ``BASE``.
-        late_rollback: The answer to the rollback once all members are replaced. Every other rollback must pass.
+        given: The settings that are deployed already, in addition to ``BASE``.
+        running: The result in a running cluster.
+        stopped: The result in a stopped cluster.
+        late_rollback: The result of a rollback after all members were replaced. Every other rollback must pass.
     """
 
     values: Mapping[str, object]
@@ -74,7 +77,7 @@ ATTACHED = {
 OWN_DEPLOYMENT = "takes a deployment of its own"
 
 CHANGES = {
-    "harmless for the functions and the group": Change(
+    "harmless for the functions and the group": SettingChange(
         {
             "size": 5,
             "working_hours": "Mon-Fri 7:00-19:00 Europe/Berlin",
@@ -107,7 +110,7 @@ CHANGES = {
             "function_timeout_s": 120,
         }
     ),
-    "harmless for new members": Change(
+    "harmless for new members": SettingChange(
         {
             "instance_type": "m7a.large",
             "operating_system": "ubuntu",
@@ -138,7 +141,7 @@ CHANGES = {
             "join_timeout_s": 1200,
         }
     ),
-    "an own image, without checks and alarms": Change(
+    "an own image, without checks and alarms": SettingChange(
         {
             "operating_system": "flatcar",
             "ami_id": "ami-0123456789abcdef0",
@@ -147,75 +150,81 @@ CHANGES = {
             "preflight": False,
         }
     ),
-    "another name": Change({"cluster_name": "other"}, running="name cannot change", stopped="name cannot change"),
+    "another name": SettingChange(
+        {"cluster_name": "other"}, running="name cannot change", stopped="name cannot change"
+    ),
     # etcd
-    "an upgrade": Change({"etcd_version": "3.7"}, late_rollback="cannot roll back to etcd 3.6"),
-    "a downgrade": Change({"etcd_version": "3.5"}, running="older minor version cannot join", stopped="cannot read it"),
-    "an older patch release": Change({"etcd_version": "3.6.14"}, given=ENDPOINTS),
-    "a quota below the data": Change({"quota_mib": 64}, running="accept no writes", stopped="accept no writes"),
-    "another client port": Change({"etcd_client_port": 4001}, running="etcd_client_port cannot change"),
-    "another peer port": Change({"etcd_peer_port": 7001}, running="etcd_peer_port cannot change"),
+    "an upgrade": SettingChange({"etcd_version": "3.7"}, late_rollback="cannot roll back to etcd 3.6"),
+    "a downgrade": SettingChange(
+        {"etcd_version": "3.5"}, running="older minor version cannot join", stopped="cannot read it"
+    ),
+    "an older patch release": SettingChange({"etcd_version": "3.6.14"}, given=ENDPOINTS),
+    "a quota below the data": SettingChange({"quota_mib": 64}, running="accept no writes", stopped="accept no writes"),
+    "another client port": SettingChange({"etcd_client_port": 4001}, running="etcd_client_port cannot change"),
+    "another peer port": SettingChange({"etcd_peer_port": 7001}, running="etcd_peer_port cannot change"),
     # Certificates
-    "http at once": Change(HTTP, running="Deploy etcd:tls_transition=true first"),
-    "a transition": Change(TRANSITION),
-    "http in a transition": Change(HTTP, given=TRANSITION),
-    "an untrusted CA": Change({"ca_signing": 2}, running="would not trust each other"),
-    "an own PKI": Change(OWN_PKI | {"host_tls_source": "ssm:/pki/hosts"}, running="etcd:pki cannot change"),
+    "http at once": SettingChange(HTTP, running="Deploy etcd:tls_transition=true first"),
+    "a transition": SettingChange(TRANSITION),
+    "http in a transition": SettingChange(HTTP, given=TRANSITION),
+    "an untrusted CA": SettingChange({"ca_signing": 2}, running="would not trust each other"),
+    "an own PKI": SettingChange(OWN_PKI | {"host_tls_source": "ssm:/pki/hosts"}, running="etcd:pki cannot change"),
     # Users
-    "authentication at once": Change({"auth": True}, running=OWN_DEPLOYMENT, stopped=OWN_DEPLOYMENT),
-    "authentication at once, with endpoints": Change(
+    "authentication at once": SettingChange({"auth": True}, running=OWN_DEPLOYMENT, stopped=OWN_DEPLOYMENT),
+    "authentication at once, with endpoints": SettingChange(
         {"auth": True}, given=ENDPOINTS, running=OWN_DEPLOYMENT, stopped=OWN_DEPLOYMENT
     ),
-    "authentication with an upgrade that is refused": Change(
+    "authentication with an upgrade that is refused": SettingChange(
         {"auth": True, "etcd_version": "3.7"},
         given={"etcd_version": "3.5"},
         running="one minor version at a time",
         stopped=OWN_DEPLOYMENT,
     ),
-    "the first users": Change({"auth": False} | SHOP, given=ENDPOINTS),
-    "enabling authentication": Change({"auth": True}, given=AUTH_OFF),
-    "disabling authentication with new members": Change({"auth": False, "volume_gib": 30}, given=AUTH_ON),
-    "removing auth=true": Change({"auth": None}, given=AUTH_ON, running="etcd:auth is true", stopped=START_FIRST),
-    "removing auth=false": Change({"auth": None}, given=AUTH_OFF, stopped=START_FIRST),
-    "another token type": Change(
+    "the first users": SettingChange({"auth": False} | SHOP, given=ENDPOINTS),
+    "enabling authentication": SettingChange({"auth": True}, given=AUTH_OFF),
+    "disabling authentication with new members": SettingChange({"auth": False, "volume_gib": 30}, given=AUTH_ON),
+    "removing auth=true": SettingChange(
+        {"auth": None}, given=AUTH_ON, running="etcd:auth is true", stopped=START_FIRST
+    ),
+    "removing auth=false": SettingChange({"auth": None}, given=AUTH_OFF, stopped=START_FIRST),
+    "another token type": SettingChange(
         {"etcd_flags": "--auth-token=jwt,pub-key=/etc/jwt.pub,priv-key=/etc/jwt.key,sign-method=RS256"},
         given=AUTH_ON,
         running="cannot change from simple to jwt",
         stopped="cannot change from simple to jwt",
     ),
-    "a user made by hand": Change(USERS_BY_HAND),
-    "another user made by hand": Change(
+    "a user made by hand": SettingChange(USERS_BY_HAND),
+    "another user made by hand": SettingChange(
         {"etcd_user_secret_arn": _arn("secretsmanager", "secret:other-AbCdEf")},
         given=USERS_BY_HAND,
         stopped=START_FIRST,
     ),
-    "removing the user made by hand": Change(
+    "removing the user made by hand": SettingChange(
         {"etcd_user_secret_arn": None}, given=USERS_BY_HAND, running="the only etcd user", stopped=START_FIRST
     ),
     # Backups and encryption
-    "an existing bucket": Change(CENTRAL_BUCKET, stopped=START_FIRST),
-    "a new bucket": Change({"backup_bucket": None}, given=CENTRAL_BUCKET, stopped=START_FIRST),
-    "disabling backups": Change(NO_BACKUPS, stopped=START_FIRST),
-    "automatic restores while volumes are kept": Change(
+    "an existing bucket": SettingChange(CENTRAL_BUCKET, stopped=START_FIRST),
+    "a new bucket": SettingChange({"backup_bucket": None}, given=CENTRAL_BUCKET, stopped=START_FIRST),
+    "disabling backups": SettingChange(NO_BACKUPS, stopped=START_FIRST),
+    "automatic restores while volumes are kept": SettingChange(
         {"restore_lost_cluster": True, "data_volume_on_termination": None},
         given=KEPT_VOLUMES,
         running="termination=delete first",
     ),
-    "a KMS key": Change({"kms_key": KEY, "backup_copy": "copies", "backup_copy_kms_key": OTHER_KEY}),
-    "removing the KMS key": Change(
+    "a KMS key": SettingChange({"kms_key": KEY, "backup_copy": "copies", "backup_copy_kms_key": OTHER_KEY}),
+    "removing the KMS key": SettingChange(
         {"kms_key": None, "backup_copy": None, "backup_copy_kms_key": None},
         given={"kms_key": KEY, "backup_copy": "copies", "backup_copy_kms_key": OTHER_KEY},
         running="cannot be changed or removed",
         stopped="cannot be changed or removed",
     ),
     # No handler refuses a change of the network. docs/change-a-setting.md says which of them AWS cannot carry out.
-    "another range and fewer zones": Change({"vpc_cidr": "10.1.0.0/16", "az_count": 2}),
-    "other zones": Change({"zones": "eu-west-1a,eu-west-1b,eu-west-1d"}),
-    "an existing VPC with endpoints": Change(
+    "another range and fewer zones": SettingChange({"vpc_cidr": "10.1.0.0/16", "az_count": 2}),
+    "other zones": SettingChange({"zones": "eu-west-1a,eu-west-1b,eu-west-1d"}),
+    "an existing VPC with endpoints": SettingChange(
         {"vpc_id": VPC_ID, "subnet_ids": ",".join(SUBNET_IDS[3:]), "create_vpc_endpoints": "all"} | ENDPOINTS
     ),
     # An attached group has no guard.
-    "an attached group's settings": Change(
+    "an attached group's settings": SettingChange(
         {
             "members_security_group_id": "sg-0fedcba9876543210",
             "members_role_name": "other-hosts",
@@ -223,7 +232,7 @@ CHANGES = {
         },
         given=ATTACHED,
     ),
-    "taking over an attached group": Change(
+    "taking over an attached group": SettingChange(
         {"attach": None, "members_security_group_id": None, "members_role_name": None},
         given=ATTACHED,
         running="group of this name already",

@@ -13,9 +13,19 @@ from etcd_aws_cdk.settings.recommended import MEMBERSHIP_ONLY, NEW_CLUSTER, PROD
 from etcd_aws_cluster.api.alarms import ALARMS, REASONS
 from etcd_aws_cluster.api.stage import StopObstacle
 from etcd_aws_cluster.core.observation.remedies import Situation, remedy_for
-from tests.infra.advice import NO_BACKUPS, NO_SIZE, VALUE, Stack, commands_in, explained, parse, unknown_aws_words
+from lab.paths import ROOT
+from tests.infra.advice import (
+    NO_BACKUPS,
+    NO_SIZE,
+    PLACEHOLDER,
+    StackCapabilities,
+    commands_in,
+    explained,
+    parse,
+    unknown_aws_words,
+)
 from tests.support.statuses import oldest_status, printed
-from tests.support.templates import ATTACHED, HTTPS, ROOT
+from tests.support.templates import ATTACHED, HTTPS
 
 
 def context(values):
@@ -24,10 +34,10 @@ def context(values):
 
 NEW = HTTPS | context({**NEW_CLUSTER, **for_administrator("Admin"), "dns_zone_name": "etcd.internal"})
 STACKS = {
-    "membership only": Stack(ATTACHED | context(MEMBERSHIP_ONLY)),
-    "membership with alarms": Stack(ATTACHED | context({**MEMBERSHIP_ONLY, "monitoring": True})),
-    "trial": Stack(NEW | context(TRIAL)),
-    "production": Stack(NEW | context(PRODUCTION)),
+    "membership only": StackCapabilities(ATTACHED | context(MEMBERSHIP_ONLY)),
+    "membership with alarms": StackCapabilities(ATTACHED | context({**MEMBERSHIP_ONLY, "monitoring": True})),
+    "trial": StackCapabilities(NEW | context(TRIAL)),
+    "production": StackCapabilities(NEW | context(PRODUCTION)),
 }
 
 ALTERNATIVES = {NO_BACKUPS: r"[Ww]ithout backups", NO_SIZE: r"--size"}
@@ -72,7 +82,7 @@ def problems(advice, stack):
             yield f"{obstacle}: {advice}"
 
         topic = re.fullmatch(r"etcd-aws explain (\S+)", command)
-        if topic and not topic[1].endswith(VALUE):
+        if topic and not topic[1].endswith(PLACEHOLDER):
             section = explained(topic[1])
             for obstacle in set(map(stack.obstacle, commands_in(section))) - {None}:
                 if not re.search(ALTERNATIVES[obstacle], section):
@@ -135,7 +145,7 @@ def strings_in(node):
         case ast.Constant(value=str() as text):
             yield text
         case ast.JoinedStr(values=parts):
-            yield "".join(part.value if isinstance(part, ast.Constant) else VALUE for part in parts)
+            yield "".join(part.value if isinstance(part, ast.Constant) else PLACEHOLDER for part in parts)
         case _:
             for child in ast.iter_child_nodes(node):
                 yield from strings_in(child)

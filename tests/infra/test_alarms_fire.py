@@ -21,7 +21,7 @@ from etcd_aws_cluster.core.facts.model import EtcdAlarm
 from etcd_aws_cluster.core.metrics import CertificateEnds
 from lab.local_aws.alarm_rules import ALARM, OK, UNKNOWN, Alarm, decide
 from lab.local_aws.autoscaling.ports import ApiError
-from tests.infra.monitored import DAY_S, LONG_RUN_S, Monitored
+from tests.infra.monitored import DAY_S, LONG_RUN_S, MonitoredCluster
 from tests.support.operations import request_restore
 from tests.support.templates import HTTPS, synthesize
 
@@ -34,13 +34,13 @@ MONDAY, FRIDAY = (datetime(2027, 1, day, 18, 1, tzinfo=UTC) for day in (4, 8))
 class Fault(NamedTuple):
     """What is wrong while the context lasts, and within how many minutes the alarm fires and clears."""
 
-    during: Callable[[Monitored], AbstractContextManager[object]]
+    during: Callable[[MonitoredCluster], AbstractContextManager[object]]
     fires_min: int
     clears_min: int
 
 
 def having(**attributes):
-    """A fault that changes attributes of ``Monitored``."""
+    """A fault that changes attributes of ``MonitoredCluster``."""
     return lambda it: patch.multiple(it, **attributes)
 
 
@@ -130,7 +130,7 @@ FAULTS = {
     "QuorumLost": Fault(lost_quorum, 2, 3),
     "QuorumAtRisk": Fault(lambda it: paused(it, down(it, 1)), 15, 7),
     "NoLeader": Fault(lost_quorum, 3, 4),
-    "LeaderChanges": Fault(having(reported=lambda now: {"raft_term": 2 + int(now // 60 % 1440)}), 5, 16),
+    "LeaderChanges": Fault(having(status_overrides=lambda now: {"raft_term": 2 + int(now // 60 % 1440)}), 5, 16),
     "QuorumInOneZone": Fault(one_zone, 30, 2),
     "MemberCountMismatch": Fault(no_launches, 30, 3),
     "JoinTimeout": Fault(host_that_never_joins, 17, 22),
@@ -139,20 +139,20 @@ FAULTS = {
     "Corrupt": Fault(lambda it: paused(it, corrupt_member(it)), 1, 10),
     "DataNotSaved": Fault(no_final_snapshot, 4, 7),
     "RestoreStuck": Fault(restore_without_launches, 24, 7),
-    "DatabaseAlmostFull": Fault(having(reported=lambda _: {"database_bytes": 1700 * 1024**2}), 3, 1),
-    "MemoryHigh": Fault(having(counted=lambda _: {"memory_bytes": 3 * 1024**3}), 3, 3),
-    "SlowDisk": Fault(having(counted=lambda now: {"slow_wal_syncs": now / 10}), 11, 7),
-    "CertificateExpiring": Fault(having(reported=lambda now: {"certificate_ends_at": now + DAY_S}), 2, 1),
+    "DatabaseAlmostFull": Fault(having(status_overrides=lambda _: {"database_bytes": 1700 * 1024**2}), 3, 1),
+    "MemoryHigh": Fault(having(metric_overrides=lambda _: {"memory_bytes": 3 * 1024**3}), 3, 3),
+    "SlowDisk": Fault(having(metric_overrides=lambda now: {"slow_wal_syncs": now / 10}), 11, 7),
+    "CertificateExpiring": Fault(having(status_overrides=lambda now: {"certificate_ends_at": now + DAY_S}), 2, 1),
     "CaExpiring": Fault(lambda it: patch.object(it.world, "certificates", CertificateEnds(cas=it.now + DAY_S)), 2, 1),
     "AuthenticationDisabled": Fault(having(has_authentication=False), 2, 1),
-    "FunctionErrors": Fault(having(of_aws={"Errors": 1}), 2, 5),
+    "FunctionErrors": Fault(having(aws_metrics={"Errors": 1}), 2, 5),
     "ReconcileErrors": Fault(aws_errors, 5, 1),
     "BackgroundTaskErrors": Fault(failing_task, 5, 1),
-    "DeadLetters": Fault(having(of_aws={"ApproximateNumberOfMessagesVisible": 1}), 1, 4),
+    "DeadLetters": Fault(having(aws_metrics={"ApproximateNumberOfMessagesVisible": 1}), 1, 4),
     "ControllerNotRunning": Fault(having(runs_controller=False), 5, 1),
-    "BackupOverdue": Fault(having(takes_snapshots=False, reported=lambda now: {"revision": int(now)}), 46, 2),
+    "BackupOverdue": Fault(having(takes_snapshots=False, status_overrides=lambda now: {"revision": int(now)}), 46, 2),
     "BackupUnproven": Fault(having(restore_problem="its checksum is wrong"), 50 * 60, 26 * 60),
-    "CopyBehind": Fault(having(replication="FAILED", reported=lambda now: {"revision": int(now)}), 200, 61),
+    "CopyBehind": Fault(having(replication="FAILED", status_overrides=lambda now: {"revision": int(now)}), 200, 61),
     "ChangesNotStored": Fault(having(stores_changes=False), 9, 9),
     "BackupsInDoubt": Fault(having(failed_verifications=1), 16, 31),
     "Outdated": Fault(having(newer_image="ami-2"), 76, 62),
@@ -163,7 +163,7 @@ FAULTS = {
 def wait_for(it, name, state, minutes):
     alarm = it.alarms[name]
     for _ in range(minutes // 60 if alarm.is_hourly else minutes):
-        (it.skip if alarm.is_hourly else it.live)(1)
+        (it.skip_hours if alarm.is_hourly else it.run_minutes)(1)
         if alarm.state == state:
             return
     pytest.fail(f"after {minutes} minutes {name} is {alarm.state}, expected {state}: {it.last_values()}")
@@ -173,13 +173,13 @@ def wait_for(it, name, state, minutes):
 @pytest.mark.parametrize("name", ALARMS)
 def test_each_alarm_fires_for_its_fault_and_clears_afterwards(name, context):
     fault = FAULTS[name]
-    with Monitored(synthesize(context), MONDAY.replace(minute=52), watched=name) as it:
+    with MonitoredCluster(synthesize(context), MONDAY.replace(minute=52), watched=name) as it:
         it.deploy()
         if context is WORKING_HOURS:
-            it.live(6)
+            it.run_minutes(6)
             assert not it.world.in_service()
-            it.skip(12)
-        it.live(3)
+            it.skip_hours(12)
+        it.run_minutes(3)
         assert len(it.world.in_service()) == 3
         wait_for(it, name, OK, 180)
         with fault.during(it):
@@ -189,9 +189,9 @@ def test_each_alarm_fires_for_its_fault_and_clears_afterwards(name, context):
 
 @pytest.fixture
 def cluster():
-    with Monitored(synthesize(EVERYTHING), MONDAY) as it:
+    with MonitoredCluster(synthesize(EVERYTHING), MONDAY) as it:
         it.deploy()
-        it.live(3)
+        it.run_minutes(3)
         yield it
 
 
@@ -201,16 +201,16 @@ def pages(it):
 
 def test_a_lost_quorum_sends_one_page(cluster):
     with lost_quorum(cluster):
-        cluster.live(25)
-    cluster.live(10)
+        cluster.run_minutes(25)
+    cluster.run_minutes(10)
 
     assert pages(cluster) == {"QuorumLost"}
     assert max(value for _, value in cluster.points["QuorumAtRisk"]) == 1, "the metric keeps its meaning"
 
 
 def test_a_cluster_without_a_leader_pages_even_if_the_controller_refuses_for_another_reason(cluster):
-    cluster.reported = lambda _now: {"cluster_id": 0xF0}
-    cluster.live(3)
+    cluster.status_overrides = lambda _now: {"cluster_id": 0xF0}
+    cluster.run_minutes(3)
 
     assert cluster.world.run(run_s=0).reason == "FOREIGN_CLUSTER"
     assert pages(cluster) == {"QuorumLost"}
@@ -219,8 +219,8 @@ def test_a_cluster_without_a_leader_pages_even_if_the_controller_refuses_for_ano
 def test_a_quorum_that_is_lost_in_every_other_minute_pages(cluster):
     for _ in range(2):
         with lost_quorum(cluster):
-            cluster.live(1)
-        cluster.live(1)
+            cluster.run_minutes(1)
+        cluster.run_minutes(1)
 
     assert pages(cluster) == {"QuorumLost"}
 
@@ -229,8 +229,8 @@ def test_a_host_whose_replacement_takes_ten_minutes_pages_nobody(cluster):
     cluster.run_s = LONG_RUN_S
     with down(cluster, 1):
         with patch.object(cluster.world.group.instances, "launch", side_effect=ApiError("InsufficientCapacity", "")):
-            cluster.live(10)
-        cluster.live(10)
+            cluster.run_minutes(10)
+        cluster.run_minutes(10)
 
         assert cluster.world.is_as_desired()
     assert sum(value for _, value in cluster.points["QuorumAtRisk"]) >= 10
@@ -241,8 +241,8 @@ def test_a_member_that_is_down_for_most_of_the_time_pages(cluster):
     cluster.world.pause(minutes=60)
     for _ in range(4):
         with down(cluster, 1):
-            cluster.live(4)
-        cluster.live(1)
+            cluster.run_minutes(4)
+        cluster.run_minutes(1)
 
     assert pages(cluster) == {"QuorumAtRisk"}
 
@@ -252,15 +252,15 @@ def test_one_good_minute_does_not_restart_an_alarms_count(cluster, name):
     bad_min = 2 if name == "NoLeader" else 4
     for _ in range(4):
         with FAULTS[name].during(cluster):
-            cluster.live(bad_min)
-        cluster.live(1)
+            cluster.run_minutes(bad_min)
+        cluster.run_minutes(1)
 
     assert name in cluster.fired
 
 
 def test_a_disk_that_is_slow_in_most_minutes_opens_a_ticket(cluster):
-    cluster.counted = lambda now: {"slow_wal_syncs": now // 300 * 24 + min(now % 300, 240) / 10}
-    cluster.live(20)
+    cluster.metric_overrides = lambda now: {"slow_wal_syncs": now // 300 * 24 + min(now % 300, 240) / 10}
+    cluster.run_minutes(20)
     assert "SlowDisk" in cluster.fired
 
 
@@ -268,40 +268,40 @@ def test_a_member_that_responds_between_its_crashes_pages_if_it_cannot_be_replac
     cluster.run_s = 60
     cluster.world.pause(minutes=60)
     cluster.world.flap(cluster.world.followers()[0], down_s=100, up_s=10)
-    cluster.live(20)
+    cluster.run_minutes(20)
 
     assert pages(cluster) == {"QuorumAtRisk"}
 
 
 def test_errors_of_aws_open_a_ticket_and_page_only_if_the_controller_stays_blind(cluster):
     with aws_errors(cluster):
-        cluster.live(90)
+        cluster.run_minutes(90)
         assert "ReconcileErrors" in cluster.fired
         assert not pages(cluster)
 
-        cluster.live(5)
+        cluster.run_minutes(5)
         assert pages(cluster) == {"ControllerNotRunning"}
 
 
 def test_a_new_stack_waits_five_minutes_for_the_controllers_first_run():
-    with Monitored(synthesize(EVERYTHING), MONDAY, watched="ControllerNotRunning") as it:
+    with MonitoredCluster(synthesize(EVERYTHING), MONDAY, watched="ControllerNotRunning") as it:
         it.runs_controller = False
         it.alarms = it.make_alarms(it.now, it.points)
-        it.live(4)
+        it.run_minutes(4)
         assert not it.fired
 
-        it.live(1)
+        it.run_minutes(1)
         assert it.fired
 
 
 @pytest.mark.parametrize("context", [EVERYTHING, {"etcd:backup_interval_min": 1440}], ids=["default", "daily backups"])
 def test_no_alarm_fires_for_a_new_cluster_at_any_minute_of_the_hour(context):
-    with Monitored(synthesize(context), MONDAY) as it:
+    with MonitoredCluster(synthesize(context), MONDAY) as it:
         it.deploy()
         created_at = it.now
-        it.live(50)
+        it.run_minutes(50)
         assert not it.fired
-        it.skip(50)
+        it.skip_hours(50)
         assert not it.fired
         assert {alarm.state for alarm in it.alarms.values()} == {OK}
         # Only hourly alarms depend on the time of day.
@@ -316,17 +316,17 @@ def test_no_alarm_fires_for_a_new_cluster_at_any_minute_of_the_hour(context):
 
 
 def test_no_alarm_fires_during_a_scheduled_stop():
-    with Monitored(synthesize(WORKING_HOURS), FRIDAY.replace(minute=30)) as it:
+    with MonitoredCluster(synthesize(WORKING_HOURS), FRIDAY.replace(minute=30)) as it:
         it.deploy()
-        it.live(90)
+        it.run_minutes(90)
         assert not it.world.in_service()
         assert not it.fired
-        it.skip(58)
+        it.skip_hours(58)
         # The alarms that skipped hours need an hour of data again.
         alarms, it.alarms = it.alarms, {}
-        it.live(50)
+        it.run_minutes(50)
         it.alarms = alarms
-        it.live(45)
+        it.run_minutes(45)
         assert len(it.world.in_service()) == 3
         assert not it.fired
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.templates import ROOT
+from lab.paths import ROOT
 
 
 @pytest.mark.parametrize(

@@ -16,8 +16,9 @@ from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cluster.api.clients import user_secret_name
 from etcd_aws_cluster.api.names import client_security_group_export
-from tests.infra.permissions import ACCOUNT, REGION, Call, Policies
-from tests.support.templates import ATTACHED, ROOT, SOMEWHERE, UNBUNDLED, lint, make_app, of_type, only
+from lab.paths import ROOT
+from tests.infra.permissions import ACCOUNT, REGION, IamCall, Policies
+from tests.support.templates import ATTACHED, SOMEWHERE, UNBUNDLED, lint, make_app, of_type, only
 
 SHOP = ROOT / "examples" / "shop"
 GET_SECRET = "secretsmanager:GetSecretValue"
@@ -96,13 +97,13 @@ def test_each_application_may_read_only_its_own_secret(templates):
     policies = Policies(template)
     (key,) = policies.arns("AWS::KMS::Key")
     calls = [
-        Call(name, GET_SECRET, secret, allowed=f"User{name}" in secret)
+        IamCall(name, GET_SECRET, secret, allowed=f"User{name}" in secret)
         for name in APPLICATIONS
         for secret in policies.arns("AWS::SecretsManager::Secret")
     ]
 
     assert sum(call.allowed for call in calls) == len(APPLICATIONS)
-    assert policies.wrong(calls) == []
+    assert policies.mismatches(calls) == []
     for name in APPLICATIONS:
         (policy,) = (body for id_, body in of_type(template, "AWS::IAM::Policy").items() if id_.startswith(name))
         statements = policies.resolved(policy["Properties"]["PolicyDocument"])["Statement"]
@@ -178,7 +179,7 @@ def test_another_repository_needs_only_the_outputs(tmp_path, monkeypatch):
     assert function["Environment"]["Variables"] == {"ETCD_SECRET": user_secret_name("orders", "shop")}
     secrets = f"arn:aws:secretsmanager:{REGION}:{ACCOUNT}:secret"
     calls = [
-        Call("Function", GET_SECRET, f"{secrets}:{user_secret_name('orders', user)}-AbCdEf", allowed=user == "shop")
+        IamCall("Function", GET_SECRET, f"{secrets}:{user_secret_name('orders', user)}-AbCdEf", allowed=user == "shop")
         for user in ("shop", "shop-admin", "shops", "etcd-aws")
     ]
-    assert Policies(template).wrong(calls) == []
+    assert Policies(template).mismatches(calls) == []

@@ -9,10 +9,11 @@ import pytest
 
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.api.names import stack_name
+from lab.paths import ROOT
 from tests.infra.permissions import ACCOUNT, REGION, Policies
 from tests.infra.protected import PAGE, PROTECTED
 from tests.support.grants import grants_of
-from tests.support.templates import ENDPOINTS, ROOT, of_type, only, synthesize
+from tests.support.templates import ENDPOINTS, of_type, only, synthesize
 
 FLATCAR = {
     "etcd:operating_system": "flatcar",

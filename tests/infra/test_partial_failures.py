@@ -14,8 +14,8 @@ import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
 from tests.infra.faults import Situation, Trait, situations
-from tests.infra.incident import Incident, Minute
-from tests.infra.incident_rules import MAX_MINUTES, RULES, Story
+from tests.infra.incident import IncidentRecorder, Minute
+from tests.infra.incident_rules import MAX_MINUTES, RULES, Timeline
 from tests.support.templates import HTTPS, synthesize
 
 SETTINGS = HTTPS | {"etcd:continuous_backup": True, "etcd:auth": True, "etcd:etcd_version": "3.7"}
@@ -30,41 +30,41 @@ def template():
 
 @pytest.fixture
 def incident(template):
-    with Incident(template, datetime(2027, 1, 4, 18, 1, tzinfo=UTC)) as incident:
+    with IncidentRecorder(template, datetime(2027, 1, 4, 18, 1, tzinfo=UTC)) as incident:
         incident.deploy()
-        incident.live(2)
+        incident.run_minutes(2)
         yield incident
 
 
-def follow(incident: Incident, situation: Situation) -> Story:
+def follow(incident: IncidentRecorder, situation: Situation) -> Timeline:
     """Begin a situation, and follow it until it is cured or somebody is paged."""
     incident.skip_backups()
     world = incident.world
     world.group.desired = situation.size
     while not world.is_as_desired():
-        incident.live(2)
+        incident.run_minutes(2)
     members = frozenset(world.voters())
     replaceable = situation.replaceable(incident)
     at_fault = situation.begin(incident)
 
     asked_after_min = times_to_ask(situation)
     minutes = []
-    answers = {}
+    reports = {}
     for number in range(1, MAX_MINUTES + 1):
         minutes.append(incident.record_minute())
         is_last = number == MAX_MINUTES or is_over(situation, minutes, at_fault)
-        if (is_last or number in asked_after_min) and (current_answers := incident.ask()):
-            answers[number] = current_answers
+        if (is_last or number in asked_after_min) and (report := incident.operator_report()):
+            reports[number] = report
         if is_last:
             break
-    return Story(situation, members, at_fault, replaceable, minutes, answers)
+    return Timeline(situation, members, at_fault, replaceable, minutes, reports)
 
 
 def times_to_ask(situation: Situation) -> Sequence[int]:
     """Return after which minutes the operator asks, besides the last. Asking takes longer than a minute's run."""
     if len(situation.names) > 1:
         return (5,)
-    if situation.count(Trait.RESTARTS):  # the member may run whenever the operator asks
+    if situation.has_any(Trait.RESTARTS):  # the member may run whenever the operator asks
         return (1, 2, 3, 4, 5, MINUTES)
     return (1, 4, MINUTES)
 
@@ -80,22 +80,22 @@ def is_over(situation: Situation, minutes: Sequence[Minute], at_fault: set[str])
     return all(minute.is_settled and not minute.voters & at_fault for minute in minutes[-_QUIET_MIN:])
 
 
-def describe(story: Story) -> Iterator[str]:
-    for number, minute in enumerate(story.minutes, 1):
+def describe(timeline: Timeline) -> Iterator[str]:
+    for number, minute in enumerate(timeline.minutes, 1):
         yield (
             f"Minute {number}: no writes {minute.outage_share:.0%}, failing {sorted(minute.failing)}, "
             f"voters {sorted(minute.voters)}, alarms {sorted(minute.alarms)}"
         )
-        if answers := story.answers.get(number):
-            yield f"{answers.status}Guard: {answers.guard}\nWindow: {answers.window}\nRestore: {answers.restore}\n"
+        if report := timeline.reports.get(number):
+            yield f"{report.status}Guard: {report.guard}\nWindow: {report.window}\nRestore: {report.restore}\n"
 
 
 @pytest.mark.parametrize("situation", list(situations()), ids=str)
 def test_actions_and_words_agree_with_what_clients_experience(incident, situation):
-    story = follow(incident, situation)
+    timeline = follow(incident, situation)
 
-    print(*describe(story), sep="\n")  # noqa: T201 - pytest shows it after a failure
-    violations = sorted({violation for rule in RULES for violation in rule(story)})
+    print(*describe(timeline), sep="\n")  # noqa: T201 - pytest shows it after a failure
+    violations = sorted({violation for rule in RULES for violation in rule(timeline)})
     assert not violations, "; ".join(violations)
 
 
@@ -106,7 +106,7 @@ def test_a_quorum_that_cannot_be_confirmed_pages_although_clients_can_write(inci
     *_, minute = incident.record(3)
 
     assert (minute.outage_share, minute.pages) == (0, {"QuorumLost"})
-    assert "NO QUORUM CONFIRMED" in incident.ask().status
+    assert "NO QUORUM CONFIRMED" in incident.operator_report().status
 
 
 @pytest.mark.parametrize(

@@ -6,9 +6,10 @@ import json
 import re
 
 from etcd_aws_cluster.api.clients import FUNCTIONS_USER, user_secret_name
-from tests.infra.permissions import ACCOUNT, REGION, Call, Policies
+from lab.paths import ROOT
+from tests.infra.permissions import ACCOUNT, REGION, IamCall, Policies
 from tests.support.grants import grants_of
-from tests.support.templates import HTTPS, ROOT, of_type, synthesize, text
+from tests.support.templates import HTTPS, of_type, synthesize, text
 
 CONTROLLER, GUARD, HOSTS, SIGNER, DNS = "Controller", "Guard", "Members", "Certificates", "Dns"
 BACKUPS, STATUS, REPAIR = "Backups", "StatusFunction", "RepairFunction"
@@ -60,93 +61,99 @@ def test_each_role_may_do_its_work_and_nothing_else() -> None:
     describe = ["autoscaling:DescribeAutoScalingGroups", "autoscaling:DescribeInstanceRefreshes"]
     describe += ["autoscaling:DescribeLifecycleHooks", "autoscaling:DescribeWarmPool", "ec2:DescribeInstances"]
     table = [
-        *(Call(role, action, "*") for role in (CONTROLLER, GUARD) for action in describe),
-        Call(CONTROLLER, "ec2:DescribeInstanceStatus", "*"),
-        Call(CONTROLLER, "autoscaling:CancelInstanceRefresh", own),
-        Call(CONTROLLER, "autoscaling:CompleteLifecycleAction", own),
-        Call(CONTROLLER, "autoscaling:RecordLifecycleActionHeartbeat", own),
-        Call(CONTROLLER, "autoscaling:SetInstanceHealth", own),
-        Call(CONTROLLER, "autoscaling:SetInstanceHealth", other, allowed=False),
-        *(Call(role, "ssm:GetParameters", record) for role in (CONTROLLER, GUARD)),
-        Call(CONTROLLER, "ssm:PutParameter", record),
-        Call(CONTROLLER, "ssm:PutParameter", parameter("etcd-aws-cluster/etcd/generations/1/outcome")),
-        Call(CONTROLLER, "ssm:PutParameter", others_record, allowed=False),
-        *(Call(CONTROLLER, f"ssm:Delete{what}", record, allowed=False) for what in ("Parameter", "Parameters")),
-        Call(CONTROLLER, "ssm:DeleteParameters", parameter("etcd-aws-cluster/etcd/generations/11/outcome")),
-        Call(CONTROLLER, "sqs:ReceiveMessage", queue),
-        Call(CONTROLLER, "sqs:DeleteMessage", queue),
-        Call(GUARD, "autoscaling:CancelInstanceRefresh", own, allowed=False),
-        Call(GUARD, "ec2:DescribeLaunchTemplates", "*"),
-        Call(GUARD, "ssm:PutParameter", record, allowed=False),
+        *(IamCall(role, action, "*") for role in (CONTROLLER, GUARD) for action in describe),
+        IamCall(CONTROLLER, "ec2:DescribeInstanceStatus", "*"),
+        IamCall(CONTROLLER, "autoscaling:CancelInstanceRefresh", own),
+        IamCall(CONTROLLER, "autoscaling:CompleteLifecycleAction", own),
+        IamCall(CONTROLLER, "autoscaling:RecordLifecycleActionHeartbeat", own),
+        IamCall(CONTROLLER, "autoscaling:SetInstanceHealth", own),
+        IamCall(CONTROLLER, "autoscaling:SetInstanceHealth", other, allowed=False),
+        *(IamCall(role, "ssm:GetParameters", record) for role in (CONTROLLER, GUARD)),
+        IamCall(CONTROLLER, "ssm:PutParameter", record),
+        IamCall(CONTROLLER, "ssm:PutParameter", parameter("etcd-aws-cluster/etcd/generations/1/outcome")),
+        IamCall(CONTROLLER, "ssm:PutParameter", others_record, allowed=False),
+        *(IamCall(CONTROLLER, f"ssm:Delete{what}", record, allowed=False) for what in ("Parameter", "Parameters")),
+        IamCall(CONTROLLER, "ssm:DeleteParameters", parameter("etcd-aws-cluster/etcd/generations/11/outcome")),
+        IamCall(CONTROLLER, "sqs:ReceiveMessage", queue),
+        IamCall(CONTROLLER, "sqs:DeleteMessage", queue),
+        IamCall(GUARD, "autoscaling:CancelInstanceRefresh", own, allowed=False),
+        IamCall(GUARD, "ec2:DescribeLaunchTemplates", "*"),
+        IamCall(GUARD, "ssm:PutParameter", record, allowed=False),
         # Hosts
-        Call(HOSTS, "ssm:GetParameter", record),
-        Call(HOSTS, "ssm:GetParameter", others_record, allowed=False),
-        Call(HOSTS, "ssm:PutParameter", record, allowed=False),
-        Call(HOSTS, "autoscaling:DescribeAutoScalingGroups", "*", allowed=False),
-        Call(HOSTS, "s3:GetObject", "arn:aws:s3:::archives/etcd.tar.gz"),
-        Call(HOSTS, "s3:GetObject", "arn:aws:s3:::archives/other.tar.gz", allowed=False),
-        Call(HOSTS, "s3:GetObject", f"{ASSETS}/{'0' * 64}.pyz"),  # any version of the agent
-        Call(HOSTS, "s3:GetObject", f"{ASSETS}/{'0' * 64}.zip", allowed=False),  # the code of functions
-        Call(HOSTS, "s3:PutObject", f"{ASSETS}/{'0' * 64}.pyz", allowed=False),
-        Call(HOSTS, "ssmmessages:OpenDataChannel", "*"),
-        Call(HOSTS, "ssm:StartSession", "*", allowed=False),
-        *(Call(HOSTS, f"logs:{action}", f"{log}:log-stream:i-1") for action in ("CreateLogStream", "PutLogEvents")),
-        Call(HOSTS, "logs:PutLogEvents", f"{others_log}:log-stream:i-1", allowed=False),
-        Call(HOSTS, "logs:CreateLogGroup", log, allowed=False),
+        IamCall(HOSTS, "ssm:GetParameter", record),
+        IamCall(HOSTS, "ssm:GetParameter", others_record, allowed=False),
+        IamCall(HOSTS, "ssm:PutParameter", record, allowed=False),
+        IamCall(HOSTS, "autoscaling:DescribeAutoScalingGroups", "*", allowed=False),
+        IamCall(HOSTS, "s3:GetObject", "arn:aws:s3:::archives/etcd.tar.gz"),
+        IamCall(HOSTS, "s3:GetObject", "arn:aws:s3:::archives/other.tar.gz", allowed=False),
+        IamCall(HOSTS, "s3:GetObject", f"{ASSETS}/{'0' * 64}.pyz"),  # any version of the agent
+        IamCall(HOSTS, "s3:GetObject", f"{ASSETS}/{'0' * 64}.zip", allowed=False),  # the code of functions
+        IamCall(HOSTS, "s3:PutObject", f"{ASSETS}/{'0' * 64}.pyz", allowed=False),
+        IamCall(HOSTS, "ssmmessages:OpenDataChannel", "*"),
+        IamCall(HOSTS, "ssm:StartSession", "*", allowed=False),
+        *(IamCall(HOSTS, f"logs:{action}", f"{log}:log-stream:i-1") for action in ("CreateLogStream", "PutLogEvents")),
+        IamCall(HOSTS, "logs:PutLogEvents", f"{others_log}:log-stream:i-1", allowed=False),
+        IamCall(HOSTS, "logs:CreateLogGroup", log, allowed=False),
         # The CA, the etcd user's password, and certificates
-        *(Call(SIGNER, f"secretsmanager:{action}SecretValue", ca) for action in ("Get", "Put")),
-        *(Call(role, "secretsmanager:GetSecretValue", ca, allowed=False) for role in (CONTROLLER, GUARD, HOSTS, DNS)),
-        *(Call(role, "secretsmanager:GetSecretValue", USER) for role in (CONTROLLER, GUARD)),
-        *(Call(role, "secretsmanager:GetSecretValue", USER, allowed=False) for role in (HOSTS, SIGNER, DNS)),
-        *(Call(role, "lambda:InvokeFunction", signer) for role in (CONTROLLER, GUARD, HOSTS, CLIENT)),
-        *(Call(role, "lambda:InvokeFunction", signer, allowed=False) for role in (STRANGER, DNS)),
-        *(Call(role, "lambda:InvokeFunction", controller, allowed=False) for role in (CLIENT, HOSTS)),
-        Call(SIGNER, "iam:GetRole", policies.arn(member_role)),
-        Call(SIGNER, "autoscaling:DescribeAutoScalingInstances", "*"),
-        Call(SIGNER, "ec2:DescribeInstances", "*"),
-        Call(SIGNER, "ssm:PutParameter", record, allowed=False),
+        *(IamCall(SIGNER, f"secretsmanager:{action}SecretValue", ca) for action in ("Get", "Put")),
+        *(
+            IamCall(role, "secretsmanager:GetSecretValue", ca, allowed=False)
+            for role in (CONTROLLER, GUARD, HOSTS, DNS)
+        ),
+        *(IamCall(role, "secretsmanager:GetSecretValue", USER) for role in (CONTROLLER, GUARD)),
+        *(IamCall(role, "secretsmanager:GetSecretValue", USER, allowed=False) for role in (HOSTS, SIGNER, DNS)),
+        *(IamCall(role, "lambda:InvokeFunction", signer) for role in (CONTROLLER, GUARD, HOSTS, CLIENT)),
+        *(IamCall(role, "lambda:InvokeFunction", signer, allowed=False) for role in (STRANGER, DNS)),
+        *(IamCall(role, "lambda:InvokeFunction", controller, allowed=False) for role in (CLIENT, HOSTS)),
+        IamCall(SIGNER, "iam:GetRole", policies.arn(member_role)),
+        IamCall(SIGNER, "autoscaling:DescribeAutoScalingInstances", "*"),
+        IamCall(SIGNER, "ec2:DescribeInstances", "*"),
+        IamCall(SIGNER, "ssm:PutParameter", record, allowed=False),
         # DNS
-        *(Call(role, "route53:ListResourceRecordSets", ZONE) for role in (CONTROLLER, DNS)),
-        *(Call(role, change, ZONE, context=records("etcd.example.internal")) for role in (CONTROLLER, DNS)),
-        Call(CONTROLLER, change, ZONE, context=records("i-1.etcd.example.internal", "etcd.example.internal")),
-        Call(
+        *(IamCall(role, "route53:ListResourceRecordSets", ZONE) for role in (CONTROLLER, DNS)),
+        *(IamCall(role, change, ZONE, context=records("etcd.example.internal")) for role in (CONTROLLER, DNS)),
+        IamCall(CONTROLLER, change, ZONE, context=records("i-1.etcd.example.internal", "etcd.example.internal")),
+        IamCall(
             CONTROLLER, change, ZONE, allowed=False, context=records("etcd.example.internal", "orders.example.internal")
         ),
-        Call(CONTROLLER, change, ZONE, allowed=False),
+        IamCall(CONTROLLER, change, ZONE, allowed=False),
         # Events
         *(
-            Call("events.amazonaws.com", "sqs:SendMessage", queue, context={"aws:SourceArn": rule})
+            IamCall("events.amazonaws.com", "sqs:SendMessage", queue, context={"aws:SourceArn": rule})
             for rule in policies.arns("AWS::Events::Rule", CONTROLLER)
         ),
         # Snapshots
-        *(Call(BACKUPS, f"s3:{action}", snapshot) for action in ("PutObject", "GetObject", "GetObjectVersion")),
-        Call(CONTROLLER, "lambda:InvokeFunction", f"{signer.rpartition(':')[0]}:etcd-backup-etcd"),
-        Call(BACKUPS, "ssm:PutParameter", parameter("etcd-aws-cluster/etcd/last-backup")),
-        Call(BACKUPS, "s3:ListBucketVersions", bucket),
-        Call(BACKUPS, "s3:DeleteObjectVersion", snapshot, allowed=False),
-        Call(BACKUPS, "ssm:GetParameters", record),
-        Call(BACKUPS, "ssm:PutParameter", record, allowed=False),
-        Call(HOSTS, "s3:GetObjectVersion", snapshot),
-        Call(HOSTS, "s3:PutObject", snapshot, allowed=False),
-        Call(CONTROLLER, "s3:GetObjectVersion", snapshot, allowed=False),
+        *(IamCall(BACKUPS, f"s3:{action}", snapshot) for action in ("PutObject", "GetObject", "GetObjectVersion")),
+        IamCall(CONTROLLER, "lambda:InvokeFunction", f"{signer.rpartition(':')[0]}:etcd-backup-etcd"),
+        IamCall(BACKUPS, "ssm:PutParameter", parameter("etcd-aws-cluster/etcd/last-backup")),
+        IamCall(BACKUPS, "s3:ListBucketVersions", bucket),
+        IamCall(BACKUPS, "s3:DeleteObjectVersion", snapshot, allowed=False),
+        IamCall(BACKUPS, "ssm:GetParameters", record),
+        IamCall(BACKUPS, "ssm:PutParameter", record, allowed=False),
+        IamCall(HOSTS, "s3:GetObjectVersion", snapshot),
+        IamCall(HOSTS, "s3:PutObject", snapshot, allowed=False),
+        IamCall(CONTROLLER, "s3:GetObjectVersion", snapshot, allowed=False),
         # The status
-        *(Call(STATUS, action, "*") for action in [*describe, "cloudwatch:DescribeAlarms"]),
-        Call(STATUS, "ssm:GetParameters", record),
-        Call(STATUS, "ssm:GetParameters", others_record, allowed=False),
-        Call(STATUS, "s3:ListBucketVersions", bucket),
-        Call(STATUS, "s3:GetObjectVersion", snapshot, allowed=False),
-        Call(STATUS, "lambda:InvokeFunction", signer),
+        *(IamCall(STATUS, action, "*") for action in [*describe, "cloudwatch:DescribeAlarms"]),
+        IamCall(STATUS, "ssm:GetParameters", record),
+        IamCall(STATUS, "ssm:GetParameters", others_record, allowed=False),
+        IamCall(STATUS, "s3:ListBucketVersions", bucket),
+        IamCall(STATUS, "s3:GetObjectVersion", snapshot, allowed=False),
+        IamCall(STATUS, "lambda:InvokeFunction", signer),
         # Repairs
-        *(Call(role, "ec2:DescribeInstanceTypes", "*") for role in (CONTROLLER, STATUS, REPAIR)),
-        *(Call(REPAIR, action, "*") for action in ("autoscaling:DescribeAutoScalingGroups", "ec2:DescribeInstances")),
-        Call(REPAIR, "s3:GetObjectVersion", snapshot),
-        Call(REPAIR, "s3:PutObject", snapshot, allowed=False),
-        *(Call(REPAIR, f"ssm:{action}", record) for action in ("GetParameters", "GetParameterHistory")),
-        Call(REPAIR, "ssm:GetParameterHistory", others_record, allowed=False),
-        Call(REPAIR, "ssm:PutParameter", record, allowed=False),
-        Call(REPAIR, "lambda:InvokeFunction", signer),
+        *(IamCall(role, "ec2:DescribeInstanceTypes", "*") for role in (CONTROLLER, STATUS, REPAIR)),
+        *(
+            IamCall(REPAIR, action, "*")
+            for action in ("autoscaling:DescribeAutoScalingGroups", "ec2:DescribeInstances")
+        ),
+        IamCall(REPAIR, "s3:GetObjectVersion", snapshot),
+        IamCall(REPAIR, "s3:PutObject", snapshot, allowed=False),
+        *(IamCall(REPAIR, f"ssm:{action}", record) for action in ("GetParameters", "GetParameterHistory")),
+        IamCall(REPAIR, "ssm:GetParameterHistory", others_record, allowed=False),
+        IamCall(REPAIR, "ssm:PutParameter", record, allowed=False),
+        IamCall(REPAIR, "lambda:InvokeFunction", signer),
     ]
-    assert policies.wrong(table) == []
+    assert policies.mismatches(table) == []
 
 
 def test_the_status_function_has_no_permission_to_change_anything() -> None:
@@ -168,13 +175,13 @@ def test_your_own_certificates_are_readable_only_by_their_owners() -> None:
     )
     controllers = parameter("tls/controller")
     table = [
-        *(Call(role, "ssm:GetParameter", controllers) for role in (CONTROLLER, GUARD)),
-        Call(HOSTS, "ssm:GetParameter", controllers, allowed=False),
-        Call(HOSTS, "secretsmanager:GetSecretValue", f"{hosts}/i-1"),
-        Call(HOSTS, "secretsmanager:GetSecretValue", f"{hosts}/i-1-AbCdEf"),
-        Call(CONTROLLER, "secretsmanager:GetSecretValue", f"{hosts}/i-1", allowed=False),
+        *(IamCall(role, "ssm:GetParameter", controllers) for role in (CONTROLLER, GUARD)),
+        IamCall(HOSTS, "ssm:GetParameter", controllers, allowed=False),
+        IamCall(HOSTS, "secretsmanager:GetSecretValue", f"{hosts}/i-1"),
+        IamCall(HOSTS, "secretsmanager:GetSecretValue", f"{hosts}/i-1-AbCdEf"),
+        IamCall(CONTROLLER, "secretsmanager:GetSecretValue", f"{hosts}/i-1", allowed=False),
     ]
-    assert Policies(template).wrong(table) == []
+    assert Policies(template).mismatches(table) == []
 
 
 def test_the_agents_url_is_in_the_bucket_that_hosts_may_read() -> None:
@@ -200,22 +207,22 @@ def test_the_policy_in_the_documentation_keeps_others_away_from_members_and_reco
     member, other = ({f"ssm:resourceTag/{tag}": "orders"} for tag in ("etcd-aws-cluster", "Name"))
     table = [
         *(
-            Call("Developers", action, instance, allowed=tags is other, context=tags)
+            IamCall("Developers", action, instance, allowed=tags is other, context=tags)
             for action in ("ssm:StartSession", "ssm:SendCommand")
             for tags in (member, other)
         ),
         *(
-            Call("Developers", action, parameter(name), allowed=name == "other")
+            IamCall("Developers", action, parameter(name), allowed=name == "other")
             for action in ("ssm:PutParameter", "ssm:DeleteParameter", "ssm:DeleteParameters")
             for name in ("etcd-aws-cluster/orders/record", "etcd-aws-clients/orders/app", "other")
         ),
-        Call("Developers", "ssm:GetParameter", parameter("etcd-aws-cluster/orders/record")),
+        IamCall("Developers", "ssm:GetParameter", parameter("etcd-aws-cluster/orders/record")),
         *(
-            Call("Developers", "lambda:InvokeFunction", f"{function}-orders", allowed="repair" not in function)
+            IamCall("Developers", "lambda:InvokeFunction", f"{function}-orders", allowed="repair" not in function)
             for function in (f"arn:aws:lambda:{REGION}:{ACCOUNT}:function:etcd-{name}" for name in ("repair", "status"))
         ),
         *(
-            Call("Developers", action, f"arn:aws:{resource}", allowed=False)
+            IamCall("Developers", action, f"arn:aws:{resource}", allowed=False)
             for action, resource in {
                 "lambda:InvokeFunction": f"lambda:{REGION}:{ACCOUNT}:function:etcd-aws-cluster-orders-GuardFunction9C",
                 "s3:PutLifecycleConfiguration": "s3:::etcd-aws-cluster-orders-backupsbucket2936a3aa-x",
@@ -225,4 +232,4 @@ def test_the_policy_in_the_documentation_keeps_others_away_from_members_and_reco
             }.items()
         ),
     ]
-    assert policies.wrong(table) == []
+    assert policies.mismatches(table) == []

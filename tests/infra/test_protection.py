@@ -9,9 +9,10 @@ import pytest
 
 from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
-from tests.infra.permissions import Call
+from lab.paths import ROOT
+from tests.infra.permissions import IamCall
 from tests.infra.protected import KEY, PAGE, actions_by_role, with_admins
-from tests.support.templates import ROOT, lint, make_stack, of_type, only
+from tests.support.templates import lint, make_stack, of_type, only
 
 REVIEW = (ROOT / "docs" / "contributing" / "security-review.md").read_text(encoding="utf-8")
 
@@ -84,26 +85,26 @@ def test_only_the_signer_reads_and_writes_the_ca_and_cloudformation_can_manage_i
     by_id = {"secretsmanager:VersionId": "certificate-authority-generation-0001"}
     managing = ("DescribeSecret", "GetSecretValue", "UpdateSecret", "TagResource", "PutResourcePolicy", "DeleteSecret")
     calls = [
-        Call("CertificatesFunction", "secretsmanager:GetSecretValue", secret, context=by_id),
-        Call("CertificatesFunction", "secretsmanager:PutSecretValue", secret),
+        IamCall("CertificatesFunction", "secretsmanager:GetSecretValue", secret, context=by_id),
+        IamCall("CertificatesFunction", "secretsmanager:PutSecretValue", secret),
         *(
-            Call("Admin", "secretsmanager:GetSecretValue", secret, allowed=False, context=context)
+            IamCall("Admin", "secretsmanager:GetSecretValue", secret, allowed=False, context=context)
             for context in (by_id, {"secretsmanager:VersionStage": "generation-1"})
         ),
         *(
-            Call("Admin", f"secretsmanager:{each}", secret, allowed=False)
+            IamCall("Admin", f"secretsmanager:{each}", secret, allowed=False)
             for each in ("PutSecretValue", "UpdateSecretVersionStage", "RotateSecret")
         ),
-        *(Call("Admin", f"secretsmanager:{each}", secret) for each in managing),
+        *(IamCall("Admin", f"secretsmanager:{each}", secret) for each in managing),
     ]
-    assert policies.wrong(calls) == []
+    assert policies.mismatches(calls) == []
 
 
 def test_a_role_that_may_read_all_secrets_reads_the_functions_password(protected_template):
     """The schema of AWS::SecretsManager::Secret lists GetSecretValue for an update, so the stack cannot deny it."""
     policies = with_admins(protected_template, "Admin")
     (secret,) = policies.arns("AWS::SecretsManager::Secret", "ClientsUseretcdaws")
-    assert policies.wrong([Call("Admin", "secretsmanager:GetSecretValue", secret)]) == []
+    assert policies.mismatches([IamCall("Admin", "secretsmanager:GetSecretValue", secret)]) == []
     assert "Anyone who can read or write the secret `etcd-aws-cluster/CLUSTER/users/etcd-aws`" in PAGE
 
 

@@ -9,7 +9,7 @@ from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.core.errors import EtcdError
 from tests.infra.setting_changes import ACCEPTED, CHANGES
-from tests.infra.updates import Cluster, Template, changed_checks
+from tests.infra.updates import ClusterUnderUpdate, StackTemplate, changed_checks
 
 pytestmark = pytest.mark.filterwarnings(
     "ignore:No application metrics to publish",
@@ -25,8 +25,8 @@ def assert_answer(answer, expected):
 
 
 def templates_of(change):
-    before = Template(change.before)
-    after = Template(change.after)
+    before = StackTemplate(change.before)
+    after = StackTemplate(change.after)
     if after.replaces_members_of(before):
         after.launch_template_id = "lt-2"
     return before, after
@@ -56,7 +56,7 @@ def test_a_change_gets_its_answer_and_is_rolled_back(change):
 
 def check_running_cluster(change, monkeypatch):
     before, after = templates_of(change)
-    cluster = Cluster(monkeypatch, before)
+    cluster = ClusterUnderUpdate(monkeypatch, before)
 
     assert_answer(cluster.update(before, after), change.running)
     if change.running == ACCEPTED:
@@ -69,7 +69,7 @@ def check_running_cluster(change, monkeypatch):
 
 def check_stopped_cluster(change, monkeypatch):
     before, after = templates_of(change)
-    cluster = Cluster(monkeypatch, before)
+    cluster = ClusterUnderUpdate(monkeypatch, before)
     cluster.stop()
 
     assert_answer(cluster.update(before, after), change.stopped)
@@ -87,7 +87,7 @@ def check_replaced_members(change, monkeypatch):
         return
     before.launch_template_id = "lt-0"
     after.launch_template_id = "lt-1"
-    cluster = Cluster(monkeypatch, after)
+    cluster = ClusterUnderUpdate(monkeypatch, after)
     cluster.kill(0)
 
     assert_answer(cluster.roll_back(after, before, changed_checks(before, after)), change.late_rollback)
@@ -98,7 +98,7 @@ def test_a_completed_downgrade_is_rolled_back_without_a_snapshot(monkeypatch):
     before, after = templates_of(CHANGES["an older patch release"])
     before.launch_template_id = "lt-0"
     after.launch_template_id = "lt-1"
-    cluster = Cluster(monkeypatch, after)
+    cluster = ClusterUnderUpdate(monkeypatch, after)
     cluster.etcd.on_snapshot = Mock(side_effect=EtcdError("the snapshot broke off"))
 
     assert cluster.roll_back(after, before, changed_checks(before, after)) == ACCEPTED

@@ -15,8 +15,9 @@ from aws_cdk.assertions import Annotations, Match, Template
 
 from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.settings.model import SettingsError
+from lab.paths import ROOT
 from tests.infra.endpoints import ranges_admitted_to_endpoints
-from tests.support.templates import ROOT, UNBUNDLED, check_app_with_cdk_nag, lint, of_type, only, text, without_archives
+from tests.support.templates import UNBUNDLED, check_app_with_cdk_nag, lint, of_type, only, text, without_archives
 
 PRIVATE_RANGES = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10"]
 WITHOUT_INTERNET = {"egress": "endpoints", "etcd_url": "s3://archives/etcd.tar.gz"}

@@ -12,9 +12,10 @@ from etcd_aws.commands.template.settings_file import SOME_SUBNET, SOME_VPC, Sett
 from etcd_aws.commands.template.synth import FLAGS, synthesize
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cdk.support.resource_counts import count_stack_resources
+from lab.paths import ROOT
 from tests.fakes.fake_session import PLACE, ScriptedSession
 from tests.infra.endpoints import ranges_admitted_to_endpoints
-from tests.support.templates import ENDPOINTS, ROOT, UNBUNDLED, lint, make_stack, only
+from tests.support.templates import ENDPOINTS, UNBUNDLED, lint, make_stack, only
 
 
 def test_the_plain_template_uses_the_same_feature_flags_and_cdk_version_as_a_clone() -> None:

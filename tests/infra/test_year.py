@@ -7,9 +7,9 @@ import pytest
 from etcd_aws.commands.init.account_limits import Advice
 from etcd_aws.commands.init.unattended import recommendations
 from etcd_aws_cluster.api.snapshots import KEPT_DAYS
+from lab.paths import ROOT
 from tests.infra.year import events
 from tests.infra.year.calendar import RECOMMENDED, simulate, start_cluster
-from tests.support.templates import ROOT
 
 
 def test_a_year_needs_a_person_only_to_deploy_a_newer_etcd():
@@ -51,13 +51,13 @@ def test_the_simulation_reports_a_page(cluster):
     cluster.world.pause(minutes=60)
     cluster.world.stop_for_good(cluster.world.group.in_service()[0])
 
-    cluster.live(16)
+    cluster.run_minutes(16)
 
     assert [page.alarm for page in cluster.report.pages] == ["QuorumAtRisk"]
 
 
 def test_the_simulation_reports_backups_that_have_stopped(cluster):
-    cluster.live(2)
+    cluster.run_minutes(2)
     cluster.runs_backups = False
 
     cluster.wait_until(cluster.now + 2 * 24 * 3600)

@@ -1,4 +1,4 @@
-"""Plays CloudFormation's update of one template to another, against the real handlers of the custom resources.
+"""Simulates CloudFormation's update of one template to another, against the real handlers of the custom resources.
 
 CloudFormation updates a function and its policy before it calls the function, in a rollback too. So each handler has
 the environment, the permissions and the routes of the template that the stack is changing to.
@@ -36,7 +36,7 @@ _HANDLERS = {
     GUARD: guard.handle,
     "Custom::EtcdSnapshot": backup.handle,
 }
-"""The custom resources that judge a change. The others only copy etcd's archive, fill secrets or check a new key."""
+"""The custom resources that can refuse a change. The others copy etcd's archive, fill secrets or check a new key."""
 _ACTIONS = {
     "invoke": "InvokeFunction",
     "upload_fileobj": "PutObject",
@@ -71,7 +71,7 @@ def _lookups():
     }
 
 
-class Template:
+class StackTemplate:
     """The template of some settings. A resource's physical ID is its logical ID.
 
     Attributes:
@@ -106,7 +106,7 @@ class Template:
         """Return the function with this name, ARN or handler, or None."""
         for logical_id, properties in self.functions.items():
             if name in {logical_id, f"{logical_id}.Arn", properties.get("FunctionName"), properties["Handler"]}:
-                return Function(self, logical_id, properties)
+                return TemplateFunction(self, logical_id, properties)
         return None
 
     def _resources(self, resource_type):
@@ -131,10 +131,10 @@ class Template:
         return value if isinstance(value, str) else json.dumps(value)
 
 
-class Function(NamedTuple):
+class TemplateFunction(NamedTuple):
     """A Lambda function of a template."""
 
-    template: Template
+    template: StackTemplate
     logical_id: str
     properties: dict
 
@@ -208,14 +208,14 @@ class _CheckedClient:
         return [request["StackName"]] if "StackName" in request else []
 
 
-class Request(NamedTuple):
+class ResourceRequest(NamedTuple):
     """A request that an update has sent, and that its rollback has to undo."""
 
     logical_id: str
     resource_type: str
 
 
-class Cluster(LambdaHarness):
+class ClusterUnderUpdate(LambdaHarness):
     """A cluster with 100 MiB of data, which has been deployed with a template.
 
     Attributes:
@@ -274,6 +274,7 @@ class Cluster(LambdaHarness):
         return ""
 
     def _send(self, request, old_template, new_template):
+        """Send a request to its resource's handler. Return the refusal, or an empty string."""
         old = old_template.properties(request.logical_id)
         new = new_template.properties(request.logical_id)
         handler = _HANDLERS[request.resource_type]
@@ -287,6 +288,7 @@ class Cluster(LambdaHarness):
 
     @contextmanager
     def _running(self, function):
+        """Give the code in this context the function's environment, routes and permissions."""
         environment = dict(function.environment)
         if "SETTINGS" in environment:  # the fake store has no prefix
             environment["SETTINGS"] = json.dumps(json.loads(environment["SETTINGS"]) | {"parameter_prefix": ""})
@@ -299,6 +301,7 @@ class Cluster(LambdaHarness):
         backup._connect.cache_clear()
 
     def _invoke(self, **invocation):
+        """Handle one function's invocation of another function."""
         function = self._running_functions[-1].template.function(invocation["FunctionName"])
         event = json.loads(invocation["Payload"])
         if "csr" in event:
@@ -314,7 +317,7 @@ class Cluster(LambdaHarness):
 def changed_checks(deployed, proposed):
     """Return the custom resources that CloudFormation creates or updates, in its order."""
     return [
-        Request(logical_id, resource_type)
+        ResourceRequest(logical_id, resource_type)
         for logical_id, resource_type in proposed.checks()
         if proposed.properties(logical_id) != deployed.properties(logical_id)
     ]

@@ -10,9 +10,10 @@ GUIDE = (ROOT / "docs" / "attach.md").read_text(encoding="utf-8")
 
 def blocks(heading, language, page=GUIDE):
     """Return the code blocks of one language in the section with this heading."""
-    section = page.partition(f"# {heading}\n")[2].partition("\n##")[0]
-    found = re.findall(rf"^ *```{language}\n(.*?)^ *```$", section, re.MULTILINE | re.DOTALL)
-    return [textwrap.dedent(block) for block in found]
+    _, _, after_heading = page.partition(f"# {heading}\n")
+    section, _, _ = after_heading.partition("\n##")
+    indented_blocks = re.findall(rf"^ *```{language}\n(.*?)^ *```$", section, re.MULTILINE | re.DOTALL)
+    return [textwrap.dedent(block) for block in indented_blocks]
 
 
 def filled_in(text, values):

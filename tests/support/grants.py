@@ -1,4 +1,4 @@
-"""What roles are granted, compared with what they did."""
+"""Compares the permissions that roles are granted with the calls that the lab has recorded."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Any
 
-_FREE = {"sts:GetCallerIdentity"}  # nobody needs a grant for it, says the API's reference
+_NEED_NO_GRANT = {"sts:GetCallerIdentity"}
 
 _POLLER = "Lambda's poller calls it, with the function's role"
 _INTERFACES = "Lambda calls it, to put the function into its subnets"
 _LOGS = "Lambda calls it, to write the function's log"
 _SSM_AGENT = "the Systems Manager agent calls it, and the lab's hosts have none"
 
-UNSEEN: Mapping[str, str] = {
+CALLED_BY_AWS: Mapping[str, str] = {
     "ec2:AssignPrivateIpAddresses": _INTERFACES,
     "ec2:CreateNetworkInterface": _INTERFACES,
     "ec2:DeleteNetworkInterface": _INTERFACES,
@@ -34,15 +34,16 @@ UNSEEN: Mapping[str, str] = {
     "ssmmessages:OpenControlChannel": _SSM_AGENT,
     "ssmmessages:OpenDataChannel": _SSM_AGENT,
 }
-"""Actions that no run of the lab shows, for AWS's own side calls them, with who does and why."""
+"""Actions that AWS calls on our behalf, so the lab never records them. Each value names the caller."""
 
 
 @dataclass(frozen=True, order=True)
 class Grant:
-    """One action on one resource, which may hold ``*``, that a role is granted.
+    """A role's permission for one action on one resource.
 
     Attributes:
-        role: its logical id.
+        role: The role's logical id.
+        resource: An ARN, which may contain wildcards.
     """
 
     role: str
@@ -50,15 +51,15 @@ class Grant:
     resource: str
 
     def covers(self, call: Mapping[str, Any]) -> bool:
-        """Whether a recorded call is one that this grants; its ``role`` is a logical id, too."""
+        """Whether this grant permits a recorded call. The call's ``role`` must be a logical id too."""
         if (call["role"], call["action"]) != (self.role, self.action):
             return False
-        # A call on a group of any id was recorded with a star in the id's place.
+        # The lab records a call on an Auto Scaling group with * in place of the group's id.
         return fnmatchcase(call["resource"], self.resource)
 
 
 def grants_of(role: str, document: Mapping[str, Any]) -> Iterator[Grant]:
-    """Yield what a policy document grants; one that denies grants nothing."""
+    """Yield the grants of a policy document. Deny statements are ignored."""
     for statement in as_list(document["Statement"]):
         if statement["Effect"] == "Allow":
             for action in as_list(statement["Action"]):
@@ -67,19 +68,20 @@ def grants_of(role: str, document: Mapping[str, Any]) -> Iterator[Grant]:
 
 
 def unused(grants: Iterable[Grant], calls: Iterable[Mapping[str, Any]]) -> list[Grant]:
-    """Return what was granted and never called, but for :data:`UNSEEN`."""
-    made = [call for call in calls if call["allowed"]]
-    return sorted(g for g in grants if g.action not in UNSEEN and not any(g.covers(call) for call in made))
+    """Return the grants that no call has used, except those for the actions in :data:`CALLED_BY_AWS`."""
+    allowed_calls = [call for call in calls if call["allowed"]]
+    observable = (grant for grant in grants if grant.action not in CALLED_BY_AWS)
+    return sorted(grant for grant in observable if not any(map(grant.covers, allowed_calls)))
 
 
 def not_granted(grants: Iterable[Grant], calls: Iterable[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
-    """Return the calls that were refused, or let through by something else than these grants."""
-    known = list(grants)
-    return [
-        call
-        for call in calls
-        if not call["allowed"] or not (call["action"] in _FREE or any(g.covers(call) for g in known))
-    ]
+    """Return the calls that were denied, or that were allowed by something other than these grants."""
+    grants = list(grants)
+
+    def is_granted(call: Mapping[str, Any]) -> bool:
+        return call["action"] in _NEED_NO_GRANT or any(grant.covers(call) for grant in grants)
+
+    return [call for call in calls if not call["allowed"] or not is_granted(call)]
 
 
 def as_list(value: Any) -> list[Any]:

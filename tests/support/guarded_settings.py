@@ -23,8 +23,11 @@ SECURE_SWITCHING = replace(SWITCHING, etcd_client_scheme="https", etcd_peer_sche
 SECURE = replace(SECURE_SWITCHING, tls_transition="false")
 
 
-def runs(text: str, cluster: str = "") -> Versions:
-    """Return what a member of that release says; ``cluster`` is the version that the cluster has agreed on."""
-    major, minor = (int(part) for part in text.split(".")[:2])
-    agreed = tuple(int(part) for part in cluster.split(".")) if cluster else (major, minor)
-    return Versions(server=(major, minor), cluster=(agreed[0], agreed[1]), text=text)
+def runs(release: str, cluster: str = "") -> Versions:
+    """Return the versions that a member reports. The cluster's version defaults to the release's minor version."""
+    return Versions(server=_minor_version(release), cluster=_minor_version(cluster or release), text=release)
+
+
+def _minor_version(version: str) -> tuple[int, int]:
+    major, minor, *_ = version.split(".")
+    return int(major), int(minor)

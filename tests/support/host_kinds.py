@@ -42,7 +42,7 @@ KILOBYTE_OF_FLAGS = (
     "--auth-token-ttl=300 --log-level=info --metrics=extensive --pre-vote=true --strict-reconfig-check=true "
     "--host-whitelist="
 ).ljust(1024, "a")
-UNKNOWN = DeployTimeValues(
+DEPLOY_TIME_VALUES = DeployTimeValues(
     region="ap-southeast-1",
     url_suffix="amazonaws.com.cn",
     agent_url=f"s3://cdk-hnb659fds-assets-111122223333-ap-southeast-1/{'0' * 64}.pyz",
@@ -51,12 +51,12 @@ UNKNOWN = DeployTimeValues(
 
 
 def settings_of(system: str, volume: str, scheme: str) -> Settings:
-    """The settings of a kind."""
+    """Return the settings for one kind of host."""
     return read_settings(SYSTEMS[system] | VOLUMES[volume] | SCHEMES[scheme])
 
 
 def read_files(user_data: str) -> dict[str, HostFile]:
-    """What user data would write, by path, as cloud-init or Ignition read it."""
+    """Return the files that cloud-init or Ignition would write for this user data, by path."""
     if user_data.startswith("#cloud-config\n"):
         return _read_cloud_config(user_data)
     return _read_ignition(json.loads(user_data))
@@ -65,13 +65,13 @@ def read_files(user_data: str) -> dict[str, HostFile]:
 def _read_cloud_config(user_data: str) -> dict[str, HostFile]:
     config = yaml.safe_load(user_data)
     contents = written_files(user_data)
-    started = next(command[4:] for command in config["runcmd"] if command[1] == "enable")
+    started_units = next(command[4:] for command in config["runcmd"] if command[1] == "enable")
     return {
         file["path"]: HostFile(
             path=file["path"],
             text=contents[file["path"]],
             is_program=file["permissions"] == "0755",
-            is_started=file["path"].rpartition("/")[2] in started,
+            is_started=file["path"].rpartition("/")[2] in started_units,
         )
         for file in config["write_files"]
     }
@@ -93,6 +93,9 @@ def _read_ignition(config: dict[str, Any]) -> dict[str, HostFile]:
 
 
 def _text(contents: dict[str, str]) -> str:
-    head, _, data = contents["source"].partition(",")
-    raw = base64.b64decode(data) if head.endswith(";base64") else unquote(data).encode()
-    return (gzip.decompress(raw) if contents.get("compression") == "gzip" else raw).decode()
+    """Decode a file that Ignition gets as a data URL."""
+    media_type, _, encoded = contents["source"].partition(",")
+    data = base64.b64decode(encoded) if media_type.endswith(";base64") else unquote(encoded).encode()
+    if contents.get("compression") == "gzip":
+        data = gzip.decompress(data)
+    return data.decode()

@@ -2,8 +2,12 @@
 
 import json
 import re
-from pathlib import Path
 
-PAGE = (Path(__file__).parents[2] / "docs" / "security.md").read_text(encoding="utf-8")
-_, _SECTION = PAGE.split("### The key's policy\n")
-DOCUMENTED = json.loads(re.search(r"```json\n(\{.*?)```", _SECTION, re.DOTALL)[1])["Statement"]
+from lab.paths import ROOT
+
+_PAGE = (ROOT / "docs" / "security.md").read_text(encoding="utf-8")
+_, _SECTION = _PAGE.split("### The key's policy\n")
+_POLICY = re.search(r"```json\n(\{.*?)```", _SECTION, re.DOTALL)[1]
+
+DOCUMENTED = json.loads(_POLICY)["Statement"]
+"""The policy's statements."""

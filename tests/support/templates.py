@@ -1,4 +1,4 @@
-"""Makes templates of the real stack, without building the functions' code and the agent."""
+"""Synthesizes and reads templates of the real stack. The functions' code and the agent are not built."""
 
 import atexit
 import json
@@ -20,46 +20,47 @@ from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cdk.stack import EtcdClusterStack
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.runtime.settings import FunctionSettings
+from lab.paths import ROOT
+from tests.support.grants import as_list
 
-ROOT = Path(__file__).parents[2]
 TOOLS = Path(sys.executable).parent
-"""Where the command-line tools of requirements-dev.txt are."""
+"""The folder with the command-line tools of requirements-dev.txt."""
+
 ENDPOINTS = {"etcd:egress": "endpoints", "etcd:etcd_url": "s3://archives/etcd/etcd.tar.gz"}
-# The default has certificates and a DNS name; most tests are about neither.
 HTTP = {"etcd:etcd_client_scheme": "http", "etcd:etcd_peer_scheme": "http", "etcd:dns_zone_name": ""}
+"""Disables TLS and the DNS name. A cluster has both by default, but most tests are about neither."""
 HTTPS = {"etcd:etcd_client_scheme": "https", "etcd:etcd_peer_scheme": "https"}
-ATTACHED: dict[str, Any] = {
-    **HTTP,
-    "etcd:attach": True,
-    "etcd:cluster_name": "legacy_etcd.prod",
-    "etcd:vpc_id": "vpc-0123456789abcdef0",
-    "etcd:members_security_group_id": "sg-0123456789abcdef0",
-}
+UNBUNDLED: dict[str, Any] = {"aws:cdk:bundling-stacks": []}
+"""The context that the CDK CLI passes when it needs no assets, as for ``cdk destroy``."""
 SOMEWHERE = cdk.Environment(account="111122223333", region="eu-west-1")
-# What the CDK CLI would have found out about the VPC of ATTACHED; CDK's own placeholder has invalid ids.
-_LOOKED_UP = (
-    f"vpc-provider:account={SOMEWHERE.account}:filter.vpc-id={ATTACHED['etcd:vpc_id']}"
-    f":region={SOMEWHERE.region}:returnAsymmetricSubnets=true"
-)
+
+_VPC_ID = "vpc-0123456789abcdef0"
 _SUBNET = {
     "subnetId": "subnet-0123456789abcdef0",
     "cidr": "10.0.0.0/24",
     "availabilityZone": "eu-west-1a",
     "routeTableId": "rtb-0123456789abcdef0",
 }
-ATTACHED[_LOOKED_UP] = {
-    "vpcId": "vpc-0123456789abcdef0",
-    "vpcCidrBlock": "10.0.0.0/16",
-    "ownerAccountId": "111122223333",
-    "availabilityZones": [],
-    "subnetGroups": [{"name": "Members", "type": "Private", "subnets": [_SUBNET]}],
+_VPC_LOOKUP_KEY = (
+    f"vpc-provider:account={SOMEWHERE.account}:filter.vpc-id={_VPC_ID}"
+    f":region={SOMEWHERE.region}:returnAsymmetricSubnets=true"
+)
+ATTACHED: dict[str, Any] = {
+    **HTTP,
+    "etcd:attach": True,
+    "etcd:cluster_name": "legacy_etcd.prod",
+    "etcd:vpc_id": _VPC_ID,
+    "etcd:members_security_group_id": "sg-0123456789abcdef0",
+    # The result of the CDK CLI's lookup. Without it, CDK would use a placeholder that has invalid ids.
+    _VPC_LOOKUP_KEY: {
+        "vpcId": _VPC_ID,
+        "vpcCidrBlock": "10.0.0.0/16",
+        "ownerAccountId": "111122223333",
+        "availabilityZones": [],
+        "subnetGroups": [{"name": "Members", "type": "Private", "subnets": [_SUBNET]}],
+    },
 }
-# The context in which the CDK CLI runs apps when it needs no assets, as for "cdk destroy".
-UNBUNDLED: dict[str, Any] = {"aws:cdk:bundling-stacks": []}
-# 5 MB for each of hundreds of apps, so they go with the process.
-APPS = tempfile.TemporaryDirectory(prefix="infra-test-")
-atexit.register(APPS.cleanup)
-_TEMPLATES: dict[str, dict[str, Any]] = {}
+
 PSEUDO = {
     "AWS::Partition": "aws",
     "AWS::Region": "eu-west-1",
@@ -67,23 +68,29 @@ PSEUDO = {
     "AWS::StackId": "arn:aws:cloudformation:eu-west-1:111122223333:stack/Cluster/1",
     "AWS::URLSuffix": "amazonaws.com",
 }
+"""Example values for CloudFormation's pseudo parameters."""
 GROUP = "AWS::AutoScaling::AutoScalingGroup"
 LAUNCH_TEMPLATE = "AWS::EC2::LaunchTemplate"
+
+# Each of hundreds of apps writes 5 MB.
+_OUTPUT_FOLDER = tempfile.TemporaryDirectory(prefix="infra-test-")
+atexit.register(_OUTPUT_FOLDER.cleanup)
+_TEMPLATES: dict[str, dict[str, Any]] = {}
 
 
 def make_app(context: Mapping[str, Any] | None = None) -> cdk.App:
     """Return an empty app that bundles nothing. Its output is deleted when the process exits."""
-    return cdk.App(context=UNBUNDLED | dict(context or {}), outdir=tempfile.mkdtemp(dir=APPS.name))
+    return cdk.App(context=UNBUNDLED | dict(context or {}), outdir=tempfile.mkdtemp(dir=_OUTPUT_FOLDER.name))
 
 
 def make_stack(context: Mapping[str, Any] | None = None, *, env: cdk.Environment | None = None) -> EtcdClusterStack:
-    """The stack of an app with this context; without TLS and DNS name unless that says so."""
+    """Return the stack for this context. It has no TLS and no DNS name unless the context enables them."""
     context = HTTP | dict(context or {})
     return EtcdClusterStack(make_app(context), "Cluster", settings=read_settings(context), env=env)
 
 
 def synthesize(context: Mapping[str, Any] | None = None, *, env: cdk.Environment | None = None) -> dict[str, Any]:
-    """The template of :func:`make_stack`, as plain data; it is cached, so do not change it."""
+    """Return the template of :func:`make_stack` as plain data. It is cached, so do not change it."""
     key = json.dumps([HTTP | dict(context or {}), env and [env.account, env.region]], sort_keys=True)
     if key not in _TEMPLATES:
         _TEMPLATES[key] = dict(assertions.Template.from_stack(make_stack(context, env=env)).to_json())
@@ -91,7 +98,7 @@ def synthesize(context: Mapping[str, Any] | None = None, *, env: cdk.Environment
 
 
 def of_type(template: Mapping[str, Any], resource_type: str) -> dict[str, dict[str, Any]]:
-    """The resources of one type, by logical id."""
+    """Return the resources of a type, by logical id."""
     return {name: body for name, body in template["Resources"].items() if body["Type"] == resource_type}
 
 
@@ -101,17 +108,16 @@ def properties_of(template: Mapping[str, Any], resource_type: str) -> dict[str, 
 
 
 def only(template: Mapping[str, Any], resource_type: str) -> dict[str, Any]:
-    """The properties of the one resource of a type."""
-    ((_, body),) = of_type(template, resource_type).items()
-    properties: dict[str, Any] = body["Properties"]
+    """Return the properties of the only resource of a type."""
+    (properties,) = properties_of(template, resource_type).values()
     return properties
 
 
 def function(template: Mapping[str, Any], handler: str) -> dict[str, Any]:
-    """The properties of the one function with that handler."""
-    found = (body["Properties"] for body in of_type(template, "AWS::Lambda::Function").values())
-    (properties,) = (each for each in found if each["Handler"] == handler)
-    return dict(properties)
+    """Return the properties of the only function with this handler."""
+    functions = properties_of(template, "AWS::Lambda::Function").values()
+    (match,) = (properties for properties in functions if properties["Handler"] == handler)
+    return dict(match)
 
 
 def alarms_by_name(template: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
@@ -123,13 +129,14 @@ def alarms_by_name(template: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
 
 
 def text(value: Any) -> str:
-    """Resolve the intrinsic functions in a text. Values that only a deployment knows are made up."""
+    """Resolve the intrinsic functions in a string. A value that only a deployment knows becomes a placeholder."""
     if isinstance(value, str):
         return value
-    ((function, argument),) = value.items()
-    match function:
+    ((intrinsic, argument),) = value.items()
+    match intrinsic:
         case "Fn::Join":
-            return str(argument[0]).join(text(part) for part in argument[1])
+            separator, parts = argument
+            return separator.join(text(part) for part in parts)
         case "Fn::Base64":
             return text(argument)
         case "Fn::Sub":
@@ -140,7 +147,7 @@ def text(value: Any) -> str:
             return PSEUDO.get(argument, f"<{argument}>")
         case "Fn::GetAtt":
             return f"<{argument[0]}.{argument[1]}>"
-    raise AssertionError(f"cannot read {function}")
+    raise AssertionError(f"cannot read {intrinsic}")
 
 
 def check_with_cdk_nag(context: Mapping[str, Any], *, env: cdk.Environment | None = None) -> dict[str, Any]:
@@ -166,17 +173,17 @@ def lint(template: Mapping[str, Any], directory: Path) -> None:
 
 
 def needed_by(template: Mapping[str, Any], logical_id: str) -> set[str]:
-    """Every resource that CloudFormation makes before ``logical_id``, and deletes after it."""
-    found: set[str] = set()
-    waiting = [logical_id]
-    while waiting:
-        body = template["Resources"][waiting.pop()]
-        depends = body.get("DependsOn", [])
-        direct = {*([depends] if isinstance(depends, str) else depends), *_references(body.get("Properties", {}))}
-        fresh = (direct & template["Resources"].keys()) - found
-        found |= fresh
-        waiting += fresh
-    return found
+    """Return all resources that CloudFormation creates before this resource, and deletes after it."""
+    resources = template["Resources"]
+    dependencies: set[str] = set()
+    unvisited = [logical_id]
+    while unvisited:
+        resource = resources[unvisited.pop()]
+        direct = {*as_list(resource.get("DependsOn", [])), *_references(resource.get("Properties", {}))}
+        new = (direct & resources.keys()) - dependencies
+        dependencies |= new
+        unvisited += new
+    return dependencies
 
 
 def _references(value: Any) -> Iterator[str]:
@@ -194,13 +201,12 @@ def _references(value: Any) -> Iterator[str]:
 
 
 def without_archives(template: Mapping[str, Any]) -> dict[str, Any]:
-    """The template without the copy of etcd's archive, for tests about the other buckets."""
+    """Return the template without the copy of etcd's archive, for tests about the other buckets."""
     resources = {name: body for name, body in template["Resources"].items() if "ArchivesBucket" not in name}
     return {**template, "Resources": resources}
 
 
 def settings_of(template: dict[str, Any], handler: str = Handler.CONTROLLER) -> FunctionSettings:
-    """What a function reads from its environment."""
-    return FunctionSettings.from_environment(
-        {"SETTINGS": text(function(template, handler)["Environment"]["Variables"]["SETTINGS"])}
-    )
+    """Return the settings that a function reads from its variable ``SETTINGS``."""
+    variables = function(template, handler)["Environment"]["Variables"]
+    return FunctionSettings.from_environment({"SETTINGS": text(variables["SETTINGS"])})

@@ -16,8 +16,8 @@ from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cdk.user_data import render_user_data
 from etcd_aws_cluster.api.handlers import Handler
 from lab.hosts.user_data import etcd_installation
-from tests.infra.permissions import Call, Policies
-from tests.support.host_kinds import UNKNOWN
+from tests.infra.permissions import IamCall, Policies
+from tests.support.host_kinds import DEPLOY_TIME_VALUES
 from tests.support.templates import (
     ATTACHED,
     SOMEWHERE,
@@ -66,11 +66,11 @@ def test_hosts_and_restore_test_read_their_own_copies_from_a_bucket_that_holds_n
 
     previous_archive = f"arn:aws:s3:::{bucket}/{'0' * 64}.tar.gz"
     calls = [
-        Call(role, action, previous_archive, allowed=action == "s3:GetObject")
+        IamCall(role, action, previous_archive, allowed=action == "s3:GetObject")
         for role in ("Members", "Backups")
         for action in ("s3:GetObject", "s3:PutObject")
     ]
-    assert Policies(template).wrong(calls) == []
+    assert Policies(template).mismatches(calls) == []
 
 
 def test_the_copy_is_made_before_the_vpc_and_emptied_after_the_group_is_deleted(template):
@@ -93,7 +93,9 @@ def test_a_host_downloads_from_the_source_only_if_the_copy_is_unusable(tmp_path,
         (tmp_path / "s3").write_bytes(source.read_bytes() + (b"!" if copy == "corrupt" else b""))
 
     settings = Settings(etcd_sha256=hashlib.sha256(source.read_bytes()).hexdigest())
-    user_data = render_user_data(settings, architecture="arm64", unknown=replace(UNKNOWN, etcd_copy="s3://copy/etcd"))
+    user_data = render_user_data(
+        settings, architecture="arm64", unknown=replace(DEPLOY_TIME_VALUES, etcd_copy="s3://copy/etcd")
+    )
     script = etcd_installation(base64.b64encode(user_data.encode()).decode(), folder=tmp_path, github="https://source")
     # Each download is a copy of the file that is named after the address's scheme.
     offline = script.replace("\ninstall_etcd\n", '\nfetch() { cp "${1%%:*}" "$2"; }\ninstall_etcd\n')

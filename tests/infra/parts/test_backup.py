@@ -12,7 +12,7 @@ from etcd_aws_cdk.parts.backup import restore_test_archive
 from etcd_aws_cdk.settings.known_releases import known_sha256, newest
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cluster.api.handlers import Handler
-from tests.infra.permissions import Call, Policies
+from tests.infra.permissions import IamCall, Policies
 from tests.support.templates import (
     ATTACHED,
     SOMEWHERE,
@@ -56,11 +56,11 @@ def test_the_bucket_of_an_earlier_cluster_is_used_as_it_is() -> None:
     assert not of_type(without_archives(template), "AWS::S3::Bucket")
     assert not of_type(without_archives(template), "AWS::S3::BucketPolicy")
     table = [
-        Call("Backups", "s3:PutObject", "arn:aws:s3:::earlier/hourly.db"),
-        Call("Members", "s3:GetObjectVersion", "arn:aws:s3:::earlier/hourly.db"),
-        Call("Backups", "autoscaling:DescribeAutoScalingGroups", "*"),
+        IamCall("Backups", "s3:PutObject", "arn:aws:s3:::earlier/hourly.db"),
+        IamCall("Members", "s3:GetObjectVersion", "arn:aws:s3:::earlier/hourly.db"),
+        IamCall("Backups", "autoscaling:DescribeAutoScalingGroups", "*"),
     ]
-    assert Policies(template).wrong(table) == []
+    assert Policies(template).mismatches(table) == []
 
 
 def test_without_backups_there_is_no_bucket_and_no_function() -> None:

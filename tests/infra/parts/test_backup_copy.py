@@ -3,7 +3,7 @@
 import pytest
 
 from etcd_aws.commands.copy_template import make_template
-from tests.infra.permissions import ACCOUNT, REGION, Call
+from tests.infra.permissions import ACCOUNT, REGION, IamCall
 from tests.infra.protected import COPY_KEY, KEY, with_admins
 from tests.support.templates import lint, of_type, only, without_archives
 
@@ -18,23 +18,25 @@ def test_encrypted_snapshots_are_replicated_and_nobody_can_delete_a_snapshot(pro
     policies = with_admins(protected_template, "Operator", "Admin")
     bucket, deletions = policies.arn(name), ("s3:DeleteObject", "s3:DeleteObjectVersion", "s3:UpdateObjectEncryption")
     calls = [
-        Call("BackupsBucketCopy", "s3:GetObjectVersionForReplication", f"{bucket}/daily.db"),
-        Call("BackupsBucketCopy", "s3:GetObjectRetention", f"{bucket}/daily.db"),
-        Call("BackupsBucketCopy", "s3:GetObjectLegalHold", f"{bucket}/daily.db"),
-        Call("BackupsBucketCopy", "kms:GenerateDataKey", KEY, context={"kms:ViaService": f"s3.{REGION}.amazonaws.com"}),
-        Call("BackupsBucketCopy", "s3:ReplicateObject", "arn:aws:s3:::the-copy/daily.db"),
-        Call("BackupsBucketCopy", "s3:ReplicateDelete", "arn:aws:s3:::the-copy/daily.db", allowed=False),
-        *(Call("Operator", action, f"{bucket}/daily.db") for action in ("s3:GetObjectVersion", "s3:PutObject")),
+        IamCall("BackupsBucketCopy", "s3:GetObjectVersionForReplication", f"{bucket}/daily.db"),
+        IamCall("BackupsBucketCopy", "s3:GetObjectRetention", f"{bucket}/daily.db"),
+        IamCall("BackupsBucketCopy", "s3:GetObjectLegalHold", f"{bucket}/daily.db"),
+        IamCall(
+            "BackupsBucketCopy", "kms:GenerateDataKey", KEY, context={"kms:ViaService": f"s3.{REGION}.amazonaws.com"}
+        ),
+        IamCall("BackupsBucketCopy", "s3:ReplicateObject", "arn:aws:s3:::the-copy/daily.db"),
+        IamCall("BackupsBucketCopy", "s3:ReplicateDelete", "arn:aws:s3:::the-copy/daily.db", allowed=False),
+        *(IamCall("Operator", action, f"{bucket}/daily.db") for action in ("s3:GetObjectVersion", "s3:PutObject")),
         *(
-            Call(role, action, f"{policies.arn(each)}/daily.db", allowed=False)
+            IamCall(role, action, f"{policies.arn(each)}/daily.db", allowed=False)
             for role in ("Operator", "Admin")
             for action in deletions
             for each in buckets
         ),
         # The stack updates the bucket, and its owner can delete it on purpose.
-        *(Call("Admin", f"s3:{each}", bucket) for each in ("PutLifecycleConfiguration", "DeleteBucketPolicy")),
+        *(IamCall("Admin", f"s3:{each}", bucket) for each in ("PutLifecycleConfiguration", "DeleteBucketPolicy")),
     ]
-    assert policies.wrong(calls) == []
+    assert policies.mismatches(calls) == []
 
 
 @pytest.mark.parametrize("options", [{"has_key": False, "lock_days": 0}, {"has_key": True, "lock_days": 35}])

@@ -6,7 +6,7 @@ from aws_cdk import aws_iam as iam
 
 from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.settings.model import SettingsError
-from tests.infra.permissions import ACCOUNT, REGION, Call, Policies
+from tests.infra.permissions import ACCOUNT, REGION, IamCall, Policies
 
 
 def test_grant_connect_allows_a_tunnel_to_the_members_and_no_shell(stack):
@@ -17,7 +17,7 @@ def test_grant_connect_allows_a_tunnel_to_the_members_and_no_shell(stack):
     session, me = f"arn:aws:ssm:{REGION}:{ACCOUNT}:session/alice-0a1b2c3d4e5f", "AROAEXAMPLE:alice"
     calls = [
         *(
-            Call(
+            IamCall(
                 "Developer",
                 action,
                 session,
@@ -27,19 +27,19 @@ def test_grant_connect_allows_a_tunnel_to_the_members_and_no_shell(stack):
             for action in ("ssm:ResumeSession", "ssm:TerminateSession")
             for owner in (me, f"{me}2")
         ),
-        Call("Developer", "ssmmessages:OpenDataChannel", "*"),
-        Call("Developer", "ssm:StartSession", instance, context={tag: "Orders"}),
-        Call("Developer", "ssm:StartSession", instance, allowed=False, context={tag: "Users"}),
-        Call("Developer", "ssm:StartSession", instance, allowed=False, context=unchecked),
-        Call("Developer", "ssm:SendCommand", instance, allowed=False, context={tag: "Orders"}),
-        Call(
+        IamCall("Developer", "ssmmessages:OpenDataChannel", "*"),
+        IamCall("Developer", "ssm:StartSession", instance, context={tag: "Orders"}),
+        IamCall("Developer", "ssm:StartSession", instance, allowed=False, context={tag: "Users"}),
+        IamCall("Developer", "ssm:StartSession", instance, allowed=False, context=unchecked),
+        IamCall("Developer", "ssm:SendCommand", instance, allowed=False, context={tag: "Orders"}),
+        IamCall(
             "Developer",
             "ssm:StartSession",
             f"arn:aws:ssm:{REGION}:{ACCOUNT}:document/SSM-SessionManagerRunShell",
             allowed=False,
         ),
     ]
-    assert Policies(assertions.Template.from_stack(stack).to_json()).wrong(calls) == []
+    assert Policies(assertions.Template.from_stack(stack).to_json()).mismatches(calls) == []
 
 
 def test_grant_connect_needs_session_manager(stack):

@@ -8,7 +8,7 @@ from aws_cdk import assertions
 
 from etcd_aws_cdk.settings.hours import is_canonical
 from tests.infra.parts.launch_template import launch_data, user_data
-from tests.infra.permissions import Call, Policies
+from tests.infra.permissions import IamCall, Policies
 from tests.support.host_kinds import SYSTEMS, read_files
 from tests.support.templates import GROUP, LAUNCH_TEMPLATE, make_stack, needed_by, of_type, only, synthesize
 
@@ -148,7 +148,7 @@ def test_the_groups_dependencies_are_created_before_it_and_deleted_after_it(
 def test_instances_may_read_the_agents_image() -> None:
     template = synthesize(SYSTEMS["flatcar"])
     image = "arn:aws:s3:::assets/agent-image.tar"
-    assert Policies(template).wrong([Call("Members", "s3:GetObject", image)]) == []
+    assert Policies(template).mismatches([IamCall("Members", "s3:GetObject", image)]) == []
     assert launch_data(template)["ImageId"] == "ami-01234567"
 
 

@@ -8,8 +8,9 @@ import pytest
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cluster.api.alarms import ALARMS
 from etcd_aws_cluster.api.metrics import Metric
+from lab.paths import ROOT
 from tests.infra.parts.template_alarms import alarms
-from tests.support.templates import HTTPS, ROOT, needed_by, of_type, only, synthesize
+from tests.support.templates import HTTPS, needed_by, of_type, only, synthesize
 from tools.runbook import render
 
 Template = dict[str, Any]

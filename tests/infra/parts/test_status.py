@@ -3,7 +3,7 @@
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 from tests.infra.parts.declared_clients import SHOP, template_of
-from tests.infra.permissions import ACCOUNT, REGION, Call, Policies
+from tests.infra.permissions import ACCOUNT, REGION, IamCall, Policies
 from tests.support.templates import HTTPS, function, synthesize, text
 
 
@@ -14,7 +14,7 @@ def test_the_status_function_can_read_the_declared_clients():
     assert client_id == controller["Environment"]["Variables"]["CLIENTS"]
 
     parameter = f"arn:aws:ssm:{REGION}:{ACCOUNT}:parameter/etcd-aws-clients/etcd/{client_id}"
-    assert Policies(template).wrong([Call("StatusFunction", "ssm:GetParameters", parameter)]) == []
+    assert Policies(template).mismatches([IamCall("StatusFunction", "ssm:GetParameters", parameter)]) == []
 
 
 def test_the_status_function_knows_the_endpoint_and_plans_with_the_policy_of_the_controller():

@@ -3,8 +3,8 @@
 import pytest
 
 from etcd_aws_cdk.settings.rules import read_settings
+from lab.paths import ROOT
 from tests.infra.settings.reading import SECRET, refusal
-from tests.support.templates import ROOT
 from tools.settings_table import ARGUMENTS, DOCUMENT, render, render_arguments
 
 

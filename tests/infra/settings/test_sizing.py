@@ -10,8 +10,9 @@ from aws_cdk.assertions import Annotations, Match
 from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cdk.settings.sizing import log_warning, retention_warning, usable_mib, volume_warning
 from etcd_aws_cdk.user_data.host_files import agent_environment
+from lab.paths import ROOT
 from tests.infra.settings.reading import settings
-from tests.support.templates import ROOT, make_stack
+from tests.support.templates import make_stack
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from aws_cdk import aws_kms as kms
 from aws_cdk.assertions import Annotations, Match, Template
 
 from etcd_aws_cdk import EtcdCluster
-from tests.infra.permissions import REGION, Call, Policies
+from tests.infra.permissions import REGION, IamCall, Policies
 from tests.infra.protected import FEATURES, KEY, actions_by_role
 from tests.support import key_policy
 from tests.support.templates import lint, needed_by, of_type, only, synthesize, without_archives
@@ -42,7 +42,7 @@ def test_each_role_with_a_log_may_use_the_key_through_cloudwatch_logs_only(prote
     roles = [function["Properties"]["Role"]["Fn::GetAtt"][0] for function in functions]
     roles += [name for name in of_type(protected_template, "AWS::IAM::Role") if name.startswith("Members")]
     calls = [
-        Call(
+        IamCall(
             role,
             action,
             KEY,
@@ -53,7 +53,7 @@ def test_each_role_with_a_log_may_use_the_key_through_cloudwatch_logs_only(prote
         for action in ("kms:GenerateDataKey", "kms:Decrypt")
         for service in ("logs", "ec2")
     ]
-    assert Policies(protected_template).wrong(calls) == []
+    assert Policies(protected_template).mismatches(calls) == []
 
 
 def test_the_manuals_key_policy_names_no_role_that_a_new_account_lacks():

@@ -22,7 +22,7 @@ echo LABEL=etcd-data
 
 
 @dataclass
-class Host:
+class DiskFolder:
     """A folder with disks, and stand-ins for the programs that need real ones."""
 
     folder: Path
@@ -61,8 +61,8 @@ class Host:
 
 
 @pytest.fixture
-def host(tmp_path: Path) -> Host:
-    host = Host(tmp_path)
+def host(tmp_path: Path) -> DiskFolder:
+    host = DiskFolder(tmp_path)
     host.has_program("blkid", BLKID)
     host.has_program("mkfs.ext4", 'for last; do :; done; echo "formatted $last"')  # the disk is the last argument
     host.has_program("e2fsck", "exit 0")
@@ -102,7 +102,7 @@ def test_a_used_disk_is_never_formatted(host, disk, content, use):
     assert "dev/nvme1n1 is not empty: not used" in done.stderr
 
 
-def test_a_disk_that_cannot_be_read_does_not_count_as_empty(host: Host) -> None:
+def test_a_disk_that_cannot_be_read_does_not_count_as_empty(host: DiskFolder) -> None:
     host.has_disk("nvme1n1", None)
     done = host.run(tries=2)
     assert done.returncode == 1
@@ -110,7 +110,7 @@ def test_a_disk_that_cannot_be_read_does_not_count_as_empty(host: Host) -> None:
     assert done.stderr.count("dev/nvme1n1 cannot be read: not used") == 1, "each reason is told once"
 
 
-def test_after_a_reboot_etcds_disk_may_appear_later_than_an_empty_one(host: Host) -> None:
+def test_after_a_reboot_etcds_disk_may_appear_later_than_an_empty_one(host: DiskFolder) -> None:
     (host.folder / "etcd.installed").touch()
     host.has_disk("nvme1n1", b"")
     host.has_disk("nvme2n1", None)
@@ -120,13 +120,13 @@ def test_after_a_reboot_etcds_disk_may_appear_later_than_an_empty_one(host: Host
     assert "formatted" not in done.stdout
 
 
-def test_a_local_disk_that_was_lost_is_formatted_again(host: Host) -> None:
+def test_a_local_disk_that_was_lost_is_formatted_again(host: DiskFolder) -> None:
     (host.folder / "etcd.installed").touch()
     host.has_disk("nvme1n1", b"")
     assert host.run(tries=0).stdout == "formatted dev/nvme1n1\n"
 
 
-def test_the_script_waits_until_the_wrong_disk_is_detached(host: Host) -> None:
+def test_the_script_waits_until_the_wrong_disk_is_detached(host: DiskFolder) -> None:
     host.has_disk("nvme1n1", b"ours")
     host.has_disk("nvme2n1", b"ours")
     host.has_program("sleep", "rm -r sys/nvme2n1")

@@ -10,11 +10,11 @@ from etcd_aws_cdk.user_data import MAX_BYTES, host_files, render_user_data
 from etcd_aws_cdk.user_data.cloud_config import render_cloud_config
 from tests.infra.user_data.rendering import rendered, variables
 from tests.support.host_kinds import (
+    DEPLOY_TIME_VALUES,
     KILOBYTE_OF_FLAGS,
     KINDS,
     SCHEMES,
     SYSTEMS,
-    UNKNOWN,
     VOLUMES,
     read_files,
     settings_of,
@@ -32,7 +32,7 @@ def test_the_user_data_fits_and_contains_every_file(system: str, volume: str, sc
     assert {file.path for file in meant} == read.keys()
     for file in meant:
         found = read[file.path]
-        assert found.text == UNKNOWN.fill_in(file.text)
+        assert found.text == DEPLOY_TIME_VALUES.fill_in(file.text)
         assert (found.is_program, found.is_started) == (file.is_program, file.is_started)
 
 
@@ -45,16 +45,16 @@ def test_a_kilobyte_of_flags_fits_beside_everything_else(system, volume, scheme)
     }
     settings = read_settings(SYSTEMS[system] | VOLUMES[volume] | SCHEMES[scheme] | largest)
 
-    text = render_user_data(settings, architecture="arm64", unknown=UNKNOWN)
+    text = render_user_data(settings, architecture="arm64", unknown=DEPLOY_TIME_VALUES)
 
     assert len(text.encode()) <= MAX_BYTES
-    expected = {file.path: UNKNOWN.fill_in(file.text) for file in host_files(settings, architecture="arm64")}
+    expected = {file.path: DEPLOY_TIME_VALUES.fill_in(file.text) for file in host_files(settings, architecture="arm64")}
     assert {path: file.text for path, file in read_files(text).items()} == expected
 
 
 def test_flags_that_are_one_byte_too_long_in_the_deployed_user_data_are_refused() -> None:
     files = host_files(settings_of("ubuntu", "root", "http"), architecture="arm64")
-    compressed = UNKNOWN.fill_in(render_cloud_config(files, compress_programs=True))
+    compressed = DEPLOY_TIME_VALUES.fill_in(render_cloud_config(files, compress_programs=True))
     room = MAX_BYTES - len(compressed) - len("    ETCD_LOG_OUTPUTS=\n")
     flags = f"--log-outputs={'a' * (room + 1)}"
     with pytest.raises(SettingsError, match=r"etcd:etcd_flags: got '--log-outputs.*…', expected shorter flags"):

@@ -11,11 +11,11 @@ from typing import NamedTuple
 from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION
 from etcd_aws_cdk.settings.rules import read_settings
 from tests.infra.monitored import DAY_S
-from tests.support.templates import HTTPS, of_type, synthesize
+from tests.support.templates import HTTPS, properties_of, synthesize
 
 from . import events
 from .cluster import LongRunningCluster
-from .report import Report
+from .report import YearReport
 
 SEED = 1
 DAYS = 365
@@ -30,7 +30,7 @@ RECOMMENDED = {
 """What ``etcd-aws init`` writes for production, if the user accepts all its recommendations."""
 
 
-class Event(NamedTuple):
+class CalendarEvent(NamedTuple):
     """Something that happens at a time, or as soon as the previous event is over."""
 
     time: datetime
@@ -45,7 +45,7 @@ def start_cluster(random: Random, **changed_settings: object) -> LongRunningClus
     return cluster
 
 
-def simulate(*, seed: int = SEED) -> Report:
+def simulate(*, seed: int = SEED) -> YearReport:
     """Run the year. The same seed gives the same report."""
     random = Random(seed)  # noqa: S311 - not for security
     with start_cluster(random) as cluster:
@@ -59,7 +59,7 @@ def simulate(*, seed: int = SEED) -> Report:
         return cluster.report
 
 
-def _faults(random: Random) -> Iterator[Event]:
+def _faults(random: Random) -> Iterator[CalendarEvent]:
     """Yield six lost hosts and three other faults, each on a day of its own."""
 
     def on_any_host(fault):
@@ -69,24 +69,25 @@ def _faults(random: Random) -> Iterator[Event]:
     faults = [*lost_hosts, events.fail_aws_apis, events.lose_zone, events.slow_down_disk]
     for fault, day in zip(faults, random.sample(range(1, DAYS - 1), len(faults)), strict=True):
         time = START + timedelta(days=day, minutes=random.randrange(24 * 60))
-        yield Event(time, lambda cluster: cluster.live(1))  # so that the functions last ran a minute before the fault
-        yield Event(time, fault)
+        # The functions must have run a minute before the fault, and not hours before it.
+        yield CalendarEvent(time, lambda cluster: cluster.run_minutes(1))
+        yield CalendarEvent(time, fault)
 
 
-def _routine() -> Iterator[Event]:
+def _routine() -> Iterator[CalendarEvent]:
     """Yield a new image each month, and a look at the open tickets each day."""
     for day in range(1, DAYS):
         time = START + timedelta(days=day)
         if time.day == 1:
-            yield Event(time, events.publish_image)
-        yield Event(time, events.work_on_tickets)
+            yield CalendarEvent(time, events.publish_image)
+        yield CalendarEvent(time, events.work_on_tickets)
 
 
-def _maintenance_windows(template) -> Iterator[Event]:
-    for schedule in of_type(template, "AWS::Scheduler::Schedule").values():
-        expression = schedule["Properties"]["ScheduleExpression"]
+def _maintenance_windows(template) -> Iterator[CalendarEvent]:
+    for schedule in properties_of(template, "AWS::Scheduler::Schedule").values():
+        expression = schedule["ScheduleExpression"]
         minute, hour, weekdays = re.fullmatch(r"cron\((\d+) (\d+) \? \* (\S+) \*\)", expression).groups()
         for day in range(1, DAYS):
             time = START.replace(hour=int(hour), minute=int(minute)) + timedelta(days=day)
             if f"{time:%a}".upper() in weekdays:
-                yield Event(time, events.open_maintenance_window)
+                yield CalendarEvent(time, events.open_maintenance_window)

@@ -1,4 +1,4 @@
-"""A cluster that runs for months: ``Monitored`` with the shipped backups and CA, and with AWS's delays.
+"""A cluster that runs for months: ``MonitoredCluster`` with the shipped backups and CA, and with AWS's delays.
 
 Around an incident, time passes minute by minute. Between incidents it passes in *quiet steps* of some hours, in which
 everything runs once, and the published values stand for the rest of the step.
@@ -27,24 +27,24 @@ from etcd_aws_cluster.core.metrics import CertificateEnds
 from etcd_aws_cluster.snapshot.mvcc import Database
 from lab.local_aws.alarm_rules import ALARM
 from tests.fakes.expiring_buckets import ExpiringBuckets
-from tests.infra.monitored import DAY_S, FUNCTION_ARN, LONG_RUN_S, RUN_S, Monitored
-from tests.support.templates import of_type
+from tests.infra.monitored import DAY_S, FUNCTION_ARN, LONG_RUN_S, RUN_S, MonitoredCluster
+from tests.support.templates import properties_of
 
 from .etcd_data import EtcdData
-from .report import Firing, Inventory, Report
+from .report import Firing, Inventory, YearReport
 
 HOUR_S = 3600
 REBALANCE_S = 600
 _QUIET_STEP_S = 12 * HOUR_S
-_LONGEST_WINDOW_MIN = 70
-"""Of the alarms that are evaluated each minute, none looks back further."""
+_MAX_ALARM_WINDOW_MIN = 70
+"""No alarm that is evaluated each minute reads older data."""
 _BOOT_S = (120, 300)
 """The range of times from a launch until the new member has caught up."""
 _FIRST_DATABASE_BYTES = 10 * 10**6
 _GROWTH_BYTES_PER_DAY = 3 * 10**6
 
 
-class LongRunningCluster(Monitored):
+class LongRunningCluster(MonitoredCluster):
     """A cluster from its first deployment on, with a client that writes in each step.
 
     Attributes:
@@ -59,7 +59,7 @@ class LongRunningCluster(Monitored):
     def __init__(self, template, settings, began, random) -> None:
         super().__init__(template, began)
         self.settings = settings
-        self.report = Report()
+        self.report = YearReport()
         self.cause = "the first deployment"
         self.firing: dict[str, Firing] = {}
         self.images = {"ami-1": self.now - 10 * DAY_S}
@@ -70,7 +70,7 @@ class LongRunningCluster(Monitored):
         self._member_key = new_key().public_key()
         self._renew_certificates()
         self.world.certificates = CertificateEnds(cas=self._ca.certificate.not_valid_after_utc.timestamp())
-        self.reported = self._member_status
+        self.status_overrides = self._member_status
 
         self.deploy()
         assert self.world.is_as_desired(), "the cluster has not formed"
@@ -79,6 +79,10 @@ class LongRunningCluster(Monitored):
     @property
     def day(self) -> float:
         return (self.now - self._began) / DAY_S
+
+    @property
+    def newest_image(self) -> str:
+        return list(self.images)[-1]
 
     # Time
 
@@ -91,22 +95,23 @@ class LongRunningCluster(Monitored):
     def settle(self, *, then_min: int) -> None:
         """Wait until the group has only its desired members, and then some more minutes for the alarms."""
         for _ in range(4 * 60):
-            self.live(1)
+            self.run_minutes(1)
             if self.world.group.is_steady and self.world.is_as_desired():
-                self.live(then_min)
+                self.run_minutes(then_min)
                 self.try_restore()
                 return
         raise AssertionError(f"the cluster has not recovered from {self.cause} on day {self.day:.0f}")
 
     def _step(self, seconds: int) -> None:
         began = round(self.now)
-        if self.world.in_service():
-            self.report.rejected_writes += not self.world.write()
+        if self.world.in_service() and not self.world.write():
+            self.report.rejected_writes += 1
         if self.can_reach_aws and self.now >= self._renewed_at + HOUR_S:
             self._renew_certificates()
 
         record = self.world.store.record
-        self.run_s = LONG_RUN_S if record and record.unresponsive_since else RUN_S
+        has_unresponsive_member = record and record.unresponsive_since
+        self.run_s = LONG_RUN_S if has_unresponsive_member else RUN_S
         self._run_everything(until=began + seconds - 30)
         if self.alarms:  # the first deployment is over
             self._measure()
@@ -119,7 +124,7 @@ class LongRunningCluster(Monitored):
 
     def _repeat_values(self, step_began: float) -> None:
         """Fill the end of a quiet step with the values from its beginning, so that all alarms can be evaluated."""
-        minutes = min(_LONGEST_WINDOW_MIN, round(self.now - step_began) // 60 - 1)
+        minutes = min(_MAX_ALARM_WINDOW_MIN, round(self.now - step_began) // 60 - 1)
         times = [self.now - 60 * minute + 1 for minute in range(minutes, 0, -1)]
         for points in self.points.values():
             if points and points[-1][0] >= step_began:
@@ -161,13 +166,18 @@ class LongRunningCluster(Monitored):
             points.write(points.select({}), file)
             restored_writes = Database(file).revision - 1
 
-        report, written = self.report, self.world.written
+        report = self.report
+        written = self.world.written
         report.writes = len(written)
         report.lost_writes = len(written - self.world.data())
         report.unrestorable_writes = max(report.unrestorable_writes, len(written) - restored_writes)
 
     def _inventory(self) -> Inventory:
-        objects = [stored for keys in self._s3.versions.values() for versions in keys.values() for stored in versions]
+        objects = []
+        for versions_by_key in self._s3.versions.values():
+            for versions in versions_by_key.values():
+                objects += versions
+
         parameters = self.world.store.parameters
         return Inventory(
             objects=len(objects),
@@ -180,7 +190,8 @@ class LongRunningCluster(Monitored):
     # AWS and the hosts
 
     def _slow_down_aws(self) -> None:
-        world, group = self.world, self.world.group
+        world = self.world
+        group = world.group
         group.api.update_auto_scaling_group(AutoScalingGroupName=group.name, TerminationPolicies=["NewestInstance"])
         group.pace.launch_s = 15
         group.pace.terminate_s = 30
@@ -218,19 +229,22 @@ class LongRunningCluster(Monitored):
             describe_instances=lambda **_: {"Reservations": [{"Instances": running}]},
             describe_images=lambda **_: {"Images": published},
         )
-        ssm = SimpleNamespace(get_parameters=lambda **_: {"Parameters": [{"Value": list(self.images)[-1]}]})
+        ssm = SimpleNamespace(get_parameters=lambda **_: {"Parameters": [{"Value": self.newest_image}]})
         return oldest_image(ec2, ssm, instances, "newest")
 
     # The backup function
 
     def _connect_storage(self, settings, connections, clock) -> None:
         buckets = {}
-        for logical_id, bucket in of_type(self.template, "AWS::S3::Bucket").items():
+        for logical_id, properties in properties_of(self.template, "AWS::S3::Bucket").items():
             if logical_id.startswith("Backups"):
-                buckets["changes" if "Changes" in logical_id else "snapshots"] = bucket["Properties"]
+                name = "changes" if "Changes" in logical_id else "snapshots"
+                buckets[name] = properties
         self._s3 = ExpiringBuckets(self.world.clock, buckets)
-        self._changes = ChangeBucket(self._s3, "changes") if "changes" in buckets else None
-        settings = replace(settings, backup_bucket="snapshots", changes_bucket="changes" if self._changes else "")
+
+        changes_bucket = "changes" if "changes" in buckets else ""
+        self._changes = ChangeBucket(self._s3, changes_bucket) if changes_bucket else None
+        settings = replace(settings, backup_bucket="snapshots", changes_bucket=changes_bucket)
 
         data = EtcdData(self.world.etcd)
         self.world.etcd.snapshot = data.snapshot

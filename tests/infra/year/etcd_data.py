@@ -40,4 +40,5 @@ class EtcdData:
 
 
 def _put(revision):
+    """Return the watch event for a write to the key ``/k``."""
     return {"kv": {"key": "L2s=", "create_revision": "2", "mod_revision": str(revision), "version": str(revision - 1)}}

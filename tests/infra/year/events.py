@@ -17,13 +17,15 @@ from .report import Intervention
 
 ETCD_RELEASE_AGE_DAYS = 20
 """The age of etcd's newest release, whenever somebody deploys it. There is about one each month."""
+_REMEDIES = {"EtcdOutdated": "deploys a newer etcd", "Outdated": "deploys a newer image"}
+"""What a person does for a ticket, by alarm."""
 
 
 # Faults
 
 
 def terminate_host(cluster, instance_id):
-    """EC2 terminates an instance, and says so at once."""
+    """EC2 terminates an instance, and reports that at once."""
     cluster.cause = "a terminated host"
     cluster.world.group.lose(instance_id)
     _wait_for_replacement(cluster, instance_id)
@@ -33,7 +35,7 @@ def break_hardware(cluster, instance_id):
     """A host dies, and fails EC2's system status check a minute later."""
     cluster.cause = "failed hardware"
     cluster.world.stop_for_good(instance_id)
-    cluster.live(1)
+    cluster.run_minutes(1)
     cluster.world.group.instances[instance_id].system_status = "impaired"
     _wait_for_replacement(cluster, instance_id)
 
@@ -49,22 +51,24 @@ def fail_aws_apis(cluster):
     """Auto Scaling and Parameter Store return errors for an hour."""
     cluster.cause = "an hour of errors from AWS"
     with _unreachable_apis(cluster):
-        cluster.live(60)
+        cluster.run_minutes(60)
     cluster.settle(then_min=15)
 
 
 def lose_zone(cluster):
     """The first zone loses its network for three hours. If there is only one NAT gateway, it is in that zone."""
     cluster.cause = "a zone outage of three hours"
-    group, etcd = cluster.world.group, cluster.world.etcd
+    group = cluster.world.group
+    etcd = cluster.world.etcd
     zone = min(group.instances[instance_id].zone for instance_id in group.in_service())
     (victim,) = (instance_id for instance_id in group.in_service() if group.instances[instance_id].zone == zone)
 
     etcd.hang(_endpoint(cluster, victim))
     group.instances.disrupted = {zone}
     group.pace.rebalance_s = math.inf  # the model would keep trying to move an instance into that zone
-    with _unreachable_apis(cluster) if cluster.settings.nat_gateways == 1 else nullcontext():
-        cluster.live(3 * 60)
+    loses_egress = cluster.settings.nat_gateways == 1
+    with _unreachable_apis(cluster) if loses_egress else nullcontext():
+        cluster.run_minutes(3 * 60)
 
     group.instances.disrupted = set()
     group.pace.rebalance_s = REBALANCE_S
@@ -80,7 +84,7 @@ def slow_down_disk(cluster):
     victim = cluster.world.leader()
 
     etcd.slow_disk(victim, 0.8)
-    cluster.live(30)
+    cluster.run_minutes(30)
 
     etcd.slow_disk(victim, FAST_SYNC_S)
     cluster.settle(then_min=10)
@@ -96,8 +100,9 @@ def publish_image(cluster):
 def open_maintenance_window(cluster):
     """Deploy the newest image, if there is a newer one and the shipped check permits it."""
     group = cluster.world.group
-    if group.instances.image_id == list(cluster.images)[-1]:
+    if group.instances.image_id == cluster.newest_image:
         return
+
     world = cluster.world
     voters = [world.etcd.read(_endpoint(cluster, instance_id)) for instance_id in group.in_service()]
     diagnosis = diagnose(view_without_group(world.store.read(), voters, world.clock.now()))
@@ -110,11 +115,12 @@ def open_maintenance_window(cluster):
 def work_on_tickets(cluster):
     """Have a person act on each alarm that has been on for a day."""
     for alarm, firing in list(cluster.firing.items()):
-        is_handled = any(done.alarm == alarm and done.day >= firing.day for done in cluster.report.interventions)
+        recent = [intervention for intervention in cluster.report.interventions if intervention.day >= firing.day]
+        is_handled = any(intervention.alarm == alarm for intervention in recent)
         if is_handled or cluster.day - firing.day < 1:
             continue
 
-        step = {"EtcdOutdated": "deploys a newer etcd", "Outdated": "deploys a newer image"}.get(alarm)
+        step = _REMEDIES.get(alarm)
         cluster.report.interventions.append(Intervention(cluster.day, alarm, step or "has to investigate"))
         if step:
             cluster.cause = f"a person {step}"
@@ -127,7 +133,7 @@ def _replace_members(cluster):
     """Do what a deployment does: take a snapshot, and refresh the instances with the newest image."""
     group = cluster.world.group
     cluster.take_manual_snapshot()
-    group.instances.image_id = list(cluster.images)[-1]
+    group.instances.image_id = cluster.newest_image
     group.instances.latest += 1
     preferences = {"MinHealthyPercentage": 100, "MaxHealthyPercentage": 100, "InstanceWarmup": 0}
     group.api.start_instance_refresh(AutoScalingGroupName=group.name, Strategy="Rolling", Preferences=preferences)
@@ -136,7 +142,7 @@ def _replace_members(cluster):
 
 def _wait_for_replacement(cluster, instance_id):
     for _ in range(30):
-        cluster.live(1)
+        cluster.run_minutes(1)
         if instance_id not in cluster.world.in_service():
             cluster.settle(then_min=10)
             return

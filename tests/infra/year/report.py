@@ -25,7 +25,7 @@ class Firing:
 
 
 class Intervention(NamedTuple):
-    """A step that needed a person, and the alarm that asked for it."""
+    """A step that needed a person, and the alarm that required it."""
 
     day: float
     alarm: str
@@ -46,7 +46,7 @@ class Inventory(NamedTuple):
 
 
 @dataclass
-class Report:
+class YearReport:
     """The result of a simulation.
 
     Attributes:
@@ -90,6 +90,6 @@ class Report:
 
     def __str__(self) -> str:
         entries = sorted([*self.firings, *self.interventions], key=lambda entry: entry.day)
-        diary = [f"day {entry.day:3.0f}  {entry}" for entry in entries]
+        events = [f"day {entry.day:3.0f}  {entry}" for entry in entries]
         figures = [f"{name}: {value}" for name, value in self.figures().items()]
-        return "\n".join([*diary, "", *figures, f"At most: {self.largest}"])
+        return "\n".join([*events, "", *figures, f"At most: {self.largest}"])
