@@ -5,6 +5,7 @@ from __future__ import annotations
 import difflib
 import json
 import re
+import tomllib
 from argparse import Namespace
 from pathlib import Path
 
@@ -64,16 +65,18 @@ def _find(topic: str, pages: list[str]) -> tuple[str, str]:
     name = name.removeprefix("docs/")
 
     index = _index(pages)
-    if name in index:
-        return index[name]
-    topics_by_normalized_name = {_normalize(known_name): known_name for known_name in index}
+    sections = _moved_topics() | index
+    if name in sections:
+        return sections[name]
     normalized_name = _normalize(name)
-    if normalized_name in topics_by_normalized_name:
-        return index[topics_by_normalized_name[normalized_name]]
+    sections_by_normalized_name = {_normalize(known_name): section for known_name, section in sections.items()}
+    if normalized_name in sections_by_normalized_name:
+        return sections_by_normalized_name[normalized_name]
 
     # Suggest the sections of top-level pages whose heading begins with the name, or else the most similar topic.
     suggestions = [link for link in index if f"#{name.lower()}-" in link and "/" not in link]
     if not suggestions:
+        topics_by_normalized_name = {_normalize(known_name): known_name for known_name in index}
         close_matches = difflib.get_close_matches(normalized_name[:_MAX_COMPARED_CHARS], topics_by_normalized_name, n=1)
         suggestions = [topics_by_normalized_name[match] for match in close_matches]
     hint = f"Did you mean {' or '.join(suggestions)}?" if suggestions else "etcd-aws explain lists all topics"
@@ -95,6 +98,17 @@ def _index(pages: list[str]) -> dict[str, tuple[str, str]]:
     index |= {reason: (_RUNBOOK, alarm.lower()) for reason, alarm in REASONS.items() if alarm in ALARMS}
     index |= {alarm: (_RUNBOOK, alarm.lower()) for alarm in ALARMS}
     return index
+
+
+def _moved_topics() -> dict[str, tuple[str, str]]:
+    """Return today's page and anchor for each earlier name. Deployed alarms and older commands still print those."""
+    moved = tomllib.loads((_MANUAL / "moved.toml").read_text(encoding="utf-8"))
+    topics = {}
+    for old_link, new_link in moved.items():
+        page, _, anchor = new_link.partition("#")
+        topics[old_link] = (page, anchor)
+        topics[old_link.removesuffix(".md")] = (page, anchor)
+    return topics
 
 
 def _normalize(name: str) -> str:

@@ -1,0 +1,61 @@
+"""Deployed alarms and installed commands print the names of pages and sections. ``explain`` still finds each of them."""
+
+import json
+import re
+import subprocess
+import tomllib
+
+import pytest
+
+from etcd_aws.__main__ import main
+from lab.paths import ROOT
+from tests.support.releases import commits, skip_without_history
+
+MOVED = tomllib.loads((ROOT / "docs" / "moved.toml").read_text("utf-8"))
+SHIPPED = ("lambda_src", "infra", "etcd_aws", "bootstrap_agent", "app.py")
+
+
+def explain(capsys, topic):
+    """Return the link to the section that the command prints, or None if it does not know the topic."""
+    exit_code = main(["explain", topic, "--json"])
+    printed = capsys.readouterr().out
+    if exit_code:
+        return None
+    section = json.loads(printed)
+    return f"{section['page']}#{section['anchor']}".removeprefix("docs/").removesuffix("#")
+
+
+def git_grep(pattern, commit, *paths):
+    command = ["git", "-c", f"safe.directory={ROOT}", "grep", "-EIo", pattern, commit, "--", *paths]
+    return subprocess.check_output(command, cwd=ROOT, text=True).splitlines()
+
+
+def test_each_reference_in_the_code_of_a_release_is_found(capsys):
+    skip_without_history()
+    references = set()
+    for commit in commits().values():
+        matches = git_grep(r"docs/[a-z0-9/-]+\.md(#[a-z0-9_-]+)?", commit, *SHIPPED)
+        references |= {match.rpartition(":")[2] for match in matches}
+
+    assert "docs/runbook.md" in references
+    assert [reference for reference in sorted(references) if not explain(capsys, reference)] == []
+
+
+def test_each_page_of_the_last_release_is_found_by_its_name(capsys):
+    skip_without_history()
+    last_commit = list(commits().values())[-1]
+    titles = git_grep("^# ", last_commit, ":(glob)docs/*.md")
+    names = {re.search(r"docs/([\w-]+)\.md", title)[1] for title in titles}
+
+    assert "runbook" in names
+    assert [name for name in sorted(names) if not explain(capsys, name)] == []
+
+
+def test_each_old_name_leads_to_its_new_section(capsys):
+    """This fails too if a section has the old name again, and so hides the entry."""
+    assert {old_link: explain(capsys, old_link) for old_link in MOVED} == MOVED
+
+
+@pytest.mark.parametrize("typed", ["recover-keys", "Recover keys", "docs/recover-keys.md"])
+def test_an_old_name_is_found_as_people_type_it(typed, capsys):
+    assert explain(capsys, typed) == MOVED["recover-keys.md"]
