@@ -16,7 +16,7 @@ from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cluster.api.names import stack_name
 
 _NEW_ACCOUNT = {"etcd:instance_type": "t4g.small", "etcd:function_memory_mib": "512"}
-"""docs/limits.md#new-accounts"""
+"""docs/capacity.md#new-accounts"""
 _STACK = stack_name(PLAIN)
 
 

@@ -1,4 +1,4 @@
-"""Writes the template of the bucket that receives a copy of a cluster's backups (docs/disaster-recovery.md)."""
+"""Writes the template of the bucket that receives a copy of a cluster's backups (docs/backups.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The cluster "orders" in two accounts. Choose one with ``-c environment=staging`` (docs/team.md)."""
+"""The cluster "orders" in two accounts. Choose one with ``-c environment=staging`` (docs/construct.md)."""
 
 import sys
 

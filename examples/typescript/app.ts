@@ -1,4 +1,4 @@
-// Deploys the template that `etcd-aws template orders` has written (docs/team.md#typescript).
+// Deploys the template that `etcd-aws template orders` has written (docs/construct.md#typescript).
 import { App, Stack } from "aws-cdk-lib";
 import { CfnInclude } from "aws-cdk-lib/cloudformation-include";
 

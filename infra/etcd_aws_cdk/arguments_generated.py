@@ -39,7 +39,7 @@ class Arguments(TypedDict, total=False):
     """
 
     preflight: bool | str
-    """Run the preflight check. Disable it if it refuses a deployment that would work.
+    """Run the preflight check. Disable it if it wrongly refuses a deployment.
 
     Default: true. Expected: true or false.
     """
@@ -60,7 +60,7 @@ class Arguments(TypedDict, total=False):
     """
 
     ami_id: str | IMachineImage
-    """Machine image, matching `operating_system`. Empty: the newest at the first deployment.
+    """Image for `operating_system`. Empty: the newest at the first deployment.
 
     Expected: an image id such as ami-0123456789abcdef0, or empty.
     """
@@ -91,7 +91,7 @@ class Arguments(TypedDict, total=False):
     """
 
     volume_kms_key: str | IKey
-    """KMS key that encrypts all volumes. Empty: `kms_key`, or your account's default key.
+    """KMS key for all volumes. Empty: `kms_key`, or your account's default key.
 
     Expected: the ARN of a KMS key, or empty.
     """
@@ -103,7 +103,7 @@ class Arguments(TypedDict, total=False):
     """
 
     member_logs: bool | str
-    """Send etcd's log to CloudWatch Logs. Not for `flatcar`. See Images and disks.
+    """Send etcd's log to CloudWatch Logs. Not for `flatcar`.
 
     Default: false. Expected: true or false.
     """
@@ -383,7 +383,7 @@ class Arguments(TypedDict, total=False):
     """
 
     backup_copy: str
-    """Bucket in another region or account to which S3 replicates snapshots.
+    """Bucket in another region or account for a copy.
 
     Expected: the name of an S3 bucket, or empty.
     """
@@ -395,7 +395,7 @@ class Arguments(TypedDict, total=False):
     """
 
     kms_key: str | IKey
-    """Your own KMS key for volumes, buckets, secrets, logs and the alarm topic. It cannot change.
+    """Your KMS key for volumes, backups and more. It cannot change.
 
     Expected: the ARN of a KMS key, or empty.
     """

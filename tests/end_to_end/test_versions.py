@@ -1,4 +1,4 @@
-"""Upgrades a cluster step by step to the newest etcd, and downgrades it as docs/versions.md describes."""
+"""Upgrades a cluster step by step to the newest etcd, and downgrades it as docs/patching.md describes."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def enable_downgrade(lab: Lab, minor: str) -> bool:
 
 
 def go_back(lab: Lab, minor: str) -> None:
-    """Do the steps of docs/versions.md#go-back-to-an-older-etcd."""
+    """Do the steps of docs/patching.md#go-back-to-an-older-etcd."""
     lab.wait_for(partial(enable_downgrade, lab, minor), SETTLE_S, "etcd to know that all members are upgraded")
     lab.wait_for(lambda: reported(lab, "storageVersion") == {f"{minor}.0"}, SETTLE_S, "data for the older version")
     lab.scale(0)

@@ -1,4 +1,4 @@
-"""Deployed alarms and installed commands print the names of pages and sections. ``explain`` still finds each of them."""
+"""Deployed alarms and installed commands print the names of pages and sections. ``explain`` still finds them."""
 
 import json
 import re

@@ -3,7 +3,7 @@
 A healthy cluster is stopped, so the controller fences (blocks) its writes and takes the verified final snapshot. If the
 controller cannot do that, the command takes an unfenced snapshot, during which writes continue.
 
-This needs only the permissions that docs/permissions.md lists for ``destroy``. Reading the status is optional.
+This needs only the permissions that docs/security.md lists for ``destroy``. Reading the status is optional.
 """
 
 from __future__ import annotations

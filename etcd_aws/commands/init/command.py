@@ -269,7 +269,10 @@ def _warnings(settings: Mapping[str, Any], *, is_deployed: bool) -> Iterator[str
             "restore a backup, which loses the writes since that backup."
         )
     if settings.get("monitoring") is False:
-        yield "A trial has no monitoring, so nobody is notified of a failure. To grow it later, see docs/trial.md."
+        yield (
+            "A trial has no monitoring, so nobody is notified of a failure. "
+            "To grow it later, see docs/deploy.md#grow-it-into-production."
+        )
     elif "alarm_email" in settings:
         yield "After the deployment, open the link in AWS's e-mail within two days. Otherwise you get no alarms."
     elif "alarm_topic_arn" not in settings:
@@ -289,7 +292,7 @@ def _hints_at_limits(settings: Mapping[str, Any]) -> Iterator[str]:
     elif not has_free_plan_instances:
         yield (
             "If the account is on AWS's free plan, upgrade it to the paid plan before you deploy. "
-            "The free plan cannot launch these instances (docs/limits.md#new-accounts)."
+            "The free plan cannot launch these instances (docs/capacity.md#new-accounts)."
         )
 
 

@@ -14,7 +14,7 @@ from etcd_aws_cluster.core.facts.releases import MIN_PATCH, format_minor, is_new
 from .existing_stack import DeployedCluster, ExistingStack
 from .questions import PREFIX, validate
 
-_MANUAL = "docs/first-deployment.md#if-you-deployed-without-init"
+_MANUAL = "docs/deploy.md#if-you-deployed-without-init"
 
 
 class Route(NamedTuple):
@@ -80,7 +80,10 @@ def next_steps(settings: Mapping[str, Any], stack: ExistingStack | None, route: 
             f"{stack.cluster_name}. These settings create a second cluster, and you pay for both."
         )
         yield from _update_instructions(settings, stack, route)
-        yield f"\nOr create {cluster_name} as a second cluster (docs/delete.md says how to delete the first)."
+        yield (
+            f"\nOr create {cluster_name} as a second cluster "
+            "(docs/stop-and-start.md#delete-a-cluster says how to delete the first)."
+        )
         yield first_deployment
 
 

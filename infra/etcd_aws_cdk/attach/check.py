@@ -437,7 +437,10 @@ def _recommend_user_data(group: ExistingGroup) -> Iterator[str]:
     """Warn if new instances lack the agent or its backup bucket, or still run the old bash container."""
     user_data = _read_user_data(group)
     if user_data is None:
-        yield "the user data of new instances is unreadable: make sure that it installs the agent (docs/agent.md)"
+        yield (
+            "the user data of new instances is unreadable: make sure that it installs the agent "
+            "(docs/attach.md#the-agent)"
+        )
         return
 
     if not _AGENT_PATTERN.search(user_data):

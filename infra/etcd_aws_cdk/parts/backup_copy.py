@@ -1,4 +1,4 @@
-"""S3's replication of snapshots to a bucket in another region or account (docs/disaster-recovery.md)."""
+"""S3's replication of snapshots to a bucket in another region or account (docs/backups.md)."""
 
 from typing import cast
 

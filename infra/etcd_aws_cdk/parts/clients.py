@@ -366,7 +366,7 @@ class Clients(Construct):
             raise SettingsError(
                 f"{source}: got more than {max_roles} roles, expected at most {max_roles} with such names, because AWS "
                 f"limits the signer's policy to {MAX_POLICY_BYTES // 1024} KB. Let applications share an IAM role "
-                "(docs/limits.md#clients)"
+                "(docs/capacity.md#clients)"
             )
 
     def _manage_users(self) -> None:

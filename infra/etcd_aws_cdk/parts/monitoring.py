@@ -57,7 +57,7 @@ class Metrics:
         self._cluster_name = settings.cluster_name
 
     def get(self, name: str, statistic: str = "Maximum", *, minutes: int = 0, label: str = "") -> cloudwatch.Metric:
-        """Return a metric that the cluster publishes (docs/metrics.md). ``minutes`` overrides the default period."""
+        """Return a metric that the cluster publishes (docs/monitoring.md). ``minutes`` overrides the default period."""
         return cloudwatch.Metric(
             namespace=METRICS_NAMESPACE,
             metric_name=str(name),

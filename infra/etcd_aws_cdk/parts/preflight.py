@@ -1,4 +1,4 @@
-"""Preflight checks, which stop a deployment that cannot work before instances launch (docs/first-deployment.md)."""
+"""Preflight checks, which stop a deployment that cannot work before instances launch (docs/deploy.md)."""
 
 from typing import cast
 

@@ -170,7 +170,7 @@ def conflicts(client: Client, earlier: Sequence[Client]) -> Iterator[str]:
     if limit_applies and len(earlier) >= MAX_CLIENTS:
         yield (
             f"there are more than {MAX_CLIENTS} clients, expected at most {MAX_CLIENTS}. Let applications share a "
-            "client, or create further users with etcdctl (docs/limits.md#clients)"
+            "client, or create further users with etcdctl (docs/capacity.md#clients)"
         )
 
 

@@ -167,7 +167,7 @@ class ClusterSettings(_Group):
     )
     """When the cluster runs. At other times it has no instances, and [its data is kept](stop-and-start.md)."""
     preflight: bool = True
-    """Run the [preflight check](first-deployment.md). Disable it if it refuses a deployment that would work."""
+    """Run the [preflight check](deploy.md#the-preflight-check). Disable it if it wrongly refuses a deployment."""
 
 
 class MemberSettings(_Group):
@@ -181,11 +181,11 @@ class MemberSettings(_Group):
     operating_system: Literal[
         "amazon-linux-2023", "amazon-linux-2023-latest-kernel", "ubuntu", "ubuntu-26.04", "flatcar"
     ] = "amazon-linux-2023"
-    """[Operating system](images.md#operating-system). For a new cluster set `amazon-linux-2023-latest-kernel`."""
+    """[Operating system](patching.md#operating-system). For a new cluster set `amazon-linux-2023-latest-kernel`."""
     ami_id: Annotated[str, LowerCase(), MayBeConstruct("IMachineImage")] = _string(
         "", r"|ami-[0-9a-f]{8}([0-9a-f]{9})?", "an image id such as ami-0123456789abcdef0"
     )
-    """Machine image, matching `operating_system`. Empty: the [newest](images.md) at the first deployment."""
+    """Image for `operating_system`. Empty: the [newest](patching.md#update-the-image) at the first deployment."""
     maintenance_window: Annotated[str, AfterValidator(_validate_window), NeedsBackups()] = Field(
         "", title="a day and a time, with or without a time zone, such as Sun 03:00 Europe/Berlin, or empty"
     )
@@ -202,11 +202,11 @@ class MemberSettings(_Group):
     volume_gib: int = Field(20, ge=8, le=16384)
     """Size of the encrypted gp3 root volume in GiB."""
     volume_kms_key: Annotated[str, MayBeConstruct("IKey", "key_arn")] = _string("", _KMS_KEY, "the ARN of a KMS key")
-    """KMS key that encrypts all volumes. Empty: `kms_key`, or [your account's default key](images.md)."""
+    """KMS key for all volumes. Empty: `kms_key`, or [your account's default key](capacity.md#where-the-data-is)."""
     session_manager: bool = False
     """Allow logins with AWS Systems Manager Session Manager. Anyone who may start a session is root on the instance."""
     member_logs: bool = False
-    """Send etcd's log to CloudWatch Logs. Not for `flatcar`. See [Images and disks](images.md#etcds-log)."""
+    """Send [etcd's log](monitoring.md#etcds-log) to CloudWatch Logs. Not for `flatcar`."""
     imds_hop_limit: int = Field(1, ge=1, le=64)
     """Hop limit of the instance metadata service. Containers need 2."""
     data_volume: Literal["root", "ebs", "instance-store"] = "root"
@@ -230,9 +230,9 @@ class EtcdSettings(_Group):
         f"one of {', '.join(TESTED)}, or a release such as {TESTED['3.7']}",
         validate_default=True,  # the default is a minor version, which needs its release too
     )
-    """etcd release to install. A minor version means [its newest release](versions.md#which-releases-it-knows)."""
+    """etcd release to install. A minor version means [its newest release](patching.md#which-releases-it-knows)."""
     etcd_sha256: Annotated[str, NotForAttached()] = _string("", "|[0-9a-f]{64}", "64 lower-case hexadecimal digits")
-    """SHA-256 of the archive, for a release that [is not in the list](versions.md#which-releases-it-knows)."""
+    """SHA-256 of the archive, for a release that [is not in the list](patching.md#which-releases-it-knows)."""
     # The URL goes into a shell script, so the pattern excludes quotes, spaces and most shell metacharacters.
     # In S3 keys, it also excludes characters that need encoding.
     etcd_url: Annotated[str, NotForAttached()] = _string(
@@ -377,7 +377,7 @@ class BackupSettings(_Group):
     )
     """IAM role that may download and import snapshots. Other people's roles cannot."""
     backup_copy: Annotated[str, NeedsBackups(), _TO_BUCKET_NAME] = _string("", _BUCKET, "the name of an S3 bucket")
-    """Bucket in [another region or account](disaster-recovery.md) to which S3 replicates snapshots."""
+    """Bucket in [another region or account](backups.md#keep-a-copy-in-another-region-or-account) for a copy."""
     backup_copy_kms_key: str = _string("", _KMS_KEY, "the ARN of a KMS key")
     """With `kms_key`: the key that encrypts these copies, in their own region and account."""
 
@@ -391,7 +391,7 @@ class ProtectionSettings(_Group):
         Guarded(),
         NotForAttached("the stack cannot stop a later change of the KMS key, which would make snapshots unreadable"),
     ] = _string("", _KMS_KEY, "the ARN of a KMS key")
-    """[Your own KMS key](encryption.md) for volumes, buckets, secrets, logs and the alarm topic. It cannot change."""
+    """[Your KMS key](security.md#encrypt-with-your-own-kms-key) for volumes, backups and more. It cannot change."""
     deletion_protection: bool = False
     """Enable CloudFormation's termination protection, so that the stack cannot be deleted."""
     tags: Annotated[str, BeforeValidator(_to_tag_list)] = _string(

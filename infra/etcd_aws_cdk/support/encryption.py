@@ -1,4 +1,4 @@
-"""Encryption with the customer's KMS key. Without ``kms_key`` these functions change nothing (docs/encryption.md)."""
+"""Encryption with the customer's KMS key. Without ``kms_key`` these functions change nothing (docs/security.md)."""
 
 from aws_cdk import Aws, CfnResource
 from aws_cdk import aws_iam as iam

@@ -1,4 +1,4 @@
-"""The requests and responses of the Lambda functions. docs/json-output.md describes the keys that users read.
+"""The requests and responses of the Lambda functions. docs/command.md#json-output describes the keys that users read.
 
 The command and the functions can be from different releases. So no key is ever removed or renamed, and a key that
 earlier functions do not send is ``NotRequired``. None means that a value is unknown. Times are in ISO 8601.

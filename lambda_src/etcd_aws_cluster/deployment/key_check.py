@@ -63,7 +63,7 @@ def _refusal(event: Mapping[str, Any]) -> str | None:
         return None
     if is_rolling_back(session, event["StackId"]) is not False:  # an unknown status may be a rollback too
         return None
-    return f"etcd:kms_key cannot be used: {'; '.join(key_problems)}. See docs/encryption.md#the-keys-policy"
+    return f"etcd:kms_key cannot be used: {'; '.join(key_problems)}. See docs/security.md#the-keys-policy"
 
 
 def problems(kms: Any, properties: Mapping[str, Any]) -> Iterator[str]:  # noqa: ANN401 - a client of boto3

@@ -1,6 +1,6 @@
 """The preflight check: it tests what a cluster needs before the group exists, so that a bad deployment fails early.
 
-Otherwise instances would launch and be abandoned for hours, while CloudFormation waits (docs/first-deployment.md).
+Otherwise instances would launch and be abandoned for hours, while CloudFormation waits (docs/deploy.md).
 An update of a stopped cluster is checked too, because no instance tests it before CloudFormation reports success.
 
 Before the network exists, the account is checked and etcd's archive is copied. Then each function tests its own calls,

@@ -1,6 +1,6 @@
 """The function behind ``etcd-aws status`` and ``etcd-aws plan``. It observes the cluster once and changes nothing.
 
-docs/json-output.md describes the response, in which None means that a value is unknown.
+docs/command.md#json-output describes the response, in which None means that a value is unknown.
 """
 
 from __future__ import annotations

@@ -100,7 +100,7 @@ def minor_change_obstacle(current: Minor, proposed: Minor) -> str | None:
     if proposed < current:
         return (
             "A member of an older minor version cannot join. To downgrade, see "
-            "docs/versions.md#go-back-to-an-older-etcd."
+            "docs/patching.md#go-back-to-an-older-etcd."
         )
     next_step = next_minor(current)
     if proposed > next_step:
@@ -200,5 +200,5 @@ def downgrade_warning(cluster_version: str) -> str:
     """Describe a downgrade that was begun with ``etcdctl downgrade enable``, and how to end it."""
     return (
         f"etcd's downgrade to {cluster_version} is in progress, and no new member can join until it ends. Cancel it "
-        "with `etcdctl downgrade cancel`, or complete it as in docs/versions.md#go-back-to-an-older-etcd."
+        "with `etcdctl downgrade cancel`, or complete it as in docs/patching.md#go-back-to-an-older-etcd."
     )

@@ -288,7 +288,7 @@ def _data_version_problems(
     elif not _members(group, stored):  # running members are asked for their versions instead
         yield (
             f"The cluster's data is in the format of etcd {data_version}, and {proposed_version} cannot read it. Start "
-            f"the cluster with {data_version}, and then downgrade as in docs/versions.md#go-back-to-an-older-etcd."
+            f"the cluster with {data_version}, and then downgrade as in docs/patching.md#go-back-to-an-older-etcd."
         )
 
 

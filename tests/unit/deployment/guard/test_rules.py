@@ -42,7 +42,7 @@ def test_any_patch_release_and_the_next_minor_version_may_be_deployed(running: s
         (["3.5.30", "3.5.30", "3.4.30"], "3.6.0", "deploy 3.5 first"),
         (["2.3.8"] * 3, "3.1.0", "deploy 3.0 first"),
         (["3.5.30"] * 3, "4.0.0", "deploy 3.6 first"),
-        (["3.6.11"] * 3, "3.5.35", "docs/versions.md#go-back-to-an-older-etcd"),
+        (["3.6.11"] * 3, "3.5.35", "docs/patching.md#go-back-to-an-older-etcd"),
         (
             ["3.5.30", "3.5.25"],
             "3.6.0",
