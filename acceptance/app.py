@@ -1,4 +1,4 @@
-"""What the acceptance test deploys beside the cluster: two clients in its VPC, and the operator's permissions."""
+"""The CDK app for the client stack: two functions in the cluster's VPC, and the operator's permissions."""
 
 import json
 import os
@@ -11,7 +11,7 @@ from aws_cdk import aws_lambda as lambda_
 from aws_cdk import aws_secretsmanager as secretsmanager
 from constructs import Construct
 
-from acceptance.names import CLIENT_ROLE, CLIENT_STACK, EXAMPLE_USER, OPERATOR_ROLE, USER
+from acceptance.names import CLIENT_ROLE, CLIENT_STACK, CLIENT_USER, EXAMPLE_USER, OPERATOR_ROLE
 from etcd_aws_cdk.parts.connect import connect_statements
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cdk.settings.rules import read_settings
@@ -21,7 +21,7 @@ from etcd_aws_cluster.api.clients import user_secret_name
 from etcd_aws_cluster.api.names import parameter_prefix, signer_name
 from examples.shop.shop_function import ShopFunction
 
-CLIENT = """
+_CLIENT_CODE = """
 import json, os, sys, time, urllib.error, urllib.request
 import boto3
 sys.path.append("/opt")  # the layer
@@ -31,18 +31,22 @@ tls = ClientTls(lambda: signed_credentials(boto3.session.Session(), os.environ["
 
 def handle(event, _):
     secret = boto3.client("secretsmanager").get_secret_value(SecretId=os.environ["SECRET"])["SecretString"]
-    context = context_of(given_credentials("secret", secret, time.time())) if event.get("from_secret") else tls()
+    if event["from_secret"]:
+        context = context_of(given_credentials("secret", secret, time.time()))
+    else:
+        context = tls()
 
     def post(path, body, **headers):
         request = urllib.request.Request(event["endpoint"] + path, json.dumps(body).encode(), headers)
         try:
-            with urllib.request.urlopen(request, timeout=5, context=context) as answer:
-                return json.load(answer)
+            with urllib.request.urlopen(request, timeout=5, context=context) as response:
+                return json.load(response)
         except urllib.error.HTTPError as error:
             raise RuntimeError(error.read().decode()) from None
 
-    if event.get("anonymous"):
+    if event["anonymous"]:
         return post("/v3/kv/txn", event["body"])
+
     user = json.loads(secret)
     token = post("/v3/auth/authenticate", {"name": user["username"], "password": user["password"]})["token"]
     return post("/v3/kv/txn", event["body"], Authorization=token)
@@ -54,46 +58,48 @@ class ClientStack(cdk.Stack):
     """An application's stack, which knows the cluster only by its outputs.
 
     Args:
-        settings: The cluster's.
-        cluster: The outputs of the cluster's stack, with its ``VpcId`` and one ``SubnetId``.
+        settings: The cluster's settings.
+        outputs: The outputs of the cluster's stack, with its ``VpcId`` and one ``SubnetId``.
     """
 
-    def __init__(self, scope: Construct, settings: Settings, cluster: Mapping[str, str], env: cdk.Environment) -> None:
+    def __init__(self, scope: Construct, settings: Settings, outputs: Mapping[str, str], env: cdk.Environment) -> None:
         super().__init__(scope, CLIENT_STACK, env=env)
         vpc = ec2.Vpc.from_vpc_attributes(
             self,
             "Vpc",
-            vpc_id=cluster["VpcId"],
+            vpc_id=outputs["VpcId"],
             availability_zones=["any"],
-            private_subnet_ids=[cluster["SubnetId"]],
+            private_subnet_ids=[outputs["SubnetId"]],
         )
         security_groups = [
             ec2.SecurityGroup(self, "Egress", vpc=vpc),
-            ec2.SecurityGroup.from_security_group_id(self, "EtcdClient", cluster["ClientSecurityGroupId"]),
+            ec2.SecurityGroup.from_security_group_id(self, "EtcdClient", outputs["ClientSecurityGroupId"]),
         ]
+
         self._add_client(settings, vpc, security_groups)
         self._add_example(settings, vpc, security_groups)
-        self._allow_operator(settings.cluster_name, cluster["BackupBucket"])
+        self._allow_operator(settings.cluster_name, outputs["BackupBucket"])
 
     def _add_client(self, settings: Settings, vpc: ec2.IVpc, security_groups: Sequence[ec2.ISecurityGroup]) -> None:
-        name = settings.cluster_name
-        # The controller's code can get a certificate. This function has it as a layer.
-        code = function_code(SOURCES / "lambda_src", "requirements.lock", settings)
+        cluster = settings.cluster_name
+        # The controller's code can request a certificate, so the client gets that code as a layer.
+        controller_code = function_code(SOURCES / "lambda_src", "requirements.lock", settings)
         client = make_function(
             Construct(self, "Client"),
             settings,
-            code=lambda_.Code.from_inline(CLIENT),
+            code=lambda_.Code.from_inline(_CLIENT_CODE),
             handler="index.handle",
-            layers=[lambda_.LayerVersion(self, "ClientLayer", code=code)],
-            environment={"SIGNER": signer_name(name), "SECRET": user_secret_name(name, USER)},
+            layers=[lambda_.LayerVersion(self, "ClientLayer", code=controller_code)],
+            environment={"SIGNER": signer_name(cluster), "SECRET": user_secret_name(cluster, CLIENT_USER)},
             timeout=cdk.Duration.seconds(30),
             role=iam.Role.from_role_name(self, "ClientRole", CLIENT_ROLE),
             vpc=vpc,
             security_groups=security_groups,
         )
+
         # A later step encrypts the client's secret with a new key.
-        keys = f"arn:{self.partition}:kms:{self.region}:{self.account}:key/*"
-        client.add_to_role_policy(iam.PolicyStatement(actions=["kms:Decrypt"], resources=[keys]))
+        all_keys = f"arn:{self.partition}:kms:{self.region}:{self.account}:key/*"
+        client.add_to_role_policy(iam.PolicyStatement(actions=["kms:Decrypt"], resources=[all_keys]))
         cdk.CfnOutput(self, "ClientName", value=client.function_name)
 
     def _add_example(self, settings: Settings, vpc: ec2.IVpc, security_groups: Sequence[ec2.ISecurityGroup]) -> None:
@@ -106,42 +112,46 @@ class ClientStack(cdk.Stack):
             runtime=settings.function_runtime,
             architecture=settings.function_architecture,
         )
+
         secret_name = user_secret_name(settings.cluster_name, EXAMPLE_USER)
         secret = secretsmanager.Secret.from_secret_name_v2(self, "ExampleSecret", secret_name)
         secret.grant_read(function)
         function.add_environment("ETCD_SECRET", secret.secret_name)
         cdk.CfnOutput(self, "ExampleName", value=function.function_name)
 
-    def _allow_operator(self, name: str, bucket_name: str) -> None:
+    def _allow_operator(self, cluster: str, bucket_name: str) -> None:
         """Let the operator connect, export, import and clone, with the permissions that the manual lists."""
         role = iam.Role.from_role_name(self, "Operator", OPERATOR_ROLE)
-        here = f"{self.region}:{self.account}"
+
+        def allow(actions: list[str], *resources: str) -> None:
+            role.add_to_principal_policy(iam.PolicyStatement(actions=actions, resources=list(resources)))
+
+        def arn(service: str, resource: str) -> str:
+            return f"arn:{self.partition}:{service}:{self.region}:{self.account}:{resource}"
+
+        group = arn("autoscaling", f"autoScalingGroup:*:autoScalingGroupName/{cluster}")
+        parameters = arn("ssm", f"parameter{parameter_prefix(cluster)}/*")
         bucket = f"arn:{self.partition}:s3:::{bucket_name}"
-        group = f"arn:{self.partition}:autoscaling:{here}:autoScalingGroup:*:autoScalingGroupName/{name}"
-        for actions, resources in (
-            (["autoscaling:DescribeAutoScalingGroups"], ["*"]),
-            (["autoscaling:UpdateAutoScalingGroup"], [group]),
-            (["lambda:InvokeFunction"], [f"arn:{self.partition}:lambda:{here}:function:etcd-*-{name}"]),
-            (
-                ["ssm:GetParameter", "ssm:GetParameterHistory", "ssm:PutParameter"],
-                [f"arn:{self.partition}:ssm:{here}:parameter{parameter_prefix(name)}/*"],
-            ),
-            (["s3:*"], [bucket, f"{bucket}/*"]),
-            (["s3:GetObject*", "s3:ListBucket*"], [f"arn:{self.partition}:s3:::{name}-copy*"]),
-            (["kms:Decrypt", "kms:GenerateDataKey"], [f"arn:{self.partition}:kms:*:{self.account}:key/*"]),
-            # Only the secret's own policy is to refuse this.
-            (
-                ["secretsmanager:GetSecretValue"],
-                [f"arn:{self.partition}:secretsmanager:{here}:secret:*Certificates*"],
-            ),
-        ):
-            role.add_to_principal_policy(iam.PolicyStatement(actions=actions, resources=resources))
-        for statement in connect_statements(self, name):  # what grant_connect grants
+
+        allow(["autoscaling:DescribeAutoScalingGroups"], "*")
+        allow(["autoscaling:UpdateAutoScalingGroup"], group)
+        allow(["lambda:InvokeFunction"], arn("lambda", f"function:etcd-*-{cluster}"))
+        allow(["ssm:GetParameter", "ssm:GetParameterHistory", "ssm:PutParameter"], parameters)
+        allow(["s3:*"], bucket, f"{bucket}/*")
+        allow(["s3:GetObject*", "s3:ListBucket*"], f"arn:{self.partition}:s3:::{cluster}-copy*")
+        allow(["kms:Decrypt", "kms:GenerateDataKey"], f"arn:{self.partition}:kms:*:{self.account}:key/*")
+
+        # The step read_the_ca checks that the secret's own policy denies this.
+        allow(["secretsmanager:GetSecretValue"], arn("secretsmanager", "secret:*Certificates*"))
+
+        for statement in connect_statements(self, cluster):  # the same statements as grant_connect
             role.add_to_principal_policy(statement)
 
 
 if __name__ == "__main__":
     app = cdk.App()
+    settings = read_settings(app.node.get_all_context())
+    cluster_outputs = json.loads(app.node.get_context("cluster"))
     env = cdk.Environment(account=os.environ["CDK_DEFAULT_ACCOUNT"], region=os.environ["CDK_DEFAULT_REGION"])
-    ClientStack(app, read_settings(app.node.get_all_context()), json.loads(app.node.get_context("cluster")), env)
+    ClientStack(app, settings, cluster_outputs, env)
     app.synth()

@@ -2,64 +2,78 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator, Mapping
 
 import boto3.session
 
 from acceptance.clean_up import delete_each
-from acceptance.constants import FIXED, FOLDER, PATIENCE_S, SEPARATE_VOLUME
-from acceptance.driver import Driver, status_problem
-from acceptance.names import PLAIN
-from acceptance.stacks import creation_failure
+from acceptance.cluster_deleter import ClusterDeleter
+from acceptance.group import GroupReader
+from acceptance.names import PLAIN_CLUSTER, PLAIN_STACK
+from acceptance.settings import FIXED_SETTINGS, SEPARATE_VOLUME
+from acceptance.stacks import StackReader
+from acceptance.status import status_problem
+from acceptance.waiting import wait_until_resolved
+from acceptance.workspace import BUILD_FOLDER, Workspace
 from etcd_aws_cdk.settings.recommended import as_context
-from etcd_aws_cluster.api.names import stack_name
 
-_NEW_ACCOUNT = {"etcd:instance_type": "t4g.small", "etcd:function_memory_mib": "512"}
-"""docs/capacity.md#new-accounts"""
-_STACK = stack_name(PLAIN)
+_NEW_ACCOUNT_SETTINGS = {"etcd:instance_type": "t4g.small", "etcd:function_memory_mib": "512"}
+"""See docs/capacity.md#new-accounts."""
 
 
-class Boot(Driver):
-    """The steps with that cluster. It is deployed from the plain template, which needs no ``cdk bootstrap``."""
+class BootProbe:
+    """The steps that create and delete the cluster. It uses the plain template, which needs no ``cdk bootstrap``.
+
+    Args:
+        overrides: Changes to the settings of ``etcd-aws init``, as CDK context.
+    """
 
     def __init__(self, session: boto3.session.Session, overrides: Mapping[str, str]) -> None:
-        super().__init__(session, overrides, FOLDER / "boot")
+        self._overrides = {key: value for key, value in overrides.items() if key not in FIXED_SETTINGS}
+        self._cloudformation = session.client("cloudformation")
+        self._workspace = Workspace(BUILD_FOLDER / "boot")
+        self._deleter = ClusterDeleter(session, self._workspace)
+        self._group = GroupReader(session, PLAIN_CLUSTER)
+        self._stacks = StackReader(self._cloudformation)
 
     def boot(self) -> Iterator[str]:
         """Does an instance boot the real user data, format a separate volume, and form a cluster?"""
         yield "expected: yes"
-        overrides = {key: value for key, value in self._overrides.items() if key not in FIXED}
-        settings = {**as_context(), **_NEW_ACCOUNT, **SEPARATE_VOLUME, **overrides, "etcd:size": "1"}
-        self._folder.mkdir(parents=True, exist_ok=True)
-        (self._folder / "etcd.json").write_text(json.dumps(settings), encoding="utf-8")
-        self._run("etcd-aws", "template", PLAIN)
+        template_url = self._upload_template()
+        self._cloudformation.create_stack(
+            StackName=PLAIN_STACK, TemplateURL=template_url, Capabilities=["CAPABILITY_IAM"]
+        )
 
-        url = (self._folder / f"{PLAIN}.template.url").read_text("utf-8").strip()
-        self._cloudformation.create_stack(StackName=_STACK, TemplateURL=url, Capabilities=["CAPABILITY_IAM"])
         try:
-            self._wait(self._creation_problem, PATIENCE_S)
-            self._wait(lambda: status_problem(PLAIN, 1), PATIENCE_S)
+            wait_until_resolved(self._creation_problem)
+            wait_until_resolved(lambda: status_problem(PLAIN_CLUSTER, 1))
         except (RuntimeError, TimeoutError):
-            yield from self._console_output(PLAIN)
+            yield from self._group.console_output()
             raise
-        yield f"AWS: yes. Warnings of the preflight check: {self._outputs(_STACK)['PreflightWarnings']}"
+        yield f"AWS: yes. Warnings of the preflight check: {self._stacks.outputs(PLAIN_STACK)['PreflightWarnings']}"
 
     def destroy(self) -> Iterator[str]:
         """Can the cluster be deleted with a final snapshot? The backup function runs etcd to verify it."""
         yield "expected: yes. AWS may need half an hour to release the functions' network interfaces"
-        self._run("etcd-aws", "destroy", PLAIN, "--yes")
+        self._workspace.run("etcd-aws", "destroy", PLAIN_CLUSTER, "--yes")
         yield "AWS: yes"
 
     def clean_up(self) -> None:
         """Delete what is left of that cluster."""
-        delete_each({f"the cluster {PLAIN}": lambda: self._delete_cluster(PLAIN, _STACK)})
+        delete_each({f"the cluster {PLAIN_CLUSTER}": lambda: self._deleter.delete(PLAIN_CLUSTER, PLAIN_STACK)})
 
-    def _creation_problem(self) -> str:
-        """Return why the stack is not created yet. Raise a RuntimeError if its creation has failed."""
-        status = self._stack(_STACK)["StackStatus"]
+    def _upload_template(self) -> str:
+        """Run ``etcd-aws template``, and return the template's URL."""
+        settings = {**as_context(), **_NEW_ACCOUNT_SETTINGS, **SEPARATE_VOLUME, **self._overrides, "etcd:size": "1"}
+        self._workspace.write_template_settings(settings)
+        self._workspace.run("etcd-aws", "template", PLAIN_CLUSTER)
+        return (self._workspace.folder / f"{PLAIN_CLUSTER}.template.url").read_text("utf-8").strip()
+
+    def _creation_problem(self) -> str | None:
+        """Return a problem while the stack is being created. Raise a RuntimeError if the creation has failed."""
+        status = self._stacks.status(PLAIN_STACK)
         if status == "CREATE_COMPLETE":
-            return ""
+            return None
         if status == "CREATE_IN_PROGRESS":
             return f"the stack is {status}"
-        raise RuntimeError(creation_failure(self._cloudformation, _STACK) or f"the stack is {status}")
+        raise RuntimeError(self._stacks.creation_failure(PLAIN_STACK) or f"the stack is {status}")

@@ -1,12 +1,12 @@
-"""Deletes things independently, so that one failure does not leave the others behind."""
+"""Deletes resources independently, so that one failure does not leave the others behind."""
 
 from collections.abc import Callable, Mapping
 
-from acceptance.constants import CLEAN_UP_HINT
+CLEAN_UP_HINT = "To delete what is left, run: make acceptance ARGS=--clean-up"
 
 
 class CleanUpError(Exception):
-    """Some things were not deleted. ``problems`` has a sentence for each."""
+    """Some resources were not deleted. ``problems`` has one sentence for each failure."""
 
     def __init__(self, problems: list[str]) -> None:
         super().__init__(" ".join([*problems, CLEAN_UP_HINT]))
@@ -14,18 +14,20 @@ class CleanUpError(Exception):
 
 
 def delete_each(deletions: Mapping[str, Callable[[], object]]) -> None:
-    """Try each deletion. The keys say what is deleted.
+    """Attempt every deletion. Each key describes its resource, for the error message.
 
     Raises:
-        CleanUpError: At least one deletion has failed.
+        CleanUpError: At least one deletion failed.
     """
     problems = []
-    for subject, delete in deletions.items():
+    for resource, delete in deletions.items():
         try:
             delete()
         except CleanUpError as error:
             problems += error.problems
         except Exception as error:  # noqa: BLE001 - whatever happens, the others must be deleted
-            problems.append(f"Could not delete {subject}, which may still cost money: {str(error).rstrip('.')}.")
+            reason = str(error).rstrip(".")
+            problems.append(f"Could not delete {resource}, which may still cost money: {reason}.")
+
     if problems:
         raise CleanUpError(problems)

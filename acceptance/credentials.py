@@ -1,4 +1,4 @@
-"""Says before a run how long the credentials must last."""
+"""Checks before a run whether the credentials last long enough."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def credentials_notice(session: boto3.session.Session, hours: int) -> str:
     """Return what the user must know about the credentials of a run that may take this long.
 
     Raises:
-        ExpiringCredentialsError: The environment has the credentials and their expiry, which is too early.
+        ExpiringCredentialsError: The credentials come from environment variables, and expire too early.
     """
     credentials = session.get_credentials()
     source = credentials.method if credentials else None

@@ -1,23 +1,70 @@
-"""Questions about a CloudFormation stack."""
+"""Reads CloudFormation stacks."""
 
+from __future__ import annotations
+
+from collections.abc import Mapping
 from typing import Any
 
 from botocore.exceptions import ClientError
 
 
-def stack_exists(cloudformation: Any, stack: str) -> bool:  # noqa: ANN401 - boto3's client
-    """Whether a stack exists. Any other error is raised, because it does not answer the question."""
-    try:
-        cloudformation.describe_stacks(StackName=stack)
-    except ClientError as error:
-        if "does not exist" not in str(error):
-            raise
-        return False
-    return True
+class StackReader:
+    """Reads the stacks of one region."""
 
+    def __init__(self, cloudformation: Any) -> None:  # noqa: ANN401 - boto3's client
+        self._cloudformation = cloudformation
 
-def creation_failure(cloudformation: Any, stack: str) -> str | None:  # noqa: ANN401 - boto3's client
-    """Return why the first resource of a stack could not be created. CloudFormation then cancels the others."""
-    pages = cloudformation.get_paginator("describe_stack_events").paginate(StackName=stack)
-    reasons = list(pages.search("StackEvents[?ResourceStatus == 'CREATE_FAILED'].ResourceStatusReason"))
-    return reasons[-1] if reasons else None  # the newest event comes first
+    def exists(self, stack: str) -> bool:
+        """Whether a stack exists. An error such as a denial is raised, because the stack may still be there."""
+        try:
+            self._cloudformation.describe_stacks(StackName=stack)
+        except ClientError as error:
+            if "does not exist" not in str(error):
+                raise
+            return False
+        return True
+
+    def status(self, stack: str) -> str:
+        """Return a status such as ``CREATE_COMPLETE``."""
+        return str(self._describe(stack)["StackStatus"])
+
+    def has_termination_protection(self, stack: str) -> bool:
+        """Whether CloudFormation would refuse to delete the stack."""
+        return bool(self._describe(stack)["EnableTerminationProtection"])
+
+    def outputs(self, stack: str) -> Mapping[str, str]:
+        """Return the values of the outputs, by key."""
+        outputs = self._describe(stack).get("Outputs", ())
+        return {output["OutputKey"]: output["OutputValue"] for output in outputs}
+
+    def physical_ids(self, stack: str, resource_type: str) -> Mapping[str, str]:
+        """Return the physical ids of the resources of one type, by logical id."""
+        pages = self._cloudformation.get_paginator("list_stack_resources").paginate(StackName=stack)
+        return {
+            resource["LogicalResourceId"]: resource["PhysicalResourceId"]
+            for resource in pages.search("StackResourceSummaries")
+            if resource["ResourceType"] == resource_type
+        }
+
+    def physical_id(self, stack: str, resource_type: str, logical_id_prefix: str) -> str:
+        """Return the physical id of the only resource with this type and prefix."""
+        resources = self.physical_ids(stack, resource_type)
+        (logical_id,) = (logical_id for logical_id in resources if logical_id.startswith(logical_id_prefix))
+        return resources[logical_id]
+
+    def creation_failure(self, stack: str) -> str | None:
+        """Return the reason of the earliest failed creation. CloudFormation cancels the others after it."""
+        reasons = self._reasons_newest_first(stack, "CREATE_FAILED")
+        return reasons[-1] if reasons else None
+
+    def update_failure(self, stack: str) -> str:
+        """Return the reason of the latest failed update, except for updates that CloudFormation only cancelled."""
+        reasons = self._reasons_newest_first(stack, "UPDATE_FAILED")
+        return next(reason for reason in reasons if "update cancelled" not in reason)
+
+    def _describe(self, stack: str) -> Any:  # noqa: ANN401 - boto3's response
+        return self._cloudformation.describe_stacks(StackName=stack)["Stacks"][0]
+
+    def _reasons_newest_first(self, stack: str, resource_status: str) -> list[str]:
+        pages = self._cloudformation.get_paginator("describe_stack_events").paginate(StackName=stack)
+        return list(pages.search(f"StackEvents[?ResourceStatus == '{resource_status}'].ResourceStatusReason"))

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from acceptance.constants import BROKEN
-from acceptance.names import NAME, STACK
+from acceptance.names import CLUSTER, STACK
+from acceptance.settings import NONEXISTENT_ETCD
 from lab import Lab
 from lab.deployment import aws_environment, function_platform
 from lab.paths import HOME, ROOT
@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout
 
 
 def test_all_steps_pass_and_nothing_is_left(tmp_path: Path) -> None:
-    with Lab(tmp_path, etcds={BROKEN["etcd:etcd_version"]: Path("/bin/false")}) as lab:
+    with Lab(tmp_path, etcds={NONEXISTENT_ETCD["etcd:etcd_version"]: Path("/bin/false")}) as lab:
         lab.control.tell("/pace", terminate_s=2)  # so that the program can see it
         lab.control.tell("/alarms")
         settings = {
@@ -49,7 +49,7 @@ def test_all_steps_pass_and_nothing_is_left(tmp_path: Path) -> None:
         assert "skipped" not in done.stdout.rpartition("Deploy three members")[2]
         assert "NOT TRIED" not in done.stdout
         assert "3 of 3 old instances are left" in done.stdout, "the rollback removed voters"
-        assert not [each for each in lab.client("s3").list_buckets()["Buckets"] if NAME in each["Name"]]
+        assert not [each for each in lab.client("s3").list_buckets()["Buckets"] if CLUSTER in each["Name"]]
         assert not lab.client("ssm").get_parameters_by_path(Path="/etcd-aws-cluster", Recursive=True)["Parameters"]
         logs = lab.client("logs").describe_log_groups(logGroupNamePattern=f"cloudformation/{STACK}")
         assert not logs["logGroups"]

@@ -12,9 +12,9 @@ import boto3.session
 import pytest
 from botocore.exceptions import ClientError
 
-from acceptance.__main__ import answer
-from acceptance.boot import Boot
-from acceptance.first import First
+from acceptance.__main__ import run_probes
+from acceptance.account_probes import AccountProbes
+from acceptance.boot_probe import BootProbe
 from etcd_aws.commands.destroy.command import DestroyCommand
 from etcd_aws.errors import CommandError
 from etcd_aws_cdk.settings.rules import read_settings
@@ -295,7 +295,11 @@ def test_the_first_acceptance_checks_find_only_the_memory_limit_of_a_new_account
 ) -> None:
     for name, value in aws_environment(lab.state.aws_endpoint).items():
         monkeypatch.setenv(name, value)
-    for module in ("acceptance.first.POLL_S", "acceptance.driver.POLL_S", "etcd_aws.commands.destroy.command._POLL_S"):
+    for module in (
+        "acceptance.account_probes.POLL_S",
+        "acceptance.waiting.POLL_S",
+        "etcd_aws.commands.destroy.command._POLL_S",
+    ):
         monkeypatch.setattr(module, 0.1)
     overrides = {
         **function_platform(),
@@ -306,12 +310,12 @@ def test_the_first_acceptance_checks_find_only_the_memory_limit_of_a_new_account
     usual = lab.control.tell("/account")
     lab.control.tell("/account", function_memory_mib=512, free_plan=True)
     try:
-        assert answer(Boot(session, overrides), First(session, read_settings(overrides))) == 1
+        assert run_probes(BootProbe(session, overrides), AccountProbes(session, read_settings(overrides))) == 1
     finally:
         lab.control.tell("/account", **usual)
     report = capsys.readouterr().out
     assert [line[21:] for line in report.splitlines() if line.startswith(("FAILED", "skipped"))] == [
-        First.use_memory.__doc__
+        AccountProbes.use_memory.__doc__
     ], report
     assert "less than or equal to 512. Set etcd:function_memory_mib" in report
     assert "AWS: ValidationError (botocore " in report

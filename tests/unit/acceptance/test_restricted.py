@@ -6,17 +6,16 @@ from unittest.mock import MagicMock, Mock
 import pytest
 from botocore.exceptions import ClientError, WaiterError
 
-from acceptance.boot import Boot
+from acceptance.boot_probe import BootProbe
 from acceptance.clean_up import CleanUpError
 from acceptance.credentials import ExpiringCredentialsError, credentials_notice
-from acceptance.names import CLIENT_STACK, NAME, PLAIN, STACK
+from acceptance.names import CLIENT_STACK, CLUSTER, PLAIN_CLUSTER, PLAIN_STACK, STACK
 from acceptance.report import NotTriedError
-from acceptance.steps import Acceptance
-from etcd_aws_cluster.api.names import stack_name
+from acceptance.steps import AcceptanceSteps
 
 HOME = "eu-north-1"
-ROLES, KEY, COPY = (f"{NAME}-{suffix}" for suffix in ("roles", "key", "copy"))
-ALL_STACKS = {CLIENT_STACK, STACK, stack_name(PLAIN), ROLES, KEY, COPY}
+ROLES, KEY, COPY = (f"{CLUSTER}-{suffix}" for suffix in ("roles", "key", "copy"))
+ALL_STACKS = {CLIENT_STACK, STACK, PLAIN_STACK, ROLES, KEY, COPY}
 
 
 def aws_error(code, message="no"):
@@ -56,10 +55,10 @@ class Account:
 
 
 def steps_in(account):
-    steps = Acceptance(account, {})
-    steps._force_destroy = lambda _cluster, stack: account.delete(stack)
+    steps = AcceptanceSteps(account, {})
+    steps._deleter._force_destroy = lambda _cluster, stack: account.delete(stack)
     steps._deploy = Mock()
-    steps._settle = Mock()
+    steps._wait_until_healthy = Mock()
     return steps
 
 
@@ -88,7 +87,7 @@ def test_a_stack_that_cannot_be_deleted_leaves_no_other_stack_behind(stack):
 
 def test_a_cluster_that_cannot_be_deleted_keeps_its_key():
     account = Account(ALL_STACKS, undeletable=STACK)
-    with pytest.raises(CleanUpError, match=f"the cluster {NAME} and its KMS key"):
+    with pytest.raises(CleanUpError, match=f"the cluster {CLUSTER} and its KMS key"):
         list(steps_in(account).clean_up())
     assert account.stacks == {STACK, KEY}
 
@@ -105,23 +104,23 @@ def test_with_one_region_the_key_is_deployed_and_the_copy_is_not_tried():
     ("reason", "error"), [("explicit deny in a service control policy", NotTriedError), ("Bad template", RuntimeError)]
 )
 def test_a_failed_stack_of_the_copy_is_excused_only_if_the_region_is_denied(reason, error):
-    elsewhere = steps_in(Account())._elsewhere
+    support_stacks = steps_in(Account())._support_stacks
     cloudformation = MagicMock()
     cloudformation.get_waiter().wait.side_effect = WaiterError("create", "failed", {})
     cloudformation.get_paginator().paginate().search.return_value = ["Resource creation cancelled", reason]
-    elsewhere._cloudformation = lambda _: cloudformation
+    support_stacks._cloudformation_for = lambda _: cloudformation
     with pytest.raises(error, match=reason):
-        elsewhere.create_copy("operator")
+        support_stacks.create_copy("operator")
 
 
 def test_a_failed_boot_is_reported_with_the_console_output(tmp_path):
-    boot = Boot(MagicMock(), {})
-    boot._folder = tmp_path
-    boot._run = lambda *_: (tmp_path / f"{PLAIN}.template.url").write_text("url")
+    boot = BootProbe(MagicMock(), {})
+    boot._workspace.folder = tmp_path
+    boot._workspace.run = lambda *_: (tmp_path / f"{PLAIN_CLUSTER}.template.url").write_text("url")
     boot._creation_problem = Mock(side_effect=RuntimeError("the group failed"))
     instances = [{"InstanceId": "i-1", "LaunchTime": 1}]
-    boot._ec2.describe_instances.return_value = {"Reservations": [{"Instances": instances}]}
-    boot._ec2.get_console_output.return_value = {"Output": "curl: (22) 403"}
+    boot._group._ec2.describe_instances.return_value = {"Reservations": [{"Instances": instances}]}
+    boot._group._ec2.get_console_output.return_value = {"Output": "curl: (22) 403"}
 
     facts = []
     with pytest.raises(RuntimeError, match="the group failed"):

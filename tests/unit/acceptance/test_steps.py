@@ -9,10 +9,10 @@ from unittest.mock import MagicMock
 import pytest
 
 from acceptance import __main__ as acceptance
-from acceptance.driver import problem_in
 from acceptance.report import NotTriedError
+from acceptance.status import readiness_problem
 
-NAMES = [name for name in vars(acceptance.Acceptance) if not name.startswith("_")]
+NAMES = [name for name in vars(acceptance.AcceptanceSteps) if not name.startswith("_")]
 STEPS = [name for name in NAMES if name != "recover"]
 
 
@@ -33,8 +33,8 @@ def run(monkeypatch, tmp_path):
             return method
 
         for name in NAMES:
-            monkeypatch.setattr(acceptance.Acceptance, name, step(name))
-        monkeypatch.setattr(acceptance, "FOLDER", tmp_path)
+            monkeypatch.setattr(acceptance.AcceptanceSteps, name, step(name))
+        monkeypatch.setattr(acceptance, "BUILD_FOLDER", tmp_path)
         monkeypatch.setattr("signal.signal", lambda *_: None)
         monkeypatch.setattr("sys.argv", ["acceptance", "--yes"])
         monkeypatch.setattr("boto3.session.Session", MagicMock())
@@ -90,9 +90,9 @@ def test_a_boot_log_counts_only_if_it_has_the_hosts_first_line():
     session.client().get_paginator().paginate = lambda **request: MagicMock(
         search=lambda _: streams.get(request["logStreamNamePrefix"], [])
     )
-    steps = acceptance.Acceptance(session, {})
+    steps = acceptance.AcceptanceSteps(session, {})
     steps._settings = {"etcd:member_logs": True}
-    steps._instances = lambda: ["i-1", "i-2", "i-3"]
+    steps._group.instance_ids = lambda: ["i-1", "i-2", "i-3"]
 
     (line,) = steps.read_boot_logs()
 
@@ -113,8 +113,8 @@ def test_the_alarm_with_a_warm_up_must_begin_as_ok(newest_first, outcome):
     ]
     session = MagicMock()
     session.client().describe_alarm_history.return_value = {"AlarmHistoryItems": changes}
-    steps = acceptance.Acceptance(session, {})
-    steps._alarms = lambda: {"MonitoringControllerNotRunning1": newest_first[0]}
+    steps = acceptance.AcceptanceSteps(session, {})
+    steps._alarms.states = lambda: {"MonitoringControllerNotRunning1": newest_first[0]}
 
     with outcome:
         assert list(steps.list_alarms()) == ["MonitoringControllerNotRunning1"]
@@ -128,6 +128,6 @@ def test_it_waits_for_members_and_never_for_an_alarm():
         "well": False,
         "alarms": ["JoinTimeout"],
     }
-    assert not problem_in(status, 3)
-    assert problem_in(status | {"healthy_voters": 2}, 3)
-    assert problem_in(status | {"plan": {"decision": "Wait", "because": "a voter is missing"}}, 3)
+    assert not readiness_problem(status, 3)
+    assert readiness_problem(status | {"healthy_voters": 2}, 3)
+    assert readiness_problem(status | {"plan": {"decision": "Wait", "because": "a voter is missing"}}, 3)

@@ -9,7 +9,7 @@ import tomllib
 import botocore.session
 import pytest
 
-from acceptance.first import ERRORS, First
+from acceptance.account_probes import EXPECTED_ERRORS, AccountProbes
 from lab.paths import ROOT
 
 SOURCES = tomllib.loads((ROOT / "lab" / "aws_errors.toml").read_text(encoding="utf-8"))
@@ -82,8 +82,8 @@ def test_each_source_says_so(error, source):
         model = botocore.session.get_session().get_service_model(service).operation_model(operation)
         assert error in " ".join([model.documentation, *(each.error_code for each in model.error_shapes)])
     elif kind == "first":
-        asked = [words for _, call, _, words in ERRORS if call == where]
-        assert any(error.startswith(words) for words in asked) or where in vars(First)
+        asked = [words for _, call, _, words in EXPECTED_ERRORS if call == where]
+        assert any(error.startswith(words) for words in asked) or where in vars(AccountProbes)
     else:
         assert re.fullmatch(r"page https://docs\.aws\.amazon\.com/\S+|recording [\w-]+/[\w-]+ \S+", source)
 

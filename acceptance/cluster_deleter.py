@@ -1,0 +1,83 @@
+"""Deletes a cluster completely, including the backups, parameters and logs that its stack retains."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from typing import Any
+
+import boto3.session
+from botocore.exceptions import ClientError
+
+from acceptance.clean_up import delete_each
+from acceptance.stacks import StackReader
+from acceptance.workspace import Workspace
+from etcd_aws_cluster.api.names import parameter_prefix, stack_name
+
+_GENERATED_LOG_GROUP = re.compile(r"Log[0-9A-F]{8}\b")
+"""Matches the logical id that CloudFormation puts into the name of a log group."""
+
+
+class ClusterDeleter:
+    """Deletes clusters without a final snapshot, whatever their state."""
+
+    def __init__(self, session: boto3.session.Session, workspace: Workspace) -> None:
+        self._cloudformation = session.client("cloudformation")
+        self._logs = session.client("logs")
+        self._s3 = session.resource("s3")
+        self._ssm = session.client("ssm")
+        self._stacks = StackReader(self._cloudformation)
+        self._workspace = workspace
+
+    def delete(self, cluster: str, *possible_stacks: str) -> None:
+        """Delete the cluster's stack if it exists, and then the resources that the stack retains."""
+        for stack in possible_stacks:
+            if self._stacks.exists(stack):
+                self._force_destroy(cluster, stack)
+
+        delete_each(
+            {
+                f"the backups of {cluster}": lambda: self._delete_backups(possible_stacks),
+                f"the parameters of {cluster}": lambda: self._delete_parameters(cluster),
+                f"the logs of {cluster}": lambda: self._delete_logs(cluster),
+            }
+        )
+
+    def _force_destroy(self, cluster: str, stack: str) -> None:
+        if self._stacks.has_termination_protection(stack):
+            self._cloudformation.update_termination_protection(StackName=stack, EnableTerminationProtection=False)
+        self._workspace.run("etcd-aws", "destroy", cluster, f"--stack={stack}", "--yes", "--force")
+
+    def _delete_backups(self, stacks: Collection[str]) -> None:
+        for bucket in self._s3.buckets.all():
+            if _is_backup_bucket(bucket, stacks):
+                bucket.Policy().delete()  # the policy denies the deletion of snapshots
+                bucket.object_versions.delete()
+                bucket.delete()
+
+    def _delete_parameters(self, cluster: str) -> None:
+        paginator = self._ssm.get_paginator("get_parameters_by_path")
+        pages = paginator.paginate(Path=parameter_prefix(cluster), Recursive=True)
+        for name in list(pages.search("Parameters[].Name")):
+            self._ssm.delete_parameters(Names=[name])  # unlike delete_parameter, this ignores a missing parameter
+
+    def _delete_logs(self, cluster: str) -> None:
+        pages = self._logs.get_paginator("describe_log_groups").paginate(logGroupNamePattern=cluster)
+        for name in list(pages.search("logGroups[].logGroupName")):
+            if _GENERATED_LOG_GROUP.search(name):
+                self._logs.delete_log_group(logGroupName=name)
+
+
+def _is_backup_bucket(bucket: Any, stacks: Collection[str]) -> bool:  # noqa: ANN401 - boto3's resource
+    """Whether one of these stacks has created the bucket."""
+    if any(bucket.name.startswith(f"{stack}-backups") for stack in stacks):
+        return True
+    if not bucket.name.startswith(stack_name("etcd")):
+        return False
+
+    # CloudFormation shortens the stack's name in a bucket's name, but not in its tag.
+    try:
+        tags = {tag["Key"]: tag["Value"] for tag in bucket.Tagging().tag_set}
+    except ClientError:  # the bucket has no tags, or belongs to somebody else
+        return False
+    return tags.get("aws:cloudformation:stack-name") in stacks

@@ -1,0 +1,172 @@
+"""The template for the account probes: a group with both lifecycle hooks, three functions and two alarms."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+
+from acceptance.templates import LAMBDA_PRINCIPAL, VPC_ACCESS_POLICY, iam_role
+from etcd_aws_cluster.api.names import LAUNCH_HOOK, TERMINATE_HOOK, status_name
+
+PROBE_NAME = "etcd-acceptance-first"
+"""The name of the stack and its group, and the prefix of its other resources."""
+MISSING_NAME = f"{PROBE_NAME}-missing"
+"""No stack and no group has this name."""
+MAX_SIZE = 3
+HOOK_TIMEOUT_S = 600
+
+_STS_URL = "https://sts.${AWS::Region}.${AWS::URLSuffix}"
+_IMAGE_PARAMETER = "/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-arm64"
+_FUNCTION_CODE = """
+import os, subprocess
+
+def run(*command, **options):
+    return subprocess.run(command, capture_output=True, text=True, **options)
+
+def sign(event, context):
+    env = os.environ
+    keys = f'user = "{env["AWS_ACCESS_KEY_ID"]}:{env["AWS_SECRET_ACCESS_KEY"]}"'
+    token = f'header = "x-amz-security-token: {env["AWS_SESSION_TOKEN"]}"'
+    signing = ["--config", "-", "--aws-sigv4", f"aws:amz:{env['AWS_REGION']}:sts"]
+    request = ["--data", "Action=GetCallerIdentity&Version=2011-06-15", env.get("AWS_ENDPOINT_URL") or env["STS"]]
+    result = run("curl", "--silent", "--show-error", "--fail", *signing, *request, input=f"{keys}\\n{token}\\n")
+
+    version = " ".join(run("curl", "--version").stdout.split()[:2])
+    if result.returncode:
+        return f"no, {result.stderr} ({version})"
+    return f"yes ({version})"
+
+def complete(event, context):
+    import boto3, botocore
+    try:
+        boto3.client("autoscaling").complete_lifecycle_action(**event)
+    except botocore.exceptions.ClientError as error:
+        return f"{error.response['Error']['Code']} (botocore {botocore.__version__})"
+
+def nothing(event, context):
+    return ""
+"""
+
+_Resource = Mapping[str, object]
+
+
+def probe_template(instance_type: str) -> str:
+    """Return the template as JSON. Deploying it with another instance type starts an instance refresh."""
+    parameters = {
+        "Cidr": {"Type": "String"},
+        "Runtime": {"Type": "String"},
+        "Cpu": {"Type": "String"},
+        "Image": {"Type": "AWS::SSM::Parameter::Value<AWS::EC2::Image::Id>", "Default": _IMAGE_PARAMETER},
+    }
+    warm_up = {"WarmUpPeriodDurationInMinutes": 120, "OnlyStartEvaluatingAfterWarmUpPeriodEnds": True}
+    vpc_config = {
+        "SubnetIds": [{"Ref": "Subnet"}],
+        "SecurityGroupIds": [{"Fn::GetAtt": ["Vpc", "DefaultSecurityGroup"]}],
+    }
+    resources = {
+        "Plain": _alarm("Plain"),
+        "WarmingUp": _alarm("WarmingUp", WarmUpConfiguration=warm_up),
+        "Vpc": {"Type": "AWS::EC2::VPC", "Properties": {"CidrBlock": {"Ref": "Cidr"}}},
+        "Subnet": {
+            "Type": "AWS::EC2::Subnet",
+            "Properties": {"VpcId": {"Ref": "Vpc"}, "CidrBlock": {"Ref": "Cidr"}},
+        },
+        "Role": _function_role(),
+        "Sign": _function("sign", Environment={"Variables": {"STS": {"Fn::Sub": _STS_URL}}}),
+        "Complete": _function("complete"),
+        "Nothing": _function("nothing", VpcConfig=vpc_config),
+        "Template": {
+            "Type": "AWS::EC2::LaunchTemplate",
+            "Properties": {"LaunchTemplateData": {"ImageId": {"Ref": "Image"}, "InstanceType": instance_type}},
+        },
+        "Group": _group(),
+    }
+    # etcd-aws destroy recognizes the stack by this output's value. No stack imports the export.
+    outputs = {"Status": {"Value": status_name(PROBE_NAME), "Export": {"Name": PROBE_NAME}}}
+    return json.dumps({"Parameters": parameters, "Resources": resources, "Outputs": outputs})
+
+
+def _alarm(name: str, **properties: object) -> _Resource:
+    """Return an alarm that is evaluated like BackupUnproven."""
+    daily_count = {
+        "Metric": {"Namespace": PROBE_NAME, "MetricName": PROBE_NAME},
+        "Period": 24 * 3600,
+        "Stat": "SampleCount",
+    }
+    return {
+        "Type": "AWS::CloudWatch::Alarm",
+        "Properties": {
+            "AlarmName": f"{PROBE_NAME}-{name}",
+            "Metrics": [
+                {"Id": "filled", "Expression": "FILL(found, 0)"},
+                {"Id": "found", "MetricStat": daily_count, "ReturnData": False},
+            ],
+            "ComparisonOperator": "LessThanThreshold",
+            "Threshold": 1,
+            "EvaluationPeriods": 2,
+            "TreatMissingData": "breaching",
+            **properties,
+        },
+    }
+
+
+def _function(handler: str, **properties: object) -> _Resource:
+    return {
+        "Type": "AWS::Lambda::Function",
+        "Properties": {
+            "FunctionName": f"{PROBE_NAME}-{handler}",
+            "Runtime": {"Ref": "Runtime"},
+            "Architectures": [{"Ref": "Cpu"}],
+            "Handler": f"index.{handler}",
+            "Role": {"Fn::GetAtt": ["Role", "Arn"]},
+            "Code": {"ZipFile": _FUNCTION_CODE},
+            "Timeout": 30,
+            **properties,
+        },
+    }
+
+
+def _function_role() -> _Resource:
+    """Return a role with the controller's statement for lifecycle actions, but for a group that does not exist."""
+    arn_prefix = "arn:${AWS::Partition}:autoscaling:${AWS::Region}:${AWS::AccountId}"
+    statement = {
+        "Effect": "Allow",
+        "Action": "autoscaling:CompleteLifecycleAction",
+        "Resource": {"Fn::Sub": f"{arn_prefix}:autoScalingGroup:*:autoScalingGroupName/{MISSING_NAME}"},
+    }
+    policy = {"PolicyName": "complete", "PolicyDocument": {"Version": "2012-10-17", "Statement": [statement]}}
+    return iam_role(LAMBDA_PRINCIPAL, ManagedPolicyArns=[VPC_ACCESS_POLICY], Policies=[policy])
+
+
+def _group() -> _Resource:
+    refresh_preferences = {"MinHealthyPercentage": 100, "MaxHealthyPercentage": 100, "InstanceWarmup": 0}
+    return {
+        "Type": "AWS::AutoScaling::AutoScalingGroup",
+        "Properties": {
+            "AutoScalingGroupName": PROBE_NAME,
+            "MinSize": "1",
+            "MaxSize": str(MAX_SIZE),
+            "DesiredCapacity": "1",
+            "VPCZoneIdentifier": [{"Ref": "Subnet"}],
+            "LaunchTemplate": {
+                "LaunchTemplateId": {"Ref": "Template"},
+                "Version": {"Fn::GetAtt": ["Template", "LatestVersionNumber"]},
+            },
+            "TerminationPolicies": ["NewestInstance"],
+            "LifecycleHookSpecificationList": [
+                _hook(LAUNCH_HOOK, "autoscaling:EC2_INSTANCE_LAUNCHING"),
+                _hook(TERMINATE_HOOK, "autoscaling:EC2_INSTANCE_TERMINATING"),
+            ],
+            "InstanceLifecyclePolicy": {"RetentionTriggers": {"TerminateHookAbandon": "retain"}},
+        },
+        "UpdatePolicy": {"AutoScalingInstanceRefresh": {"Strategy": "Rolling", "Preferences": refresh_preferences}},
+    }
+
+
+def _hook(name: str, transition: str) -> Mapping[str, object]:
+    return {
+        "LifecycleHookName": name,
+        "LifecycleTransition": transition,
+        "HeartbeatTimeout": HOOK_TIMEOUT_S,
+        "DefaultResult": "ABANDON",
+    }

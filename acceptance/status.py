@@ -1,0 +1,36 @@
+"""Runs ``etcd-aws status``, and interprets its JSON output."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import subprocess
+from collections.abc import Mapping
+from typing import Any
+
+
+def repair_commands(cluster: str) -> list[list[str]]:
+    """Return the commands that the status prints to repair the group's configuration."""
+    status = json.loads(_run_status(cluster).stdout)
+    return [shlex.split(problem["repair"]) for problem in status["group_problems"]]
+
+
+def status_problem(cluster: str, size: int) -> str | None:
+    """Return why the status does not show a ready cluster of this size."""
+    result = _run_status(cluster)
+    if not result.stdout:
+        return f"etcd-aws status failed: {result.stderr.strip()}"
+    return readiness_problem(json.loads(result.stdout), size)
+
+
+def readiness_problem(status: Mapping[str, Any], size: int) -> str | None:
+    """Return why the members are not ready. Alarms are ignored, because some last an hour longer than their cause."""
+    if status["plan"]["decision"] != "Settled":
+        return f"the controller has not finished: {status['plan']['because']}"
+    if status["healthy_voters"] == status["voters"] == size:
+        return None
+    return f"{status['healthy_voters']} of {status['voters']} voters are healthy, expected {size} of {size}"
+
+
+def _run_status(cluster: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(["etcd-aws", "status", cluster, "--output=json"], capture_output=True, text=True, check=False)
