@@ -16,7 +16,7 @@ from etcd_aws_cluster.api.parameters import Parameter
 from lab import Lab
 from lab.kv import FAILURES, Kv
 from lab.paths import ROOT, LabError
-from lab.settings import PRODUCTION, for_last_release
+from lab.settings import PRODUCTION, without_newer_settings
 from lab.setup import python_path
 
 _TIMEOUT_S: Final = 240.0
@@ -48,7 +48,7 @@ class Deployed:
         """Deploy the stack, and turn off what would make a time depend on luck or on the simulator."""
         lab = self._lab
         lab.use_sources(self._sources)
-        settings = PRODUCTION if self._sources == ROOT else for_last_release(PRODUCTION)
+        settings = PRODUCTION if self._sources == ROOT else without_newer_settings(PRODUCTION)
         lab.deploy(settings)
         events = lab.client("events")
         for rule in events.list_rules()["Rules"]:

@@ -21,13 +21,15 @@ from lab.environment import isolated
 from lab.lab import Lab
 from lab.paths import DEFAULT_DIRECTORY, LabError
 from lab.setup import remove_old_builds
+from lab.timeline import Timeline
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-_SETTLE_S: Final = 300.0
+_TIMEOUT_S: Final = 300.0
 _POLL_S: Final = 0.2
-_PRACTISE: Final = """
+_TIME_WIDTH: Final = 7
+_RESTORE_EXERCISE: Final = """
 Practise a restore before you need one, with the command that operates a cluster on AWS:
 
   eval "$(.venv/bin/python -m lab env)"     # from now on, this shell uses the lab in place of AWS
@@ -42,8 +44,9 @@ Practise a restore before you need one, with the command that operates a cluster
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command. Return 0, or 1 after an error. ``status`` has the exit codes of ``etcd-aws``."""
     options = _parser().parse_args(arguments)
-    options.shell = dict(os.environ)  # before Lab() changes it
-    lab = Lab(options.dir, etcd=getattr(options, "etcd", None), detached=True)
+    options.shell_environment = dict(os.environ)  # Lab() removes the AWS variables
+    lab = Lab(options.dir, etcd=options.etcd, detached=True)
+
     commands = {
         "up": up,
         "status": status,
@@ -65,38 +68,44 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def up(lab: Lab, options: argparse.Namespace) -> None:
-    """Start, deploy, and wait for the cluster. Ctrl-C leaves nothing of a lab that did not run before."""
-    context = _context(options.context)
+    """Start the lab, deploy the stack, and wait for the cluster. Ctrl-C stops the lab, unless it was running before."""
+    context = _parse_context(options.context)
     was_running = lab.is_running
     try:
         _deploy(lab, context)
     except KeyboardInterrupt:
         if not was_running:
-            signal.signal(signal.SIGINT, signal.SIG_IGN)  # a second Ctrl-C would leave processes
+            signal.signal(signal.SIGINT, signal.SIG_IGN)  # a second Ctrl-C would leave processes behind
             print("\nlab: stopping everything", file=sys.stderr)
             down(lab, argparse.Namespace(destroy=False))
         raise
+
     status(lab, options)
-    print(_PRACTISE.format(cluster=lab.state.cluster))
+    print(_RESTORE_EXERCISE.format(cluster=lab.state.cluster))
 
 
 def _deploy(lab: Lab, context: dict[str, str]) -> None:
-    began = time.monotonic()
-    _say(began, "starting the local AWS")
+    timeline = Timeline(_TIME_WIDTH)
+    timeline.say("starting the local AWS")
     lab.start()
-    _say(began, f"the local AWS answers at {lab.state.aws_endpoint}")
-    lab.deploy(context, lambda text: _say(began, text), cdk_cli=True)
-    _say(began, "the stack is deployed; its instances form a cluster")
-    lab.wait_in_service(lab.group()["DesiredCapacity"], _SETTLE_S)
-    _say(began, "all instances are InService\n")
+    timeline.say(f"the local AWS is listening at {lab.state.aws_endpoint}")
+
+    lab.deploy(context, timeline.say, cdk_cli=True)
+    timeline.say("the stack is deployed; its instances form a cluster")
+
+    lab.wait_in_service(lab.group()["DesiredCapacity"], _TIMEOUT_S)
+    timeline.say("all instances are InService\n")
 
 
-def _context(given: Sequence[str]) -> dict[str, str]:
-    """Read the settings of the command line, so that a bad one is refused before anything starts."""
-    without_value = [each for each in given if "=" not in each]
-    if without_value:
-        raise LabError(f"-c {without_value[0]}: expected KEY=VALUE, such as etcd:size=5")
-    context = dict(each.split("=", 1) for each in given)
+def _parse_context(arguments: Sequence[str]) -> dict[str, str]:
+    """Parse and validate the ``-c`` arguments, so that a bad setting is refused before anything starts."""
+    context = {}
+    for argument in arguments:
+        if "=" not in argument:
+            raise LabError(f"-c {argument}: expected KEY=VALUE, such as etcd:size=5")
+        key, value = argument.split("=", 1)
+        context[key] = value
+
     try:
         clusters_from_context(context)
     except SettingsError as error:
@@ -108,85 +117,101 @@ def status(lab: Lab, options: argparse.Namespace) -> int:
     """Run ``etcd-aws status`` on the lab's cluster."""
     print(f"local AWS: {lab.state.aws_endpoint}   files: {lab.directory}\n", flush=True)
     os.environ.update(aws_environment(lab.state.aws_endpoint))
-    return etcd_aws(["status", lab.state.cluster, *(["--watch"] if getattr(options, "watch", False) else [])])
+
+    arguments = ["status", lab.state.cluster]
+    if options.watch:
+        arguments.append("--watch")
+    return etcd_aws(arguments)
 
 
 def kill(lab: Lab, options: argparse.Namespace) -> None:
-    """Cut the power of a host, and follow how the group heals."""
-    serving = [each for each, state in lab.instances().items() if state == "InService"]
-    if options.instance != "random" and options.instance not in lab.instances():
-        raise LabError(f"instance {options.instance} is not one of {', '.join(lab.instances())}")
-    if not serving:
-        raise LabError("no instance is InService")
-    instance_id = random.choice(serving) if options.instance == "random" else options.instance  # noqa: S311  # no secret
-    began, after = time.monotonic(), lab.newest_transition()
+    """Cut the power of a host, and show how the group replaces it."""
+    instance_id = _select_instance(lab, options.instance)
+    follower = _GroupFollower(lab)
     lab.kill(instance_id)
-    _say(began, f"cut the power of {instance_id}")
-    desired = lab.group()["DesiredCapacity"]
-    _follow(
-        lab, began, after, lambda: instance_id not in lab.instances() and _settled(lab, desired), "the group to heal"
-    )
+    follower.timeline.say(f"cut the power of {instance_id}")
+
+    size = lab.group()["DesiredCapacity"]
+    follower.follow_until(lambda: instance_id not in lab.instances() and _is_settled(lab, size), "the group to heal")
+
+
+def _select_instance(lab: Lab, selection: str) -> str:
+    """Return the instance that the user has named, or for ``random`` one that is in service."""
+    states = lab.instances()
+    if selection != "random" and selection not in states:
+        raise LabError(f"instance {selection} is not one of {', '.join(states)}")
+
+    in_service = [instance_id for instance_id, state in states.items() if state == "InService"]
+    if not in_service:
+        raise LabError("no instance is InService")
+    return random.choice(in_service) if selection == "random" else selection  # noqa: S311  # not for security
 
 
 def refresh(lab: Lab, _options: argparse.Namespace) -> None:
-    """Replace all instances, and follow it."""
-    began, after = time.monotonic(), lab.newest_transition()
-    _say(began, f"instance refresh {lab.refresh()} begins")
-    _follow(
-        lab,
-        began,
-        after,
-        lambda: lab.refresh_status()[0] not in {"Pending", "InProgress"},
-        "the instance refresh to end",
-    )
-    _say(began, "instance refresh: {} ({} %)".format(*lab.refresh_status()))
+    """Replace all instances, and show the progress."""
+
+    def has_ended() -> bool:
+        current_status, _ = lab.refresh_status()
+        return current_status not in {"Pending", "InProgress"}
+
+    follower = _GroupFollower(lab)
+    refresh_id = lab.refresh()
+    follower.timeline.say(f"instance refresh {refresh_id} begins")
+    follower.follow_until(has_ended, "the instance refresh to end")
+
+    final_status, percentage = lab.refresh_status()
+    follower.timeline.say(f"instance refresh: {final_status} ({percentage} %)")
 
 
 def scale(lab: Lab, options: argparse.Namespace) -> None:
-    """Grow or shrink the group, and follow it.
+    """Grow or shrink the group, and show the progress.
 
     Raises:
-        LabError: the stack's group could not have this size.
+        LabError: The stack does not allow this size.
     """
-    if options.count not in range(MAX_MEMBERS + 1):
+    if not 0 <= options.count <= MAX_MEMBERS:
         raise LabError(f"got {options.count} instances, expected 0 to {MAX_MEMBERS}")
-    began, after = time.monotonic(), lab.newest_transition()
+
+    follower = _GroupFollower(lab)
     lab.scale(options.count)
-    _follow(lab, began, after, lambda: _settled(lab, options.count), f"{options.count} instances InService")
+    follower.follow_until(lambda: _is_settled(lab, options.count), f"{options.count} instances InService")
 
 
 def down(lab: Lab, options: argparse.Namespace) -> None:
-    """Stop everything, and delete the instances' disks; with --destroy the stack is destroyed first."""
+    """Stop the lab, and delete the instances' disks. With ``--destroy``, destroy the stack first."""
     if options.destroy:
         lab.destroy()
     lab.down()
-    for disks in ("instances", "client"):
-        shutil.rmtree(lab.directory / disks, ignore_errors=True)
+
+    for folder in ("instances", "client"):
+        shutil.rmtree(lab.directory / folder, ignore_errors=True)
     remove_old_builds()
 
 
 def env(lab: Lab, options: argparse.Namespace) -> None:
-    """Print the commands with which a shell uses the lab in place of AWS."""
-    shell: dict[str, str] = options.shell
-    kept = isolated(shell)
-    changed = {name: value for name, value in kept.items() if shell.get(name) != value}
-    programs = f"{Path(sys.executable).parent}{os.pathsep}{shell.get('PATH', os.defpath)}"
-    exported = {**changed, **aws_environment(lab.state.aws_endpoint), "PATH": programs}
+    """Print the commands that make a shell use the lab instead of AWS."""
+    original: dict[str, str] = options.shell_environment
+    without_aws = isolated(original)
+    changed = {name: value for name, value in without_aws.items() if original.get(name) != value}
+    path = os.pathsep.join([str(Path(sys.executable).parent), original.get("PATH", os.defpath)])
+    exported = {**changed, **aws_environment(lab.state.aws_endpoint), "PATH": path}
 
-    for name in sorted(shell.keys() - kept.keys()):
+    for name in sorted(original.keys() - without_aws.keys()):
         print(f"unset {shlex.quote(name)}")
     for name, value in exported.items():
         print(f"export {name}={shlex.quote(value)}")
 
 
 def logs(lab: Lab, options: argparse.Namespace) -> None:
-    """Show the controller's log, or an instance's."""
+    """Show the controller's log, or the logs of an instance."""
     if options.instance is None:
         print("\n".join(lab.function_log()))
         return
-    for name in ("agent", "etcd"):
-        path = lab.folder(options.instance) / f"{name}.log"
-        print(f"== {path}\n{path.read_text(encoding='utf-8', errors='replace') if path.exists() else '(none)'}")
+
+    for program in ("agent", "etcd"):
+        path = lab.folder(options.instance) / f"{program}.log"
+        content = path.read_text(encoding="utf-8", errors="replace") if path.exists() else "(none)"
+        print(f"== {path}\n{content}")
 
 
 def etcdctl(lab: Lab, options: argparse.Namespace) -> None:
@@ -194,51 +219,70 @@ def etcdctl(lab: Lab, options: argparse.Namespace) -> None:
     print(lab.etcdctl.run(*options.arguments), end="")
 
 
-def _follow(lab: Lab, began: float, after: int, done: Callable[[], bool], what: str) -> None:
-    """Print lifecycle transitions until it is done."""
-    deadline = time.monotonic() + _SETTLE_S
-    while True:
-        is_done = done()
-        for each in lab.transitions(after=after):
-            after = each["seq"]
-            if each["kind"] == "lifecycle":
-                _say(began, f"{each['instance']}  {each['to']}", at=each["at"])
-        if is_done:
-            return
-        if time.monotonic() > deadline:
-            raise LabError(f"waited {_SETTLE_S:g} s for {what}; now {lab.instances()}")
-        time.sleep(_POLL_S)
+class _GroupFollower:
+    """Prints the lifecycle transitions that happen after it was created."""
+
+    def __init__(self, lab: Lab) -> None:
+        self.timeline = Timeline(_TIME_WIDTH)
+        self._lab = lab
+        self._last_sequence_number = lab.newest_transition()
+
+    def follow_until(self, condition: Callable[[], bool], description: str) -> None:
+        """Print transitions until a condition holds. Raise a LabError after the timeout."""
+        deadline = time.monotonic() + _TIMEOUT_S
+        while True:
+            is_done = condition()  # checked first, so that the transition that fulfils it is still printed
+            self._print_new_transitions()
+            if is_done:
+                return
+            if time.monotonic() > deadline:
+                raise LabError(f"waited {_TIMEOUT_S:g} s for {description}; the instances are {self._lab.instances()}")
+            time.sleep(_POLL_S)
+
+    def _print_new_transitions(self) -> None:
+        for transition in self._lab.transitions(after=self._last_sequence_number):
+            self._last_sequence_number = transition["seq"]
+            if transition["kind"] == "lifecycle":
+                self.timeline.say(f"{transition['instance']}  {transition['to']}", at=transition["at"])
 
 
-def _settled(lab: Lab, count: int) -> bool:
-    return list(lab.instances().values()) == ["InService"] * count
-
-
-def _say(began: float, text: str, *, at: float | None = None) -> None:
-    print(f"{(time.monotonic() if at is None else at) - began:7.2f} s  {text}", flush=True)
+def _is_settled(lab: Lab, size: int) -> bool:
+    """Whether the group has exactly this many instances, and all of them are in service."""
+    states = lab.instances().values()
+    return len(states) == size and all(state == "InService" for state in states)
 
 
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="python -m lab", description=__doc__)
-    parser.add_argument("--dir", type=Path, default=DEFAULT_DIRECTORY, help="folder of the lab (default: .cache/lab)")
+    parser.add_argument("--dir", type=Path, default=DEFAULT_DIRECTORY, help="the lab's folder (default: .cache/lab)")
+    parser.set_defaults(etcd=None, watch=False)  # for the commands without these options
     commands = parser.add_subparsers(dest="command", required=True)
-    start = commands.add_parser("up", help="start the local AWS, deploy, wait for the cluster")
-    start.add_argument(
-        "--etcd", type=Path, help="an etcd binary for all hosts, beside its etcdctl; default: etcd:etcd_version"
+
+    up_parser = commands.add_parser("up", help="start the local AWS, deploy the stack, and wait for the cluster")
+    up_parser.add_argument(
+        "--etcd", type=Path, help="an etcd binary for all hosts, with etcdctl beside it (default: etcd:etcd_version)"
     )
-    start.add_argument("-c", "--context", action="append", default=[], metavar="KEY=VALUE", help="a setting of the app")
-    showing = commands.add_parser("status", help="the same as etcd-aws status")
-    showing.add_argument("--watch", action="store_true", help="show it until you press Ctrl-C")
-    killing = commands.add_parser("kill", help="cut the power of a host")
-    killing.add_argument("instance", help="an instance id, or random")
+    up_parser.add_argument("-c", "--context", action="append", default=[], metavar="KEY=VALUE", help="change a setting")
+
+    status_parser = commands.add_parser("status", help="run etcd-aws status")
+    status_parser.add_argument("--watch", action="store_true", help="update the status until you press Ctrl-C")
+
+    kill_parser = commands.add_parser("kill", help="cut the power of a host")
+    kill_parser.add_argument("instance", help="an instance id, or random")
+
     commands.add_parser("refresh", help="replace all instances, one by one")
-    scaling = commands.add_parser("scale", help="grow or shrink the group")
-    scaling.add_argument("count", type=int)
-    commands.add_parser("env", help="the variables with which etcd-aws and the AWS CLI use the lab")
-    stop = commands.add_parser("down", help="stop everything")
-    stop.add_argument("--destroy", action="store_true", help="cdk destroy first")
-    show = commands.add_parser("logs", help="the controller's log, or an instance's")
-    show.add_argument("instance", nargs="?")
-    client = commands.add_parser("etcdctl", help="run etcdctl as a client, for example: etcdctl put greeting hello")
-    client.add_argument("arguments", nargs=argparse.REMAINDER)
+
+    scale_parser = commands.add_parser("scale", help="grow or shrink the group")
+    scale_parser.add_argument("count", type=int)
+
+    commands.add_parser("env", help="print the variables that make etcd-aws and the AWS CLI use the lab")
+
+    down_parser = commands.add_parser("down", help="stop the lab")
+    down_parser.add_argument("--destroy", action="store_true", help="run cdk destroy first")
+
+    logs_parser = commands.add_parser("logs", help="show the controller's log, or the logs of an instance")
+    logs_parser.add_argument("instance", nargs="?")
+
+    etcdctl_parser = commands.add_parser("etcdctl", help="run etcdctl as a client, such as: etcdctl put greeting hello")
+    etcdctl_parser.add_argument("arguments", nargs=argparse.REMAINDER)
     return parser

@@ -1,7 +1,7 @@
-"""``make demo``: a real cluster forms, heals, rolls over, grows, shrinks and sleeps, through the really deployed stack.
+"""``make demo``: deploys the real stack into the lab, and takes its cluster through failures and routine operations.
 
-Exits with 0 if every step passed. Times are this machine's, from the start of each step. ``python -m lab.demo 3.5``
-does the same with the newest etcd 3.5.
+The exit code is 0 if every step passed. Times count from the start of each step. ``python -m lab.demo 3.5`` runs the
+demo with the newest etcd 3.5.
 """
 
 from __future__ import annotations
@@ -9,7 +9,6 @@ from __future__ import annotations
 import argparse
 import sys
 import time
-from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
 from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
@@ -20,182 +19,208 @@ from etcd_aws_cluster.core.facts.releases import permissions_problem
 from lab.clients import Clients
 from lab.lab import Lab
 from lab.paths import CACHE, LabError
+from lab.timeline import Timeline
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Collection
 
 
-_SETTLE_S: Final = 240.0
-_PROXIES: Final = "etcd-proxies"
-_SHOWN: Final = ("Pending:Wait", "InService", "Terminating:Wait", "Terminated")
+_TIMEOUT_S: Final = 240.0
+_TIME_WIDTH: Final = 8
+_PROXY_GROUP: Final = "etcd-proxies"
+_SHOWN_LIFECYCLE_STATES: Final = ("Pending:Wait", "InService", "Terminating:Wait", "Terminated")
+_SHOWN_HOST_EVENTS: Final = {"etcd-started": "etcd started", "etcd-ended": "etcd ended"}
 
 
 def main() -> int:
-    """Run the demo; returns the exit code."""
+    """Run the demo, and return the exit code."""
     parser = argparse.ArgumentParser(prog="lab.demo", description="Show a cluster's life.")
-    parser.add_argument("etcd", nargs="?", default=RECOMMENDED, choices=["3.5", "3.6", "3.7"], help="its minor version")
-    minor = parser.parse_args().etcd
-    began = time.monotonic()
+    parser.add_argument(
+        "etcd", nargs="?", default=RECOMMENDED, choices=["3.5", "3.6", "3.7"], help="etcd's minor version"
+    )
+    options = parser.parse_args()
+
+    began_at = time.monotonic()
     try:
         with Lab(CACHE / "demo") as lab:
-            Demo(lab, minor).run()
+            Demo(lab, options.etcd).run()
     except LabError as error:
         print(f"\nFAILED: {error}", file=sys.stderr)
         return 1
-    print(f"\nEvery step passed, in {time.monotonic() - began:.0f} s. To try things yourself: make lab-up")
+
+    print(f"\nEvery step passed, in {time.monotonic() - began_at:.0f} s. To try things yourself: make lab-up")
     return 0
 
 
 class Demo:
-    """The steps of the demo.
+    """The steps of the demo. A step that fails raises a LabError.
 
     Args:
-        lab: a started lab.
-        minor: of the etcd that the cluster runs.
+        lab: A running lab.
+        etcd_version: The minor version of etcd, such as ``3.6``.
     """
 
-    def __init__(self, lab: Lab, minor: str) -> None:
+    def __init__(self, lab: Lab, etcd_version: str) -> None:
         self._lab = lab
-        self._minor = minor
+        self._etcd_version = etcd_version
 
     def run(self) -> None:
-        """Run all steps.
+        """Run all steps."""
+        self.deploy()
+        self.form_cluster()
+        self.add_proxy()
 
-        Raises:
-            LabError: a step failed.
-        """
-        self.form()
-        self.follow_along()
         with Clients(self._lab.client_urls, self._lab.tls) as clients:
             self._under_writes(clients, "A host dies: kill -9 of its etcd and everything else on it", self.lose_a_host)
             self.show_member_list()
             self._under_writes(clients, "Instance refresh: all three instances are replaced", self.refresh)
             self._under_writes(clients, "Scale 3 -> 5", lambda: self.scale(5))
             self._under_writes(clients, "Scale 5 -> 3", lambda: self.scale(3))
+
         self.check_writes(clients)
         self.show_status()
-        self.sleep(clients)
-        self.lose_everything(clients)
+        self.stop_and_start(clients)
+        self.lose_all_hosts(clients)
         self.check_proxy()
 
-    def form(self) -> None:
-        """Deploy, and have three instances form a cluster."""
-        with self._step("cdk deploy into the local AWS (real CLI, real stack)") as say:
-            settings = as_context() | {"etcd:cluster_name": "orders", "etcd:etcd_version": self._minor}
-            settings["etcd:alarm_email"] = "on-call@example.com"  # the lab sends no mail
-            if permissions_problem(newest(self._minor)):
-                del settings["etcd:auth"]
-            self._lab.deploy(settings, cdk_cli=True)
-            say("deployed")
-        with self._step("Three instances form a cluster", since=self._first_launch()) as say:
-            self._lab.wait_in_service(3, _SETTLE_S)
-            self._narrate(say, after=0)
-            self._expect_voters(3)
+    def deploy(self) -> None:
+        """Deploy the stack with the recommended settings."""
+        timeline = _begin_step("cdk deploy into the local AWS (real CLI, real stack)")
+        settings = {
+            **as_context(),
+            "etcd:cluster_name": "orders",
+            "etcd:etcd_version": self._etcd_version,
+            "etcd:alarm_email": "on-call@example.com",  # the lab sends no mail
+        }
+        if permissions_problem(newest(self._etcd_version)):
+            del settings["etcd:auth"]
 
-    def follow_along(self) -> None:
-        """Have a proxy host of another group follow the cluster, found by its Name tag."""
-        with self._step("A proxy host of another group follows (PROXY_ASG, ASG_BY_TAG)") as say:
-            self._lab.add_proxy_group(_PROXIES, by_tag=True)
-            self._lab.wait_in_service(1, _SETTLE_S, _PROXIES)
-            (proxy,) = self._lab.instances(_PROXIES)
-            self._lab.wait_for(lambda: self._lab.peers_file(proxy), _SETTLE_S, "the proxy's file")
-            say(f"{proxy} wrote its file")
-            _print_indented(self._lab.peers_file(proxy))
+        self._lab.deploy(settings, cdk_cli=True)
+        timeline.say("deployed")
+
+    def form_cluster(self) -> None:
+        """Show how the first three instances formed a cluster."""
+        timeline = _begin_step("Three instances form a cluster", began_at=self._first_launch_time())
+        self._lab.wait_in_service(3, _TIMEOUT_S)
+        self._print_transitions(timeline, after=0)
+        self._expect_voters(3)
+
+    def add_proxy(self) -> None:
+        """Add a proxy host in another group, which finds the cluster by its Name tag."""
+        timeline = _begin_step("A proxy host of another group follows (PROXY_ASG, ASG_BY_TAG)")
+        self._lab.add_proxy_group(_PROXY_GROUP, by_tag=True)
+        self._lab.wait_in_service(1, _TIMEOUT_S, _PROXY_GROUP)
+
+        (proxy,) = self._lab.instances(_PROXY_GROUP)
+        self._lab.wait_for(lambda: self._lab.peers_file(proxy), _TIMEOUT_S, "the proxy's peers file")
+        timeline.say(f"{proxy} wrote its file")
+        _print_indented(self._lab.peers_file(proxy))
 
     def lose_a_host(self) -> None:
-        """Kill a voter's host, and have it replaced."""
+        """Kill a voter's host, and wait for its replacement."""
         victim = min(self._lab.etcdctl.voters())
         self._lab.kill(victim)
-        self._lab.wait_for(lambda: victim not in self._lab.instances(), _SETTLE_S, f"{victim} to be replaced")
-        self._lab.wait_in_service(3, _SETTLE_S)
+
+        self._lab.wait_for(lambda: victim not in self._lab.instances(), _TIMEOUT_S, f"{victim} to be replaced")
+        self._lab.wait_in_service(3, _TIMEOUT_S)
         self._expect_voters(3, without={victim})
+
+    def show_member_list(self) -> None:
+        """Show the member list in Parameter Store, and the peers file of the newest instance."""
+        timeline = _begin_step("The member list in Parameter Store, and on the new host")
+        parameter = Parameter.INITIAL_CLUSTER.of(self._lab.state.cluster)
+        timeline.say(parameter)
+        _print_indented(self._lab.ssm.get_parameter(Name=parameter)["Parameter"]["Value"])
+
+        launches = [transition for transition in self._lab.transitions() if transition.get("to") == "Pending:Wait"]
+        self._print_peers_file(timeline, launches[-1]["instance"])
 
     def refresh(self) -> None:
         """Replace every instance."""
-        before = set(self._lab.instances())
+
+        def has_ended() -> bool:
+            status, _ = self._lab.refresh_status()
+            return status not in {"Pending", "InProgress"}
+
+        old_instances = set(self._lab.instances())
         self._lab.refresh()
-        self._lab.wait_for(
-            lambda: self._lab.refresh_status()[0] not in {"Pending", "InProgress"}, _SETTLE_S, "the refresh to end"
-        )
+        self._lab.wait_for(has_ended, _TIMEOUT_S, "the refresh to end")
+
         status, percentage = self._lab.refresh_status()
         if status != "Successful":
             raise LabError(f"the instance refresh ended as {status} at {percentage} %")
-        self._lab.wait_in_service(3, _SETTLE_S)
-        self._expect_voters(3, without=before)
 
-    def scale(self, count: int) -> None:
-        """Grow or shrink."""
-        self._lab.scale(count)
-        self._lab.wait_in_service(count, _SETTLE_S)
-        self._expect_voters(count)
+        self._lab.wait_in_service(3, _TIMEOUT_S)
+        self._expect_voters(3, without=old_instances)
+
+    def scale(self, size: int) -> None:
+        """Grow or shrink the cluster."""
+        self._lab.scale(size)
+        self._lab.wait_in_service(size, _TIMEOUT_S)
+        self._expect_voters(size)
 
     def check_writes(self, clients: Clients) -> None:
         """Read every acknowledged write back."""
-        with self._step("Every acknowledged write is there") as say:
-            problems, history = clients.problems(), clients.history
-            if problems:
-                raise LabError("; ".join(problems))
-            say(
-                f"{len(history.writes)} of {len(history.writes)} writes found, {history.failures} tries repeated, "
-                f"longest gap {history.longest_gap_s():.2f} s"
-            )
-
-    def sleep(self, clients: Clients) -> None:
-        """Have no instances for a moment, as at night, and the data again after it."""
-        with self._step("Stop and start: the group's size is 0, then 3 again") as say:
-            self._lab.scale(0)
-            self._lab.wait_for(lambda: not self._lab.instances(), _SETTLE_S, "all instances to go")
-            say("no instance is left; the data is in a snapshot")
-            self.scale(3)
-            if problems := clients.problems():
-                raise LabError("; ".join(problems))
-            say(f"{len(clients.history.writes)} of {len(clients.history.writes)} writes found")
-
-    def lose_everything(self, clients: Clients) -> None:
-        """Take a snapshot, lose all hosts at once, and restore the data with one command."""
-        with self._step("All hosts die just after a backup, and `etcd-aws restore orders` restores it") as say:
-            self._lab.etcd_aws("backup")
-            say("took a snapshot. Later writes would be lost, but the clients have stopped")
-            for instance_id in self._lab.instances():
-                self._lab.kill(instance_id)
-            _print_indented(self._lab.etcd_aws("restore", "--yes", "--force"))
-            if problems := clients.problems():
-                raise LabError("; ".join(problems))
-            say(f"{len(clients.history.writes)} of {len(clients.history.writes)} writes found")
-
-    def show_member_list(self) -> None:
-        """Show the member list in Parameter Store, and the peers file of the instance that has joined last."""
-        with self._step("The member list in Parameter Store, and on the new host") as say:
-            name = Parameter.INITIAL_CLUSTER.of(self._lab.state.cluster)
-            say(name)
-            _print_indented(self._lab.ssm.get_parameter(Name=name)["Parameter"]["Value"])
-
-            launched = [each["instance"] for each in self._lab.transitions() if each.get("to") == "Pending:Wait"]
-            say(f"/etc/sysconfig/etcd-peers of {launched[-1]}")
-            _print_indented(self._lab.peers_file(launched[-1]))
+        timeline = _begin_step("Every acknowledged write is there")
+        summary = _verify_writes(clients)
+        history = clients.history
+        timeline.say(f"{summary}, {history.failures} tries repeated, longest gap {history.longest_gap_s():.2f} s")
 
     def show_status(self) -> None:
         """Show what an operator sees."""
-        with self._step("How things stand: `etcd-aws status orders`"):
-            _print_indented(self._status())
+        _begin_step("How things stand: `etcd-aws status orders`")
+        _print_indented(self._healthy_status())
+
+    def stop_and_start(self, clients: Clients) -> None:
+        """Scale the group to zero, as outside working hours, and start the cluster again with its data."""
+        timeline = _begin_step("Stop and start: the group's size is 0, then 3 again")
+        self._lab.scale(0)
+        self._lab.wait_for(lambda: not self._lab.instances(), _TIMEOUT_S, "all instances to terminate")
+        timeline.say("no instance is left; the data is in a snapshot")
+
+        self.scale(3)
+        timeline.say(_verify_writes(clients))
+
+    def lose_all_hosts(self, clients: Clients) -> None:
+        """Take a snapshot, lose all hosts at once, and restore the data with one command."""
+        timeline = _begin_step("All hosts die just after a backup, and `etcd-aws restore orders` restores it")
+        self._lab.etcd_aws("backup")
+        timeline.say("took a snapshot. Later writes would be lost, but the clients have stopped")
+
+        for instance_id in self._lab.instances():
+            self._lab.kill(instance_id)
+        _print_indented(self._lab.etcd_aws("restore", "--yes", "--force"))
+        timeline.say(_verify_writes(clients))
 
     def check_proxy(self) -> None:
-        """Wait until the proxy's peers file has the current members."""
-        with self._step("The proxy has followed along") as say:
-            record = self._lab.record() or {}
-            peer_urls = {url for member in record["members"] for url in member["peer_urls"]}
-            (proxy,) = self._lab.instances(_PROXIES)
-            self._lab.wait_for(
-                lambda: all(url in self._lab.peers_file(proxy) for url in peer_urls), _SETTLE_S, "the proxy to catch up"
-            )
-            say(f"/etc/sysconfig/etcd-peers of {proxy}")
-            _print_indented(self._lab.peers_file(proxy))
+        """Wait until the proxy's peers file lists the current members."""
+        timeline = _begin_step("The proxy has followed along")
+        record = self._lab.record() or {}
+        peer_urls = {url for member in record["members"] for url in member["peer_urls"]}
+        (proxy,) = self._lab.instances(_PROXY_GROUP)
 
-    # -- inside ---------------------------------------------------------------------------------------------------
+        def lists_all_members() -> bool:
+            peers_file = self._lab.peers_file(proxy)
+            return all(url in peers_file for url in peer_urls)
 
-    def _status(self) -> str:
-        """Return the status once it says that the cluster is healthy. On a busy machine a member can be slow."""
-        deadline = time.monotonic() + _SETTLE_S
+        self._lab.wait_for(lists_all_members, _TIMEOUT_S, "the proxy to catch up")
+        self._print_peers_file(timeline, proxy)
+
+    # -- private ------------------------------------------------------------------------------------------------------
+
+    def _under_writes(self, clients: Clients, title: str, step: Callable[[], None]) -> None:
+        """Run a step while the clients write. Show what the instances did, and for how long writes stalled."""
+        last_transition = self._lab.newest_transition()
+        timeline = _begin_step(f"{title}, under writes")
+        step()
+
+        self._print_transitions(timeline, after=last_transition)
+        longest_gap_s = clients.history.longest_gap_s(since=timeline.began_at)
+        timeline.say(f"longest time without an acknowledged write: {longest_gap_s:.2f} s")
+
+    def _healthy_status(self) -> str:
+        """Run ``etcd-aws status`` until it reports a healthy cluster. On a busy machine, a member can be slow."""
+        deadline = time.monotonic() + _TIMEOUT_S
         while True:
             try:
                 return self._lab.etcd_aws("status")
@@ -203,46 +228,51 @@ class Demo:
                 if time.monotonic() > deadline:
                     raise
 
-    def _under_writes(self, clients: Clients, title: str, step: Callable[[], None]) -> None:
-        after, began = self._lab.newest_transition(), time.monotonic()
-        with self._step(f"{title}, under writes") as say:
-            step()
-            self._narrate(say, after=after)
-            say(f"longest time without an acknowledged write: {clients.history.longest_gap_s(since=began):.2f} s")
-
-    @contextmanager
-    def _step(self, title: str, *, since: float | None = None) -> Iterator[Callable[..., None]]:
-        print(f"\n== {title}")
-        began = time.monotonic() if since is None else since
-
-        def say(text: str, at: float | None = None) -> None:
-            print(f"{(time.monotonic() if at is None else at) - began:8.2f} s  {text}", flush=True)
-
-        yield say
-
-    def _narrate(self, say: Callable[..., None], *, after: int) -> None:
-        """Print the transitions that the journal has."""
-        for each in self._lab.transitions(after=after):
-            if each.get("group") == _PROXIES:
+    def _print_transitions(self, timeline: Timeline, *, after: int) -> None:
+        """Print the main transitions of the cluster's instances after this sequence number."""
+        for transition in self._lab.transitions(after=after):
+            if transition.get("group") == _PROXY_GROUP:
                 continue
-            if each["kind"] == "lifecycle" and each["to"] in _SHOWN:
-                say(f"{each['instance']} is {each['to']}", at=each["at"])
-            elif each["kind"] == "host" and each["to"] in {"etcd-started", "etcd-ended"}:
-                say(f"{each['instance']}   {each['to'].replace('-', ' ')}", at=each["at"])
 
-    def _first_launch(self) -> float | None:
-        moments = [each["at"] for each in self._lab.transitions() if each["kind"] == "lifecycle"]
-        return min(moments, default=None)
+            kind = transition["kind"]
+            if kind == "lifecycle" and transition["to"] in _SHOWN_LIFECYCLE_STATES:
+                timeline.say(f"{transition['instance']} is {transition['to']}", at=transition["at"])
+            elif kind == "host" and transition["to"] in _SHOWN_HOST_EVENTS:
+                event = _SHOWN_HOST_EVENTS[transition["to"]]
+                timeline.say(f"{transition['instance']}   {event}", at=transition["at"])
 
-    def _expect_voters(self, count: int, *, without: set[str] = frozenset()) -> None:  # type: ignore[assignment]
-        """Raise LabError unless the voters are exactly the instances in service, and none of ``without``."""
-        voters, serving = self._lab.etcdctl.voters(), set(self._lab.instances())
-        if voters != serving or len(voters) != count or voters & without:
-            raise LabError(f"expected {count} voters, the instances {serving}, without {without}; found {voters}")
+    def _print_peers_file(self, timeline: Timeline, instance_id: str) -> None:
+        timeline.say(f"/etc/sysconfig/etcd-peers of {instance_id}")
+        _print_indented(self._lab.peers_file(instance_id))
+
+    def _first_launch_time(self) -> float | None:
+        times = [transition["at"] for transition in self._lab.transitions() if transition["kind"] == "lifecycle"]
+        return min(times, default=None)
+
+    def _expect_voters(self, count: int, *, without: Collection[str] = ()) -> None:
+        """Raise a LabError unless the voters are exactly the group's instances, and include none of ``without``."""
+        voters = self._lab.etcdctl.voters()
+        instances = set(self._lab.instances())
+        if voters != instances or len(voters) != count or not voters.isdisjoint(without):
+            raise LabError(f"expected {count} voters, the instances {instances}, without {without}; found {voters}")
+
+
+def _begin_step(title: str, *, began_at: float | None = None) -> Timeline:
+    print(f"\n== {title}")
+    return Timeline(_TIME_WIDTH, began_at)
+
+
+def _verify_writes(clients: Clients) -> str:
+    """Raise a LabError unless the cluster has every acknowledged write. Return a summary for the output."""
+    if problems := clients.problems():
+        raise LabError("; ".join(problems))
+    count = len(clients.history.writes)
+    return f"{count} of {count} writes found"
 
 
 def _print_indented(text: str) -> None:
-    print("".join(f"            {line}\n" for line in text.splitlines()), end="")
+    for line in text.splitlines():
+        print(f"            {line}")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The real deployment: ``cdk synth`` and ``cdk deploy`` of the real app, into the local AWS."""
+"""Synthesizes the real CDK app, and deploys it into the account of the local AWS."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ import shlex
 import shutil
 import subprocess
 import sys
-import threading
 from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from lab.asset_cache import AssetCache
 from lab.cloud_assembly import CloudAssembly
 from lab.environment import NO_ACCOUNT, isolated, project_home
 from lab.loopback_only import sealed
 from lab.paths import CACHE, ROOT, LabError
 from lab.processes import one_at_a_time
-from lab.setup import BUNDLED, cdk_command, fingerprint, function_runtime, python_path
+from lab.setup import cdk_command, fingerprint, function_runtime, python_path
 from lab.warm_cdk import Request, warm_cdk
 from tools import function_python
 
@@ -34,98 +34,85 @@ IMAGE: Final = "ami-0c2023a1b2c3d4e5f"
 # Unique to the lab, because the CDK CLI remembers the account of an access key id between runs.
 ACCESS_KEY_ID: Final = "etcd-aws-cluster-lab"
 SECRET_ACCESS_KEY: Final = "lab"  # noqa: S105  # not a real key
-_SYNTH_S: Final = 800.0
-_DEPLOY_S: Final = 1200.0
+
+_SYNTH_TIMEOUT_S: Final = 800.0
+_DEPLOY_TIMEOUT_S: Final = 1200.0
+_OUTPUT_TAIL_LENGTH: Final = 3000
 
 
-class Deployment:
-    """Deploys the app.
+class CdkDeployer:
+    """Runs ``cdk synth``, ``cdk deploy`` and ``cdk destroy``, or faster equivalents.
+
+    A failure raises a LabError with CloudFormation's reasons, or with the end of the CDK CLI's output.
 
     Args:
-        endpoint: URL of the local AWS.
-        log: file for the output of the CDK CLI.
-        sources: the checkout whose app is deployed.
+        endpoint: The URL of the local AWS.
+        log: The file for the output of the CDK CLI.
+        sources: The checkout whose app is deployed.
     """
 
     def __init__(self, endpoint: str, log: Path, sources: Path = ROOT) -> None:
-        self._sources = sources
         self._endpoint = endpoint
         self._log = log
-
-    def bootstrap(self) -> None:
-        """Run ``cdk bootstrap``, without the app. :func:`create_toolkit_stack` does the same in less time.
-
-        Raises:
-            LabError: it failed; the message has the end of its output.
-        """
-        self._cdk("bootstrap", f"aws://{ACCOUNT}/{REGION}", "--app", "", timeout_s=_DEPLOY_S)
+        self._sources = sources
 
     def synth(self, context: Mapping[str, str], *app: str, cdk_cli: bool = False) -> Path:
-        """Synthesize, and return the output folder. The result is cached by sources and context.
+        """Synthesize an app, and return the folder of its cloud assembly. The result is cached by sources and context.
 
         Args:
-            context: settings of the app.
-            app: program and arguments; the default is the project's app.
-            cdk_cli: run the real ``cdk synth``, even where a process that keeps CDK loaded could do it faster.
-
-        Raises:
-            LabError: the synth failed; the message has the end of its output.
+            context: The app's settings.
+            app: Python's arguments for running the app. The default is the project's ``app.py``.
+            cdk_cli: Run the real ``cdk synth``, even if a process that keeps CDK loaded would be faster.
         """
-        assets = _assets(self._sources)
         inputs = json.dumps([dict(context), app, cdk_cli], sort_keys=True)
-        key = f"{fingerprint(sources=self._sources)}-{hashlib.sha256(inputs.encode()).hexdigest()[:8]}"
-        folder = CACHE / "lab-build" / f"synth-{key}"
-        if (folder / "manifest.json").exists():
-            return folder
+        inputs_digest = hashlib.sha256(inputs.encode()).hexdigest()[:8]
+        assembly = CACHE / "lab-build" / f"synth-{fingerprint(sources=self._sources)}-{inputs_digest}"
+        if (assembly / "manifest.json").exists():
+            return assembly
+
+        is_project_app = not app and self._sources == ROOT
+        needs_vpc_lookup = "etcd:vpc_id" in context
+        needs_cli = cdk_cli or not is_project_app or needs_vpc_lookup
+
         # Labs that start together would all build the same bundles, so they wait for the first one.
-        with nullcontext() if assets.exists() else one_at_a_time(CACHE / "lab-bundling.lock"):
-            fresh = folder.with_name(f"{folder.name}.{os.getpid()}")
-            is_this_app = not app and self._sources == ROOT
-            needs_cli = cdk_cli or not is_this_app or "etcd:vpc_id" in context  # only the CLI can look up a VPC
+        assets = AssetCache(self._sources)
+        bundling_lock = nullcontext() if assets.exists() else one_at_a_time(CACHE / "lab-bundling.lock")
+        staging = assembly.with_name(f"{assembly.name}.{os.getpid()}")
+        with bundling_lock:
             try:
-                _link_assets(assets, fresh)
-                if needs_cli or not self._synth_in_warm_process(context, fresh):
-                    self._synth_with_cli(context, app or [str(self._sources / "app.py")], fresh)
-                _link_assets(fresh, assets)
-                shutil.rmtree(folder, ignore_errors=True)
-                fresh.rename(folder)
+                assets.link_into(staging)
+                if needs_cli or not self._synth_in_warm_process(context, staging):
+                    self._synth_with_cli(context, app or [str(self._sources / "app.py")], staging)
+                assets.save_from(staging)
+
+                shutil.rmtree(assembly, ignore_errors=True)
+                staging.rename(assembly)
             finally:
-                shutil.rmtree(fresh, ignore_errors=True)
-        return folder
+                shutil.rmtree(staging, ignore_errors=True)
+        return assembly
 
-    def deploy(self, app: Path) -> None:
-        """Run ``cdk deploy`` of a synthesized app.
+    def deploy(self, assembly: Path) -> None:
+        """Run ``cdk deploy`` on a cloud assembly."""
+        self._cdk("deploy", "--app", str(assembly), "--all", "--require-approval", "never", timeout_s=_DEPLOY_TIMEOUT_S)
+        AssetCache(self._sources).save_from(assembly)
 
-        Raises:
-            LabError: it failed; the message has the end of its output.
-        """
-        self._cdk("deploy", "--app", str(app), "--all", "--require-approval", "never", timeout_s=_DEPLOY_S)
-        _link_assets(app, _assets(self._sources))
-
-    def deploy_through_api(self, app: Path, client: Callable[[str], Any]) -> None:
-        """Do what :meth:`deploy` does without the CDK CLI, which is faster.
+    def deploy_through_api(self, assembly: Path, client: Callable[[str], Any]) -> None:
+        """Deploy a cloud assembly by calling CloudFormation directly, which is faster than the CDK CLI.
 
         Args:
-            app: the output folder of :meth:`synth`.
-            client: returns a boto3 client of the local AWS, by the service's name.
-
-        Raises:
-            LabError: it failed; the message has CloudFormation's reasons.
+            client: Returns the boto3 client for a service of the local AWS.
         """
         try:
-            CloudAssembly(app, client, ACCOUNT, _DEPLOY_S).deploy()
+            CloudAssembly(assembly, client, ACCOUNT, _DEPLOY_TIMEOUT_S).deploy()
         finally:
-            _link_assets(app, _assets(self._sources))
+            AssetCache(self._sources).save_from(assembly)
 
-    def destroy(self, app: Path) -> None:
-        """Run ``cdk destroy`` of a synthesized app.
-
-        Raises:
-            LabError: it failed; the message has the end of its output.
-        """
-        self._cdk("destroy", "--app", str(app), "--all", "--force", timeout_s=_DEPLOY_S)
+    def destroy(self, assembly: Path) -> None:
+        """Run ``cdk destroy`` on a cloud assembly."""
+        self._cdk("destroy", "--app", str(assembly), "--all", "--force", timeout_s=_DEPLOY_TIMEOUT_S)
 
     def _synth_in_warm_process(self, context: Mapping[str, str], output: Path) -> bool:
+        """Synthesize in the process that keeps CDK loaded. Return False if the CLI has to do it instead."""
         self._log.parent.mkdir(parents=True, exist_ok=True)
         request = Request(
             context={**self._cdk_json()["context"], **context},
@@ -133,7 +120,7 @@ class Deployment:
             environment=sealed(self._environment()) | {"CDK_DEFAULT_ACCOUNT": ACCOUNT, "CDK_DEFAULT_REGION": REGION},
             log=str(self._log),
         )
-        return warm_cdk().synth(request, _SYNTH_S)
+        return warm_cdk().synth(request, _SYNTH_TIMEOUT_S)
 
     def _synth_with_cli(self, context: Mapping[str, str], app: Sequence[str], output: Path) -> None:
         # The CLI writes cdk.context.json into its working directory, so that must not be the project.
@@ -143,30 +130,33 @@ class Deployment:
         config = self._cdk_json() | {"app": shlex.join([sys.executable, *app])}
         (project / "cdk.json").write_text(json.dumps(config), encoding="utf-8")
 
-        flags = [word for name, value in context.items() for word in ("--context", f"{name}={value}")]
-        self._cdk("synth", "--quiet", "--output", str(output), *flags, timeout_s=_SYNTH_S, folder=project)
+        flags = []
+        for name, value in context.items():
+            flags += ["--context", f"{name}={value}"]
+        self._cdk("synth", "--quiet", "--output", str(output), *flags, timeout_s=_SYNTH_TIMEOUT_S, folder=project)
 
     def _cdk_json(self) -> dict[str, Any]:
         """Return the project's cdk.json, without settings.
 
-        Its context has the account's zones and the newest image. Otherwise the CLI would look them up and
-        run the app twice.
+        The result has the account's zones and the newest image as context. Without them, the CLI would look them up
+        and run the app twice.
         """
         config: dict[str, Any] = json.loads((self._sources / "cdk.json").read_text(encoding="utf-8"))
         # `etcd-aws init` writes the settings of the user's own cluster into that file.
         config["context"] = {key: value for key, value in config["context"].items() if not key.startswith("etcd:")}
+
         config["context"][f"availability-zones:account={ACCOUNT}:region={REGION}"] = ZONES
-        for kind in ("6.1-arm64", "6.1-x86_64", "default-arm64", "default-x86_64"):
-            image = f"/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-{kind}"
-            config["context"][f"ssm:account={ACCOUNT}:parameterName={image}:region={REGION}"] = IMAGE
+        for variant in ("6.1-arm64", "6.1-x86_64", "default-arm64", "default-x86_64"):
+            parameter = f"/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-{variant}"
+            config["context"][f"ssm:account={ACCOUNT}:parameterName={parameter}:region={REGION}"] = IMAGE
         return config
 
     def _cdk(self, *arguments: str, timeout_s: float, folder: Path = ROOT) -> None:
         self._log.parent.mkdir(parents=True, exist_ok=True)
         command = [*cdk_command(), *arguments, "--no-notices"]
         with self._log.open("a+", encoding="utf-8") as log:
-            start = log.tell()
-            done = subprocess.run(
+            output_offset = log.tell()
+            result = subprocess.run(
                 command,
                 cwd=folder,
                 env=sealed(self._environment()),
@@ -175,39 +165,44 @@ class Deployment:
                 timeout=timeout_s,
                 check=False,
             )
-            if done.returncode:
-                log.seek(start)
-                raise LabError(f"cdk {arguments[0]} failed (all of it: {self._log}):\n{why_it_failed(log.read())}")
+            if result.returncode:
+                log.seek(output_offset)
+                summary = failure_summary(log.read())
+                raise LabError(f"cdk {arguments[0]} failed (full output: {self._log}):\n{summary}")
 
     def _environment(self) -> dict[str, str]:
-        kept = isolated(os.environ)
-        kept.pop("PYTHONDONTWRITEBYTECODE", None)
-        here = str(Path(sys.executable).parent)
+        inherited = isolated(os.environ)
+        inherited.pop("PYTHONDONTWRITEBYTECODE", None)
+        path = [
+            str(Path(sys.executable).parent),
+            str(function_python.LINK.parent),  # synthesis compiles the functions' code if it finds their Python
+            inherited.get("PATH", os.defpath),
+        ]
         return {
-            **kept,
+            **inherited,
             **aws_environment(self._endpoint),
             **project_home(),
             "PYTHONPATH": python_path(self._sources),
-            # Synthesis compiles the functions' code if it finds their Python.
-            "PATH": os.pathsep.join([here, str(function_python.LINK.parent), kept.get("PATH", os.defpath)]),
+            "PATH": os.pathsep.join(path),
             "CDK_DISABLE_CLI_TELEMETRY": "true",
             "CI": "true",
-            # It takes 4 s to load, only warns, and cfn-lint looks at the same templates in the tests.
+            # CDK's validation takes 4 s to load and only warns. The tests check the same templates with cfn-lint.
             "CDK_VALIDATION": "false",
         }
 
 
-def why_it_failed(output: str) -> str:
+def failure_summary(output: str) -> str:
     """Return the failed events and the end of the CDK CLI's output.
 
     The end alone may lack the reason, because the CLI prints a function's log after it.
     """
-    events = dict.fromkeys(line for line in output.splitlines() if "_FAILED " in line)
-    return "\n".join([*events, output[-3000:].strip()])
+    failed_events = dict.fromkeys(line for line in output.splitlines() if "_FAILED " in line)
+    tail = output[-_OUTPUT_TAIL_LENGTH:].strip()
+    return "\n".join([*failed_events, tail])
 
 
 def create_toolkit_stack(cloudformation: Any) -> None:  # noqa: ANN401  # a boto3 client
-    """Deploy the template of ``cdk bootstrap``. The CLI needs seconds to start, and polls only every 5 seconds."""
+    """Deploy the template of ``cdk bootstrap`` directly, because the CDK CLI starts and polls slowly."""
     template = ROOT / "node_modules/aws-cdk/lib/api/bootstrap/bootstrap-template.yaml"
     with suppress(cloudformation.exceptions.AlreadyExistsException):
         cloudformation.create_stack(
@@ -216,41 +211,13 @@ def create_toolkit_stack(cloudformation: Any) -> None:  # noqa: ANN401  # a boto
             Parameters=[{"ParameterKey": "FileAssetsBucketKmsKeyId", "ParameterValue": "AWS_MANAGED_KEY"}],
             Capabilities=["CAPABILITY_NAMED_IAM"],
         )
-    often = {"Delay": 0.1, "MaxAttempts": 1200}
-    cloudformation.get_waiter("stack_create_complete").wait(StackName="CDKToolkit", WaiterConfig=often)
 
-
-def reuse_assets(output: Path) -> None:
-    """Put the bundles that labs have built into the output folder of another ``cdk`` command, to save it that work."""
-    _link_assets(_assets(ROOT), output)
-
-
-def _assets(sources: Path) -> Path:
-    """The folder of the bundles and zip files that earlier synths and deployments of these sources made."""
-    return CACHE / "lab-build" / f"assets-{fingerprint(*BUNDLED, sources=sources)}"
-
-
-def _link_assets(source: Path, target: Path) -> None:
-    """Link one folder's assets into another: bundling and zipping take longer than the rest of a synth."""
-    for made in [*source.glob("asset.*"), *source.glob(".cache/*.zip")]:
-        place = target / made.relative_to(source)
-        if place.exists():
-            continue
-        place.parent.mkdir(parents=True, exist_ok=True)
-        # The dot hides it from other processes until it is complete.
-        fresh = place.with_name(f".{place.name}.{os.getpid()}.{threading.get_ident()}")
-        if made.is_dir():
-            shutil.copytree(made, fresh, copy_function=os.link)
-        else:
-            os.link(made, fresh)
-        try:
-            fresh.rename(place)
-        except OSError:  # another process has been faster
-            shutil.rmtree(fresh, ignore_errors=True)
+    waiter_config = {"Delay": 0.1, "MaxAttempts": 1200}
+    cloudformation.get_waiter("stack_create_complete").wait(StackName="CDKToolkit", WaiterConfig=waiter_config)
 
 
 def aws_environment(endpoint: str) -> dict[str, str]:
-    """The variables that make any AWS tool use the local AWS."""
+    """Return the environment variables that make any AWS tool use the local AWS."""
     return {
         "AWS_ENDPOINT_URL": endpoint,
         "AWS_ACCESS_KEY_ID": ACCESS_KEY_ID,
@@ -262,6 +229,7 @@ def aws_environment(endpoint: str) -> dict[str, str]:
 
 
 def function_platform() -> dict[str, str]:
-    """The settings with which the function's compiled dependencies fit MiniStack's Python on this machine."""
-    architecture = {"aarch64": "arm64"}.get(platform.machine(), platform.machine())
+    """Return the settings that build the functions' compiled dependencies for MiniStack's Python on this machine."""
+    machine = platform.machine()
+    architecture = "arm64" if machine == "aarch64" else machine
     return {"etcd:function_architecture": architecture, "etcd:function_runtime": function_runtime()}

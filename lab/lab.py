@@ -17,7 +17,7 @@ from etcd_aws_cluster.api.names import ACTIVE_REFRESH_STATES, stack_name
 from lab import clock, processes
 from lab.client_tls import ROLE
 from lab.control import ControlError
-from lab.deployment import ACCOUNT, Deployment, create_toolkit_stack, function_platform
+from lab.deployment import ACCOUNT, CdkDeployer, create_toolkit_stack, function_platform
 from lab.etcds import ANY_RELEASE, Etcds
 from lab.fault_injection import FaultInjection
 from lab.loopback_only import sealed
@@ -33,23 +33,23 @@ from tools.etcd import etcd as fetched_etcd
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-_START_S: Final = 120.0
+_START_TIMEOUT_S: Final = 120.0
 
 
 class Lab(FaultInjection):
     """A lab that keeps its files in one folder. As a context manager, it starts and stops all its processes.
 
     Args:
-        directory: the folder for the lab's files. The default is the folder that ``make lab-up`` uses.
-        etcd: a binary for all hosts, with etcdctl beside it. By default a host runs the release that its stack names.
-        etcds: binaries to run in place of certain releases, by release.
-        account: the id of the AWS account. :meth:`deploy` works only with the default.
-        detached: keep running after this process ends. Otherwise the lab dies with the thread that started it.
-        enforce_iam: the local AWS checks signatures and the policies of roles, as AWS does.
-        links: route the traffic between members through proxies, so that :meth:`cut_links` can block it.
-        small_disks: give each host a disk that :meth:`fill_disk` can fill. This needs the right to mount.
-        clock_steps: let :meth:`step_clock` change the clock of the controller and the agents, on x86-64.
-        simulated_hosts: run the agent and etcd for each instance. Otherwise the caller has to boot the instances.
+        directory: The folder for the lab's files. The default is the folder that ``make lab-up`` uses.
+        etcd: A binary for all hosts, with etcdctl beside it. By default a host runs the release that its stack names.
+        etcds: Binaries to run instead of certain releases, by release.
+        account: The id of the AWS account. :meth:`deploy` works only with the default.
+        detached: Keep running after this process exits. Otherwise the lab stops with the thread that started it.
+        enforce_iam: Check signatures and the policies of roles, as AWS does.
+        links: Route the traffic between members through proxies, so that :meth:`cut_links` can block it.
+        small_disks: Give each host a disk that :meth:`fill_disk` can fill. This needs permission to mount.
+        clock_steps: Let :meth:`step_clock` change the clock of the controller and the agents, on x86-64.
+        simulated_hosts: Run the agent and etcd for each instance. Otherwise the caller has to boot the instances.
     """
 
     def __init__(
@@ -91,43 +91,65 @@ class Lab(FaultInjection):
         """Start the local AWS and the hosts, unless they are already running.
 
         Raises:
-            LabError: something did not start; the message has the end of its log.
+            LabError: A process did not start. The message has the end of its log.
         """
         if self.is_running:
             return
+
         self._stop_processes()
-        python, agent = ministack_python(), agent_bundle(self._sources)
+        aws_python = ministack_python()
+        bundle = agent_bundle(self._sources)
+        etcd = self._default_etcd()
+        self._forget_state()
+        self._prepare_directory(etcd)
+
+        small_disks = self._small_disks and can_mount(self.directory)
+        clock_steps = self._clock_steps and clock.can_step()
+        clock.set_offset(self.directory, 0)
+
+        # Labs that start at the same time must not choose the same ports and network.
+        with processes.one_at_a_time(CACHE / "lab-start.lock"):
+            aws_port, control_port = processes.free_ports(2)
+            self._state = LabState(
+                aws_port=aws_port,
+                control_port=control_port,
+                cidr=free_cidr(),
+                etcd=str(etcd),
+                account=self._account,
+                enforce_iam=self._enforce_iam,
+                links=self._links,
+                small_disks=small_disks,
+                clock_steps=clock_steps,
+            )
+            self._start_processes(aws_python, bundle)
+
+    def _default_etcd(self) -> Path:
+        """Return the lab's etcd binary, after checking that it and the etcdctl beside it are executable."""
         etcd = (self._etcd or fetched_etcd() / "etcd").resolve()
         for program in (etcd, etcd.with_name("etcdctl")):
             if not os.access(program, os.X_OK):
                 raise LabError(f"--etcd {etcd}: there is no program {program}")
-        self._forget()
+        return etcd
+
+    def _prepare_directory(self, default_etcd: Path) -> None:
+        """Remove the files of an earlier start, and register the binaries that replace etcd releases."""
         for leftover in ("instances", "client", ETCDS):
             shutil.rmtree(self.directory / leftover, ignore_errors=True)
-        for release, binary in {**self._etcds, **({ANY_RELEASE: etcd} if self._etcd else {})}.items():
+
+        binaries = dict(self._etcds)
+        if self._etcd:
+            binaries[ANY_RELEASE] = default_etcd
+        for release, binary in binaries.items():
             Etcds(self.directory / ETCDS).add(release, binary)
         self.directory.mkdir(parents=True, exist_ok=True)
-        small_disks = self._small_disks and can_mount(self.directory)
-        clock_steps = self._clock_steps and clock.can_step()
-        clock.set_offset(self.directory, 0)
-        # Labs that start at the same time must not choose the same ports and network.
-        with processes.one_at_a_time(CACHE / "lab-start.lock"):
-            aws_port, control_port = processes.free_ports(2)
-            self._state = LabState(aws_port=aws_port, control_port=control_port, cidr=free_cidr(), etcd=str(etcd))
-            self._state.account = self._account
-            self._state.enforce_iam = self._enforce_iam
-            self._state.links = self._links
-            self._state.small_disks = small_disks
-            self._state.clock_steps = clock_steps
-            self._start_processes(python, agent)
 
-    def _start_processes(self, python: Path, agent: Path) -> None:
+    def _start_processes(self, aws_python: Path, bundle: Path) -> None:
         starter = Starter(self.state, self.directory, self._preexec)
         try:
-            starter.start_aws(python)
-            self.wait_for(self._aws_answers, _START_S, "the local AWS to answer")
+            starter.start_aws(aws_python)
+            self.wait_for(self._is_aws_responding, _START_TIMEOUT_S, "the local AWS to respond")
             if self._simulated_hosts:
-                starter.start_hosts(self._link_agent(agent))
+                starter.start_hosts(self._link_agent(bundle))
         except BaseException:
             self.down()
             raise
@@ -136,10 +158,11 @@ class Lab(FaultInjection):
         """Stop all processes of this lab, and delete the instances' data. Their logs stay."""
         self._stop_processes()
         clock.tidy()
+
         for folder in (self.directory / "tmp", *self.directory.glob("instances/*/var")):
             shutil.rmtree(folder, ignore_errors=True)
         (self.directory / "state.json").unlink(missing_ok=True)
-        self._forget()
+        self._forget_state()
 
     @property
     def is_running(self) -> bool:
@@ -174,40 +197,47 @@ class Lab(FaultInjection):
         """Deploy the stack, or update it.
 
         Args:
-            context: settings of the app, for example ``{"etcd:cluster_name": "blue"}``. etcd is by default the
-                recommended version.
-            say: called with a progress message before each step.
-            example: deploy this app of ``examples/`` in place of the project's.
-            cdk_cli: run the real ``cdk synth`` and ``cdk deploy``. By default the lab does the same in less time.
+            context: The app's settings, such as ``{"etcd:cluster_name": "blue"}``. The etcd version defaults to the
+                recommended one.
+            say: Receives a progress message before each step.
+            example: Deploy this app from ``examples/`` instead of the project's app.
+            cdk_cli: Run the real ``cdk synth`` and ``cdk deploy``. By default the lab uses faster equivalents.
 
         Raises:
-            LabError: synth or deployment failed.
+            LabError: The synthesis or the deployment failed.
         """
         state = self.state
         context = context or {}
-        deployment = self._deployment
-        say("cdk synth builds the function, the agent and the template (the first time up to a minute)")
-        app = self.synthesize(context, example=example, cdk_cli=cdk_cli)
-        if not state.app:
+        say("cdk synth builds the functions, the agent and the template (up to a minute the first time)")
+        assembly = self.synthesize(context, example=example, cdk_cli=cdk_cli)
+
+        is_first_deployment = not state.app
+        if is_first_deployment:
             self._make_roles()
             create_toolkit_stack(self.client("cloudformation"))
+
         if cdk_cli:
-            say(f"cdk deploy makes the stack (log: {self.directory / 'cdk.log'})")
-            deployment.deploy(app)
+            say(f"cdk deploy deploys the stack (log: {self.directory / 'cdk.log'})")
+            self._deployer.deploy(assembly)
         else:
-            deployment.deploy_through_api(app, self.client)
-        state.cluster, state.app = context.get("etcd:cluster_name", "etcd"), str(app)
+            self._deployer.deploy_through_api(assembly, self.client)
+
+        state.cluster = context.get("etcd:cluster_name", "etcd")
+        state.app = str(assembly)
         state.save(self.directory)
 
     def synthesize(self, context: Mapping[str, str], *, example: str = "", cdk_cli: bool = False) -> Path:
-        """Download and build all that :meth:`deploy` needs, and return the folder of the synthesized app."""
-        requested = with_lab_client(context)
-        network = {} if "etcd:vpc_id" in requested else {"etcd:vpc_cidr": self.state.cidr}
-        version = {} if "etcd:attach" in requested or self._etcd else {"etcd:etcd_version": RECOMMENDED}
-        settings = {**network, **version, **function_platform(), **requested}
+        """Download and build everything that :meth:`deploy` needs, and return the folder of the cloud assembly."""
+        defaults = {}
+        if "etcd:vpc_id" not in context:
+            defaults["etcd:vpc_cidr"] = self.state.cidr
+        if "etcd:attach" not in context and not self._etcd:
+            defaults["etcd:etcd_version"] = RECOMMENDED
+        settings = {**defaults, **function_platform(), **with_lab_client(context)}
+
         Etcds(self.directory / ETCDS).fetch(settings)
         app = ["-m", "lab.example", example] if example else []
-        return self._deployment.synth(settings, *app, cdk_cli=cdk_cli)
+        return self._deployer.synth(settings, *app, cdk_cli=cdk_cli)
 
     def _make_roles(self) -> None:
         """Create the IAM roles that must exist before the deployment."""
@@ -215,34 +245,32 @@ class Lab(FaultInjection):
         with suppress(iam.exceptions.EntityAlreadyExistsException):  # after a first deployment that failed
             self.make_role(ROLE)
             self.make_role(OPERATOR_ROLE)
-            everything = json.dumps({"Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"}]})
-            iam.put_role_policy(RoleName=OPERATOR_ROLE, PolicyName="administrator", PolicyDocument=everything)
-            # As in an account that has had a group before. Otherwise the first deployment waits a minute.
+            policy = json.dumps({"Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"}]})
+            iam.put_role_policy(RoleName=OPERATOR_ROLE, PolicyName="administrator", PolicyDocument=policy)
+            # An account that has had a group before has this role. Without it, the first deployment waits a minute.
             iam.create_service_linked_role(AWSServiceName="autoscaling.amazonaws.com")
 
     def make_role(self, name: str) -> None:
         """Create an IAM role without permissions, which everybody in the account may assume."""
-        account = f"arn:aws:iam::{self.state.account}:root"
-        root = {"Effect": "Allow", "Principal": {"AWS": account}, "Action": "sts:AssumeRole"}
-        trust = json.dumps({"Version": "2012-10-17", "Statement": [root]})
-        self.client("iam").create_role(RoleName=name, AssumeRolePolicyDocument=trust)
+        account_arn = f"arn:aws:iam::{self.state.account}:root"
+        statement = {"Effect": "Allow", "Principal": {"AWS": account_arn}, "Action": "sts:AssumeRole"}
+        trust_policy = json.dumps({"Version": "2012-10-17", "Statement": [statement]})
+        self.client("iam").create_role(RoleName=name, AssumeRolePolicyDocument=trust_policy)
 
     def configure_controller(self, *, timeout_s: int | None = None, **settings: float) -> None:
-        """Change settings of the controller's function without a deployment (``runtime.settings``)."""
+        """Change the controller's timeout, or its settings in ``runtime.settings``, without a deployment."""
         functions = self.client("lambda")
         for function in functions.list_functions()["Functions"]:
-            if function["Handler"] == "etcd_aws_cluster.handler.handle":
-                variables = function["Environment"]["Variables"]
-                current = json.loads(variables["SETTINGS"])
-                for name, value in settings.items():
-                    section = current["policy"] if name in current["policy"] else current
-                    section[name] = value
-                variables["SETTINGS"] = json.dumps(current)
-                functions.update_function_configuration(
-                    FunctionName=function["FunctionName"],
-                    Environment={"Variables": variables},
-                    Timeout=timeout_s or function["Timeout"],
-                )
+            if function["Handler"] != "etcd_aws_cluster.handler.handle":
+                continue
+
+            variables = function["Environment"]["Variables"]
+            variables["SETTINGS"] = _with_changed_settings(variables["SETTINGS"], settings)
+            functions.update_function_configuration(
+                FunctionName=function["FunctionName"],
+                Environment={"Variables": variables},
+                Timeout=timeout_s or function["Timeout"],
+            )
 
     def disable_deletion_protection(self) -> None:
         """Allow the deletion of the cluster's stack, which the production settings protect."""
@@ -254,30 +282,23 @@ class Lab(FaultInjection):
         """Destroy the stack with the real CDK CLI. Its instances go through their termination hooks.
 
         Raises:
-            LabError: nothing was deployed, or ``cdk destroy`` failed.
+            LabError: Nothing is deployed, or ``cdk destroy`` failed.
         """
         if not self.state.app:
             raise LabError("nothing is deployed")
-        self._deployment.destroy(Path(self.state.app))
+        self._deployer.destroy(Path(self.state.app))
         self.tls.forget()
 
     def add_proxy_group(self, name: str, *, size: int = 1, by_tag: bool = False) -> None:
         """Add an Auto Scaling group whose hosts are etcd proxies of the cluster.
 
         Args:
-            name: name of the new group.
-            size: number of its hosts.
-            by_tag: let the proxies find the cluster's group by its ``Name`` tag.
+            by_tag: Let the proxies find the cluster's group by its ``Name`` tag.
         """
         proxy_group(self.client, name=name, follows=self.group(), size=size, by_tag=by_tag)
 
     def add_old_group(self, name: str, *, size: int = 3) -> OldGroup:
-        """Add a VPC and a group that runs the bash container, and make it the lab's cluster.
-
-        Args:
-            name: name of the group.
-            size: number of its instances.
-        """
+        """Add a VPC and a group that runs the bash container, and make it the lab's cluster."""
         group = old_group(self.client, name=name, size=size, cidr=self.state.cidr)
         self.state.cluster = name
         self.state.save(self.directory)
@@ -299,12 +320,12 @@ class Lab(FaultInjection):
         """Run ``etcd-aws`` on the lab's cluster, and return its output.
 
         Raises:
-            LabError: the command failed; the message has its output.
+            LabError: The command failed. The message has its output.
         """
-        done = self.try_etcd_aws(command, *options, role=role)
-        if done.returncode:
-            raise LabError(f"{done.stdout}{done.stderr}")
-        return done.stdout
+        result = self.try_etcd_aws(command, *options, role=role)
+        if result.returncode:
+            raise LabError(f"{result.stdout}{result.stderr}")
+        return result.stdout
 
     def try_etcd_aws(self, command: str, *options: str, role: str = OPERATOR_ROLE) -> subprocess.CompletedProcess[str]:
         """Run ``etcd-aws`` without a terminal, and return its exit code and output."""
@@ -320,22 +341,20 @@ class Lab(FaultInjection):
 
     def refresh(self, **preferences: Any) -> str:
         """Start an instance refresh and return its id. By default it launches before it terminates."""
-        settings = {"MinHealthyPercentage": 100, "MaxHealthyPercentage": 100, **preferences}
+        preferences = {"MinHealthyPercentage": 100, "MaxHealthyPercentage": 100, **preferences}
         response = self.autoscaling.start_instance_refresh(
-            AutoScalingGroupName=self.state.cluster, Preferences=settings
+            AutoScalingGroupName=self.state.cluster, Preferences=preferences
         )
         return str(response["InstanceRefreshId"])
 
     def refresh_status(self) -> tuple[str, int]:
         """Return the status of the newest instance refresh, and the percentage that is complete."""
-        response = self.autoscaling.describe_instance_refreshes(AutoScalingGroupName=self.state.cluster)
-        newest = response["InstanceRefreshes"][0]
+        newest = self._refreshes()[0]
         return newest["Status"], newest.get("PercentageComplete", 0)
 
     def is_refreshing(self) -> bool:
-        """Whether an instance refresh has not ended yet."""
-        response = self.autoscaling.describe_instance_refreshes(AutoScalingGroupName=self.state.cluster)
-        return any(each["Status"] in ACTIVE_REFRESH_STATES for each in response["InstanceRefreshes"])
+        """Whether an instance refresh is active."""
+        return any(refresh["Status"] in ACTIVE_REFRESH_STATES for refresh in self._refreshes())
 
     def publish_image(self, image_id: str, *, age_days: float = 0, boots: bool = True) -> None:
         """Publish a new Amazon Linux image. With ``boots=False``, its instances never start the agent."""
@@ -353,12 +372,17 @@ class Lab(FaultInjection):
     # -- private ------------------------------------------------------------------------------------------------------
 
     @property
-    def _deployment(self) -> Deployment:
-        return Deployment(self.state.aws_endpoint, self.directory / "cdk.log", self._sources)
+    def _deployer(self) -> CdkDeployer:
+        return CdkDeployer(self.state.aws_endpoint, self.directory / "cdk.log", self._sources)
 
-    def _aws_answers(self) -> bool:
+    def _refreshes(self) -> Any:  # noqa: ANN401  # boto3's response
+        response = self.autoscaling.describe_instance_refreshes(AutoScalingGroupName=self.state.cluster)
+        return response["InstanceRefreshes"]
+
+    def _is_aws_responding(self) -> bool:
         if not self.is_running:
-            raise LabError(f"the local AWS ended:\n{processes.tail(self.directory / AWS_LOG)}")
+            raise LabError(f"the local AWS exited:\n{processes.tail(self.directory / AWS_LOG)}")
+
         try:
             self.control.instances()
             with processes.connection(self.state.aws_port):
@@ -371,7 +395,8 @@ class Lab(FaultInjection):
             started = self.state.processes
         except LabError:
             return
-        # The hosts' process goes first, and stops the agents and etcds that it has started.
+
+        # The hosts' process is stopped first, and stops the agents and etcd processes that it has started.
         if "hosts" in started:
             processes.stop(started["hosts"])
         # The local AWS has nothing to save, and a graceful stop would wait for its open connections.
@@ -379,8 +404,17 @@ class Lab(FaultInjection):
             processes.stop(started["local-aws"], grace_s=0)
         self.state.link.unlink(missing_ok=True)
 
-    def _forget(self) -> None:
+    def _forget_state(self) -> None:
         """Drop the cached state and clients of an earlier start."""
         self._state = None
         self._clients.clear()
         self.__dict__.pop("control", None)
+
+
+def _with_changed_settings(settings_json: str, changes: Mapping[str, float]) -> str:
+    """Apply changes to the controller's variable ``SETTINGS``, each in the section that has the setting."""
+    settings = json.loads(settings_json)
+    for name, value in changes.items():
+        section = settings["policy"] if name in settings["policy"] else settings
+        section[name] = value
+    return json.dumps(settings)

@@ -19,7 +19,8 @@ import pytest
 import requests
 
 from lab import Lab
-from lab.deployment import ACCOUNT, REGION, create_toolkit_stack, function_platform, reuse_assets
+from lab.asset_cache import AssetCache
+from lab.deployment import ACCOUNT, REGION, create_toolkit_stack, function_platform
 from lab.loopback_only import sealed
 from lab.old_group import NAME_TAG
 from lab.paths import ROOT
@@ -112,7 +113,7 @@ def terminal(lab, tmp_path):
     clone.mkdir()
     for name in ("app.py", "node_modules", "package.json"):
         (clone / name).symlink_to(ROOT / name)
-    reuse_assets(clone / "cdk.out")
+    AssetCache().link_into(clone / "cdk.out")
 
     config = json.loads((ROOT / "cdk.json").read_text())
     config["context"] = {key: value for key, value in config["context"].items() if not key.startswith("etcd:")}

@@ -20,7 +20,7 @@ from lab import Lab
 from lab.clients import Clients
 from lab.deployment import aws_environment
 from lab.paths import ROOT
-from lab.settings import for_last_release, without
+from lab.settings import without, without_newer_settings
 from lab.setup import python_path
 from tests.end_to_end.released_policies import make_released_role
 from tests.support.lab_harness import SETTINGS, SETTLE_S, TIMEOUTS, LabHarness
@@ -29,7 +29,7 @@ from tests.support.releases import check_out, commits
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
 OLDEST, *_, NEWEST = commits()
-RELEASED_SETTINGS = for_last_release(SETTINGS)
+RELEASED_SETTINGS = without_newer_settings(SETTINGS)
 NEWEST_SETTINGS = RELEASED_SETTINGS | {"etcd:etcd_alarm_days": SETTINGS["etcd:etcd_alarm_days"]}
 # The oldest release has no init, and knows few of the settings that init writes. So it runs with its defaults.
 SETTINGS_OF = {OLDEST: TIMEOUTS | {"etcd:etcd_version": TESTED[DEFAULT]}, NEWEST: NEWEST_SETTINGS}

@@ -15,7 +15,7 @@ from etcd_aws_cluster.api.names import stack_name
 from lab import Lab
 from lab.deployment import ZONES
 from lab.paths import ROOT
-from lab.settings import for_last_release
+from lab.settings import without_newer_settings
 from tests.end_to_end.installed import install
 from tests.support.lab_harness import SETTLE_S
 from tests.support.releases import check_out, commits
@@ -128,13 +128,13 @@ def test_the_template_takes_over_a_stack_that_the_last_release_deployed_with_cdk
     check_out(list(commits())[-1], last_release)
     with Lab(tmp_path / "lab") as lab:
         lab.use_sources(last_release)
-        lab.deploy(for_last_release(ORDERS), cdk_cli=True)
+        lab.deploy(without_newer_settings(ORDERS), cdk_cli=True)
         lab.use_sources(ROOT)
         lab.etcdctl.run("put", "orders", "kept")
         snapshot = json.loads(lab.etcd_aws("backup", "--output", "json"))[0]
         old, before = set(lab.instances()), resources(lab)
         cdk_json = json.loads((last_release / "cdk.json").read_bytes())
-        cdk_json["context"] |= for_last_release(ORDERS) | {"etcd:vpc_cidr": lab.state.cidr}
+        cdk_json["context"] |= without_newer_settings(ORDERS) | {"etcd:vpc_cidr": lab.state.cidr}
         run(lab, documented("aws s3 mb"))
 
         said = make_template(lab, tmp_path / "plain", cdk_json)

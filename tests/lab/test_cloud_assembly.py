@@ -5,7 +5,7 @@ import json
 import pytest
 
 from lab import Lab
-from lab.deployment import ACCOUNT, REGION, Deployment, create_toolkit_stack
+from lab.deployment import ACCOUNT, REGION, CdkDeployer, create_toolkit_stack
 from lab.paths import LabError
 
 BUCKET = f"cdk-hnb659fds-assets-{ACCOUNT}-{REGION}"
@@ -53,14 +53,14 @@ def test_a_stack_fails_is_created_again_rolls_back_and_is_updated(way, tmp_path)
     with Lab(tmp_path / "lab") as lab:
         cloudformation = lab.client("cloudformation")
         create_toolkit_stack(cloudformation)
-        deployment = Deployment(lab.state.aws_endpoint, tmp_path / "cdk.log")
+        deployer = CdkDeployer(lab.state.aws_endpoint, tmp_path / "cdk.log")
 
         def deploy(name, resources, *, default="first", is_protected=False):
             app = write_app(tmp_path / name, resources, default, is_protected)
             if way == "api":
-                deployment.deploy_through_api(app, lab.client)
+                deployer.deploy_through_api(app, lab.client)
             else:
-                deployment.deploy(app)
+                deployer.deploy(app)
 
         def stack():
             return cloudformation.describe_stacks(StackName="shop")["Stacks"][0]

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from lab import Lab
-from lab.deployment import Deployment
+from lab.deployment import CdkDeployer
 from lab.loopback_only import sealed
 from lab.paths import LabError
 from lab.settings import PRODUCTION
@@ -35,7 +35,7 @@ def deployed_parts(assembly):
 
 def test_the_output_is_the_same_as_with_the_cli_also_after_another_synthesis(lab, monkeypatch):
     from_cli = lab.synthesize(PRODUCTION, cdk_cli=True)
-    monkeypatch.delattr(Deployment, "_synth_with_cli")
+    monkeypatch.delattr(CdkDeployer, "_synth_with_cli")
 
     lab.synthesize({"etcd:size": "1", "etcd:tags": "team=other"})
     from_warm_process = lab.synthesize(PRODUCTION)

@@ -9,7 +9,7 @@ import threading
 
 import pytest
 
-from lab.deployment import ACCESS_KEY_ID, Deployment
+from lab.deployment import ACCESS_KEY_ID, CdkDeployer
 from lab.environment import _can_others_change, isolated, project_home
 from lab.paths import ROOT
 from lab.site import LabState
@@ -119,7 +119,7 @@ def test_the_tutorials_shell_reaches_the_lab(shell, local_aws):
 
 def test_a_deployment_has_no_aws_variable_of_the_shell_but_the_proxy_for_pip(shell, local_aws, monkeypatch, tmp_path):
     monkeypatch.setattr(os, "environ", shell)
-    environment = Deployment(local_aws.url, tmp_path / "log")._environment()
+    environment = CdkDeployer(local_aws.url, tmp_path / "log")._environment()
 
     assert not [name for name in environment if name.startswith("AWS_") and environment[name] == shell.get(name)]
     assert environment["https_proxy"] == shell["https_proxy"]

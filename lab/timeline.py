@@ -1,0 +1,23 @@
+"""Progress messages with the elapsed time, for the demo and the lab's command line."""
+
+from __future__ import annotations
+
+import time
+
+
+class Timeline:
+    """Prints messages, each with the seconds since the timeline began.
+
+    Args:
+        time_width: The width of the column with the seconds.
+        began_at: A reading of ``time.monotonic``. The default is now.
+    """
+
+    def __init__(self, time_width: int, began_at: float | None = None) -> None:
+        self.began_at = time.monotonic() if began_at is None else began_at
+        self._time_width = time_width
+
+    def say(self, message: str, *, at: float | None = None) -> None:
+        """Print a message about something that happens now, or that happened at this monotonic time."""
+        happened_at = time.monotonic() if at is None else at
+        print(f"{happened_at - self.began_at:{self._time_width}.2f} s  {message}", flush=True)
