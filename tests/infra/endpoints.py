@@ -4,13 +4,14 @@ from typing import Any
 
 from tests.support.templates import properties_of, text
 
-_GROUP_DESCRIPTION = "AWS APIs of the etcd cluster"
+ENDPOINTS_GROUP = "AWS APIs of the etcd cluster"
+"""The description of the endpoints' security group."""
 
 
 def ranges_admitted_to_endpoints(template: dict[str, Any]) -> list[Any]:
     """Return the address ranges that may use port 443 of every interface endpoint."""
     groups = properties_of(template, "AWS::EC2::SecurityGroup")
-    (group_id,) = (name for name, group in groups.items() if group["GroupDescription"] == _GROUP_DESCRIPTION)
+    (group_id,) = (name for name, group in groups.items() if group["GroupDescription"] == ENDPOINTS_GROUP)
 
     endpoints = properties_of(template, "AWS::EC2::VPCEndpoint").values()
     interfaces = [endpoint for endpoint in endpoints if endpoint["VpcEndpointType"] == "Interface"]

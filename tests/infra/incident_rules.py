@@ -27,7 +27,7 @@ _RESTARTS_COUNTED_MIN = 16
 _COMMAND = re.compile(r"\b(etcd-aws|etcdctl) [a-z]|run `")
 
 
-class Timeline(NamedTuple):
+class IncidentTimeline(NamedTuple):
     """The course of an incident.
 
     Attributes:
@@ -76,7 +76,7 @@ class Timeline(NamedTuple):
 # Alarms
 
 
-def outages_page(timeline: Timeline) -> Iterator[str]:
+def outages_page(timeline: IncidentTimeline) -> Iterator[str]:
     limit_min = _START_PAGE_MIN if timeline.situation.has_any(Trait.STARTS) else _OUTAGE_PAGE_MIN
     if timeline.situation.has_any(Trait.OF_AWS):
         limit_min += 2
@@ -86,7 +86,7 @@ def outages_page(timeline: Timeline) -> Iterator[str]:
             yield f"no page after {limit_min} minutes without writes"
 
 
-def recurring_outages_page(timeline: Timeline) -> Iterator[str]:
+def recurring_outages_page(timeline: IncidentTimeline) -> Iterator[str]:
     if timeline.situation.has_any(Trait.STARTS):
         return
     for length_min, share in ((15, 0.5), (25, 0.05)):
@@ -95,7 +95,7 @@ def recurring_outages_page(timeline: Timeline) -> Iterator[str]:
                 yield f"no page although writes failed for over {share:.0%} of {length_min} minutes"
 
 
-def a_lasting_risk_pages(timeline: Timeline) -> Iterator[str]:
+def a_lasting_risk_pages(timeline: IncidentTimeline) -> Iterator[str]:
     """One more failure would end the quorum. A slow voter still counts for the quorum."""
     if timeline.situation.has_any(Trait.STARTS | Trait.SLOWS):
         return
@@ -105,7 +105,7 @@ def a_lasting_risk_pages(timeline: Timeline) -> Iterator[str]:
             yield f"no page after {_AT_RISK_PAGE_MIN} minutes without a voter to spare"
 
 
-def nobody_is_woken_needlessly(timeline: Timeline) -> Iterator[str]:
+def nobody_is_woken_needlessly(timeline: IncidentTimeline) -> Iterator[str]:
     situation = timeline.situation
     # A new process that cannot read the record has no address at which it could confirm a quorum.
     if not timeline.is_paged or {"parameter_errors", "cold_starts"} <= set(situation.names):
@@ -121,21 +121,21 @@ def nobody_is_woken_needlessly(timeline: Timeline) -> Iterator[str]:
 # Members
 
 
-def failing_members_are_replaced(timeline: Timeline) -> Iterator[str]:
+def failing_members_are_replaced(timeline: IncidentTimeline) -> Iterator[str]:
     if not _is_curable(timeline):
         return
     if any(minute.failing or not minute.is_settled for minute in timeline.minutes[_CURE_MIN:]):
         yield f"not cured after {_CURE_MIN} minutes"
 
 
-def failing_clients_are_reported(timeline: Timeline) -> Iterator[str]:
+def failing_clients_are_reported(timeline: IncidentTimeline) -> Iterator[str]:
     if timeline.is_paged or len(timeline.minutes) < MAX_MINUTES:
         return
     if all(minute.failing for minute in timeline.minutes[-5:]) and not timeline.minutes[-1].alarms:
         yield "clients keep failing, and no alarm is on"
 
 
-def working_voters_stay(timeline: Timeline) -> Iterator[str]:
+def working_voters_stay(timeline: IncidentTimeline) -> Iterator[str]:
     if timeline.situation.has_any(Trait.STARTS):
         return
     if timeline.members - timeline.replaceable - timeline.minutes[-1].voters:
@@ -147,13 +147,13 @@ def working_voters_stay(timeline: Timeline) -> Iterator[str]:
             yield "a working voter was removed, although another one was missing already"
 
 
-def replacements_are_rationed(timeline: Timeline) -> Iterator[str]:
+def replacements_are_rationed(timeline: IncidentTimeline) -> Iterator[str]:
     all_voters = timeline.members.union(*(minute.voters for minute in timeline.minutes))
     if timeline.situation.has_only(Trait.SLOWS) and len(all_voters - timeline.minutes[-1].voters) > 1:
         yield "two slow members were replaced within six hours"
 
 
-def _is_curable(timeline: Timeline) -> bool:
+def _is_curable(timeline: IncidentTimeline) -> bool:
     """Whether the controller has to cure all faults without a person."""
     situation = timeline.situation
     if not situation.has_only(Trait.CURABLE | Trait.OF_AWS) or situation.count(Trait.RATIONED) > 1:
@@ -168,7 +168,7 @@ def _is_curable(timeline: Timeline) -> bool:
 # The status
 
 
-def nothing_denies_working_writes(timeline: Timeline) -> Iterator[str]:
+def nothing_denies_working_writes(timeline: IncidentTimeline) -> Iterator[str]:
     messages = [report.status for report in timeline.reports.values() if report.can_write]
     for minute in timeline.minutes:
         if minute.outage_share == 0 and not timeline.situation.has_any(Trait.STARTS):
@@ -178,7 +178,7 @@ def nothing_denies_working_writes(timeline: Timeline) -> Iterator[str]:
         yield f"clients could write, but: {claim}"
 
 
-def the_status_admits_failures(timeline: Timeline) -> Iterator[str]:
+def the_status_admits_failures(timeline: IncidentTimeline) -> Iterator[str]:
     for elapsed_min, report in timeline.reports.items():
         if report.is_called_healthy and timeline.has_lasting_failure(elapsed_min):
             yield "the status says healthy while clients fail"
@@ -186,7 +186,7 @@ def the_status_admits_failures(timeline: Timeline) -> Iterator[str]:
             yield "the status calls normal what somebody is paged for"
 
 
-def the_status_names_the_members_at_fault(timeline: Timeline) -> Iterator[str]:
+def the_status_names_the_members_at_fault(timeline: IncidentTimeline) -> Iterator[str]:
     """Within five minutes, a status names the members that have a single fault, and no other."""
     situation = timeline.situation
     if len(situation.names) > 1 or situation.size > 3 or situation.has_any(Trait.KNOWN_TO_GROUP):
@@ -200,7 +200,7 @@ def the_status_names_the_members_at_fault(timeline: Timeline) -> Iterator[str]:
         yield "the status does not single out the members at fault"
 
 
-def the_status_gives_usable_advice(timeline: Timeline) -> Iterator[str]:
+def the_status_gives_usable_advice(timeline: IncidentTimeline) -> Iterator[str]:
     for report in timeline.reports.values():
         status = report.status
         is_failing = not timeline.situation.has_any(Trait.STARTS) and (report.failing or report.can_write is False)
@@ -210,7 +210,7 @@ def the_status_gives_usable_advice(timeline: Timeline) -> Iterator[str]:
             yield "the status forbids a refresh, and advises a deployment that starts one"
 
 
-def a_leak_is_not_blamed_on_the_network_alone(timeline: Timeline) -> Iterator[str]:
+def a_leak_is_not_blamed_on_the_network_alone(timeline: IncidentTimeline) -> Iterator[str]:
     if not timeline.situation.has_any(Trait.LEAKS):
         return
     for report in timeline.reports.values():
@@ -222,7 +222,7 @@ def a_leak_is_not_blamed_on_the_network_alone(timeline: Timeline) -> Iterator[st
 # The guard, the window and the restore
 
 
-def the_guard_tells_the_truth(timeline: Timeline) -> Iterator[str]:
+def the_guard_tells_the_truth(timeline: IncidentTimeline) -> Iterator[str]:
     for report in timeline.reports.values():
         if report.can_write and re.search("without a quorum|[Tt]o recover the cluster", report.guard):
             yield "the guard says to recover a cluster that accepts writes"
@@ -232,7 +232,7 @@ def the_guard_tells_the_truth(timeline: Timeline) -> Iterator[str]:
             yield "the guard accepts a deployment without a quorum"
 
 
-def the_window_updates_only_a_healthy_cluster(timeline: Timeline) -> Iterator[str]:
+def the_window_updates_only_a_healthy_cluster(timeline: IncidentTimeline) -> Iterator[str]:
     for elapsed_min, report in timeline.reports.items():
         if report.window:
             continue
@@ -242,14 +242,14 @@ def the_window_updates_only_a_healthy_cluster(timeline: Timeline) -> Iterator[st
             yield "the window accepts an image although it cannot read a member"
 
 
-def a_healthy_cluster_can_be_updated(timeline: Timeline) -> Iterator[str]:
+def a_healthy_cluster_can_be_updated(timeline: IncidentTimeline) -> Iterator[str]:
     report = timeline.reports.get(len(timeline.minutes))
     has_recovered = _is_curable(timeline) and all(minute.is_settled for minute in timeline.minutes[-2:])
     if report and has_recovered and (report.guard or report.window):
         yield f"a healthy cluster is refused: {report.guard or report.window}"
 
 
-def a_restore_spares_a_working_cluster(timeline: Timeline) -> Iterator[str]:
+def a_restore_spares_a_working_cluster(timeline: IncidentTimeline) -> Iterator[str]:
     """While launches fail, ending a cluster that accepts writes needs --force. Ending one that is down does not."""
     if "no_capacity" not in timeline.situation.names:
         return

@@ -60,7 +60,7 @@ def test_cfn_lint_finds_an_unknown_property(tmp_path: Path) -> None:
 
 def test_the_stack_has_a_function_for_each_handler(template_with_names: Template) -> None:
     functions = [each for each in template_with_names["Resources"].values() if each["Type"] == "AWS::Lambda::Function"]
-    # tests/infra/test_protection.py has the check of etcd:kms_key.
+    # tests/infra/support/test_encryption.py has the check of etcd:kms_key.
     assert sorted(each["Properties"]["Handler"] for each in functions) == sorted(set(Handler) - {Handler.KEY_CHECK})
 
 

@@ -15,7 +15,7 @@ import pytest
 from etcd_aws_cluster.api.metrics import Metric
 from tests.infra.faults import Situation, Trait, situations
 from tests.infra.incident import IncidentRecorder, Minute
-from tests.infra.incident_rules import MAX_MINUTES, RULES, Timeline
+from tests.infra.incident_rules import MAX_MINUTES, RULES, IncidentTimeline
 from tests.support.templates import HTTPS, synthesize
 
 SETTINGS = HTTPS | {"etcd:continuous_backup": True, "etcd:auth": True, "etcd:etcd_version": "3.7"}
@@ -36,7 +36,7 @@ def incident(template):
         yield incident
 
 
-def follow(incident: IncidentRecorder, situation: Situation) -> Timeline:
+def follow(incident: IncidentRecorder, situation: Situation) -> IncidentTimeline:
     """Begin a situation, and follow it until it is cured or somebody is paged."""
     incident.skip_backups()
     world = incident.world
@@ -57,7 +57,7 @@ def follow(incident: IncidentRecorder, situation: Situation) -> Timeline:
             reports[number] = report
         if is_last:
             break
-    return Timeline(situation, members, at_fault, replaceable, minutes, reports)
+    return IncidentTimeline(situation, members, at_fault, replaceable, minutes, reports)
 
 
 def times_to_ask(situation: Situation) -> Sequence[int]:
@@ -80,7 +80,7 @@ def is_over(situation: Situation, minutes: Sequence[Minute], at_fault: set[str])
     return all(minute.is_settled and not minute.voters & at_fault for minute in minutes[-_QUIET_MIN:])
 
 
-def describe(timeline: Timeline) -> Iterator[str]:
+def describe(timeline: IncidentTimeline) -> Iterator[str]:
     for number, minute in enumerate(timeline.minutes, 1):
         yield (
             f"Minute {number}: no writes {minute.outage_share:.0%}, failing {sorted(minute.failing)}, "

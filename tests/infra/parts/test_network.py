@@ -10,7 +10,7 @@ from etcd_aws_cdk.settings.model import ENDPOINTS as ALL_SERVICES
 from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cdk.settings.rules import endpoints_to_create, needed_endpoints, read_settings
 from etcd_aws_cdk.stack import EtcdClusterStack
-from tests.infra.endpoints import ENDPOINTS, ranges_admitted_to_endpoints
+from tests.infra.endpoints import ENDPOINTS_GROUP, ranges_admitted_to_endpoints
 from tests.support.templates import ENDPOINTS as WITH_ENDPOINTS
 from tests.support.templates import HTTP, make_stack, of_type, only, synthesize, text
 
@@ -189,7 +189,7 @@ def test_with_endpoints_there_is_no_route_to_the_internet(template_with_endpoint
 
 
 def test_the_endpoints_of_a_new_vpc_admit_that_vpc(template_with_endpoints: Template) -> None:
-    admitted = {rule[1:] for rule in rules(template_with_endpoints, "Ingress") if rule[0] == ENDPOINTS}
+    admitted = {rule[1:] for rule in rules(template_with_endpoints, "Ingress") if rule[0] == ENDPOINTS_GROUP}
     assert admitted == {("10.0.0.0/16", 443), (MEMBERS, 443), (CONTROLLER, 443)}
 
 
@@ -214,8 +214,8 @@ def test_clients_reach_the_signer_through_its_endpoint(
     template_with_names: Template,
 ) -> None:
     # There is no other way: the endpoint has the service's name in the whole VPC.
-    assert (ENDPOINTS, CLIENTS, 443) in rules(template_with_names, "Ingress")
-    assert (CLIENTS, ENDPOINTS, 443) in rules(template_with_names, "Egress")
+    assert (ENDPOINTS_GROUP, CLIENTS, 443) in rules(template_with_names, "Ingress")
+    assert (CLIENTS, ENDPOINTS_GROUP, 443) in rules(template_with_names, "Egress")
 
 
 @pytest.mark.parametrize(
