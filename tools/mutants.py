@@ -56,18 +56,18 @@ AREAS: Final = {
             "etcd_aws_cluster/buckets/chain.py",
         ],
         [
-            "backup/test_function.py",
-            "buckets/test_chain.py",
-            "backup/test_saving.py",
-            "backup/test_restores.py",
-            "backup/test_unfenced.py",
             "api/test_snapshots.py",
+            "backup",
+            "buckets/test_chain.py",
+            "buckets/test_metadata.py",
             "core/rules/test_scale_to_zero.py",
             "core/rules/test_corruption.py",
         ],
     ),
-    "backup-handler": Area(["etcd_aws_cluster/backup/function.py"], ["backup/test_function.py"]),
-    "ownership": Area(["etcd_aws_cluster/buckets/metadata.py"], ["backup/test_function.py", "backup/test_restores.py"]),
+    "backup-handler": Area(["etcd_aws_cluster/backup/function.py"], ["backup"]),
+    "ownership": Area(
+        ["etcd_aws_cluster/buckets/metadata.py"], ["backup", "buckets/test_metadata.py", "status/test_backups.py"]
+    ),
     "guard": Area(
         [
             "etcd_aws_cluster/deployment/guard/checks.py",
@@ -77,13 +77,13 @@ AREAS: Final = {
             "etcd_aws_cluster/deployment/guard/properties.py",
             "etcd_aws_cluster/deployment/guard/quota.py",
         ],
-        ["deployment/guard/test_handler.py", "deployment/guard/test_checks.py", "deployment/guard/test_quota.py"],
+        ["deployment/guard"],
     ),
     "users": Area(
         ["etcd_aws_cluster/core/access/users.py", "etcd_aws_cluster/controller/tasks/users.py"],
         ["controller/tasks/test_users.py"],
     ),
-    "repair": Area(["etcd_aws_cluster/history/*.py", "etcd_aws_cluster/repair/*.py"], ["repair"]),
+    "repair": Area(["etcd_aws_cluster/history/*.py", "etcd_aws_cluster/repair/*.py"], ["history", "repair"]),
     "transfer": Area(
         ["etcd_aws/client/transfer.py"],
         [

@@ -49,7 +49,7 @@ DECISIONS, SCENARIOS = "tests/unit/core/test_decisions.py", "tests/unit/controll
 HOOKS, TROUBLED = "tests/unit/controller/test_reconcile_heartbeats.py", "tests/unit/core/rules/test_corruption.py"
 ZERO, LOST = "tests/unit/core/rules/test_scale_to_zero.py", "tests/unit/core/rules/test_lost_cluster.py"
 FAILED_CALLS, DEAD = "tests/unit/controller/test_reconcile_failed_calls.py", "tests/unit/core/observation/test_grace.py"
-CHANGES, READING = "tests/unit/etcd/test_client_changes.py", "tests/unit/etcd/test_client.py"
+CHANGES, READING = "tests/unit/etcd/test_v3_changes.py", "tests/unit/etcd/test_v3.py"
 STORE = ("tests/contract/aws/test_parameter_store.py", "-k", "memory")
 AGENT_PLAN = "tests/unit/agent/test_plan.py"
 

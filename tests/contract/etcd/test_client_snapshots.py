@@ -2,12 +2,8 @@
 
 from __future__ import annotations
 
-import hashlib
-import json
-import os
 import re
 import subprocess
-import tarfile
 from collections.abc import Iterator
 from contextlib import closing, suppress
 from pathlib import Path
@@ -16,11 +12,6 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from etcd_aws_agent.plan import Identity
-from etcd_aws_agent.record import Member, Record, Snapshot
-from etcd_aws_agent.restore import restore
-from etcd_aws_agent.settings import Settings
-from etcd_aws_cluster.backup.trial_restore import CannotRunError, install_etcd
 from etcd_aws_cluster.buckets.metadata import metadata_of
 from etcd_aws_cluster.core.errors import EtcdError, SnapshotError
 from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
@@ -29,6 +20,7 @@ from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.etcd.streams import blobs_of_gateway
 from etcd_aws_cluster.snapshot.checksum import SnapshotFile
 from tests.contract.backed_up import PATIENT, status
+from tests.contract.snapshot_source import etcdctl, save
 from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
 
@@ -42,22 +34,6 @@ def etcd(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[RealEtcd]:
         lines = "".join(f"put key{number} {'x' * 1000}\n" for number in range(100))
         etcdctl(hosts, "txn", stdin=f"\n{lines}\n\n")
         yield hosts
-
-
-def etcdctl(hosts: RealEtcd, *arguments: str, stdin: str = "") -> str:
-    """Run etcdctl, which etcd's own users have; it asks the first member if no flag says otherwise."""
-    to = () if arguments[0].startswith("--endpoints") else (f"--endpoints={hosts.endpoint('a')}",)
-    command = [str(hosts.binary.with_name("etcdctl")), "--command-timeout=60s", *to, *arguments]
-    environment = {"ETCDCTL_API": "3"}
-    return subprocess.run(command, input=stdin, env=environment, capture_output=True, text=True, check=True).stdout
-
-
-def save(client: EtcdClient, hosts: RealEtcd, path: Path) -> None:
-    """Write a snapshot to a file."""
-    with client.snapshot(hosts.endpoint("a")) as chunks, path.open("wb") as file:
-        source = SnapshotFile(chunks)
-        while content := source.read(10_000):
-            file.write(content)
 
 
 def test_a_snapshot_is_what_etcdctl_saves(etcd: RealEtcd, tmp_path: Path) -> None:
@@ -112,48 +88,6 @@ def test_a_truncated_snapshot_is_never_accepted_as_complete(etcd: RealEtcd, tmp_
         for damaged in (lines[:-1], lines[1:], [], [*lines[:-1], b'{"error":{"message":"shutting down"}}\n']):
             with pytest.raises(SnapshotError):
                 SnapshotFile(blobs_of_gateway(damaged)).read()
-
-
-def test_members_that_restore_a_snapshot_form_a_cluster_at_a_higher_revision(
-    etcd: RealEtcd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("PATH", str(etcd.binary.parent), prepend=os.pathsep)
-    with EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as client:
-        save(client, etcd, tmp_path / "ours.db")
-    if status(etcd, tmp_path / "ours.db") and etcd.binary.parent.name.startswith("3.4.23"):
-        pytest.skip("not run: etcd 3.4 can set revisions since 3.4.27, and this is 3.4.23")
-    later = 1_797_488_151_007_054
-    names = ("i-0a", "i-0b", "i-0c")
-    members = tuple(
-        Member(name, None, "", (etcd.peer_url(name),), (), started=False, learner=False, incarnation="g2")
-        for name in names
-    )
-    record = Record("restoring", "etcd-2", members)
-
-    def download(_bucket: str, _key: str, _version: str, path: Path) -> None:
-        path.write_bytes((tmp_path / "ours.db").read_bytes())
-
-    for name in names:
-        settings = Settings({"CLUSTER_NAME": "orders", "ETCD_DATA_DIR": str(tmp_path / f"{name}.data")})
-        cut_off = settings.data_dir / ".restoring" / "data" / "member" / "snap"  # by a reboot, during the first attempt
-        cut_off.mkdir(parents=True)
-        restore(
-            record,
-            Snapshot("hourly.db", "1", later),
-            Identity(name, "10.0.0.1", "us-east-1"),
-            settings,
-            download,
-        )
-        assert [each.name for each in settings.data_dir.iterdir()] == ["member"]
-    etcd.kill("a")
-    etcd.form(names, token="etcd-2")
-
-    flags = f"--endpoints={','.join(etcd.endpoint(name) for name in names)}"
-    found = eventually(lambda: etcdctl(etcd, flags, "get", "key", "--prefix", "--keys-only", "--write-out=json"))
-    assert json.loads(found)["count"] == 100
-    assert json.loads(found)["header"]["revision"] >= later
-    hashes = json.loads(etcdctl(etcd, flags, "endpoint", "hashkv", "--write-out=json"))
-    assert len({each["HashKV"]["hash"] for each in hashes}) == 1
 
 
 def test_the_data_of_one_survivor_becomes_a_snapshot_as_the_docs_say(etcd: RealEtcd, tmp_path: Path) -> None:
@@ -224,30 +158,3 @@ def test_an_alarm_for_a_nonexistent_member_stops_all_writes_until_it_is_disarmed
         client.disarm_alarm(endpoint, stop)
         etcdctl(hosts, "put", "a", "2")
         assert client.read(endpoint).revision == 3
-
-
-def test_etcd_for_a_trial_restore_is_installed_only_with_the_right_checksum(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    (tmp_path / "etcd-v3.5.33-linux-arm64").mkdir()
-    (tmp_path / "etcd-v3.5.33-linux-arm64" / "etcd").write_text("#!/bin/sh")
-    with tarfile.open(tmp_path / "etcd.tar.gz", "w:gz") as archive:
-        archive.add(tmp_path / "etcd-v3.5.33-linux-arm64", "etcd-v3.5.33-linux-arm64")
-    content = (tmp_path / "etcd.tar.gz").read_bytes()
-    s3 = MagicMock()
-    s3.download_file.side_effect = lambda _bucket, _key, path: Path(path).write_bytes(content)
-    monkeypatch.setenv("PATH", "/nowhere")
-    url = "s3://archives/etcd.tar.gz"
-    (tmp_path / "work").mkdir()
-
-    assert (install_etcd(s3, ("", url), hashlib.sha256(content).hexdigest(), tmp_path / "work") / "etcd").exists()
-
-    with pytest.raises(CannotRunError, match="checksum"):
-        install_etcd(s3, (url,), "0" * 64, tmp_path / "work")
-
-    objects = {"copy": content, "corrupt-copy": b"corrupt", "source": content}
-    s3.download_file.side_effect = lambda _bucket, key, path: Path(path).write_bytes(objects[key])
-    for copy, expected in (("copy", ["copy"]), ("corrupt-copy", ["corrupt-copy", "source"])):
-        s3.download_file.reset_mock()
-        install_etcd(s3, (f"s3://a/{copy}", "s3://a/source"), hashlib.sha256(content).hexdigest(), tmp_path / "work")
-        assert [call.args[1] for call in s3.download_file.call_args_list] == expected

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import json
 from collections.abc import Callable
 
@@ -12,21 +11,12 @@ from tests.fakes.fake_host_aws import (
     INSTANCE,
     FakeAws,
     Scripted,
-    form,
-    groups_page,
     parameter,
     ssm_error,
-    tags_error,
-    tags_page,
 )
 from tests.support.agent_host import AgentHost
 from tests.support.agent_records import INITIAL_CLUSTER_TOKEN, a_record, an_entry, two_others
-
-LISTED = parameter(a_record(an_entry(), *two_others()))
-STARTED = parameter(a_record(an_entry(started=True), *two_others()))
-UNLISTED = parameter(a_record(*two_others()))
-NO_RECORD = ssm_error("ParameterNotFound")
-DENIED = ssm_error("AccessDeniedException", message="not authorized")
+from tests.unit.agent.record_responses import DENIED, LISTED, NO_RECORD, STARTED, UNLISTED
 
 
 def test_a_new_instance_gets_its_marker_and_its_peers_file(host: AgentHost, aws: FakeAws) -> None:
@@ -47,72 +37,6 @@ def test_files_of_an_interrupted_restore_are_deleted_before_a_member_joins(host:
     assert host.run() == 0
 
     assert not list(host.data_dir.iterdir())
-
-
-def test_the_agent_reads_only_its_record_and_uses_the_instance_role_through_imdsv2(
-    host: AgentHost, aws: FakeAws
-) -> None:
-    aws.ssm = [LISTED]
-    host.run()
-
-    ((headers, body),) = aws.posts()
-    assert headers["x-amz-target"] == "AmazonSSM.GetParameter"
-    assert json.loads(body)["Name"] == "/etcd-aws-cluster/etcd/record"
-    assert "Credential=ROLEKEY/" in headers["authorization"]
-    assert "/us-east-1/ssm/aws4_request" in headers["authorization"]
-    gets = [headers for method, _, headers, _ in aws.requests if method == "GET"]
-    assert gets
-    assert all("x-aws-ec2-metadata-token" in headers for headers in gets)
-
-
-def test_the_agent_never_falls_back_to_imdsv1(host: AgentHost, aws: FakeAws) -> None:
-    aws.tokens = 0
-
-    assert host.run() == 11
-    assert not [path for path in aws.paths() if path.startswith("GET")]
-
-    # Nor for credentials, which botocore reads.
-    aws.tokens = 1
-    assert host.run() == 13
-    assert all("x-aws-ec2-metadata-token" in headers for method, _, headers, _ in aws.requests if method == "GET")
-
-
-def test_a_role_that_arrives_late_is_found(host: AgentHost, aws: FakeAws) -> None:
-    aws.ssm = [LISTED]
-    aws.roleless = 3
-
-    assert host.run() == 0
-    assert aws.roleless == 0
-
-
-def test_credentials_and_region_from_the_environment_take_precedence(host: AgentHost, aws: FakeAws) -> None:
-    aws.ssm = [LISTED]
-    host.env.update(AWS_ACCESS_KEY_ID="ENVKEY", AWS_SECRET_ACCESS_KEY="s", AWS_REGION="eu-west-1")
-
-    assert host.run() == 0
-    assert "Credential=ENVKEY/" in aws.posts()[0][0]["authorization"]
-    assert "/eu-west-1/ssm/" in aws.posts()[0][0]["authorization"]
-
-
-@pytest.mark.parametrize(
-    ("document", "exit_code"),
-    [
-        ({"region": None}, 1),
-        ({"region": "us east"}, 1),
-        ({"instanceId": ""}, 2),
-        ({"instanceId": 'i-1"'}, 2),
-        ({"privateIp": "10.0.0"}, 3),
-        ({"privateIp": None}, 3),
-        (b"<html>401</html>", 11),
-    ],
-)
-def test_each_invalid_field_of_the_identity_document_has_its_exit_code(
-    host: AgentHost, aws: FakeAws, document: dict[str, str | None] | bytes, exit_code: int
-) -> None:
-    aws.raw_document = document if isinstance(document, bytes) else json.dumps({**aws.document, **document}).encode()
-
-    assert host.run() == exit_code
-    assert not host.peers_file.exists()
 
 
 def nothing(_host: AgentHost) -> None:
@@ -301,50 +225,6 @@ def test_a_proxy_that_watches_keeps_the_last_good_file(
     assert ["changed=true" in words for words in log[5:7]] == [False, True]
 
 
-def test_a_proxy_finds_the_group_by_the_exact_name_tag(host: AgentHost, aws: FakeAws) -> None:
-    tag = "etcd & friends"
-    aws.tags = [
-        groups_page([("asg-1", "Name", tag + " 2"), ("asg-2", "Role", tag)], "more"),
-        groups_page([("asg-3", "Name", tag)]),
-    ]
-    aws.ssm = [UNLISTED]
-    host.env.update(PROXY_ASG=tag, ASG_BY_TAG="true")
-
-    assert host.run() == 0
-
-    first, second, get_parameter = (body for _, body in aws.posts())
-    assert form(first) == {
-        "Action": "DescribeAutoScalingGroups",
-        "Version": "2011-01-01",
-        "Filters.member.1.Name": "tag:Name",
-        "Filters.member.1.Values.member.1": tag,
-    }
-    assert form(second)["NextToken"] == "more"
-    assert json.loads(get_parameter)["Name"] == "/etcd-aws-cluster/asg-3/record"
-
-
-def test_a_proxy_that_may_only_describe_tags_is_denied_once(host: AgentHost, aws: FakeAws) -> None:
-    aws.tags = [tags_error("AccessDenied", 403), tags_page([("asg-1", "Name", "etcd")])]
-    aws.ssm = [UNLISTED]
-    host.env.update(PROXY_ASG="etcd", ASG_BY_TAG="true")
-
-    assert host.run("--watch", "60", ends_after_s=600) is None
-
-    denied, *lookups = (form(body) for _, body in aws.posts() if body.startswith("Action="))
-    assert denied["Action"] == "DescribeAutoScalingGroups"
-    assert len(lookups) > 1
-    for lookup in lookups:
-        assert lookup == {
-            "Action": "DescribeTags",
-            "Version": "2011-01-01",
-            "Filters.member.1.Name": "key",
-            "Filters.member.1.Values.member.1": "Name",
-            "Filters.member.2.Name": "value",
-            "Filters.member.2.Values.member.1": "etcd",
-        }
-    assert host.peers_variables()["ETCD_PROXY"] == "on"
-
-
 def test_a_container_without_the_data_directory_does_not_report_lost_data(
     host: AgentHost, aws: FakeAws, capsys
 ) -> None:
@@ -356,71 +236,3 @@ def test_a_container_without_the_data_directory_does_not_report_lost_data(
     warning, refusal = capsys.readouterr().err.splitlines()
     assert "data_dir=/not-mounted/data" in warning
     assert "is not mounted in this container" in refusal
-
-
-@pytest.mark.parametrize(
-    "tags",
-    [[], [("asg-1", "Name", "etcd"), ("asg-2", "Name", "etcd")]],
-)
-def test_the_name_tag_must_match_exactly_one_group(
-    host: AgentHost, aws: FakeAws, tags: list[tuple[str, str, str]]
-) -> None:
-    # A failure says nothing about the group.
-    aws.tags = [
-        tags_error("Throttling", 400),
-        *[tags_error("AccessDenied", 403)] * 2,
-        Scripted(502, b""),
-        groups_page(tags),
-    ]
-    host.env.update(PROXY_ASG="etcd", ASG_BY_TAG="1")
-
-    assert host.run() == 4
-
-
-@pytest.mark.parametrize(
-    ("arguments", "message"),
-    [
-        (["--watch", "30"], "--watch 30; expected"),
-        (["--cluster-name", "a b"], "CLUSTER_NAME='a b'"),
-        (["--agent-deadline-s", "soon"], "AGENT_DEADLINE_S='soon'"),
-    ],
-)
-def test_wrong_usage_has_its_own_exit_code(
-    host: AgentHost, capsys: pytest.CaptureFixture[str], arguments: list[str], message: str
-) -> None:
-    assert host.run(*arguments) == 64
-    assert message in capsys.readouterr().err
-
-
-def test_an_invalid_endpoint_is_wrong_usage(host: AgentHost) -> None:
-    host.env["AWS_ENDPOINT_URL_SSM"] = "127.0.0.1:1"
-
-    assert host.run() == 64
-
-
-def test_an_unknown_flag_exits_with_64_because_2_means_a_missing_instance_id(host: AgentHost) -> None:
-    assert host.run("--colour") == 64
-
-
-def test_ignored_settings_of_the_bash_container_are_logged(
-    host: AgentHost, aws: FakeAws, capsys: pytest.CaptureFixture[str]
-) -> None:
-    aws.ssm = [LISTED]
-    host.env.update(RETRY_TIMES="10", ETCD_CURLOPTS="-k")
-
-    assert host.run() == 0
-
-    log = capsys.readouterr().err
-    assert "RETRY_TIMES" in log
-    assert "ETCD_CURLOPTS" in log
-
-
-def test_no_secret_is_ever_logged(host: AgentHost, aws: FakeAws, capsys: pytest.CaptureFixture[str]) -> None:
-    secret = base64.b64encode(b"a secret of some length").decode()
-    aws.ssm = [DENIED, Scripted(500, b""), LISTED]
-    host.env.update(AWS_ACCESS_KEY_ID="ENVKEY", AWS_SECRET_ACCESS_KEY=secret, AWS_SESSION_TOKEN=secret[::-1])
-
-    assert host.run() == 0
-
-    captured = capsys.readouterr()
-    assert not any(part in captured.err + captured.out for part in (secret, secret[::-1], "ENVKEY"))

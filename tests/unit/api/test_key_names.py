@@ -1,18 +1,9 @@
-"""Each printed name selects its key, and stored changes are searched by such names."""
+"""Each printed name selects its key."""
 
-import gzip
-import io
-import json
-from base64 import b64decode, b64encode
-from unittest.mock import Mock
-
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from etcd_aws_cluster.api.key_names import KeyPattern, name_of_argument, readings, show
-from etcd_aws_cluster.buckets.chain import Segment
-from etcd_aws_cluster.buckets.changes import ChangeBucket
 
 PARTS = [b"\\", b"x41", b"n", b"\n", b"\xfd", b"\0", b"/", "ä".encode(), "\u0080".encode(), "…".encode(), b"a" * 299]
 KEYS = st.binary(min_size=1) | st.lists(st.sampled_from(PARTS), min_size=1).map(b"".join)
@@ -41,16 +32,3 @@ def test_a_name_is_matched_literally_before_its_escapes_are_interpreted():
 
 def test_escapes_that_earlier_releases_print_are_read():
     assert readings(r"\u200b\U000e0001\t")[1].start == "\u200b\U000e0001\t".encode()
-
-
-@pytest.mark.parametrize("length", range(8))
-def test_stored_changes_are_found_by_a_prefix_of_any_length(length):
-    prefix = b"/a\xff\xfb\xef/c"[:length]
-    keys = [prefix + bytes([byte]) for byte in range(256)] + [prefix or b"x", b"other"]
-    lines = [{"events": [{"kv": {"key": b64encode(key).decode()}}]} for key in keys] + [{"leases": {}}]
-    content = gzip.compress("\n".join(json.dumps(line, separators=(",", ":")) for line in lines).encode())
-    bucket = ChangeBucket(Mock(get_object=lambda **_: {"Body": io.BytesIO(content)}), "changes")
-
-    found = [b64decode(event["kv"]["key"]) for event in bucket.search(Segment("c1", 0, 1, 2), [prefix])]
-
-    assert found == [key for key in keys if key.startswith(prefix)]

@@ -390,3 +390,58 @@ def test_a_botocore_version_without_zone_ids_is_reported(aws: Aws) -> None:
     assert aws.group.instances_in("euw1-az1") == {A}
     with pytest.raises(AwsError, match="no zone IDs"):
         aws.group.instances_in("euw1-az1")
+
+
+def test_suspended_processes_protection_refreshes_and_launch_errors_are_read() -> None:
+    client = SESSION.client("autoscaling")
+    group = AutoScalingInstanceGroup(autoscaling=client, ec2=SESSION.client("ec2"), name="etcd", hook_names={})
+    began = datetime(2026, 12, 17, 3, tzinfo=UTC)
+    refreshes = [
+        {"Status": "InProgress", "StartTime": began, "PercentageComplete": 33, "StatusReason": "Waiting."},
+        {"Status": "Successful", "StartTime": began},
+    ]
+    described = asg(
+        asg_instance("i-1") | {"ProtectedFromScaleIn": True},
+        asg_instance("i-2"),
+        SuspendedProcesses=[{"ProcessName": "Launch", "SuspensionReason": "User suspended"}],
+    )
+    activities = [
+        {
+            "ActivityId": str(number),
+            "AutoScalingGroupName": "etcd",
+            "Cause": "At 2026-12-17T03:00:00Z an instance was started.",
+            "StartTime": began,
+            "Description": description,
+            "StatusCode": code,
+            "StatusMessage": message,
+        }
+        for number, (description, code, message) in enumerate(
+            [
+                ("Terminating EC2 instance: i-0", "Successful", "Done."),
+                ("Launching a new EC2 instance", "Failed", "No capacity."),
+                ("Launching a new EC2 instance: i-1", "Successful", "Done."),
+            ]
+        )
+    ]
+    with scripted(client) as stub:
+        stub.add_response("describe_auto_scaling_groups", described)
+        stub.add_response("describe_instance_refreshes", {"InstanceRefreshes": refreshes})
+        stub.add_response("describe_scaling_activities", {"Activities": activities})
+        stub.add_response("describe_auto_scaling_groups", asg(Status="Delete in progress"))
+        stub.add_response("describe_instance_refreshes", {"InstanceRefreshes": refreshes[1:]})
+        stub.add_response("describe_scaling_activities", {"Activities": activities[2:]})
+        assert group.interventions() == {
+            "suspended": ["Launch"],
+            "protected": ["i-1"],
+            "is_deleting": False,
+            "launch_error": "No capacity.",
+            "launch_failed_at": "2026-12-17T03:00:00+00:00",
+            "refresh": {
+                "status": "InProgress",
+                "percent": 33,
+                "since": "2026-12-17T03:00:00+00:00",
+                "reason": "Waiting.",
+            },
+        }
+        nothing: dict[str, object] = {"suspended": [], "protected": [], "launch_error": "", "refresh": None}
+        assert group.interventions() == nothing | {"is_deleting": True}

@@ -10,132 +10,23 @@ from unittest.mock import Mock
 
 import pytest
 from aws_lambda_powertools.utilities.metadata import LambdaMetadata
-from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.backup_operations import UnknownOperationError
-from etcd_aws_cluster.api.restore import Phase, RestoreProgress, RestoreRequest
 from etcd_aws_cluster.api.snapshots import NoSuchSnapshotError
-from etcd_aws_cluster.api.stage import Purpose
 from etcd_aws_cluster.aws.autoscaling import AutoScalingInstanceGroup
-from etcd_aws_cluster.backup import function, schedule
+from etcd_aws_cluster.backup import function
 from etcd_aws_cluster.backup.inspection import Inspector
 from etcd_aws_cluster.backup.trial_restore import CannotRunError
-from etcd_aws_cluster.buckets.chain import Segment
-from etcd_aws_cluster.buckets.changes import ChangeBucket
-from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
-from etcd_aws_cluster.core.errors import AwsError, EtcdError, RecordError, SnapshotError
-from etcd_aws_cluster.core.facts.model import MemberStatus
+from etcd_aws_cluster.core.errors import EtcdError, RecordError, SnapshotError
 from etcd_aws_cluster.core.stored.record import RecordState, Restore
 from tests.fakes.fake_auth import FakeAuth
-from tests.support.lambda_harness import MIB, LambdaHarness, put_events, snapshot_file, with_damaged_page
+from tests.support.lambda_harness import snapshot_file, with_damaged_page
+from tests.unit.backup.function_harness import HOURLY_RUN, OTHER_OWNERS, OWNER, STORE_CHANGES, VERIFY
 
 pytestmark = pytest.mark.filterwarnings("ignore:No application metrics to publish")
-
-OWNER = "111122223333/eu-west-1/orders"
-OTHER_OWNERS = {
-    "account": "444455556666/eu-west-1/orders",
-    "region": "111122223333/us-east-1/orders",
-    "cluster": "111122223333/eu-west-1/users",
-}
-HOURLY_RUN = {"every_min": 60, "has_nat": False}
 # The stack adds "list" to these events, so that the function of an earlier release only lists the snapshots.
 QUICK_RUN = {"every_min": 1, "has_nat": False, "list": True}
-STORE_CHANGES = {"changes": True, "has_nat": False, "list": True}
-VERIFY = {"prove": True, "list": True}
 MEASURE_COPY = {"copy": True, "list": True}
-ATTEMPT = 1_700_000_000
-
-
-class BackupFunction(LambdaHarness):
-    """The backup function of a cluster that has two keys.
-
-    Attributes:
-        metrics: What the last invocation has published.
-    """
-
-    def __init__(self, monkeypatch, capsys):
-        super().__init__(monkeypatch)
-        self._capsys = capsys
-        self.metrics = {}
-        self.configure(backup_bucket="snapshots", etcd_version="3.5.30")
-        self.etcd.write("a")
-        self.etcd.write("b")
-
-    @property
-    def snapshots(self):
-        """The objects in the bucket, the oldest first."""
-        return self.s3.objects["snapshots"]
-
-    def invoke(self, event, _context=None):
-        self._capsys.readouterr()
-        try:
-            return function.handle(event, self.context)
-        finally:
-            assert not self.etcd.is_open
-            self.metrics = self._printed_metrics()
-
-    def add_snapshot(self, key, content=None, **metadata):
-        """Store a snapshot a minute after the previous one, and return it as commands name it."""
-        self.clock.sleep(60)
-        own = {"owner": OWNER, "cluster-id": f"{self.cluster.cluster_id:x}", "revision": "3"}
-        metadata = {name: value for name, value in (own | metadata).items() if value}
-        stored = self.s3.add("snapshots", key, content or snapshot_file(["a", "b"]), metadata)
-        return {
-            "time": stored.stored_at.isoformat(),
-            "key": key,
-            "version": stored.version,
-            "bytes": len(stored.content),
-        }
-
-    def add_change(self, key):
-        """Store the write of revision 4 in the bucket with the changes."""
-        self.clock.sleep(60)
-        segment = Segment(f"{self.cluster.cluster_id:x}", int(self.clock.now() * 1000), after=3, until=4)
-        ChangeBucket(self.s3, "changes").add(segment, [{"events": put_events([key], first_revision=4)}])
-
-    def request_final_snapshot(self):
-        """Do what the controller does before the group becomes empty, and return the function's report."""
-        self.change_record(snapshot_attempt=ATTEMPT)
-        self.invoke({"last": True})
-        return self.store.read().final_snapshot
-
-    def request_restore(self, version):
-        """Begin the restore of this version of ``hourly.db``."""
-        request = RestoreRequest(id="1", key="hourly.db", version=version, group_arn="", replaces_generation=1)
-        self.store.parameters["restore-request"] = request.to_json()
-        self.change_record(restore_progress=RestoreProgress(id="1", phase=Phase.SAVING, requested_at=ATTEMPT))
-
-    def save_for_restore(self):
-        """Do what the controller does before a restore, and return the function's report."""
-        self.change_record(snapshot_purpose=Purpose.RESTORE, snapshot_attempt=ATTEMPT)
-        return self.request_final_snapshot()
-
-    def lose_all_instances(self):
-        self.kill(0, 1, 2)
-        self.change_record(terminated_since=dict.fromkeys(self.instances, ATTEMPT))
-
-    def source_of(self, stored):
-        """Return the position of the member that a stored snapshot was taken of."""
-        member_ids = [f"{member_id:x}" for member_id in self.cluster.members]
-        return member_ids.index(stored.metadata["member-id"])
-
-    def _printed_metrics(self):
-        printed = {}
-        for line in map(json.loads, self._capsys.readouterr().out.splitlines()):
-            for directive in line.get("_aws", {}).get("CloudWatchMetrics", ()):
-                assert line["cluster"] == "orders"
-                printed |= {metric["Name"]: sum(line[metric["Name"]]) for metric in directive["Metrics"]}
-        return printed
-
-
-@pytest.fixture
-def backup(monkeypatch, capsys, tmp_path):
-    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
-    monkeypatch.setenv("PATH", "")  # so that no inspection finds an etcd to start
-    monkeypatch.setattr(schedule, "BACKOFF", schedule.Backoff())
-    function._connect.cache_clear()
-    yield BackupFunction(monkeypatch, capsys)
-    function._connect.cache_clear()
 
 
 def run_in_zone_of(backup, member, monkeypatch):
@@ -241,26 +132,6 @@ def test_a_snapshot_is_aborted_a_minute_before_the_function_times_out(backup, re
     assert bool(backup.snapshots) is is_stored
 
 
-@pytest.mark.parametrize("corrupt", range(3))
-def test_a_snapshot_of_a_corrupt_cluster_has_the_data_of_the_majority(backup, corrupt):
-    backup.corrupt(corrupt)
-    assert backup.invoke({"take": "manual"})["key"] == "manual.db"
-    assert backup.source_of(backup.snapshots[0]) != corrupt
-
-
-def test_a_snapshot_is_stored_as_replaced_data_if_no_majority_agrees(backup):
-    backup.corrupt(0, 1)
-    assert backup.invoke({"take": "manual"})["key"] == "replaced.db"
-
-
-def test_a_snapshot_of_replaced_data_reports_that_the_members_have_different_data(backup):
-    request = {"take": "replaced", "without_quorum": True}
-    assert "members_differ" not in backup.invoke(request)
-
-    backup.corrupt(0, 1)
-    assert backup.invoke(request)["members_differ"]
-
-
 # Without a quorum
 
 
@@ -360,93 +231,6 @@ def test_the_lag_of_the_copy_counts_only_the_clusters_own_snapshots(backup):
 
 
 # Continuous backup
-
-
-def test_changes_count_as_stored_only_when_they_continue_a_snapshot(backup):
-    backup.configure(changes_bucket="changes")
-    assert backup.invoke(STORE_CHANGES) == {"stored": 0}
-    assert backup.metrics == {"ChangesStored": 0}
-
-    backup.clock.sleep(60)
-    assert backup.invoke(STORE_CHANGES) == {"stored": 1}
-    assert backup.metrics == {"ChangesStored": 1}
-
-
-@pytest.mark.parametrize("event", [STORE_CHANGES, VERIFY, {"changes": True}, {"prove": True}])
-def test_a_schedule_that_outlives_continuous_backup_stores_and_publishes_nothing(backup, event):
-    backup.invoke(event)
-    assert not backup.snapshots
-    assert not backup.snapshots
-    assert not backup.metrics
-
-
-def test_a_change_of_users_needs_a_new_snapshot(backup):
-    backup.configure(changes_bucket="changes")
-    backup.invoke(STORE_CHANGES)
-    backup.etcd.auth.revision += 1
-    backup.clock.sleep(60)
-
-    assert backup.invoke(STORE_CHANGES) == {"stored": 0}
-    assert len(backup.snapshots) == 2
-
-
-def test_a_snapshot_without_the_revision_of_users_is_followed_by_another(backup):
-    backup.configure(changes_bucket="changes")
-    backup.invoke(STORE_CHANGES)
-    del backup.snapshots[0].metadata["users-revision"]
-    backup.clock.sleep(60)
-
-    assert backup.invoke(STORE_CHANGES) == {"stored": 0}
-
-
-def test_only_the_schedule_uses_the_raft_index_as_the_auth_revision_of_etcd_3_4(backup):
-    """The log grows with each write, so continuous backup would take a snapshot each minute."""
-    backup.configure(changes_bucket="changes")
-    backup.etcd.users_revision = Mock(side_effect=EtcdError("etcd 3.4 has no such call"))
-    backup.invoke(STORE_CHANGES)
-    for process in backup.etcd.processes.values():
-        process.applied_index += 1
-    backup.clock.sleep(3600)
-
-    assert backup.invoke(STORE_CHANGES) == {"stored": 1}
-    assert backup.invoke(HOURLY_RUN)["key"] == "hourly.db"
-
-
-def test_an_outage_is_published_as_missing_changes_and_a_stop_is_not(backup):
-    backup.configure(changes_bucket="changes")
-    backup.kill(0, 1, 2)
-    assert "no member could be read" in backup.invoke(STORE_CHANGES)["error"]
-    assert backup.metrics == {"ChangesStored": 0}
-
-    backup.change_record(state=RecordState.RETIRED)
-    assert backup.invoke(STORE_CHANGES) == {"stored": 1}
-
-
-def test_an_unreadable_manual_snapshot_does_not_stop_the_continuous_backup(backup, monkeypatch):
-    head_object = backup.s3.head_object
-
-    def deny_manual(**request):
-        if request["Key"] == "manual.db":
-            raise ClientError({"Error": {"Code": "403", "Message": "Forbidden"}}, "HeadObject")
-        return head_object(**request)
-
-    backup.configure(changes_bucket="changes")
-    backup.invoke(STORE_CHANGES)
-    monkeypatch.setattr(backup.s3, "head_object", deny_manual)
-
-    assert backup.invoke(STORE_CHANGES) == {"stored": 1}
-
-
-def test_extra_snapshots_are_rarer_behind_a_nat_gateway(backup):
-    backup.configure(changes_bucket="changes")
-    backup.etcd.database_bytes = 20 * MIB
-
-    def paid_until(*, has_nat):
-        backup.s3.objects.clear()
-        backup.invoke(STORE_CHANGES | {"has_nat": has_nat})
-        return ChangeBucket(backup.s3, "changes").read_state("snapshots")["paid_until"]
-
-    assert paid_until(has_nat=True) > paid_until(has_nat=False)
 
 
 @pytest.mark.parametrize(("key_in_snapshot", "failures"), [("c", 0), ("another key", 1)])
@@ -583,27 +367,6 @@ def test_a_destroyed_clusters_final_snapshot_is_the_default_until_its_successor_
 # The check before a restore
 
 
-def test_a_corrupt_snapshot_is_refused(backup):
-    snapshot = backup.add_snapshot("daily.db", with_damaged_page(snapshot_file(["a"])))
-    assert "its database is damaged" in backup.invoke({"check": snapshot})["problem"]
-
-
-def test_a_snapshot_above_the_quota_is_refused(backup):
-    backup.configure(etcd_quota_bytes=100)
-    assert "Raise etcd:quota_mib" in backup.invoke({"check": backup.add_snapshot("daily.db")})["problem"]
-
-
-def test_a_snapshot_is_refused_unless_the_functions_user_is_an_administrator_in_it(backup):
-    secret = {"SecretString": json.dumps({"username": "operator", "password": "secret"})}
-    backup.clients["secretsmanager"] = Mock(get_secret_value=Mock(return_value=secret))
-    backup.configure(etcd_user_secret="arn:secret")
-    usable = backup.add_snapshot("daily.db", snapshot_file(["a"], administrator="operator"))
-    locked = backup.add_snapshot("daily.db", snapshot_file(["a"], administrator="somebody"))
-
-    assert backup.invoke({"check": usable})["problem"] == ""
-    assert "it has no user operator with the role root" in backup.invoke({"check": locked})["problem"]
-
-
 @pytest.mark.parametrize("state", ["healthy", "one member is down", "no quorum", "stopped", "never started"])
 def test_a_risk_stops_only_the_restore_of_a_cluster_with_a_quorum(backup, state):
     locked = backup.add_snapshot("daily.db", snapshot_file(["a"], administrator="somebody"))
@@ -622,229 +385,6 @@ def test_a_risk_stops_only_the_restore_of_a_cluster_with_a_quorum(backup, state)
     assert "the Lambda functions would be unable to log in" in inspection["risks"][0]
     assert bool(inspection["problem"]) is has_quorum
     assert backup.invoke({"list": True, "select": {}})["has_quorum"] is has_quorum
-
-
-# The final snapshot
-
-
-def test_no_final_snapshot_is_taken_unless_the_record_requests_one(backup):
-    backup.invoke({"last": True})
-    assert not backup.snapshots
-    assert backup.etcd.write("still writable")
-
-
-@pytest.mark.parametrize(("purpose", "key"), [(Purpose.STOP, "last.db"), (Purpose.RESTORE, "replaced.db")])
-def test_the_purpose_decides_where_the_final_snapshot_is_stored(backup, purpose, key):
-    backup.change_record(snapshot_attempt=ATTEMPT, snapshot_purpose=purpose)
-    backup.invoke({"last": True})
-    assert [stored.key for stored in backup.snapshots] == [key]
-
-
-def test_the_final_snapshot_is_stored_once_after_writes_have_stopped(backup):
-    final = backup.request_final_snapshot()
-    backup.invoke({"last": True})
-
-    (stored,) = backup.snapshots
-    assert (final.attempt, final.key, final.version, final.revision) == (ATTEMPT, "last.db", stored.version, 3)
-    assert not backup.etcd.write("too late")
-
-
-@pytest.mark.parametrize("intact", range(3))
-def test_the_final_snapshot_is_of_a_member_that_passes_the_inspection(backup, intact):
-    backup.etcd.damaged_disks = set(backup.instances) - {backup.instances[intact]}
-    assert backup.request_final_snapshot().key == "last.db"
-    assert [backup.source_of(stored) for stored in backup.snapshots] == [intact]
-
-
-def test_there_is_no_final_snapshot_if_all_members_fail_the_inspection(backup):
-    backup.etcd.damaged_disks = set(backup.instances)
-    final = backup.request_final_snapshot()
-    assert "its database is damaged" in final.error
-    assert not final.key
-    assert not backup.snapshots
-
-
-@pytest.mark.parametrize("corrupt", range(3))
-def test_before_corruption_is_repaired_the_wrong_data_and_the_right_data_are_stored(backup, corrupt):
-    backup.corrupt(corrupt)
-
-    final = backup.request_final_snapshot()
-
-    wrong, right = backup.snapshots
-    assert (wrong.key, right.key) == ("replaced.db", "manual.db")
-    assert backup.source_of(wrong) == corrupt != backup.source_of(right)
-    assert (final.attempt, final.version, final.is_fenced) == (ATTEMPT, right.version, False)
-    assert final.variants == (f"replaced.db@{wrong.stored_at.isoformat()}",)
-
-
-def test_corruption_is_not_repaired_if_no_member_has_incorrect_data(backup):
-    backup.corrupt()
-    assert "no responding member has incorrect data" in backup.request_final_snapshot().error
-
-
-@pytest.mark.parametrize("corrupt", range(3))
-def test_a_restore_of_a_corrupt_cluster_saves_the_right_data_and_names_the_wrong_data(backup, corrupt):
-    backup.corrupt(corrupt)
-    final = backup.save_for_restore()
-
-    right, wrong = backup.snapshots
-    assert backup.source_of(wrong) == corrupt != backup.source_of(right)
-    assert final.version == right.version
-    assert f"replaced.db@{wrong.version} ({backup.instances[corrupt]})" in final.skipped_checks
-
-
-def test_a_restore_saves_every_member_if_all_have_different_data(backup):
-    backup.corrupt(0, 1)
-    final = backup.save_for_restore()
-    assert sorted(map(backup.source_of, backup.snapshots)) == [0, 1, 2]
-    assert (len(final.variants), final.unread) == (2, ())
-
-
-def test_a_restore_without_a_quorum_reports_the_voters_that_were_not_read(backup):
-    backup.kill(0, 1)
-    assert backup.save_for_restore().unread == tuple(sorted(backup.instances[:2]))
-
-
-def test_a_restore_keeps_a_snapshot_that_fails_verification(backup):
-    backup.etcd.damaged_disks = set(backup.instances)
-    final = backup.save_for_restore()
-    assert "cannot be restored" in final.verification_error
-    assert final.version == backup.snapshots[-1].version
-
-
-def test_a_crashed_verification_does_not_cost_a_restore_its_final_snapshot(backup, monkeypatch):
-    monkeypatch.setattr(Inspector, "_inspect", Mock(side_effect=MemoryError))
-    final = backup.save_for_restore()
-
-    (stored,) = backup.snapshots
-    assert (final.key, final.version) == ("replaced.db", stored.version)
-    assert "did not finish" in final.verification_error
-
-
-def test_a_repeated_request_keeps_the_report_on_a_snapshot_that_is_not_verified_yet(backup, monkeypatch):
-    monkeypatch.setattr(Inspector, "_inspect", Mock(side_effect=SystemExit))
-    with pytest.raises(SystemExit):
-        backup.save_for_restore()
-    monkeypatch.setattr(function.time, "time", lambda: ATTEMPT + 59)
-    backup.invoke({"last": True})
-
-    (stored,) = backup.snapshots
-    final = backup.store.read().final_snapshot
-    assert (final.key, final.unverified_key, final.version) == ("", "replaced.db", stored.version)
-
-
-def test_the_repetition_of_a_killed_verification_ends_the_attempt(backup, monkeypatch):
-    monkeypatch.setattr(Inspector, "_inspect", Mock(side_effect=SystemExit))
-    with pytest.raises(SystemExit):
-        backup.save_for_restore()
-    monkeypatch.setattr(function.time, "time", lambda: ATTEMPT + 60)
-    backup.invoke({"last": True})
-
-    (stored,) = backup.snapshots
-    final = backup.store.read().final_snapshot
-    assert (final.key, final.version) == ("replaced.db", stored.version)
-    assert "did not finish" in final.verification_error
-
-
-@pytest.mark.parametrize("is_missing", [False, True])
-def test_a_restore_reports_whether_its_requested_snapshot_is_missing(backup, is_missing):
-    version = backup.add_snapshot("hourly.db")["version"]
-    backup.request_restore("deleted" if is_missing else version)
-    assert backup.save_for_restore().is_requested_missing is is_missing
-
-
-def test_a_missing_snapshot_is_reported_also_if_the_verification_is_killed(backup, monkeypatch):
-    monkeypatch.setattr(Inspector, "_inspect", Mock(side_effect=SystemExit))
-    backup.request_restore("deleted")
-    with pytest.raises(SystemExit):
-        backup.save_for_restore()
-    assert backup.store.read().final_snapshot.is_requested_missing
-
-
-def test_a_requested_snapshot_that_cannot_be_checked_is_not_missing(backup, monkeypatch):
-    monkeypatch.setattr(SnapshotBucket, "has", Mock(side_effect=AwsError("S3 is slow")))
-    backup.request_restore("unknown")
-    final = backup.save_for_restore()
-    assert (final.key, final.is_requested_missing) == ("replaced.db", False)
-
-
-def test_the_failed_snapshot_of_a_cluster_that_is_being_ended_has_no_advice_on_its_quorum(backup, monkeypatch):
-    monkeypatch.setattr(backup.etcd, "read", lambda endpoint: MemberStatus(endpoint=endpoint, reports_no_leader=True))
-    with pytest.raises(EtcdError, match=r"no quorum is confirmed \([^)]*\)$"):
-        backup.invoke({"take": "replaced", "without_quorum": True})
-    with pytest.raises(EtcdError, match="explain QuorumLost"):
-        backup.invoke({"take": "manual"})
-
-
-@pytest.mark.parametrize("crashes_reader", [False, True])
-def test_a_wrong_checksum_fails_the_inspection_whatever_the_content(backup, monkeypatch, crashes_reader):
-    if crashes_reader:
-        monkeypatch.setattr(Inspector, "_inspect_content", Mock(side_effect=IndexError))
-    snapshot = backup.add_snapshot("manual.db", snapshot_file(["a"])[:-32] + bytes(32))
-    assert "its checksum is wrong" in backup.invoke({"check": snapshot})["problem"]
-
-
-def test_a_crash_on_an_intact_snapshot_is_no_verdict(backup, monkeypatch):
-    monkeypatch.setattr(Inspector, "_inspect_content", Mock(side_effect=IndexError))
-    with pytest.raises(IndexError):
-        backup.invoke({"check": backup.add_snapshot("manual.db")})
-
-
-def test_a_verification_that_cannot_read_the_snapshot_is_skipped(backup, monkeypatch):
-    monkeypatch.setattr(SnapshotBucket, "download", Mock(side_effect=AwsError("S3 is slow")))
-    final = backup.save_for_restore()
-    assert (final.key, final.verification_error) == ("replaced.db", "")
-    assert "S3 is slow" in final.skipped_checks
-
-
-@pytest.mark.parametrize("is_corrupt", [False, True])
-def test_undoing_a_restore_warns_only_if_the_replaced_cluster_was_unhealthy(backup, is_corrupt):
-    backup.etcd.on_snapshot = lambda: backup.clock.sleep(5)
-    if is_corrupt:
-        backup.corrupt(0, 1)
-    final = backup.save_for_restore()
-
-    point = backup.invoke({"list": True, "select": {"key": final.key, "version": final.version}})
-
-    assert any("possibly corrupt" in note for note in point["notes"]) is is_corrupt
-    assert (point["complete_until"] < point["time"]) is is_corrupt
-
-
-def test_corruption_is_not_repaired_if_the_right_data_fails_the_inspection(backup):
-    backup.corrupt(0)
-    backup.etcd.damaged_disks = set(backup.instances)
-
-    assert "its database is damaged" in backup.request_final_snapshot().error
-    assert [stored.key for stored in backup.snapshots] == ["replaced.db"]
-
-
-def test_a_lost_cluster_gets_the_newest_snapshot_that_is_its_own_and_passes_the_inspection(backup):
-    backup.add_snapshot("daily.db")
-    usable = backup.add_snapshot("hourly.db")
-    backup.add_snapshot("hourly.db", with_damaged_page(snapshot_file(["a"])))
-    backup.add_snapshot("hourly.db", owner=OTHER_OWNERS["region"])
-    backup.add_snapshot("hourly.db", **{"cluster-id": "abc"})
-    backup.lose_all_instances()
-
-    final = backup.request_final_snapshot()
-
-    assert (final.attempt, final.key, final.version) == (ATTEMPT, "hourly.db", usable["version"])
-
-
-@pytest.mark.parametrize(
-    ("unchanged", "counts_from"),
-    [(None, 0), ((0, 9000), 9000), ((1, 9000), 0), ((-600, -1), 0)],
-    ids=["unknown", "no change since", "a change after it", "a change before it"],
-)
-def test_a_lost_clusters_snapshot_counts_as_new_if_nothing_has_changed_since(backup, unchanged, counts_from):
-    """The times are seconds after the snapshot."""
-    backup.add_snapshot("daily.db")
-    taken_at = int(backup.clock.now())
-    if unchanged:
-        backup.store.write_unchanged(taken_at + unchanged[0], taken_at + unchanged[1])
-    backup.lose_all_instances()
-
-    assert backup.request_final_snapshot().taken_at == taken_at + counts_from
 
 
 # CloudFormation

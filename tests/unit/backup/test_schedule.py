@@ -17,7 +17,6 @@ from etcd_aws_cluster.api.snapshots import DAILY, HOURLY, OWNER
 from etcd_aws_cluster.backup import schedule
 from etcd_aws_cluster.backup import source as members
 from etcd_aws_cluster.backup.copy import copied_kinds
-from etcd_aws_cluster.backup.interval import MONTH_MIN, interval_s, price
 from etcd_aws_cluster.buckets.metadata import MEMBER, SnapshotInfo, metadata_of
 from etcd_aws_cluster.buckets.snapshots import HOUR_S, as_time
 from etcd_aws_cluster.core.errors import AwsError, EtcdError
@@ -240,17 +239,6 @@ def test_a_quick_run_that_cannot_read_logs_a_warning_with_the_cause(
     cluster.run(every_min=1)
     assert logger.mock_calls == [call.warning("no snapshot", extra={"error": str(error)})]
     assert not cluster.published, "or no alarm would fire"
-
-
-@pytest.mark.parametrize("has_nat", [False, True])
-@pytest.mark.parametrize("is_same_zone", [False, True])
-def test_frequent_snapshots_cost_less_than_five_dollars_a_month(*, is_same_zone: bool, has_nat: bool) -> None:
-    # Half a second with 1 GB of memory, a request, two of S3, and a kilobyte in the log
-    run = 0.5 * 0.0000166667 + 0.0000002 + 2 * 0.0000004 + 0.0000005
-    for size in range(0, 2000 * MB, MB // 2):
-        dollars = price(size, is_same_zone=is_same_zone, has_nat=has_nat)
-        every_min = interval_s(dollars) / 60
-        assert every_min == 60 or MONTH_MIN * (run + dollars / every_min) < 5
 
 
 @pytest.mark.parametrize(("replication", "extra"), [("COMPLETED", 1), ("FAILED", 3)])

@@ -1,20 +1,13 @@
-"""Which changes continue a snapshot, and the file that a restore writes. tests/contract has them with real etcd."""
+"""Which stored changes continue a snapshot. tests/contract/backup/continuous has changes of real etcd."""
 
 from __future__ import annotations
-
-import os
-import tempfile
-from pathlib import Path
 
 import pytest
 
 from etcd_aws_cluster.backup.continuous.capture import why_snapshot
-from etcd_aws_cluster.backup.trial_restore import remove_leftovers
 from etcd_aws_cluster.buckets.chain import Segment, chain_of, end_of
 from etcd_aws_cluster.buckets.metadata import SnapshotInfo
 from etcd_aws_cluster.buckets.snapshots import as_time
-from etcd_aws_cluster.core.errors import SnapshotError
-from etcd_aws_cluster.snapshot import bolt
 
 BASE = SnapshotInfo(
     {"key": "hourly.db", "time": as_time(10 * 60)}, {"cluster-id": "c1", "revision": "100", "users-revision": "1"}
@@ -56,27 +49,3 @@ def test_the_key_of_format_1_is_read_and_written() -> None:
     found = Segment("cdf818194e3a8c32", 1_797_477_247_123, 18201, 18301)
     assert (Segment.of(key), found.key) == (found, key)
     assert Segment.of(key.replace("/1/", "/2/")) is None
-
-
-@pytest.mark.parametrize("count", [0, 1, 4, 5, 681, 20_000])
-@pytest.mark.parametrize("page_bytes", [512, 4096, 65536])
-def test_a_written_file_reads_back_unchanged_and_a_changed_byte_is_detected(count: int, page_bytes: int) -> None:
-    pairs = [(number.to_bytes(8), b"v" * (9000 if number % 100 == 1 else number % 7)) for number in range(count)]
-    with tempfile.TemporaryFile() as file:
-        bolt.write(file, {b"key": pairs, b"alarm": ()}, page_bytes)
-        reader = bolt.Reader(file)
-        assert {name: list(reader.pairs(name)) for name in reader.buckets} == {b"alarm": [], b"key": pairs}
-        assert list(reader.pairs(b"key", only_last=True)) == pairs[-1:]
-
-        file.seek(page_bytes - 1)
-        file.write(b"x")
-        with pytest.raises(SnapshotError, match="checksum"):
-            bolt.Reader(file)
-
-
-def test_leftover_files_of_a_trial_restore_are_removed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
-    for process in (os.getpid(), os.getppid(), 2**30):
-        (tmp_path / f"restore-test-{process}-x" / "data").mkdir(parents=True)
-    remove_leftovers()
-    assert [each.name for each in tmp_path.iterdir()] == [f"restore-test-{os.getppid()}-x"]

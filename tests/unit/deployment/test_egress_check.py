@@ -1,52 +1,17 @@
-"""The copy of the archive to S3, and the egress check, which refuses only what would stop the instances."""
+"""The egress check, which refuses only what would stop the instances."""
 
 from __future__ import annotations
 
-import gzip
-import hashlib
 import io
 import socket
-import threading
-from collections.abc import Iterator
-from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 from botocore.response import StreamingBody
 
-from etcd_aws_cluster.deployment import archives, egress_check
+from etcd_aws_cluster.deployment import egress_check
 from etcd_aws_cluster.deployment.egress_check import _is_private, check_s3_access, check_s3_archive, check_web_archive
 from tests.support.aws_stubs import SESSION, scripted
-
-ARCHIVE = gzip.compress(b"etcd")
-SHA256 = hashlib.sha256(ARCHIVE).hexdigest()
-
-
-class Mirror(BaseHTTPRequestHandler):
-    """Answers /STATUS?LOCATION. Like some real servers, it calls the archive's compression an encoding."""
-
-    def do_GET(self) -> None:
-        status, _, location = self.path[1:].partition("?")
-        self.send_response(int(status))
-        self.send_header("Location", location)
-        self.send_header("Content-Encoding", "gzip")
-        self.end_headers()
-        self.wfile.write(ARCHIVE)
-
-
-@pytest.fixture(scope="module")
-def mirror() -> Iterator[str]:
-    with HTTPServer(("127.0.0.1", 0), Mirror) as server:
-        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
-        yield f"http://127.0.0.1:{server.server_port}"
-        server.shutdown()
-
-
-@pytest.fixture
-def closed() -> Iterator[str]:
-    """An address that refuses connections."""
-    with socket.socket() as held:
-        held.bind(("127.0.0.2", 0))
-        yield f"http://127.0.0.2:{held.getsockname()[1]}"
+from tests.unit.deployment.archive_server import ARCHIVE, SHA256
 
 
 def test_the_checksum_of_the_archive_is_compared_after_redirects(mirror: str) -> None:
@@ -115,46 +80,3 @@ def test_either_the_stacks_copy_or_the_source_is_enough(mirror, monkeypatch, cop
     monkeypatch.setenv("ETCD_URL", f"{mirror}/{source}")
     monkeypatch.setenv("ETCD_SHA256", SHA256)
     assert len(egress_check.handle({"answer_to": f"{mirror}/403"}, None)) == problems
-
-
-def copy_with(url, *s3_responses, sha256=SHA256, required="false"):
-    """Copy one archive while S3 gives these responses: an operation, and an error code or the stored content."""
-    s3 = SESSION.client("s3")
-    place = {"Bucket": "archives", "Key": f"{sha256}.tar.gz"}
-    with scripted(s3) as script:
-        for operation, result in s3_responses:
-            if isinstance(result, str):
-                script.add_client_error(operation, result)
-            elif operation == "put_object":
-                script.add_response(operation, {}, place | {"Body": result})
-            else:
-                script.add_response(operation, {"Body": StreamingBody(io.BytesIO(result), len(result))}, place)
-        archive = {"Url": url, "Sha256": sha256, "Required": required}
-        findings = archives.copy_archives(s3, {"Bucket": "archives", "Archives": [archive]})
-        return [finding.to_payload() for finding in findings]
-
-
-MISSING = ("get_object", "NoSuchKey")
-
-
-@pytest.mark.parametrize("before", [[MISSING], [("get_object", b"corrupt")], [("get_object", "AccessDenied"), MISSING]])
-def test_an_archive_is_copied_unless_the_bucket_has_it_intact(mirror, monkeypatch, before):
-    monkeypatch.setattr(archives, "_PAUSE_S", 0)
-    assert copy_with(f"{mirror}/302?/200", *before, ("put_object", ARCHIVE)) == []
-
-
-def test_a_rollback_finds_its_archive_without_the_source(closed):
-    assert copy_with(closed, ("get_object", ARCHIVE), required="true") == []
-
-
-def test_an_archive_with_another_checksum_is_not_stored(mirror):
-    (warning,) = copy_with(f"{mirror}/200", MISSING, sha256="0" * 64)
-    assert f"it has the SHA-256 {SHA256}" in warning
-
-
-@pytest.mark.parametrize(("status", "reason"), [(404, "it does not exist"), (503, "HTTP 503")])
-def test_a_failed_copy_only_warns_unless_the_hosts_have_no_other_source(mirror, monkeypatch, status, reason):
-    monkeypatch.setattr(archives, "_RETRY_S", 0)
-    failure = f"{mirror}/{status} could not be copied to S3: {reason}"
-    assert copy_with(f"{mirror}/{status}", MISSING)[0].startswith(f"Warning: {failure}")
-    assert copy_with(f"{mirror}/{status}", MISSING, required="true")[0].startswith(failure)

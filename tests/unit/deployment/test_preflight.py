@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import io
-import json
 from typing import Any
 from unittest.mock import MagicMock, Mock
 
@@ -13,56 +11,11 @@ from botocore.exceptions import ClientError, ConnectTimeoutError
 from etcd_aws_cluster.api.findings import Finding, Severity
 from etcd_aws_cluster.controller.preflight import run_preflight
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.deployment import client_secrets, preflight, rehearsal
-from etcd_aws_cluster.deployment.function_checks import invoke_function, retry_check
+from etcd_aws_cluster.deployment import preflight
 from etcd_aws_cluster.deployment.preflight import create_auto_scaling_role, has_hook
 from tests.support.aws_stubs import SESSION, asg, scripted
 from tests.support.function_settings import read
-
-DENIED = "GetParameters for /etcd-aws-cluster/etcd/record failed: AccessDeniedException: no"
-NO_WAY = "DescribeInstances for the region failed: ConnectTimeoutError: https://ec2.eu-west-1.amazonaws.com/"
-
-
-def problems(*messages):
-    return [Finding(message) for message in messages]
-
-
-@pytest.fixture
-def slept(monkeypatch: pytest.MonkeyPatch) -> list[float]:
-    """Record each sleep, and advance a fake clock by it."""
-    slept: list[float] = []
-    monkeypatch.setattr("time.sleep", slept.append)
-    monkeypatch.setattr("time.monotonic", lambda: sum(slept))
-    return slept
-
-
-def test_new_permissions_and_routes_get_three_minutes(slept: list[float]) -> None:
-    answers = iter([problems(DENIED), problems(DENIED, NO_WAY), []])
-    assert retry_check(lambda: next(answers)) == []
-    assert len(slept) == 2
-    slept.clear()
-    findings = retry_check(lambda: problems(DENIED, NO_WAY, NO_WAY))
-    *messages, permissions, routes = (finding.message for finding in findings)
-    assert sum(slept) == 180
-    assert messages == [f"{DENIED}.", f"{NO_WAY}.", f"{NO_WAY}."]
-    assert permissions.startswith("Allow the call in your organization's service control policies")
-    assert routes.startswith("The subnets may have no route to that destination")
-
-
-@pytest.mark.parametrize(
-    "error",
-    [
-        "ThrottlingException",
-        "TooManyRequestsException",
-        "ServiceUnavailable",
-        "S3 cannot be reached",
-        "not visible yet",
-    ],
-)
-def test_a_short_disruption_fails_no_deployment(slept: list[float], error: str) -> None:
-    answers = iter([problems(error), []])
-    assert retry_check(lambda: next(answers)) == []
-    assert len(slept) == 1
+from tests.unit.deployment.findings import DENIED, NO_WAY, problems
 
 
 @pytest.mark.parametrize(
@@ -167,12 +120,6 @@ def test_errors_about_a_group_that_does_not_exist_yet_do_not_fail_the_check(
     assert [each[: len(beginning)] for each in found] == [beginning] * bool(beginning)
 
 
-def test_a_permanent_problem_fails_at_once(slept: list[float]) -> None:
-    missing = "GetSecretValue for arn failed: ResourceNotFoundException: Secrets Manager can't find it"
-    assert retry_check(lambda: problems(*[DENIED] * 9, missing))[0].message == f"{missing}."
-    assert not slept
-
-
 def test_each_failed_call_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     def user() -> None:
         raise EtcdError("arn: field password is missing or empty, expected a string")
@@ -182,21 +129,6 @@ def test_each_failed_call_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
 
     monkeypatch.setattr("etcd_aws_cluster.controller.preflight._calls", calls)
     assert run_preflight(read(), SESSION) == ["arn: field password is missing or empty, expected a string"]
-
-
-def test_a_controller_that_fails_or_cannot_be_invoked_is_the_problem() -> None:
-    functions = SESSION.client("lambda")
-    with scripted(functions) as script:
-        for payload, more in (
-            (["a problem", "Warning: a doubt"], {}),
-            ({"errorMessage": "Task timed out"}, {"FunctionError": "Unhandled"}),
-        ):
-            answer = {"Payload": io.BytesIO(json.dumps(payload).encode()), **more}
-            script.add_response("invoke", answer, {"FunctionName": "controller", "Payload": b'{"rehearse": true}'})
-        script.add_client_error("invoke", "AccessDeniedException", "no")
-        assert invoke_function(functions, "controller") == [Finding("a problem"), Finding("a doubt", Severity.WARNING)]
-        assert invoke_function(functions, "controller") == problems("controller failed: Task timed out")
-        assert "AccessDeniedException" in invoke_function(functions, "controller")[0].message
 
 
 def test_a_cluster_that_has_a_controller_needs_no_preflight_check() -> None:
@@ -294,13 +226,16 @@ def test_only_the_severity_decides_whether_a_finding_stops_the_deployment(answer
     assert warnings == "none"
 
 
-@pytest.mark.parametrize(("request_type", "problem"), [("Create", "No secret."), ("Update", ""), ("Delete", "")])
-def test_only_a_creation_fails_if_the_signer_cannot_fill_the_secrets(monkeypatch, request_type, problem):
-    response = {}
-    monkeypatch.setattr("boto3.client", Mock())
-    monkeypatch.setattr(client_secrets, "invoke_function", lambda *_: problems("No secret"))
-    monkeypatch.setattr("etcd_aws_cluster.aws.custom_resource.respond", lambda _, **given: response.update(given))
-
-    event = {"RequestType": request_type, "LogicalResourceId": "a", "ResourceProperties": {"Signer": "signer"}}
-    rehearsal.handle(event, None)
-    assert response["problem"] == problem
+@pytest.mark.parametrize(("stack", "is_refused"), [({}, True), ({"RoleARN": "arn"}, False)])
+def test_a_window_needs_a_service_role(monkeypatch, stack, is_refused):
+    cloudformation = Mock(describe_stacks=lambda **_: {"Stacks": [stack]})
+    monkeypatch.setattr(preflight, "shared_session", lambda: Mock(client=lambda _: cloudformation))
+    monkeypatch.setattr("etcd_aws_cluster.aws.custom_resource.respond", respond := Mock())
+    event = {
+        "RequestType": "Create",
+        "StackId": "",
+        "LogicalResourceId": "",
+        "ResourceProperties": {"NeedsRole": "true"},
+    }
+    preflight.handle(event, None)
+    assert ("service role" in respond.call_args.kwargs["problem"]) == is_refused

@@ -3,13 +3,18 @@
 tests/contract/core/rules/test_defragmentation.py checks the estimate of the memory.
 """
 
+from __future__ import annotations
+
 from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
 from botocore.exceptions import ClientError
 
+from etcd_aws_cluster.api.key_names import show
+from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.repair import function as repair_function
+from etcd_aws_cluster.repair.function import _problem
 from tests.support.lambda_harness import MIB, LambdaHarness
 
 DENIED = ClientError({"Error": {"Code": "AccessDenied", "Message": "denied"}}, "Describe")
@@ -49,3 +54,11 @@ def test_force_overrides_the_check(stack):
 def test_free_space_continues_if_aws_does_not_report_the_memory(stack, service, call):
     setattr(stack.clients[service], call, Mock(side_effect=DENIED))
     assert "defragmented" in free_space(stack)
+
+
+def test_keys_and_errors_are_formatted_for_the_operator() -> None:
+    assert show("/app/käse 1".encode()) == "/app/käse 1"
+    assert show(b"\xff\x00\x1b[2J") == "\\xff\\x00\\x1b[2J"
+    gone = "etcdserver: mvcc: required revision has been compacted"
+    assert "Only a backup has it" in _problem(EtcdError(f"POST answered 400: {gone}", gone))["problem"]
+    assert _problem(EtcdError("no answer"))["problem"] == "no answer"

@@ -11,6 +11,7 @@ from etcd_aws_cluster.buckets.snapshots import as_time
 from etcd_aws_cluster.controller.tasks.etcd_age import EtcdAge
 from etcd_aws_cluster.controller.tasks.image_age import ImageAge
 from etcd_aws_cluster.core.errors import AwsError
+from etcd_aws_cluster.status.function import add_alarms
 from tests.support.aws_stubs import SESSION, scripted
 
 DAY_S = 24 * 3600
@@ -66,3 +67,12 @@ def test_an_unlisted_release_counts_from_its_deployment(value, age_days):
         released_at = SsmRecordStore(ssm=ssm, prefix="/orders").etcd_released_at()
 
     assert NOW - released_at == age_days * DAY_S
+
+
+def test_the_reminder_never_makes_a_cluster_unhealthy():
+    telemetry, read = Mock(), Mock(side_effect=AwsError("denied"))
+    task = ImageAge(telemetry, read)
+    for now in (0, 60):
+        task.run(Mock(observed_at=now, group=Mock(instances=[Mock()])))
+    assert (read.call_count, telemetry.mock_calls) == (1, [])
+    assert add_alarms({"well": True, "alarms": []}, ["Outdated"])["well"]

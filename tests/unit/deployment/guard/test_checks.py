@@ -1,24 +1,17 @@
-"""When a deployment is refused, on the shipped adapter and the lab's model of Auto Scaling; and how it is said."""
+"""When a deployment is refused, with the shipped adapter and the lab's model of Auto Scaling."""
 
 from __future__ import annotations
 
-import json
-import threading
 import time
-from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field, replace
-from http.server import BaseHTTPRequestHandler, HTTPServer
-from typing import Any, NoReturn
+from typing import NoReturn
 
 import pytest
-from botocore.exceptions import ConnectTimeoutError
 
-from etcd_aws_cluster.aws.errors import aws_call
-from etcd_aws_cluster.core.errors import AwsError, EtcdError
-from etcd_aws_cluster.core.facts.model import MemberStatus, Result, Transition
+from etcd_aws_cluster.core.errors import EtcdError
+from etcd_aws_cluster.core.facts.model import Result, Transition
 from etcd_aws_cluster.deployment.guard.checks import problems, refuse_taken_name
-from etcd_aws_cluster.deployment.guard.facts import check_member, persistent_signer_error
-from etcd_aws_cluster.deployment.guard.handler import check
+from etcd_aws_cluster.deployment.guard.facts import check_member
 from etcd_aws_cluster.deployment.guard.properties import Deployment
 from etcd_aws_cluster.etcd.wire import Versions
 from tests.fakes.fake_clock import FakeClock
@@ -114,31 +107,6 @@ def test_the_first_step_to_https_needs_no_signer(cluster: Cluster) -> None:
     assert cluster.refuses(replace(NEW, settings=replace(PLAIN, tls_transition="true"))) == ""
 
 
-@pytest.mark.parametrize(("failures", "error"), [(2, None), (3, "it crashed")])
-def test_the_signer_is_broken_after_three_failures(
-    monkeypatch: pytest.MonkeyPatch, failures: int, error: str | None
-) -> None:
-    monkeypatch.setattr("time.sleep", lambda _: None)
-    errors = [AwsError("it crashed")] * failures
-
-    def get_certificate() -> None:
-        if errors:
-            raise errors.pop()
-
-    assert persistent_signer_error(get_certificate) == error
-
-
-def test_an_unreachable_signer_is_not_reported_as_broken(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("time.sleep", lambda _: None)
-
-    def get_certificate() -> None:
-        with aws_call("Invoke", "the signer"):
-            raise ConnectTimeoutError(endpoint_url="Lambda")
-
-    with pytest.raises(AwsError, match="ConnectTimeoutError"):
-        persistent_signer_error(get_certificate)
-
-
 def test_a_release_that_changes_only_the_functions_is_accepted_whatever_the_members_run(cluster: Cluster) -> None:
     deployed = replace(OLD, launch_template="lt-2:1")
     assert cluster.refuses(replace(deployed, code="another.zip"), deployed) == ""
@@ -180,25 +148,6 @@ def test_each_refusal_after_maintenance_on_standby_names_the_next_command(cluste
     cluster.group.desired = 3
     cluster.group.advance()
     assert cluster.refuses(NEW) == ""
-
-
-def test_an_election_is_no_reason_to_refuse_a_deployment() -> None:
-    world, endpoint = formed(), "http://10.0.0.4:2379"
-    cluster = world.cluster()
-    leader, ends_at = cluster.leader_id, world.clock.now() + 3
-    world.clock.on_advance = lambda: world.etcd.lead(cluster, leader if world.clock.now() > ends_at else None)
-    world.etcd.lead(cluster, None)
-    check_member(world.etcd, endpoint, world.clock)
-    world.etcd.hang(endpoint)
-    with pytest.raises(EtcdError, match="no answer"):
-        check_member(world.etcd, endpoint, world.clock)
-
-
-def test_a_member_that_confirms_no_quorum_is_not_said_to_have_none() -> None:
-    world = formed()
-    world.etcd.read = lambda endpoint: MemberStatus(endpoint=endpoint)
-    with pytest.raises(EtcdError, match="it has not confirmed a quorum"):
-        check_member(world.etcd, "http://10.0.0.4:2379", world.clock)
 
 
 def test_new_members_are_refused_while_the_data_of_the_members_differ() -> None:
@@ -335,103 +284,5 @@ def test_the_name_of_a_group_that_exists_is_refused_for_a_new_stack(cluster: Clu
     assert refuse_taken_name(cluster.group) is None
 
 
-@dataclass
-class CloudFormation:
-    """Takes answers over HTTP, after some that it refuses."""
-
-    url: str = ""
-    answers: list[dict[str, Any]] = field(default_factory=list)
-    content_types: list[str | None] = field(default_factory=list)
-    failures: int = 0
-
-    def request(self, kind: str) -> dict[str, Any]:
-        """Return a request of the resource protocol."""
-        properties = {"Size": "3", "LaunchTemplate": "lt-1:2", "Settings": asdict(PLAIN)}
-        old = {"OldResourceProperties": {**properties, "LaunchTemplate": "lt-1:1"}} if kind == "Update" else {}
-        names = {"StackId": "arn:stack", "RequestId": "1", "LogicalResourceId": "Guard"}
-        return {"RequestType": kind, "ResponseURL": self.url, "ResourceProperties": properties, **names, **old}
-
-
-@pytest.fixture
-def formation() -> Iterator[CloudFormation]:
-    taken = CloudFormation()
-
-    class Handler(BaseHTTPRequestHandler):
-        def do_PUT(self) -> None:
-            body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-            if taken.failures:
-                taken.failures -= 1
-                self.send_error(503)
-                return
-            taken.answers.append(body)
-            taken.content_types.append(self.headers["Content-Type"])
-            self.send_response(200)
-            self.end_headers()
-
-        def log_message(self, *_: object) -> None: ...
-
-    server = HTTPServer(("127.0.0.1", 0), Handler)
-    taken.url = f"http://127.0.0.1:{server.server_port}/answer?signed"
-    thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01})
-    thread.start()
-    yield taken
-    server.shutdown()
-    thread.join()
-    server.server_close()
-
-
 def _never_asked(*_: object) -> NoReturn:
     raise AssertionError("this was not to be asked")
-
-
-def test_the_response_to_an_update_has_the_first_problem(formation: CloudFormation) -> None:
-    checked = []
-
-    def found(asked: Deployment, deployed: Deployment) -> Iterator[str]:
-        checked.append((asked, deployed))
-        yield "first"
-        yield "second"
-
-    formation.failures = 1
-    check(formation.request("Update"), found, _never_asked)
-    assert checked == [(NEW, OLD)]
-    assert formation.answers == [
-        {
-            "Status": "FAILED",
-            "Reason": "first",
-            "PhysicalResourceId": "Guard",
-            "StackId": "arn:stack",
-            "RequestId": "1",
-            "LogicalResourceId": "Guard",
-        }
-    ]
-    assert formation.content_types == [""]
-
-
-@pytest.mark.parametrize(("kind", "refusal"), [("Create", ""), ("Create", "taken"), ("Delete", "")])
-def test_creation_is_refused_for_its_own_reason_and_deletion_never(
-    formation: CloudFormation, kind: str, refusal: str
-) -> None:
-    check(formation.request(kind), _never_asked, (lambda: refusal) if kind == "Create" else _never_asked)
-    assert [(each["Status"], each["Reason"]) for each in formation.answers] == [
-        ("FAILED" if refusal else "SUCCESS", refusal)
-    ]
-
-
-def test_a_new_cluster_gets_no_release_that_can_corrupt_its_data(formation: CloudFormation) -> None:
-    request = formation.request("Create")
-    for version in ("3.5.22", "3.6.4", "3.5.23", "3.7.0"):
-        request["ResourceProperties"]["Settings"]["etcd_version"] = version
-        check(request, _never_asked, lambda: "")
-    assert [answer["Status"] for answer in formation.answers] == ["FAILED", "FAILED", "SUCCESS", "SUCCESS"]
-    assert "Set etcd:etcd_version=3.5 for the newest release, or at least 3.5.23." in formation.answers[0]["Reason"]
-
-
-def test_an_update_that_cannot_be_checked_is_refused(formation: CloudFormation) -> None:
-    def fails(*_: Deployment) -> Iterator[str]:
-        raise AwsError("DescribeAutoScalingGroups for etcd failed: AccessDenied")
-
-    check(formation.request("Update"), fails, _never_asked)
-    (answer,) = formation.answers
-    assert answer["Status"] == "FAILED"
-    assert "nothing is changed. AwsError: DescribeAutoScalingGroups for etcd failed" in answer["Reason"]

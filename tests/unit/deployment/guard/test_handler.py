@@ -5,77 +5,35 @@ setting, with the stack's real templates.
 """
 
 import io
-import json
-import re
-from dataclasses import asdict, replace
-from datetime import UTC, datetime
 from unittest.mock import Mock
 
 import boto3.session
 import pytest
 from botocore.exceptions import ClientError, EndpointConnectionError
 
-from etcd_aws_cluster.api.diagnosis import Service
-from etcd_aws_cluster.api.parameters import timed_request
 from etcd_aws_cluster.api.restore import STUCK_AFTER, Phase, RestoreProgress
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId
-from etcd_aws_cluster.core.observation.diagnosis import Diagnosis
-from etcd_aws_cluster.core.stored import stage
 from etcd_aws_cluster.core.stored.record import RecordState, Restore
 from etcd_aws_cluster.deployment import guard
-from etcd_aws_cluster.deployment.guard.health import health_problems
-from tests.builders import an_instance
 from tests.fakes.fake_auth import StoredUser
-from tests.support.guarded_settings import PLAIN
 from tests.support.lambda_harness import MIB, LambdaHarness
-
-CURRENT_TEMPLATE, NEW_TEMPLATE = "lt-1:1", "lt-2:1"
-HTTPS = {"etcd_client_scheme": "https", "etcd_peer_scheme": "https"}
-ACCEPTED = ""
-
-
-def properties(template, *, top=None, **settings):
-    """Return the properties of the guard's resource. ``top`` has changes outside of ``Settings``."""
-    return {
-        "Cluster": "orders",
-        "Code": "first.zip",
-        "Size": "3",
-        "LaunchTemplate": template,
-        "Settings": asdict(PLAIN) | {"quota_mib": "2048"} | settings,
-        **(top or {}),
-    }
-
-
-def current(**changes):
-    return properties(CURRENT_TEMPLATE, **changes)
-
-
-def new(**changes):
-    return properties(NEW_TEMPLATE, **changes)
-
-
-def refusal(deployed, asked, previous=None):
-    """Return why the guard refuses an update from ``previous`` to ``asked``."""
-    problem = deployed.send_request(guard.handle, "Update", asked, previous or current())["problem"]
-    assert not deployed.etcd.is_open
-    return problem
-
-
-@pytest.fixture
-def deployed(monkeypatch):
-    return LambdaHarness(monkeypatch)
-
-
-def request_for_a_minute(deployed, parameter):
-    until = datetime.fromtimestamp(deployed.clock.now() + 60, UTC)
-    deployed.store.parameters[parameter] = timed_request(until, "a test")
-
-
-def delete_group(deployed):
-    deployed.terminate_all()
-    deployed.group.api.delete_auto_scaling_group(AutoScalingGroupName="orders")
-
+from tests.unit.deployment.guard.updates import (
+    ACCEPTED,
+    CURRENT_TEMPLATE,
+    HTTPS,
+    NEW_TEMPLATE,
+    WITH_SECRET,
+    begin_rollback,
+    current,
+    delete_group,
+    hide_stack_status,
+    new,
+    properties,
+    refusal,
+    request_for_a_minute,
+    with_auth,
+)
 
 # Creation and deletion
 
@@ -91,26 +49,6 @@ def test_a_new_stack_is_refused_with_an_etcd_that_can_corrupt_data(deployed):
     delete_group(deployed)
     response = deployed.send_request(guard.handle, "Create", new(etcd_version="3.5.22"))
     assert "etcd 3.5.22 can corrupt its data" in response["problem"]
-
-
-def test_the_data_may_be_discarded_only_while_the_stack_is_being_deleted(deployed):
-    def discard_seconds_after(request_type, resource_type):
-        response = deployed.send_request(guard.handle, request_type, new(), resource_type=resource_type)
-        assert response["problem"] == ACCEPTED
-        return max(0, deployed.store.read().discard_until - deployed.clock.now())
-
-    assert discard_seconds_after("Delete", "Custom::EtcdGuard") == 0
-    assert discard_seconds_after("Delete", "Custom::EtcdDeletion") == 30 * 60
-    assert json.loads(deployed.store.parameters["discard"])["reason"] == "the stack is being deleted"
-    assert discard_seconds_after("Create", "Custom::EtcdDeletion") == 0
-    assert json.loads(deployed.store.parameters["discard"])["reason"] == "the stack is in use"
-
-
-def test_a_deletion_continues_if_parameter_store_fails(deployed):
-    deployed.store.fail_next("claim")
-    response = deployed.send_request(guard.handle, "Delete", {}, resource_type="Custom::EtcdDeletion")
-    assert response["problem"] == ACCEPTED
-    assert "discard" not in deployed.store.parameters
 
 
 # Settings
@@ -173,71 +111,6 @@ def test_instances_of_an_earlier_deployment_are_refused(deployed):
     problem = refusal(deployed, properties("lt-3:1"), new())
     assert "launch template: i-0001, i-0002, i-0003." in problem
     assert "--instance-id i-0001`" in problem
-
-
-def test_a_member_that_does_not_respond_is_refused(deployed):
-    deployed.kill(1)
-    problem = refusal(deployed, new())
-    assert problem.startswith("The member on i-0002 does not respond")
-    assert problem.endswith("connection refused. Deploy when the controller has replaced it.")
-
-
-def test_a_member_that_responds_but_is_cut_off_is_refused(deployed):
-    deployed.etcd.partition(deployed.endpoints[2])
-    assert "The member on i-0003 does not respond" in refusal(deployed, new())
-
-
-def test_a_cluster_without_a_quorum_is_refused(deployed):
-    deployed.kill(0, 1)
-    problem = refusal(deployed, new())
-    assert "without a quorum no instance can be replaced" in problem
-    assert "docs/runbook.md#quorumlost" in problem
-    assert re.search(r"i-0001: .*connection refused; i-0002: .*connection refused", problem)
-
-
-@pytest.mark.parametrize("bucket", ["", "snapshots"])
-def test_a_restore_is_advised_only_if_the_deployed_stack_has_backups(deployed, bucket):
-    deployed.kill(0, 1)
-    problem = refusal(deployed, new(top={"Bucket": "snapshots"}), current(top={"Bucket": bucket}))
-    assert ("etcd-aws restore orders" in problem) == bool(bucket)
-
-
-def test_the_advice_to_restore_is_limited_to_the_outage_because_the_status_repeats_it_afterwards(deployed):
-    deployed.kill(0, 1)
-    backups = {"Bucket": "snapshots"}
-    problem = refusal(deployed, new(top=backups), current(top=backups))
-    assert re.search(r"only while `etcd-aws status orders` reports the alarm QuorumLost.*etcd-aws restore", problem)
-
-
-@pytest.mark.parametrize("hidden", [1, 2, 3])
-def test_members_that_only_the_functions_cannot_reach_are_not_called_lost(deployed, hidden):
-    statuses = [deployed.etcd.read(endpoint) for endpoint in deployed.endpoints]
-    leader_first = sorted(statuses, key=lambda status: status.member_id != status.leader_id)
-    for status in leader_first[:hidden]:
-        deployed.etcd.hide(status.endpoint)
-
-    problem = refusal(deployed, new())
-
-    assert "security groups" in problem
-    assert "has replaced it" not in problem
-    assert "without a quorum" not in problem
-
-
-def test_a_migration_to_https_diagnoses_the_members_with_the_scheme_that_they_still_have(deployed):
-    deployed.configure(policy={"client_scheme": "https"})  # CloudFormation updates the guard first
-    deployed.kill(0)
-    assert "Deploy when the controller has replaced it" in refusal(deployed, new())
-
-
-def test_no_replacement_is_promised_while_no_majority_confirms_the_members():
-    failed = {an_instance(1): EtcdError("connection refused")}
-    (problem,) = health_problems("orders", failed, Diagnosis(service=Service.UNKNOWN), has_backups=True)
-    assert problem.endswith("run `etcd-aws status orders`.")
-
-
-def test_a_corrupt_cluster_is_refused(deployed):
-    deployed.corrupt(0)
-    assert "The data of the members differ (etcd has the alarm CORRUPT)" in refusal(deployed, new())
 
 
 def test_an_unhealthy_cluster_accepts_new_code_for_the_functions(deployed):
@@ -465,14 +338,6 @@ def test_the_size_of_a_snapshot_that_will_not_be_restored_does_not_count(deploye
     assert refusal(deployed, new(quota_mib="64")) == ACCEPTED
 
 
-# Authentication
-
-
-def with_auth(auth, template=CURRENT_TEMPLATE, *, clients="shop"):
-    users = {"Auth": auth, "Managed": "true", "Secret": "false", "Clients": clients, "Users": ["shop-role:shop"]}
-    return properties(template, top={"Users": users})
-
-
 def test_authentication_is_enabled_only_when_etcd_has_each_clients_user(deployed):
     assert "would lose access: shop-role." in refusal(deployed, with_auth("true"), with_auth("false"))
 
@@ -537,9 +402,6 @@ def test_the_functions_keep_their_user_if_etcd_demands_a_login_despite_the_setti
     assert "the only etcd user" in refusal(deployed, current(), with_auth("false"))
 
 
-WITH_SECRET = current(top={"Users": {"Managed": "false", "Secret": "true", "SecretArn": "arn:secret"}})
-
-
 @pytest.mark.parametrize("version", ["3.4.40", "3.5.30"])
 def test_the_operators_secret_can_be_removed_only_if_etcd_confirms_that_it_needs_no_login(deployed, version):
     deployed.etcd.version = version
@@ -560,93 +422,6 @@ def test_the_stacks_user_replaces_the_operators_at_once_only_if_root_can_create_
     deployed.etcd.has_login = False
 
     assert ("the only etcd user" in refusal(deployed, with_auth("false"), WITH_SECRET)) is is_refused
-
-
-# What a stopped cluster needs for its next start
-
-
-def with_bucket(name, template=CURRENT_TEMPLATE):
-    return properties(template, top={"Bucket": name})
-
-
-TAKES_AWAY = {
-    "bucket": (with_bucket("central", NEW_TEMPLATE), with_bucket("own")),
-    "the stack's user": (current(), with_auth("false")),
-    "the operator's user": (current(), WITH_SECRET),
-}
-
-
-def begin_start(deployed):
-    """Write the record with which the controller begins to form a cluster from the final snapshot."""
-    record = deployed.store.record
-    forming = stage.form(record, group_arn=record.group_arn, now=int(deployed.clock.now()))
-    deployed.store.parameters["record"] = replace(
-        forming, members=record.members, next_snapshot=record.next_snapshot
-    ).to_json()
-
-
-def give_up_start(deployed):
-    begin_start(deployed)
-    deployed.change_record(state=RecordState.RETIRED)
-
-
-def begin_rollback(deployed):
-    deployed.stack_status = "UPDATE_ROLLBACK_IN_PROGRESS"
-
-
-def hide_stack_status(deployed):
-    deployed.clients["cloudformation"] = Mock(describe_stacks=Mock(side_effect=ClientError({}, "DescribeStacks")))
-
-
-@pytest.mark.parametrize("update", TAKES_AWAY.values(), ids=TAKES_AWAY)
-@pytest.mark.parametrize(
-    "lift",
-    [
-        lambda deployed: setattr(deployed.group, "desired", 3),
-        begin_start,
-        give_up_start,
-        lambda deployed: request_for_a_minute(deployed, "discard"),
-        lambda deployed: deployed.change_record(next_snapshot=None),
-        lambda deployed: deployed.change_record(group_arn="an earlier group"),
-        lambda deployed: deployed.group.api.delete_auto_scaling_group(AutoScalingGroupName="orders"),
-        begin_rollback,
-        hide_stack_status,
-    ],
-    ids=["scaled up", "forming", "failed", "discard", "no data", "old record", "no group", "rollback", "unknown"],
-)
-def test_a_stopped_cluster_keeps_what_it_needs_only_while_its_data_awaits_a_start(deployed, update, lift):
-    deployed.stop()
-    assert "start the cluster first: `etcd-aws start orders`" in refusal(deployed, *update)
-
-    lift(deployed)
-    assert refusal(deployed, *update) == ACCEPTED
-
-
-@pytest.mark.parametrize("update", TAKES_AWAY.values(), ids=TAKES_AWAY)
-def test_a_cluster_that_is_still_stopping_keeps_what_it_needs(deployed, update):
-    deployed.group.desired = 0
-    deployed.group.advance()
-    assert "start the cluster first" in refusal(deployed, *update)
-
-
-def test_a_stopped_cluster_accepts_its_first_bucket_and_a_release_that_names_none(deployed):
-    deployed.stop()
-    assert refusal(deployed, with_bucket("central", NEW_TEMPLATE), with_bucket("")) == ACCEPTED
-    assert refusal(deployed, with_bucket("own", NEW_TEMPLATE), current()) == ACCEPTED
-    assert refusal(deployed, new(), with_bucket("own")) == ACCEPTED
-
-
-def test_a_stopped_cluster_accepts_a_release_that_does_not_name_the_operators_secret(deployed):
-    deployed.stop()
-    unnamed = current(top={"Users": {"Managed": "false", "Secret": "true"}})
-    assert refusal(deployed, WITH_SECRET, unnamed) == ACCEPTED
-    assert refusal(deployed, unnamed, WITH_SECRET) == ACCEPTED
-
-
-def test_another_kms_key_is_refused_even_after_a_failed_start(deployed):
-    deployed.stop()
-    give_up_start(deployed)
-    assert "cannot be changed" in refusal(deployed, new(kms_key="second"), current(kms_key="first"))
 
 
 # Recognizing a rollback

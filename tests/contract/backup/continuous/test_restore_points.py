@@ -1,0 +1,133 @@
+"""What real etcd has after it has restored a snapshot with the changes that follow it."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from etcd_aws_cluster.backup.continuous.restore_points import RestorePoints
+from etcd_aws_cluster.backup.continuous.verify import verify
+from etcd_aws_cluster.core.errors import EtcdError, SnapshotError
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId
+from tests.contract.backed_up import ALL, Cluster, text
+from tests.support.real_etcd import V3, eventually
+
+pytestmark = pytest.mark.real_etcd
+each_etcd = pytest.mark.parametrize("cluster", V3, indirect=True)
+
+
+@each_etcd
+def test_each_key_is_restored_with_its_value_revisions_version_and_lease(cluster: Cluster) -> None:
+    dice, leases = random.Random(1), [7, -7, 2**62]  # noqa: S311 - no secret
+    cluster.call("/lease/grant", ID="7", TTL=700)
+    cluster.change_at_random(dice, leases[:1])
+    cluster.call("/kv/compaction", revision="20")
+    cluster.begin()
+    for lease in leases[1:]:
+        cluster.call("/lease/grant", ID=str(lease), TTL=900)
+    for _ in range(3):
+        cluster.change_at_random(dice, leases)
+        assert cluster.capture()
+    point, before = cluster.latest(), cluster.data()
+    cluster.snapshot()
+    assert len(point.chain) == 3
+    assert verify(cluster.backups, cluster.changes) == {"proven": 1, "doubts": 0}
+
+    cluster.restore(point)
+
+    assert cluster.data() == before
+    assert [cluster.call("/lease/timetolive", ID=str(each))["grantedTTL"] for each in leases] == ["700", "900", "900"]
+    assert cluster.put(b"next") == point.revision + 1
+    # etcd can change each page of the file.
+    cluster.call("/lease/revoke", ID="-7")
+    assert len(cluster.data()) == 1 + sum(each.get("lease") != "-7" for each in before)
+    cluster.call("/kv/deleterange", **ALL)
+    cluster.call("/kv/compaction", revision=str(cluster.put(b"last")), physical=True)
+    assert len(cluster.data()) == 1
+
+
+@pytest.mark.parametrize("cluster", V3[1:], indirect=True)
+def test_users_and_passwords_are_restored_and_an_old_alarm_is_not(cluster: Cluster) -> None:
+    cluster.begin()
+    for name in ("root", "bob"):
+        cluster.call("/auth/user/add", name=name, password="secret")
+    cluster.call("/auth/user/grant", user="root", role="root")
+    cluster.call("/auth/enable")
+    full = EtcdAlarm(MemberId(1), "NOSPACE")
+    cluster.client.arm_alarm(cluster.endpoint, full)
+    assert not cluster.capture(), "users are in no watch, so this takes a snapshot"
+    cluster.client.disarm_alarm(cluster.endpoint, full)
+    cluster.put(b"after the snapshot")
+    assert cluster.capture()
+
+    cluster.restore(cluster.latest())
+
+    cluster.put(b"after the restore")
+    assert len(cluster.data()) == 2
+    assert cluster.call("/auth/authenticate", name="bob", password="secret")["token"]
+    with pytest.raises(EtcdError, match="authentication failed"):
+        cluster.call("/auth/authenticate", name="bob", password="wrong")
+
+
+def test_a_lock_has_the_same_holder_and_its_earlier_holder_has_no_lease(cluster: Cluster) -> None:
+    for lease in (1, 2, 3):
+        cluster.call("/lease/grant", ID=str(lease), TTL=900)
+    cluster.call("/lock/lock", name=text(b"lock"), lease="1")
+    cluster.begin()
+    for lease in (3, 2):  # as etcd's clients queue up
+        cluster.put(b"lock/%d" % lease, b"", lease)
+    cluster.call("/lease/revoke", ID="1")
+    assert cluster.capture()
+
+    cluster.restore(cluster.latest())
+
+    assert cluster.call("/lock/lock", name=text(b"lock"), lease="3")["key"] == text(b"lock/3")
+    waiting, holding = cluster.data()
+    assert int(holding["create_revision"]) < int(waiting["create_revision"])
+    assert cluster.call("/lease/timetolive", ID="1")["TTL"] == "-1"
+
+
+def test_a_key_whose_lease_has_expired_is_restored_and_expires_again(cluster: Cluster) -> None:
+    cluster.begin()
+    cluster.call("/lease/grant", ID="1", TTL=900)
+    revision = cluster.put(b"leader", lease=1)
+    cluster.call("/lease/revoke", ID="1")
+    assert cluster.capture()
+
+    cluster.restore(cluster.points.of_revision(revision))
+
+    assert [each["lease"] for each in cluster.data(revision)] == ["1"]
+    eventually(lambda: cluster.data() == [])
+
+
+def test_any_revision_is_restored_also_of_a_cluster_that_was_restored_before(cluster: Cluster) -> None:
+    cluster.begin()
+    cluster.restore(cluster.latest(), "--bump-revision=1797488151007054", "--mark-compacted")
+    cluster.begin()
+    revisions = [cluster.put(b"key", value) for value in (b"old", b"right", b"wrong")]
+    assert cluster.capture()
+    cluster.snapshot()
+    assert verify(cluster.backups, cluster.changes) == {"proven": 1, "doubts": 0}
+    with pytest.raises(SnapshotError, match=f"no backup has revision {revisions[2] + 1}: .* to {revisions[2]}"):
+        cluster.points.of_revision(revisions[2] + 1)
+    first = cluster.points.of_revision(revisions[0])
+    assert cluster.points.store(first) == cluster.points.store(first), "a repeated command does not wait again"
+
+    cluster.restore(cluster.points.of_revision(revisions[1]))
+
+    assert [each["value"] for each in cluster.data()] == [text(b"right")]
+
+
+@pytest.mark.parametrize("key", ["manual.db", "replaced.db"])
+def test_a_revision_in_a_snapshots_history_is_restored_without_continuous_backup(cluster: Cluster, key: str) -> None:
+    cluster.points = RestorePoints(cluster.backups, None)
+    revisions = [cluster.put(b"key", value) for value in (b"dropped", b"old", b"right", b"wrong")]
+    cluster.call("/kv/compaction", revision=str(revisions[1]), physical=True)
+    cluster.snapshot(key)
+    with pytest.raises(SnapshotError, match=f"has revisions {revisions[1]} to {revisions[3]}"):
+        cluster.points.of_revision(revisions[0])
+
+    cluster.restore(cluster.points.of_revision(revisions[2]))
+
+    assert [each["value"] for each in cluster.data()] == [text(b"right")]

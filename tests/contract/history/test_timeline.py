@@ -1,0 +1,151 @@
+"""The search through the backups of real etcd, across stops, starts and restores."""
+
+import time
+from unittest.mock import Mock
+
+import pytest
+
+from etcd_aws.times import read_selection
+from etcd_aws_cluster.backup.continuous.restore_points import RestorePoint
+from etcd_aws_cluster.buckets.metadata import Owner
+from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
+from etcd_aws_cluster.core.errors import AwsError
+from etcd_aws_cluster.history import search, timeline
+from tests.contract.key_history import delete, pages, repair, summary
+
+pytestmark = [pytest.mark.real_etcd, pytest.mark.usefixtures("no_repair_time_limits")]
+
+
+def restart(cluster, generation, point=None):
+    """Form the next cluster as a start or a restore does: from a snapshot, with a higher revision."""
+    final = cluster.backups.info(cluster.snapshot("replaced.db" if point else "last.db"))
+    point = point or RestorePoint(final, (), final.revision)
+    cluster.next_second()
+    cluster.restore(point, f"--bump-revision={generation * 10**12}", "--mark-compacted")
+    cluster.next_second()
+
+
+@pytest.mark.parametrize("changes", [True, False], ids=["continuous backup", "only snapshots"])
+def test_the_search_crosses_stops_and_restores(cluster, changes, monkeypatch):
+    cluster.begin()
+    for key in (b"/app/a", b"/app/b"):
+        cluster.put(key)
+        cluster.capture()
+    mistake = delete(cluster, b"/app/a")  # only the final snapshot has it
+    restart(cluster, 1)
+    cluster.put(b"/app/b")  # before the first backup of this cluster
+    cluster.begin()
+    before_c = cluster.latest()
+    cluster.put(b"/app/c")
+    cluster.capture()
+    restart(cluster, 2, before_c)
+    cluster.put(b"/app/b")
+    expected = [
+        ("overwritten", "/app/b"),
+        ("deleted", "/app/c"),  # by the restore
+        ("created", "/app/c"),
+        ("overwritten", "/app/b"),
+        ("deleted", "/app/a"),
+        ("created", "/app/a", "/app/b"),
+    ]
+
+    (found,) = pages(cluster, "/app/", changes=changes)
+    assert summary(found) == expected
+    assert (found["changes"][4]["first"], found["searched_after"], found["is_discarded"]) == (mistake, 1, False)
+    assert ["restored or started" in note for note in found["notes"]] == [True]
+    assert found["changes"][4]["since"] <= found["changes"][4]["until"] <= found["changes"][3]["until"]
+    for row, key in ((1, b"/app/c"), (4, b"/app/a")):
+        snapshot = cluster.points.store(cluster.points.of_revision(found["changes"][row]["first"] - 1))
+        assert repair(cluster).lost(prefix=key.decode(), before=0, snapshot=snapshot)["writes"]["count"] == 1
+
+    stopped_at = next(each["time"] for each in cluster.backups.list() if each["key"] == "last.db")
+    assert (
+        summary(repair(cluster, changes=changes).changes("/app/", 20, read_selection(stopped_at, time.time())))
+        == expected[4:]
+    )
+    assert summary(*pages(cluster, "/app/", lines=1, changes=changes)) == expected
+    monkeypatch.setattr(search, "SEARCH_S", -1)
+    assert summary(*pages(cluster, "/app/", changes=changes))[:5] == expected[:5]
+
+
+def test_a_deletion_that_is_in_no_history_is_found_by_comparing_snapshots(cluster):
+    cluster.put(b"/app/deleted")
+    last_with_key = cluster.put(b"/app/kept")
+    cluster.snapshot()
+    cluster.put(b"/other")
+    delete(cluster, b"/app/deleted")
+    cluster.put(b"/app/kept")
+    cluster.call("/kv/compaction", revision=str(cluster.put(b"/other")), physical=True)
+    expected = [("overwritten", "/app/kept"), ("deleted", "/app/deleted"), ("created", "/app/deleted", "/app/kept")]
+
+    (found,) = pages(cluster, "/app/")
+    assert summary(found) == expected
+    assert found["changes"][1]["first"] == last_with_key + 1
+    assert "only the keys before and after them could be compared" in found["notes"][0]
+
+    cluster.next_second()
+    cluster.snapshot()
+    cluster.call("/kv/compaction", revision=str(cluster.put(b"/other")), physical=True)
+    assert summary(*pages(cluster, "/app/", lines=1)) == expected
+
+
+def test_a_snapshot_with_too_many_events_is_read_in_parts(cluster, monkeypatch):
+    revisions = [cluster.put(b"/app/key") for _ in range(8)]
+    cluster.snapshot()
+    cluster.call("/kv/compaction", revision=str(revisions[-1]), physical=True)
+    monkeypatch.setattr(timeline, "MAX_EVENTS", 3)
+    monkeypatch.setattr(search, "MAX_EVENTS", 3)
+    found = [[row["last"] for row in page["changes"]] for page in pages(cluster, "/app/")]
+    assert found == [revisions[:1:-1], revisions[1::-1]]
+
+
+def test_discarded_data_is_searched_only_on_request_because_its_revisions_were_used_again(cluster):
+    cluster.put(b"/app/discarded")
+    cluster.snapshot()
+    cluster.hosts.kill(cluster.name)
+    cluster.next_second()
+    cluster.name = "empty"
+    cluster._start()
+    for _ in range(3):
+        cluster.put(b"/other")
+
+    present, discarded = pages(cluster, "/app/")
+
+    assert (summary(present), present["is_discarded"]) == ([], False)
+    assert (summary(discarded), discarded["is_discarded"]) == ([("created", "/app/discarded")], True)
+
+
+def test_another_clusters_snapshots_in_a_shared_bucket_are_not_searched(cluster):
+    revision = cluster.put(b"/app/key")
+    SnapshotBucket(cluster.s3, cluster.snapshots, Owner("users")).take(
+        cluster.client, cluster.client.read(cluster.endpoint), ""
+    )
+    cluster.call("/kv/compaction", revision=str(revision))
+    (found,) = pages(cluster, "/app/")
+    assert (found["changes"], found["searched_after"]) == ([], revision)
+    assert found["notes"] == []
+
+
+def test_a_snapshot_without_a_revision_is_reported_as_not_searched(cluster):
+    revision = cluster.put(b"/app/key")
+    metadata = {"owner": cluster.backups.owner.name, "cluster-id": "abc"}  # as it is stored without a quorum
+    cluster.s3.put_object(Bucket=cluster.snapshots, Key="replaced.db", Body=b"data", Metadata=metadata)
+    cluster.call("/kv/compaction", revision=str(revision))
+    (found,) = pages(cluster, "/app/")
+    assert "were not searched, such as replaced.db@" in found["notes"][0]
+
+
+def test_unreadable_backups_are_not_mistaken_for_empty_backups(cluster, monkeypatch):
+    cluster.begin()
+    revision = cluster.put(b"/app/key")
+    cluster.capture()
+    cluster.call("/kv/compaction", revision=str(revision))
+    cluster.s3.put_object(Bucket=cluster.bucket, Key=cluster.latest().chain[0].key, Body=b"no gzip")
+    assert "is damaged" in repair(cluster, changes=True).changes("/app/", 20)["notes"][0]
+
+    monkeypatch.setattr(cluster.backups, "list", Mock(side_effect=AwsError("denied")))
+    found = repair(cluster).changes("/app/", 20)
+    assert (found["notes"], found["continue_at"]) == (
+        ["The snapshots cannot be listed: denied"],
+        f"revision={revision}",
+    )

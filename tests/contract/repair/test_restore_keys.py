@@ -1,0 +1,145 @@
+"""``restore-keys`` with real etcd and its backups."""
+
+from contextlib import closing
+from unittest.mock import Mock
+
+import pytest
+
+from etcd_aws_cluster.core.errors import EtcdError
+from etcd_aws_cluster.etcd.client import EtcdClient
+from etcd_aws_cluster.repair import restore_keys
+from tests.contract.backed_up import ALL, text
+from tests.contract.key_history import delete, repair, summary
+from tests.contract.small_database import PATIENT, Database
+from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
+
+pytestmark = [pytest.mark.real_etcd, pytest.mark.usefixtures("no_repair_time_limits")]
+
+
+@pytest.mark.parametrize("source", ["history", "backup"])
+def test_each_key_is_found_and_restored_by_the_name_that_history_shows(cluster, source):
+    odd_keys = [b"/jfs\xfdA\x01\x02D", b"\0", b"\xff\xff", b"/a\\x41\xfe", b"/unit\\x2dname", "/\u0080".encode()]
+    odd_keys += [b"/long" * 100 + b"1", b"/long" * 100 + b"2"]
+    cluster.begin()
+    for key in (*odd_keys, b"/unit-name"):
+        cluster.put(key, key)
+    backup = {"snapshot": cluster.snapshot()} if source == "backup" else {}
+    delete(cluster, b"/unit-name")
+
+    for key in odd_keys:
+        mistake = delete(cluster, key)
+        name = repair(cluster).changes("", 100)["changes"][0]["examples"][-1]
+        if backup:
+            cluster.capture()
+        assert summary(repair(cluster, changes=True).changes(name, 1))[0][-1] == name
+        selection = {"prefix": name, "exact": True, "before": 0 if backup else mistake, **backup}
+        assert repair(cluster).bring_back(**selection, revision=mistake)["written"] == 1
+
+    assert {each["key"]: each["value"] for each in cluster.data()} == {text(key): text(key) for key in odd_keys}
+    assert repair(cluster).lost(prefix="/typo", exact=True, before=mistake, **backup)["existed"] == 0
+
+
+def test_each_call_writes_only_for_a_moment_and_the_snapshot_is_downloaded_once(cluster, monkeypatch):
+    for start in range(0, 300, 100):
+        cluster.call("/kv/txn", success=[{"request_put": {"key": text(b"/%d" % (start + n))}} for n in range(100)])
+    selection = {"prefix": "/", "before": 0, "snapshot": cluster.snapshot()}
+    cluster.call("/kv/deleterange", **ALL)
+    monkeypatch.setattr(restore_keys, "WRITE_S", -1)
+    monkeypatch.setattr(cluster.backups, "download", download := Mock(wraps=cluster.backups.download))
+    steps = repair(cluster)
+    revision = steps.lost(**selection)["revision"]
+
+    calls = [steps.bring_back(**selection, revision=revision)]
+    while after := calls[-1]["next"]:
+        calls.append(steps.bring_back(**selection, revision=revision, after=after))
+
+    assert ([call["written"] for call in calls], download.call_count) == ([127, 127, 46, 0], 1)
+
+
+def test_the_plan_of_one_restore_is_not_used_for_another(cluster):
+    cluster.put(b"/a")
+    cluster.put(b"/b")
+    mistake = int(cluster.call("/kv/deleterange", **ALL)["header"]["revision"])
+    steps = repair(cluster)
+    steps.lost(prefix="/", before=mistake)
+    assert steps.bring_back(prefix="/a", before=mistake, revision=mistake)["written"] == 1
+
+
+@pytest.mark.parametrize("cluster", V3, indirect=True)
+def test_keys_are_restored_from_a_snapshot(cluster):
+    cluster.call("/lease/grant", ID="7", TTL=900)
+    cluster.put(b"/app/lock", lease=7)
+    for key in (b"/app/deleted", b"/app/deleted-too", b"/app/overwritten", b"/app/same", b"/app/gone", b"/other"):
+        cluster.put(key, b"older")
+        cluster.put(key, b"right\xff" + key)
+    delete(cluster, b"/app/gone")
+    wanted = {"before": 0, "snapshot": cluster.snapshot()}
+    for key in (b"/app/deleted", b"/app/deleted-too", b"/app/lock", b"/other"):
+        delete(cluster, key)
+    cluster.put(b"/app/new")
+    before = cluster.put(b"/app/overwritten", b"wrong")
+    cluster.call("/kv/compaction", revision=str(before), physical=True)
+    with pytest.raises(EtcdError, match="compacted"):
+        repair(cluster).lost(prefix="/app/", before=before)
+
+    def found(**options):
+        lost = repair(cluster).lost(**wanted, **options)
+        return [lost[each]["names"] for each in ("writes", "newer", "leased", "created")]
+
+    assert found(prefix="/app/deleted", exact=True) == [["/app/deleted"], [], [], []]
+    assert found(prefix="/app/", only_deleted=True)[0] == ["/app/deleted", "/app/deleted-too"]
+    assert found(prefix="/app/")[1:] == [["/app/overwritten"], ["/app/lock"], ["/app/new"]]
+    assert repair(cluster).bring_back(**wanted, prefix="/app/", revision=before)["written"] == 3
+    restored = {each["key"]: each["value"] for each in cluster.data()}
+    keys = (b"/app/deleted", b"/app/deleted-too", b"/app/overwritten", b"/app/same")
+    assert restored == {text(key): text(b"right\xff" + key) for key in keys} | {text(b"/app/new"): text(b"value")}
+
+
+def test_a_revision_of_another_cluster_is_not_read_from_this_clusters_history(cluster):
+    revision = [cluster.put(b"key") for _ in range(3)][-1]
+    with pytest.raises(EtcdError, match="earlier cluster"):
+        repair(cluster).lost(prefix="key", before=revision, cluster="abc")
+
+
+def test_the_log_records_who_restored_which_keys(cluster, monkeypatch):
+    monkeypatch.setattr("etcd_aws_cluster.repair.function.logger", logger := Mock())
+    cluster.put(b"key")
+    mistake = delete(cluster, b"key")
+    repair(cluster).bring_back(prefix="key", before=mistake, revision=mistake, by="arn:alice")
+    logged = logger.warning.call_args.kwargs["extra"]
+    assert [logged[each] for each in ("by", "prefix", "before", "written")] == ["arn:alice", "key", mistake, 1]
+
+
+@pytest.fixture
+def database(request, tmp_path):
+    with (
+        closing(RealEtcd(find_binary(V3[-1]), tmp_path, request.param)) as etcd,
+        EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as client,
+    ):
+        etcd.form(["a"])
+        eventually(lambda: client.read(etcd.endpoint("a")).is_linearizable)
+        database = Database(etcd, client, V3[-1])
+        with database.kv:
+            yield database
+
+
+def restore_all(database):
+    mistake = database.delete("/app/", "/app0")
+    return database.repair.bring_back(prefix="/app/", before=mistake, revision=mistake)
+
+
+@pytest.mark.parametrize("database", [["--max-request-bytes=10000", "--max-txn-ops=4"]], indirect=True)
+def test_a_value_that_is_too_large_to_restore_is_reported_and_the_others_are_restored(database):
+    for number in range(30):
+        database.put(f"/app/{number:02}", "x" * (9960 if number == 3 else 900))
+    done = restore_all(database)
+    assert (done["written"], done["too_large"]["names"]) == (29, ["/app/03"])
+
+
+@pytest.mark.parametrize("database", [["--max-request-bytes=10485760"]], indirect=True)
+def test_values_that_do_not_fit_into_one_response_are_read_in_parts(database, monkeypatch):
+    monkeypatch.setattr("etcd_aws_cluster.etcd.v3.MAX_DATA_BYTES", 7 * 10**6)
+    for number in range(4):
+        database.put(f"/app/{number}", "x" * 3 * 10**6)
+    assert database.repair.usage()["prefixes"][0]["keys"] == 4
+    assert restore_all(database)["written"] == 4

@@ -1,0 +1,46 @@
+"""Which snapshots the inspection refuses. tests/contract/backup/test_inspection.py has snapshots of real etcd."""
+
+import json
+from unittest.mock import Mock
+
+import pytest
+
+from etcd_aws_cluster.backup.inspection import Inspector
+from tests.support.lambda_harness import snapshot_file, with_damaged_page
+
+pytestmark = pytest.mark.filterwarnings("ignore:No application metrics to publish")
+
+
+def test_a_corrupt_snapshot_is_refused(backup):
+    snapshot = backup.add_snapshot("daily.db", with_damaged_page(snapshot_file(["a"])))
+    assert "its database is damaged" in backup.invoke({"check": snapshot})["problem"]
+
+
+def test_a_snapshot_above_the_quota_is_refused(backup):
+    backup.configure(etcd_quota_bytes=100)
+    assert "Raise etcd:quota_mib" in backup.invoke({"check": backup.add_snapshot("daily.db")})["problem"]
+
+
+def test_a_snapshot_is_refused_unless_the_functions_user_is_an_administrator_in_it(backup):
+    secret = {"SecretString": json.dumps({"username": "operator", "password": "secret"})}
+    backup.clients["secretsmanager"] = Mock(get_secret_value=Mock(return_value=secret))
+    backup.configure(etcd_user_secret="arn:secret")
+    usable = backup.add_snapshot("daily.db", snapshot_file(["a"], administrator="operator"))
+    locked = backup.add_snapshot("daily.db", snapshot_file(["a"], administrator="somebody"))
+
+    assert backup.invoke({"check": usable})["problem"] == ""
+    assert "it has no user operator with the role root" in backup.invoke({"check": locked})["problem"]
+
+
+@pytest.mark.parametrize("crashes_reader", [False, True])
+def test_a_wrong_checksum_fails_the_inspection_whatever_the_content(backup, monkeypatch, crashes_reader):
+    if crashes_reader:
+        monkeypatch.setattr(Inspector, "_inspect_content", Mock(side_effect=IndexError))
+    snapshot = backup.add_snapshot("manual.db", snapshot_file(["a"])[:-32] + bytes(32))
+    assert "its checksum is wrong" in backup.invoke({"check": snapshot})["problem"]
+
+
+def test_a_crash_on_an_intact_snapshot_is_no_verdict(backup, monkeypatch):
+    monkeypatch.setattr(Inspector, "_inspect_content", Mock(side_effect=IndexError))
+    with pytest.raises(IndexError):
+        backup.invoke({"check": backup.add_snapshot("manual.db")})

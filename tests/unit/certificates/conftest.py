@@ -1,0 +1,13 @@
+"""Fixtures of the signer's tests."""
+
+import pytest
+
+from tests.unit.certificates.signer_harness import SHOP, Signing
+
+
+@pytest.fixture
+def signing(monkeypatch):
+    signing = Signing(monkeypatch)
+    signing.declare(SHOP)
+    assert signing.certificate() == ("CN=shop,O=orders", 48)
+    return signing

@@ -1,0 +1,12 @@
+"""What a preflight check may find."""
+
+from __future__ import annotations
+
+from etcd_aws_cluster.api.findings import Finding
+
+DENIED = "GetParameters for /etcd-aws-cluster/etcd/record failed: AccessDeniedException: no"
+NO_WAY = "DescribeInstances for the region failed: ConnectTimeoutError: https://ec2.eu-west-1.amazonaws.com/"
+
+
+def problems(*messages):
+    return [Finding(message) for message in messages]
