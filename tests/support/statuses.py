@@ -9,44 +9,67 @@ import pytest
 
 from etcd_aws.client.status import parse_status
 from etcd_aws.commands.status import show, show_status
-from etcd_aws_cluster.core.facts.model import InstanceId
+from etcd_aws_cluster.core.facts.model import InstanceId, MemberStatus
 from etcd_aws_cluster.core.observation.view import View
 from etcd_aws_cluster.status.function import describe, observe
 from tests.support.function_settings import read
 from tests.world import World
 
 BACKUP = {"time": "2023-11-14T21:04:00+00:00", "bytes": 312_000_000, "error": ""}
+"""The last backup in each ``status``."""
+_CERTIFICATE_LIFETIME_S = 500_000
 
 
 def oldest_status(**changes: object) -> dict[str, Any]:
     """Return the status of a healthy cluster, with only the keys that every release reports, and these changes."""
     plan = {"decision": "Settled", "action": None, "reason": "NOTHING_TO_DO", "because": "nothing to do", "detail": ""}
-    counts = {"voters": 3, "healthy_voters": 3, "failure_tolerance": 1}
-    rest = {"alarms": [], "instances": [], "members": [], "paused": None, "users": False, "backup": None}
-    return {"cluster": "orders", "observed_at": BACKUP["time"], "well": True, "plan": plan} | counts | rest | changes
+    response = {
+        "cluster": "orders",
+        "observed_at": BACKUP["time"],
+        "well": True,
+        "plan": plan,
+        "voters": 3,
+        "healthy_voters": 3,
+        "failure_tolerance": 1,
+        "alarms": [],
+        "instances": [],
+        "members": [],
+        "paused": None,
+        "users": False,
+        "backup": None,
+    }
+    return response | changes
 
 
 def observed(world: World) -> View:
-    """Observe the world, whose etcd does not know about disks and certificates."""
+    """Observe a world as the status function does. Add the file sizes and certificates that the fake etcd lacks."""
     view = observe(world.etcd, world.group, world.store, world.clock, world.policy)
-    ends = view.observed_at + 5e5
-    statuses = (
-        replace(s, database_bytes=312_000_000, used_bytes=280_000_000, certificate_ends_at=ends) if s.cluster_id else s
-        for s in view.statuses
-    )
-    return replace(view, statuses=tuple(statuses))
+    certificate_ends_at = view.observed_at + _CERTIFICATE_LIFETIME_S
+
+    def complete(member: MemberStatus) -> MemberStatus:
+        if not member.cluster_id:  # the member has not responded
+            return member
+        return replace(
+            member, database_bytes=312_000_000, used_bytes=280_000_000, certificate_ends_at=certificate_ends_at
+        )
+
+    return replace(view, statuses=tuple(map(complete, view.statuses)))
 
 
 def status(world: World, **settings: object) -> dict[str, Any]:
-    """Return the function's answer."""
+    """Return the response of a status function that has these settings."""
     return {**describe(observed(world), read(**settings)), "backup": BACKUP}
 
 
-def hang(world: World, *instances: InstanceId) -> None:
-    for instance in instances:
-        world.etcd.hang(f"http://{world.group.instances[instance].private_ip}:2379")
+def hang(world: World, *instance_ids: InstanceId) -> None:
+    """Make etcd unresponsive on these instances."""
+    for instance_id in instance_ids:
+        address = world.group.instances[instance_id].private_ip
+        world.etcd.hang(f"http://{address}:2379")
 
 
-def printed(capsys: pytest.CaptureFixture[str], status: dict[str, Any]) -> str:
-    show(show_status(parse_status(status)))
-    return "\n".join(line.rstrip() for line in capsys.readouterr().out.splitlines() if not line.startswith("Versions:"))
+def printed(capsys: pytest.CaptureFixture[str], response: dict[str, Any]) -> str:
+    """Return what ``etcd-aws status`` prints for a response, without the line that changes with each release."""
+    show(show_status(parse_status(response)))
+    lines = capsys.readouterr().out.splitlines()
+    return "\n".join(line.rstrip() for line in lines if not line.startswith("Versions:"))

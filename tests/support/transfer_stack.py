@@ -1,4 +1,4 @@
-"""A stand-in for the backup functions of two clusters. tests/end_to_end/test_transfers.py has the real ones."""
+"""Runs imports and exports against fake buckets. tests/end_to_end/test_transfers.py has the real functions."""
 
 import itertools
 import tempfile
@@ -6,10 +6,9 @@ from argparse import Namespace
 from datetime import UTC, datetime
 from types import SimpleNamespace
 
-from etcd_aws.client.functions import Function
 from etcd_aws.commands.backup import backup
 from etcd_aws.errors import CommandError
-from etcd_aws_cluster.api.names import backup_name
+from etcd_aws_cluster.api import backup_operations as operations
 from etcd_aws_cluster.api.snapshots import NoSuchSnapshotError
 from etcd_aws_cluster.backup.continuous.restore_points import RestorePoints
 from etcd_aws_cluster.backup.listing import list_with_origins
@@ -18,82 +17,93 @@ from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.snapshot import bolt
 from tests.fakes.fake_buckets import FakeBuckets
-from tests.support.restore_stack import Stack
+from tests.support.restore_stack import RestoreStack
+
+_CLUSTERS = ("orders", "users")
+_PAGE_BYTES = 4096
 
 
 def snapshot_of(label):
     """Return a snapshot file that differs for each label."""
     with tempfile.TemporaryFile() as file:
-        bolt.write(file, {b"meta": [(b"label", label.encode())]}, 4096)
+        bolt.write(file, {b"meta": [(b"label", label.encode())]}, _PAGE_BYTES)
         file.seek(0)
         return file.read()
 
 
-class TransferStack(Stack):
-    """The cluster ``orders``, and the backups of ``orders`` and ``users``. Each bucket has its cluster's name.
+class TransferStack(RestoreStack):
+    """A ``RestoreStack`` with the backups of ``orders`` and ``users``. Each bucket is named after its cluster.
+
+    The shipped code lists the snapshots and selects restore points.
 
     Attributes:
-        selected: What the backup function adds to each restore point that it selects.
-        verdict: What it adds to each inspection.
-        inspected: The content of each snapshot that it has inspected.
+        selected: For each cluster, keys that the backup function adds to the restore point that it selects.
+        inspected: The content of each snapshot that the backup function has inspected.
+        is_running: Whether the clusters can take a snapshot.
     """
 
     def __init__(self, monkeypatch):
-        super().__init__()
+        super().__init__(monkeypatch)
         seconds = itertools.count(datetime(2026, 1, 20, tzinfo=UTC).timestamp())
         self.s3 = FakeBuckets(SimpleNamespace(now=lambda: next(seconds)))
-        self.selected, self.verdict, self.inspected = {}, {}, []
+        self.selected = {}
+        self.inspected = []
         self.is_running = True
-        monkeypatch.setattr(Function, "invoke", lambda function, **event: self._invoke(function._name, event))
-        monkeypatch.setattr("etcd_aws.commands.restore.target.current_pause", lambda *_: None)
+
+        self.functions.respond(operations.NameBucket, lambda call: {"bucket": call.cluster})
+        self.functions.respond(operations.ListSnapshots, lambda call: self.backups(call.cluster).list())
+        self.functions.respond(operations.ListWithOrigins, lambda call: list_with_origins(self.backups(call.cluster)))
+        self.functions.respond(operations.SelectRestorePoint, self._select)
+        self.functions.respond(operations.AssembleSnapshot, self._assemble)
 
     @property
     def restored(self):
-        """The content of the object that the controller was asked to restore."""
+        """The content of the object that the command has asked the controller to restore."""
         return self.read("orders", self.request["key"], self.request["version"]).content
 
     def add(self, bucket, key, content, metadata=(), time=None):
+        """Store and return a version of an object. Without a time, it is a second newer than the previous one."""
         stored = self.s3.add(bucket, key, content, metadata)
-        stored.stored_at = time or stored.stored_at
+        if time:
+            stored.stored_at = time
         return stored
 
     def read(self, bucket, key, version):
         return next(stored for stored in self.s3.objects[bucket] if (stored.key, stored.version) == (key, version))
 
+    def backups(self, cluster="orders"):
+        assert cluster in _CLUSTERS
+        return SnapshotBucket(self.s3, cluster, Owner(cluster))
+
     def client(self, service, **_options):
         return self.s3 if service == "s3" else self
 
-    def backups(self, cluster="orders"):
-        return SnapshotBucket(self.s3, cluster, Owner(cluster))
+    # The backup function
 
-    def _invoke(self, function, event):  # noqa: PLR0911 - one for each operation
-        assert "orders" in function or "users" in function
-        cluster = "users" if function == backup_name("users") else "orders"
-        if "where" in event:
-            return {"bucket": cluster}
-        if "select" in event:
-            return self._select(cluster, event["select"])
-        if "assemble" in event:
-            search = event["assemble"]
-            base = self.read(cluster, search["snapshot"]["key"], search["snapshot"]["version"])
-            return self._store(cluster, "assembled.db", f"{base.metadata['label']} up to {search['revision']}")
-        if "origins" in event:
-            return list_with_origins(self.backups(cluster))
-        if "take" in event and not self.is_running:
-            return {"bytes": 0}
-        if event.get("take") == "manual":
-            return self._store(cluster, "manual.db", f"{cluster} now")
-        if "check" in event:
-            self.inspected.append(self.read(cluster, event["check"]["key"], event["check"]["version"]).content)
-            return self.invoke(**event) | self.verdict
-        return self.backups(cluster).list() if "list" in event else self.invoke(**event)
-
-    def _select(self, cluster, selection):
-        points = RestorePoints(self.backups(cluster), None)
+    def _select(self, call):
+        points = RestorePoints(self.backups(call.cluster), None)
         try:
-            return points.describe(points.select(selection)) | self.selected.get(cluster, {})
+            report = points.describe(points.select(call.request.selection))
         except (NoSuchSnapshotError, AwsError) as error:
             raise CommandError(str(error)) from error
+        return report | self.selected.get(call.cluster, {})
+
+    def _assemble(self, call):
+        search = call.request.search
+        base = self.read(call.cluster, search["snapshot"]["key"], search["snapshot"]["version"])
+        return self._store(call.cluster, "assembled.db", f"{base.metadata['label']} up to {search['revision']}")
+
+    def _take_snapshot(self, call):
+        if not self.is_running:
+            return {"bytes": 0}
+        if call.request.kind == "manual":
+            return self._store(call.cluster, "manual.db", f"{call.cluster} now")
+        return super()._take_snapshot(call)
+
+    def _inspect(self, call):
+        snapshot = call.request.snapshot
+        self.inspected.append(self.read(call.cluster, snapshot["key"], snapshot["version"]).content)
+        return super()._inspect(call)
 
     def _store(self, cluster, key, label):
         stored = self.add(cluster, key, snapshot_of(label), {"owner": cluster})
@@ -106,5 +116,6 @@ class TransferStack(Stack):
 
 
 def export(stack, path, at=None):
+    """Run ``etcd-aws backup orders --out``, and return the content of the file."""
     backup.run(stack, Namespace(cluster="orders", out=path, at=at, list=False, output="json", clock=stack.clock))
     return path.read_bytes()

@@ -3,11 +3,17 @@
 Time passes only while the command sleeps. Then AWS, the hosts and the controller each take a step.
 """
 
+import hashlib
 import io
+import itertools
 import json
-from datetime import timedelta
+from base64 import b64encode
+from contextlib import nullcontext
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from types import SimpleNamespace
 
+from botocore.credentials import Credentials
 from botocore.exceptions import ClientError
 
 from etcd_aws.__main__ import main
@@ -15,7 +21,9 @@ from etcd_aws.client.deployment import STACK_TAG
 from etcd_aws.client.functions import FunctionFailedError
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api import backup_operations as operations
-from etcd_aws_cluster.api.names import parameter_prefix, repair_name
+from etcd_aws_cluster.api.handlers import Handler
+from etcd_aws_cluster.api.names import parameter_prefix
+from etcd_aws_cluster.api.parameters import Parameter
 from etcd_aws_cluster.api.payloads import SetupReport
 from etcd_aws_cluster.api.snapshots import choose
 from etcd_aws_cluster.api.stage import STOP_OBSTACLES
@@ -27,9 +35,19 @@ from etcd_aws_cluster.runtime.members import voter_endpoints
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 from etcd_aws_cluster.status import function as status_function
 from etcd_aws_cluster.status.lifecycle import obstacle_to_final_snapshot
+from tests.fakes.fake_functions import BACKUP_RESPONSES, STATUS, FakeFunctions, key_names, lost_keys, restore_point
 from tests.support.operations import running, with_data
 
+CONTROLLER = "controller"
+"""The name of the controller's function."""
+_DATABASE = bytes(4096)
+SNAPSHOT_FILE = _DATABASE + hashlib.sha256(_DATABASE).digest()
+"""The content of each download."""
+LOST_KEYS = ["/app/1", "/app/2"]
+"""The keys that ``restore-keys`` finds."""
+
 _STEP = timedelta(seconds=10)
+_OLD_RELEASE = "0.4.0"
 
 
 class ParameterNotFoundError(ClientError, LookupError):
@@ -37,15 +55,23 @@ class ParameterNotFoundError(ClientError, LookupError):
 
 
 class CommandHarness:
-    """The cluster ``etcd``, to which a client writes all the time. It stands in for boto3's session too.
+    """The cluster ``etcd``, to which a client writes all the time. It stands in for boto3's session and clients too.
 
     Attributes:
         session: What the command gets as its session.
-        is_old_stack: Whether the functions respond like those of 0.4.0, whose controller cannot restore.
-        snapshots: What the bucket lists, the oldest first.
         on_step: Is called before each step.
+        has_controller: Whether the controller runs in each step.
+        may_read_status: Whether the operator may invoke the status function.
         setup: What the controller reports about users and DNS.
-        inspection: What the backup function adds to each inspection.
+        snapshots: The snapshots in the bucket, the oldest first.
+        inspection: Keys that the backup function adds to each inspection.
+        disabled: The controller's parts that are disabled: ``function``, ``queue`` and ``rule``.
+        valid_record: The text that ``repair-record`` finds in the record's history.
+        resizes: The sizes that commands have given the group.
+        manual_runs: How often a command has invoked the controller.
+        restored_keys: The keys that the repair function has written, one in each call.
+        record_writes: The texts that commands have written as the record.
+        tunnels: The instances to which commands have opened a tunnel.
     """
 
     region_name = "eu-west-1"
@@ -53,16 +79,14 @@ class CommandHarness:
 
     def __init__(self, monkeypatch, capsys, size=3):
         self.world = with_data(size)
+        self.world.backups.on_stored = self._add_to_listing
+        self.clock = SimpleNamespace(monotonic=self.world.clock.monotonic, now=self.world.clock.now, sleep=self.step)
+        self.functions = self._create_functions()
         self.session = self
         self.size = size
-        self.is_old_stack = False
-        self.stack_status = "CREATE_COMPLETE"
-        self.group_tags = [
-            {"Key": STACK_TAG, "Value": "arn"},
-            {"Key": "aws:cloudformation:logical-id", "Value": "MembersGroupASGC8D656D4"},
-        ]
-        self.repair_steps = []
-        self.snapshots = []
+        self._capsys = capsys
+
+        # What a test can change.
         self.on_step = lambda: None
         self.has_controller = True
         self.may_read_status = True
@@ -70,30 +94,56 @@ class CommandHarness:
         self.inspection = {}
         self.copy_lag_s = 0
         self.copy_missing_since = 0
-        self.resizes = []
-        self._capsys = capsys
+        self.disabled = set()
+        self.valid_record = self.world.store.record.to_json()
+        self.group_tags = [
+            {"Key": STACK_TAG, "Value": "arn"},
+            {"Key": "aws:cloudformation:logical-id", "Value": "MembersGroupASGC8D656D4"},
+        ]
 
-        self.world.backups.on_stored = self._list
-        self.clock = SimpleNamespace(monotonic=self.world.clock.monotonic, now=self.world.clock.now, sleep=self.step)
+        # What commands change.
+        self.stack_status = "CREATE_COMPLETE"
+        self.snapshots = []
+        self.resizes = []
+        self.manual_runs = 0
+        self.restored_keys = []
+        self.record_writes = []
+        self.tunnels = []
+        self._objects = {}
+
+        self._patch(monkeypatch)
+
+    def _patch(self, monkeypatch):
+        monkeypatch.setattr("boto3.session.Session", lambda **_: self.session)
+        monkeypatch.setattr("etcd_aws_agent.aws.Aws.client", lambda *_: self.session)
+        monkeypatch.setattr("etcd_aws_agent.certificates._proof", lambda *_: "")
         monkeypatch.setattr("etcd_aws_cluster.runtime.members._ELECTION_S", 0)
         monkeypatch.setattr("etcd_aws.commands.status.describe_rollback", lambda *_: None)
         monkeypatch.setattr("etcd_aws.commands.status.describe_missing_recipients", lambda *_: None)
-        monkeypatch.setattr("boto3.session.Session", lambda **_: self.session)
+        monkeypatch.setattr("etcd_aws.commands.connect.require_programs", lambda: None)
+        monkeypatch.setattr("etcd_aws.commands.connect.tunnel", self._open_tunnel)
+
+    @property
+    def is_old_stack(self):
+        """Whether the functions respond like those of 0.4.0, whose controller cannot restore."""
+        return self.functions.release == _OLD_RELEASE
+
+    @is_old_stack.setter
+    def is_old_stack(self, is_old):
+        self.functions.release = _OLD_RELEASE if is_old else None
 
     @property
     def generation(self):
         return self.world.store.record.generation
 
-    def describe_group(self):
-        return self.describe_auto_scaling_groups(AutoScalingGroupNames=["etcd"])["AutoScalingGroups"][0]
-
     def run(self, line):
-        """Return the command's exit code, and all that it has printed."""
+        """Run a command line. Return the exit code, and all that the command has printed."""
         exit_code = main(line.split(), self.clock)
         printed = self._capsys.readouterr()
         return exit_code, printed.out + printed.err
 
     def step(self, _seconds=0):
+        """Let AWS, the hosts and the controller act once. A step takes the same time, however long a command sleeps."""
         self.on_step()
         self.world.group.advance()
         self.world.let_hosts_act()
@@ -102,110 +152,176 @@ class CommandHarness:
             self._report_setup()
         self.world.clock.advance(_STEP)
 
-    def _report_setup(self):
-        record = self.world.store.record
-        if has_cluster(record) and not self.is_old_stack and self.world.store.setup(record.generation) != self.setup:
-            self.world.store.write_setup(record.generation, self.setup)
-
     def at_step(self, number, action):
-        """Call a function once, before the step with this number from now."""
-        remaining = iter(range(number, -10_000, -1))
-        self.on_step = lambda: action() if next(remaining) == 0 else None
+        """Call a function once, before the step with this number. The next step has the number 0."""
+        step_numbers = itertools.count()
+
+        def act_if_due():
+            if next(step_numbers) == number:
+                action()
+
+        self.on_step = act_if_due
 
     def back_up(self, key="hourly.db"):
         """Store a snapshot of the running cluster. Return its name and its data."""
-        snapshot = self._take(key)
+        snapshot = self._store_snapshot(key)
         return f"{key}@{snapshot['version']}", self.data_of(snapshot["version"])
 
     def data_of(self, name):
-        """Return the data of the snapshot with this version or name."""
-        version = name.rpartition("@")[2]
-        version = next((s["version"] for s in self.snapshots if s["time"] == version), version)
-        return self.world.backups.stored[version]
+        """Return the data of a snapshot, given its version, ``KIND@VERSION`` or ``KIND@TIME``."""
+        version_or_time = name.rpartition("@")[2]
+        for snapshot in self.snapshots:
+            if snapshot["time"] == version_or_time:
+                return self.world.backups.stored[snapshot["version"]]
+        return self.world.backups.stored[version_or_time]
+
+    def lose_instances(self, count):
+        """Terminate instances without warning, as a hardware failure does."""
+        for instance_id in sorted(self.world.in_service())[:count]:
+            self.world.group.lose(instance_id)
+        self.world.let_hosts_act()
+
+    def describe_group(self):
+        (group,) = self.describe_auto_scaling_groups()["AutoScalingGroups"]
+        return group
 
     def status(self):
+        """Return the response of today's status function."""
         if not self.may_read_status:
             raise CommandError("AccessDeniedException")
+
         world = self.world
         view = status_function.observe(world.etcd, world.group, world.store, world.clock, world.policy)
         settings = FunctionSettings(
             cluster_name="etcd", parameter_prefix="", launch_hook_name="", terminate_hook_name="", policy=world.policy
         )
         status = status_function.add_setup(status_function.describe(view, settings), self.setup)
-        if self.is_old_stack:
-            del status["restore"]
+
         obstacle = obstacle_to_final_snapshot(view)
-        return status | {"size": self.size, "size_zero": STOP_OBSTACLES.get(obstacle, ""), "size_zero_code": obstacle}
+        return status | {
+            "size": self.size,
+            "size_zero": STOP_OBSTACLES.get(obstacle, ""),
+            "size_zero_code": obstacle,
+            "log_group": "controller",
+            "client_scheme": "https",
+            "has_signer": True,
+        }
 
-    # The backup function
+    def _report_setup(self):
+        store = self.world.store
+        record = store.record
+        if self.is_old_stack or not has_cluster(record):
+            return
+        if store.setup(record.generation) != self.setup:
+            store.write_setup(record.generation, self.setup)
 
-    def _backup(self, event):  # noqa: PLR0911 - one for each operation
-        newest_first = self.snapshots[::-1]
-        match operations.parse(event):
-            case operations.SelectRestorePoint(selection):
-                if not newest_first:
-                    raise FunctionFailedError("there is no snapshot of this cluster", "NoSuchSnapshotError")
-                snapshot, _ = choose(newest_first, selection, lambda _: True)
-                point = {"snapshot": snapshot, "time": snapshot["time"], "cluster": "", "revision": 0, "pieces": 0}
-                has_quorum = any(status.is_linearizable for status in self._voters()[0])
-                return point | {"notes": [], "doubts": [], "origin": "", "has_quorum": has_quorum}
-            case operations.InspectSnapshot():
-                return {"problem": "", "skipped": [], "has_corrupt_alarm": False, "revision": 9} | self.inspection
-            case operations.TakeSnapshot(kind):
-                try:
-                    return self._take(f"{kind}.db")
-                except (EtcdError, RuntimeError) as error:
-                    raise CommandError(str(error)) from error
-            case operations.ListWithOrigins() if not self.is_old_stack:
-                return [snapshot | {"origin": ""} for snapshot in newest_first]
-            case operations.NameBucket():
-                return {"bucket": "backups"}
-            case operations.MeasureCopyLag():
-                return {"behind_s": self.copy_lag_s, "missing_since": self.copy_missing_since}
-            case _:
-                return newest_first
+    def _open_tunnel(self, _session, _profile, instance_id, port):
+        self.tunnels.append(instance_id)
+        return nullcontext(port)
 
-    def _voters(self):
+    # The functions
+
+    def _create_functions(self):
+        functions = FakeFunctions()
+        functions.respond(STATUS, lambda _call: self.status())  # a test may replace that method
+
+        functions.respond(operations.TakeSnapshot, self._take_snapshot)
+        functions.respond(operations.ListSnapshots, lambda _call: self.snapshots[::-1])
+        functions.respond(operations.ListWithOrigins, self._list_with_origins)
+        functions.respond(operations.SelectRestorePoint, self._select_restore_point)
+        functions.respond(operations.InspectSnapshot, self._inspect)
+        functions.respond(operations.MeasureCopyLag, self._measure_copy_lag)
+
+        functions.respond("lost", lost_keys(existed=len(LOST_KEYS), writes=key_names(LOST_KEYS)))
+        functions.respond("bring_back", self._restore_next_key)
+        functions.respond("record", self._check_record)
+        return functions
+
+    def _take_snapshot(self, call):
+        try:
+            return self._store_snapshot(f"{call.request.kind}.db")
+        except (EtcdError, RuntimeError) as error:
+            raise CommandError(str(error)) from error
+
+    def _store_snapshot(self, key):
+        statuses, voters = self._read_voters()
+        return take_of_best_remaining(statuses, voters, lambda member: self.world.backups.take(member, key))
+
+    def _read_voters(self):
+        """Return the voters' statuses and their endpoints."""
         record = self.world.store.record
-        voters = voter_endpoints(record, self.world.policy) if record.state is RecordState.EXISTING else {}
+        if record.state is not RecordState.EXISTING:
+            return [], {}
+        voters = voter_endpoints(record, self.world.policy)
         return [self.world.etcd.read(endpoint) for endpoint in voters], voters
 
-    def _take(self, key):
-        return take_of_best_remaining(*self._voters(), lambda member: self.world.backups.take(member, key))
-
-    def _list(self, snapshot):
+    def _add_to_listing(self, snapshot):
         self.snapshots.append({name: snapshot[name] for name in ("time", "key", "version", "bytes")})
 
-    # The repair function
+    def _list_with_origins(self, _call):
+        return [snapshot | {"origin": ""} for snapshot in reversed(self.snapshots)]
 
-    def _repair(self, step):
-        self.repair_steps.append(step)
-        return {
-            "look": {"members": [], "is_full": False, "revision": 1},
-            "free_space": {"finished": True},
-            "usage": {"percent": 1, "is_whole": True, "prefixes": []},
-            "history_usage": {"is_whole": True, "prefixes": []},
-        }[step]
+    def _select_restore_point(self, call):
+        if not self.snapshots:
+            raise FunctionFailedError("there is no snapshot of this cluster", "NoSuchSnapshotError")
+
+        snapshot, _ = choose(self.snapshots[::-1], call.request.selection, is_own=lambda _: True)
+        statuses, _ = self._read_voters()
+        has_quorum = any(status.is_linearizable for status in statuses)
+        return restore_point(snapshot, cluster="", revision=0, has_quorum=has_quorum)
+
+    def _inspect(self, _call):
+        return BACKUP_RESPONSES[operations.InspectSnapshot] | self.inspection
+
+    def _measure_copy_lag(self, _call):
+        return {"behind_s": self.copy_lag_s, "missing_since": self.copy_missing_since}
+
+    def _restore_next_key(self, _call):
+        key = LOST_KEYS[len(self.restored_keys)]
+        self.restored_keys.append(key)
+        continue_after = "" if key == LOST_KEYS[-1] else key.encode().hex()
+        return {"written": 1, "changed": key_names([]), "next": continue_after}
+
+    def _check_record(self, _call):
+        if self.record_writes:
+            return {"wrong": "", "record": ""}
+        instances = sorted(self.world.in_service())
+        return {"wrong": "it is missing", "record": self.valid_record, "instances": instances, "group": ""}
 
     # boto3
 
     def client(self, *_arguments, **_options):
         return self
 
-    def __getattr__(self, operation):
-        """Pass all other calls to Auto Scaling."""
-        return getattr(self.world.group.api, operation)
-
     def get_paginator(self, operation):
-        return SimpleNamespace(paginate=lambda **request: (getattr(self, operation)(**request) for _ in range(1)))
+        def paginate(**request):
+            yield getattr(self, operation)(**request)
+
+        return SimpleNamespace(paginate=paginate)
 
     def invoke(self, **request):
-        event = json.loads(request["Payload"])
-        if request["FunctionName"] == repair_name("etcd"):
-            result = self._repair(*event)
-        else:
-            result = self._backup(event) if event else self.status()
-        return {"Payload": io.BytesIO(json.dumps(result).encode())}
+        if request["FunctionName"] != CONTROLLER:
+            return self.functions.invoke(**request)
+        self.manual_runs += 1
+        return {"Payload": io.BytesIO(b"null"), "LogResult": b64encode(b'{"decision": "Settled"}')}
+
+    # Auto Scaling
+
+    def __getattr__(self, operation):
+        """Pass all other calls to the world's Auto Scaling."""
+        return getattr(self.world.group.api, operation)
+
+    def describe_auto_scaling_groups(self, **request):
+        request.setdefault("AutoScalingGroupNames", ["etcd"])
+        (group,) = self.world.group.api.describe_auto_scaling_groups(**request)["AutoScalingGroups"]
+        return {"AutoScalingGroups": [group | {"Tags": self.group_tags}]}
+
+    def update_auto_scaling_group(self, **request):
+        if "DesiredCapacity" in request:
+            self.resizes.append(request["DesiredCapacity"])
+            self.world.group.desired = request["DesiredCapacity"]
+
+    # CloudFormation
 
     def describe_stacks(self, **_request):
         if self.stack_status == "DELETE_IN_PROGRESS" and not running(self.world):
@@ -218,31 +334,93 @@ class CommandHarness:
     def delete_stack(self, **_request):
         self.stack_status = "DELETE_IN_PROGRESS"
 
-    def describe_auto_scaling_groups(self, **request):
-        (group,) = self.world.group.api.describe_auto_scaling_groups(**request)["AutoScalingGroups"]
-        return {"AutoScalingGroups": [group | {"Tags": self.group_tags}]}
-
-    def update_auto_scaling_group(self, **request):
-        if "DesiredCapacity" in request:
-            self.resizes.append(request["DesiredCapacity"])
-            self.world.group.desired = request["DesiredCapacity"]
+    # Parameter Store
 
     def get_parameter(self, *, Name):  # noqa: N803 - boto3's
-        name = Name.removeprefix(parameter_prefix("etcd"))
-        (parameter,) = self.world.store.parameters.get_parameters(Names=[name])["Parameters"] or [None]
-        if parameter is None:
+        parameters = self.world.store.parameters.get_parameters(Names=[_without_prefix(Name)])["Parameters"]
+        if not parameters:
             raise ParameterNotFoundError({"Error": {"Code": "ParameterNotFound", "Message": Name}}, "GetParameter")
-        return {"Parameter": parameter}
+        return {"Parameter": parameters[0]}
 
     def get_parameter_history(self, **request):
-        return {"Parameters": [self.get_parameter(**request)["Parameter"] | {"LastModifiedUser": "alice"}]}
+        parameter = self.get_parameter(**request)["Parameter"]
+        return {"Parameters": [parameter | {"LastModifiedUser": "alice"}]}
 
     def put_parameter(self, *, Name, **request):  # noqa: N803 - boto3's
-        self.world.store.parameters.now = self.world.clock.now()
-        return self.world.store.parameters.put_parameter(Name=Name.removeprefix(parameter_prefix("etcd")), **request)
+        if Parameter.RECORD.of("etcd") == Name:
+            self.record_writes.append(request["Value"])
+
+        parameters = self.world.store.parameters
+        parameters.now = self.world.clock.now()
+        return parameters.put_parameter(Name=_without_prefix(Name), **request)
+
+    # The controller's function, queue and rule
+
+    def list_functions(self):
+        variables = {"SETTINGS": json.dumps({"cluster_name": "etcd"})}
+        function = {"FunctionName": CONTROLLER, "Handler": Handler.CONTROLLER, "Environment": {"Variables": variables}}
+        return {"Functions": [function]}
+
+    def get_function_concurrency(self, **_request):
+        return {"ReservedConcurrentExecutions": 0} if "function" in self.disabled else {}
+
+    def delete_function_concurrency(self, **_request):
+        self.disabled.discard("function")
+
+    def list_event_source_mappings(self, **_request):
+        state = "Disabled" if "queue" in self.disabled else "Enabled"
+        return {"EventSourceMappings": [{"UUID": "1", "EventSourceArn": "queue", "State": state}]}
+
+    def update_event_source_mapping(self, **_request):
+        self.disabled.discard("queue")
+
+    def list_rule_names_by_target(self, **_request):
+        return {"RuleNames": ["schedule"]}
+
+    def describe_rule(self, **_request):
+        return {"State": "DISABLED" if "rule" in self.disabled else "ENABLED"}
+
+    def enable_rule(self, **_request):
+        self.disabled.discard("rule")
+
+    # Listings and identity
+
+    def describe_parameters(self, **_request):
+        return {"Parameters": [{"Name": Parameter.RECORD.of("etcd")}]}
+
+    def filter_log_events(self, **_request):
+        return {"events": [{"message": "[ERROR] the controller has crashed"}]}
+
+    def get_caller_identity(self):
+        return {"Arn": "alice", "Account": "111122223333"}
+
+    def get_credentials(self):
+        return Credentials("key", "secret")
+
+    # S3
+
+    def download_file(self, _bucket, _key, path, **_options):
+        Path(path).write_bytes(SNAPSHOT_FILE)
+
+    def head_object(self, *, Key, VersionId=None, **_request):  # noqa: N803 - boto3's
+        if VersionId:
+            return {}
+        if Key not in self._objects:
+            raise ClientError({"Error": {"Code": "404"}}, "HeadObject")
+        return self._objects[Key]
+
+    def copy(self, source, _bucket, key, *, ExtraArgs, **_options):  # noqa: N803 - boto3's
+        """A copy keeps the version of its source, by which the hosts find its data."""
+        version = source.get("VersionId") or self._objects[source["Key"]]["VersionId"]
+        self._objects[key] = {
+            "VersionId": version,
+            "ETag": version,
+            "Metadata": ExtraArgs["Metadata"],
+            "ContentLength": 1,
+            "LastModified": datetime.fromtimestamp(self.clock.now(), UTC),
+        }
 
 
-def lose(cluster, count):
-    for instance_id in sorted(cluster.world.in_service())[:count]:
-        cluster.world.group.lose(instance_id)
-    cluster.world.let_hosts_act()
+def _without_prefix(parameter_name):
+    """Return the name that a parameter has in the world's store."""
+    return parameter_name.removeprefix(parameter_prefix("etcd"))

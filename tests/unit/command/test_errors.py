@@ -1,12 +1,10 @@
 """A call that AWS refuses is reported with its remedy."""
 
-from unittest.mock import Mock
-
 import pytest
 from botocore.exceptions import NoCredentialsError
 
 from etcd_aws.__main__ import main
-from etcd_aws.client.functions import Function
+from tests.fakes.fake_functions import STATUS
 
 
 @pytest.mark.parametrize(
@@ -19,7 +17,7 @@ def test_a_refused_call_gets_a_remedy(aws, code, remedy, capsys):
 
 
 @pytest.mark.usefixtures("aws")
-def test_missing_credentials_get_a_remedy(monkeypatch, capsys):
-    monkeypatch.setattr(Function, "invoke", Mock(side_effect=NoCredentialsError()))
+def test_missing_credentials_get_a_remedy(functions, capsys):
+    functions.respond(STATUS, NoCredentialsError())
     assert main(["status", "orders"]) == 2
     assert "Sign in with `aws login`" in capsys.readouterr().err

@@ -20,9 +20,8 @@ from etcd_aws.__main__ import GROUPS
 from etcd_aws.client.pause import current_pause
 from tests.fakes.fake_session import aws_error
 from tests.support.operations import has_all_data, running, scale
-from tests.unit.command.command_harness import CommandHarness
-from tests.unit.command.toolbox import LOST_KEYS, SNAPSHOT_FILE, OperatedWithTools
-from tests.unit.command.unreliable_aws import Fault, UnreliableAws
+from tests.unit.command.command_harness import LOST_KEYS, SNAPSHOT_FILE, CommandHarness
+from tests.unit.command.unreliable_aws import CallFault, UnreliableAws
 
 
 def kinds_of_snapshots(cluster):
@@ -120,7 +119,7 @@ def may_discard(cluster, _output):
 
 
 def has_freed_space(cluster, output):
-    assert cluster.repair_steps.count("free_space") == 1
+    assert len(cluster.functions.requests("free_space")) == 1
     has_no_pause(cluster, output)
 
 
@@ -226,7 +225,7 @@ def test_each_command_that_calls_aws_is_tested_with_faults():
 def check_run(scenario, capsys, faulty_call=None, fault=None):
     """Run a command with one fault, check what it claims, and return its calls."""
     with pytest.MonkeyPatch.context() as patch:
-        cluster = OperatedWithTools(patch, capsys, size=1)
+        cluster = CommandHarness(patch, capsys, size=1)
         cluster.is_old_stack = scenario.is_old_stack
         aws = UnreliableAws(cluster, faulty_call, fault)
         aws.remember()
@@ -253,7 +252,7 @@ def check_failure(aws, output, faulty_call, fault):
     else:
         assert not [call for call in aws.changes if not call.stores_snapshot]
     assert not re.search("has not succeeded|To go back to the data", output)
-    assert fault is not Fault.LOSES_RESPONSE or faulty_call.operation in {"invoke", "copy"}
+    assert fault is not CallFault.LOSES_RESPONSE or faulty_call.operation in {"invoke", "copy"}
 
 
 @pytest.mark.sweep

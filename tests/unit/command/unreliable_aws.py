@@ -11,13 +11,16 @@ from typing import NamedTuple
 from botocore.exceptions import ConnectionClosedError
 
 from tests.fakes.fake_session import aws_error
-from tests.unit.command.toolbox import CONTROLLER
+from tests.unit.command.command_harness import CONTROLLER
 
+_READS = ("describe", "get", "list", "filter", "head", "download")
+_WRITING_EVENTS = frozenset({"take", "free_space", "bring_back"})
+"""The requests with which the backup function and the repair function change something."""
 _LATE_READS = ("get_parameter", "describe_parameters", "describe_auto", "describe_instance", "describe_stacks")
 """The reads of Parameter Store, Auto Scaling and CloudFormation. S3 and etcd are consistent."""
 
 
-class Fault(Enum):
+class CallFault(Enum):
     """What goes wrong with a call."""
 
     FAILS = "fails"
@@ -25,7 +28,7 @@ class Fault(Enum):
     IS_LATE = "returns the previous value"
 
 
-class Call(NamedTuple):
+class RecordedCall(NamedTuple):
     """A call of a command, and its position among all calls of that command."""
 
     number: int
@@ -35,9 +38,10 @@ class Call(NamedTuple):
     @property
     def is_read(self):
         if self.operation != "invoke":
-            return self.operation.startswith(("describe", "get", "list", "filter", "head", "download"))
-        runs_controller = self.request["FunctionName"] == CONTROLLER
-        return not runs_controller and not self._event.keys() & {"take", "free_space", "bring_back"}
+            return self.operation.startswith(_READS)
+        if self.request["FunctionName"] == CONTROLLER:
+            return False
+        return self._event.keys().isdisjoint(_WRITING_EVENTS)
 
     @property
     def stores_snapshot(self):
@@ -51,10 +55,10 @@ class Call(NamedTuple):
     def faults(self):
         """The faults that make a difference. For the caller of a read, a lost response is just a failure."""
         if not self.is_read:
-            return [Fault.FAILS, Fault.LOSES_RESPONSE]
+            return [CallFault.FAILS, CallFault.LOSES_RESPONSE]
         is_status = self.request.get("FunctionName") == "etcd-status-etcd"
         can_be_late = is_status or self.operation.startswith(_LATE_READS)
-        return [Fault.FAILS, Fault.IS_LATE] if can_be_late else [Fault.FAILS]
+        return [CallFault.FAILS, CallFault.IS_LATE] if can_be_late else [CallFault.FAILS]
 
 
 class UnreliableAws:
@@ -92,43 +96,54 @@ class UnreliableAws:
         return partial(self._call, operation)
 
     def remember(self):
-        """Note what the late read would return now. Call this before anything changes."""
-        if self._fault is Fault.IS_LATE and len(self.calls) <= self._faulty_call.number:
+        """Record what the faulty read returns now, to return it late. Call this before anything changes."""
+        if self._fault is CallFault.IS_LATE and len(self.calls) <= self._faulty_call.number:
             self._earlier_results.append(self._result_of(self._faulty_call))
 
     def _call(self, operation, *arguments, **request):
-        call = Call(len(self.calls), operation, request)
+        call = RecordedCall(len(self.calls), operation, request)
         if not call.is_read:
             self.remember()
         self.calls.append(call)
 
-        fault = self._fault if self._faulty_call and call.number == self._faulty_call.number else None
-        if fault is Fault.FAILS:
-            raise aws_error("ServiceException" if operation == "invoke" else "InternalFailure", 500)
-        if fault is Fault.IS_LATE:
+        is_faulty = self._faulty_call is not None and call.number == self._faulty_call.number
+        fault = self._fault if is_faulty else None
+        if fault is CallFault.FAILS:
+            code = "ServiceException" if operation == "invoke" else "InternalFailure"
+            raise aws_error(code, 500)
+        if fault is CallFault.IS_LATE:
             return self._previous_response(call)
 
         response = getattr(self._cluster, operation)(*arguments, **request)
         if not call.is_read:
             self.changes.append(call)
-        if fault is Fault.LOSES_RESPONSE:
+        if fault is CallFault.LOSES_RESPONSE:
             raise ConnectionClosedError(endpoint_url="aws")
         return response
 
     def _previous_response(self, call):
-        current = self._result_of(call)
-        if call.operation == "get_parameter" and current:
-            version = current["Parameter"]["Version"]
-            previous_version = call._replace(request={"Name": f"{call.request['Name']}:{version - 1}"})
-            result = self._result_of(previous_version) if version > 1 else None
-        else:
-            result = next((earlier for earlier in reversed(self._earlier_results) if earlier != current), current)
-
+        result = self._previous_result(call)
         if result is None:
             raise self.exceptions.ParameterNotFound
         if call.operation == "invoke":
             return {"Payload": io.BytesIO(result)}
         return result
+
+    def _previous_result(self, call):
+        """Return what a read returned before its result last changed, or its current result if it never has."""
+        current = self._result_of(call)
+        if call.operation == "get_parameter" and current:
+            return self._previous_version(call, current["Parameter"]["Version"])
+
+        for earlier in reversed(self._earlier_results):
+            if earlier != current:
+                return earlier
+        return current
+
+    def _previous_version(self, call, version):
+        if version == 1:
+            return None
+        return self._result_of(call._replace(request={"Name": f"{call.request['Name']}:{version - 1}"}))
 
     def _result_of(self, call):
         """Return a read's result in a form that can be compared. None stands for a missing parameter."""
@@ -136,4 +151,7 @@ class UnreliableAws:
             response = getattr(self._cluster, call.operation)(**call.request)
         except self.exceptions.ParameterNotFound:
             return None
-        return response["Payload"].read() if call.operation == "invoke" else deepcopy(response)
+
+        if call.operation == "invoke":
+            return response["Payload"].read()
+        return deepcopy(response)

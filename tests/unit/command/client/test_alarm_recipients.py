@@ -1,12 +1,10 @@
 """``etcd-aws status`` says when no alarm reaches anybody."""
 
-from unittest.mock import Mock
-
 import pytest
 
 from etcd_aws.__main__ import main
-from etcd_aws.client.functions import Function
 from etcd_aws_cluster.api.alarms import cluster_marker
+from tests.fakes.fake_functions import STATUS
 from tests.support.aws_stubs import asg
 from tests.support.statuses import status
 from tests.world import formed
@@ -17,9 +15,9 @@ CONFIRMED = f"{TOPIC}:1"
 
 
 @pytest.fixture
-def warning(aws, monkeypatch, capsys):
+def warning(functions, aws, capsys):
     """Return a function that runs the command on a healthy cluster, and returns what follows the usual status."""
-    monkeypatch.setattr(Function, "invoke", Mock(return_value=status(formed())))
+    functions.respond(STATUS, status(formed()))
 
     def run():
         assert main(["status", "orders"]) == 0

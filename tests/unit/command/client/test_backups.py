@@ -1,7 +1,5 @@
 """The client of the backup function. A verification that crashes does not make a disaster worse."""
 
-import io
-import json
 from types import SimpleNamespace
 
 import boto3.session
@@ -9,9 +7,9 @@ import pytest
 from botocore.exceptions import ReadTimeoutError
 
 from etcd_aws.client.backups import BackupClient, RestorePoint, Snapshot, as_table
-from etcd_aws.client.functions import Function
 from etcd_aws.console import Consent
 from etcd_aws.errors import CommandError
+from etcd_aws_cluster.api.backup_operations import InspectSnapshot, ListSnapshots, TakeSnapshot
 from etcd_aws_cluster.core.errors import AwsError
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_session import aws_error
@@ -28,17 +26,14 @@ KEPT = [
 
 
 @pytest.fixture
-def verify(monkeypatch):
+def verify(functions):
     """Verifies the restore point with a function that fails with this error type, or does not respond."""
 
     def run(error_type, consent):
-        def invoke(_function, _event):
-            if error_type is None:
-                raise ReadTimeoutError(endpoint_url="lambda")
-            error = {"errorType": error_type, "errorMessage": "the reason"}
-            return {"FunctionError": "Unhandled", "Payload": io.StringIO(json.dumps(error))}
-
-        monkeypatch.setattr(Function, "_invoke", invoke)
+        if error_type is None:
+            functions.respond(InspectSnapshot, ReadTimeoutError(endpoint_url="lambda"))
+        else:
+            functions.fail(InspectSnapshot, error_type, "the reason")
         session = boto3.session.Session("key", "secret", region_name="eu-west-1")
         return BackupClient(session, "orders", FakeClock()).verified(POINT, consent)
 
@@ -69,10 +64,11 @@ def test_force_does_not_restore_a_snapshot_that_cannot_be_read(verify):
         verify(AwsError.__name__, FORCE)
 
 
-def test_the_function_of_a_later_release_may_return_more_keys(monkeypatch):
+def test_the_function_of_a_later_release_may_return_more_keys(functions):
     backups = BackupClient(boto3.session.Session("key", "secret", region_name="eu-west-1"), "orders")
-    answer = [{**each._asdict(), "revision": 7} for each in KEPT]
-    monkeypatch.setattr(Function, "invoke", lambda _, **event: answer if event == {"list": True} else answer[0])
+    response = [snapshot.as_payload() | {"revision": 7} for snapshot in KEPT]
+    functions.respond(ListSnapshots, response)
+    functions.respond(TakeSnapshot, response[0])
     assert backups.list() == KEPT
     assert backups.take() == KEPT[0]
 

@@ -1,14 +1,13 @@
 """What ``etcd-aws status`` and the CDK app say about a deployment that has failed."""
 
 from datetime import datetime
-from unittest.mock import Mock
 
 import pytest
 
 from etcd_aws.__main__ import main
-from etcd_aws.client.functions import Function
 from etcd_aws.errors import NotFoundError
 from etcd_aws_cdk.support.failed_creation import is_first_deployment, protected_failed_creation
+from tests.fakes.fake_functions import STATUS
 from tests.fakes.fake_session import PLACE
 from tests.support.aws_stubs import asg
 from tests.support.statuses import status
@@ -19,8 +18,8 @@ REFUSED = "Received response status [FAILED] from custom resource. Message retur
 
 
 @pytest.fixture
-def _healthy(monkeypatch):
-    monkeypatch.setattr(Function, "invoke", Mock(return_value=status(formed())))
+def _healthy(functions):
+    functions.respond(STATUS, status(formed()))
 
 
 def has_stack(aws, state, name=STACK, **more):
@@ -97,8 +96,8 @@ def test_status_is_the_same_after_a_success_and_without_permissions_for_cloudfor
     assert capsys.readouterr() == after_success
 
 
-def test_status_explains_a_failed_first_deployment(aws, monkeypatch, capsys):
-    monkeypatch.setattr(Function, "invoke", Mock(side_effect=NotFoundError("there is no function")))
+def test_status_explains_a_failed_first_deployment(functions, aws, capsys):
+    functions.respond(STATUS, NotFoundError("there is no function"))
     has_stack(aws, "ROLLBACK_COMPLETE")
     has_events(aws, ("Signer", "CREATE_FAILED", "too much memory"))
 

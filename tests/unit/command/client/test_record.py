@@ -10,6 +10,7 @@ from etcd_aws.console import Consent
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.core.errors import RecordError
 from etcd_aws_cluster.core.stored.record import ClusterRecord
+from tests.fakes.fake_functions import BACKUP_RESPONSES
 
 LATER_RELEASE = [{"new_key": {"a": 1}, "saving_for": "new-purpose"}, {"schema": 2, "new_key": 1}]
 INVALID = [{"token": "a b"}, {"state": "unheard-of"}, {"members": None}, {"schema": "one"}]
@@ -34,7 +35,7 @@ def overwrite_record(cluster, changes):
 
 
 def save_before_destroy(cluster, *, force=False):
-    (group,) = cluster.describe_auto_scaling_groups(AutoScalingGroupNames=["etcd"])["AutoScalingGroups"]
+    group = cluster.describe_group()
     return FinalData(cluster, "etcd", Consent("etcd", ask=False, force=force), print, cluster.clock).save(group)
 
 
@@ -70,11 +71,9 @@ def test_destroy_takes_a_snapshot_if_only_the_functions_can_read_the_record(clus
 @pytest.mark.parametrize("changes", INVALID)
 def test_with_an_invalid_record_destroy_continues_only_with_force(cluster, changes):
     overwrite_record(cluster, changes)
+    for operation in BACKUP_RESPONSES:  # the backup function finds the members through the record
+        cluster.functions.fail(operation, "RecordError", "the record is invalid")
 
-    def fail(_event):
-        raise CommandError("the record is invalid")
-
-    cluster._backup = fail  # the backup function finds the members through the record
     with pytest.raises(CommandError, match="--force"):
         save_before_destroy(cluster)
     assert save_before_destroy(cluster, force=True) is None

@@ -6,7 +6,6 @@ from etcd_aws.client.record import read_record
 from etcd_aws.client.status import parse_status
 from etcd_aws.client.stop_watch import STOPPED, StopWatch
 from tests.support.operations import ask, discard, scale
-from tests.unit.command.command_harness import lose
 
 
 @pytest.mark.parametrize("overtake", [discard, ask])
@@ -23,7 +22,7 @@ def test_stop_fails_if_somebody_cancels_it(cluster):
 
 
 def test_a_stop_does_not_wait_for_a_quorum_that_is_lost_meanwhile(cluster):
-    cluster.at_step(0, lambda: lose(cluster, 2))
+    cluster.at_step(0, lambda: cluster.lose_instances(2))
     exit_code, output = cluster.run("stop etcd --yes")
     assert (exit_code, "has lost its quorum" in output) == (2, True)
 

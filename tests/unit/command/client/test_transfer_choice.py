@@ -48,7 +48,7 @@ def test_an_import_verifies_and_restores_the_data_that_it_prints(stack, source, 
     stack.restore(when, source=source)
 
     assert [stack.restored] == stack.inspected == [snapshot_of(f"users {key} {day}")]
-    assert f"will have the data of 2026-01-{day} 0{HOURS[key]}:00:00 UTC" in "\n".join(stack.said)
+    assert f"will have the data of 2026-01-{day} 0{HOURS[key]}:00:00 UTC" in "\n".join(stack.messages)
     assert stack.request["time"] == f"2026-01-{day}T0{HOURS[key]}:00:00+00:00"
     assert stack.read("orders", "imported.db", stack.request["version"]).metadata["revision"] == f"{day}{HOURS[key]}"
 
@@ -64,18 +64,18 @@ def test_a_clone_has_the_changes_after_its_snapshot(stack):
     stack.selected["users"] = {"pieces": 2, "revision": 107, "time": "2026-01-10T02:29:00+00:00"}
     stack.restore("2026-01-10 02:30", source="cluster:users")
     assert stack.restored == snapshot_of("users hourly.db 10 up to 107")
-    assert "will have the data of 2026-01-10 02:29:00 UTC" in "\n".join(stack.said)
+    assert "will have the data of 2026-01-10 02:29:00 UTC" in "\n".join(stack.messages)
 
 
 def test_a_clone_keeps_the_warnings_of_its_source(stack):
     stack.selected["users"] = {"doubts": ["hourly.db of then"], "notes": ["Some changes are missing."]}
     assert stack.refuses("add --force", source="cluster:users")
-    assert {"These backups failed verification: hourly.db of then", "Some changes are missing."} <= set(stack.said)
+    assert {"These backups failed verification: hourly.db of then", "Some changes are missing."} <= set(stack.messages)
 
 
 def test_an_earlier_import_of_another_version_is_not_reused(stack):
     stack.restore("2026-01-12 02:30", source="cluster:users")
-    stack.new_cluster, stack.calls = iter([{"state": "existing", "generation": 3}]), []
+    stack.next_records, stack.changes = iter([{"state": "existing", "generation": 3}]), []
     stack.restore("2026-01-10 02:30", source="cluster:users")
     assert stack.restored == snapshot_of("users hourly.db 10")
 
@@ -84,7 +84,7 @@ def test_a_file_is_copied_again_only_if_its_content_has_changed(stack, tmp_path)
     path, copies = tmp_path / "old.db", []
     for generation, label in enumerate(("first", "first", "second"), 2):
         path.write_bytes(snapshot_of(label))
-        stack.new_cluster, stack.calls = iter([{"state": "existing", "generation": generation}]), []
+        stack.next_records, stack.changes = iter([{"state": "existing", "generation": generation}]), []
         copies.append(stack.restore(source=str(path)))
         assert stack.restored == snapshot_of(label)
     assert copies[0] == copies[1] != copies[2]
@@ -93,7 +93,7 @@ def test_a_file_is_copied_again_only_if_its_content_has_changed(stack, tmp_path)
 def test_an_import_is_not_stored_as_the_clusters_own_snapshot(stack):
     stack.restore(source="s3://orders/daily.db")
     assert next(stack.backups().own()).metadata["label"] == "orders last.db 13"
-    assert "an import of 's3://orders/daily.db of orders', NOT this cluster" in "\n".join(stack.said)
+    assert "an import of 's3://orders/daily.db of orders', NOT this cluster" in "\n".join(stack.messages)
 
 
 @pytest.mark.parametrize(

@@ -56,7 +56,7 @@ def test_an_import_that_fails_leaves_the_cluster_alone_and_can_be_repeated(sourc
     for stack in with_each_fault(reliable.aws.calls, monkeypatch):
         with pytest.raises((CommandError, BotoCoreError), match=r"InternalFailure|Connection was closed"):
             stack.restore(source=source)
-        assert not stack.calls
+        assert not stack.changes
 
         stack.restore(source=source)
         assert stack.restored == reliable.restored

@@ -4,13 +4,12 @@ import json
 from argparse import Namespace
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
-from unittest.mock import MagicMock, Mock
 
 import pytest
 
 from etcd_aws.__main__ import main
-from etcd_aws.client.functions import Function
 from etcd_aws.commands.backup import backup
+from etcd_aws_cluster.api.backup_operations import TakeSnapshot
 from etcd_aws_cluster.backup import listing
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.errors import AwsError
@@ -78,19 +77,13 @@ def test_an_object_that_cannot_be_read_is_listed_but_not_as_the_clusters_own(sta
 
 
 def test_a_function_of_0_4_0_reports_no_origins(stack, capsys):
-    stack._invoke = Mock(return_value=stack.backups().list())
+    stack.functions.release = "0.4.0"
     assert {kind for _, kind in rows(listed(stack, capsys))} == {"notes.txt", "hourly.db"}
 
 
-@pytest.fixture
-def respond(monkeypatch):
-    """Return a function that sets the response of the stack's functions."""
-    monkeypatch.setattr("boto3.session.Session", lambda **_: MagicMock())
-    return lambda response: monkeypatch.setattr(Function, "invoke", lambda *_, **__: response)
-
-
 @pytest.mark.parametrize(("snapshot", "warns"), [(REPLACED, True), (BACKUP, False)])
-def test_backup_warns_if_the_members_have_different_data(respond, capsys, snapshot, warns):
-    respond(snapshot.as_payload())
+@pytest.mark.usefixtures("aws")
+def test_backup_warns_if_the_members_have_different_data(functions, capsys, snapshot, warns):
+    functions.respond(TakeSnapshot, snapshot.as_payload())
     assert main(["backup", "etcd"]) == 0
     assert ("may be corrupt" in capsys.readouterr().err) is warns

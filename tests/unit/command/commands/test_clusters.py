@@ -8,8 +8,8 @@ from unittest.mock import Mock
 import pytest
 
 from etcd_aws.__main__ import main
-from etcd_aws.client.functions import Function
 from etcd_aws.errors import CommandError, NotFoundError
+from tests.fakes.fake_functions import STATUS
 from tests.support.aws_stubs import SESSION, asg, asg_instance, scripted
 from tests.support.statuses import status
 from tests.world import formed
@@ -37,16 +37,16 @@ def _region(monkeypatch):
 
 
 @pytest.fixture
-def _only_orders_answers(monkeypatch):
+def _only_orders_answers(functions):
     found = status(formed())
     found["members"] = [{**each, "version": "3.7.4"} for each in found["members"]]
 
-    def invoke(function):
-        if function._name != "etcd-status-orders":
+    def respond(call):
+        if call.cluster != "orders":
             raise CommandError("denied")
         return found
 
-    monkeypatch.setattr(Function, "invoke", invoke)
+    functions.respond(STATUS, respond)
 
 
 @pytest.mark.usefixtures("_only_orders_answers")
@@ -78,8 +78,8 @@ def test_the_list_is_available_as_json(capsys):
         ("orders", "there is no function"),
     ],
 )
-def test_a_wrong_name_gets_a_suggestion(typed, said, monkeypatch, capsys):
-    monkeypatch.setattr(Function, "invoke", Mock(side_effect=NotFoundError("there is no function")))
+def test_a_wrong_name_gets_a_suggestion(functions, typed, said, monkeypatch, capsys):
+    functions.respond(STATUS, NotFoundError("there is no function"))
     monkeypatch.setattr("etcd_aws.commands.status.describe_rollback", lambda *_: None)
     assert main(["status", typed]) == 2
     assert said in capsys.readouterr().err

@@ -5,16 +5,9 @@ from unittest.mock import MagicMock, Mock
 import pytest
 
 from etcd_aws.__main__ import main
-from etcd_aws.client.functions import Function
 from etcd_aws.commands import connect
+from tests.fakes.fake_functions import STATUS
 from tests.support.statuses import oldest_status
-
-
-@pytest.fixture
-def respond(monkeypatch):
-    """Return a function that sets the response of the stack's functions."""
-    monkeypatch.setattr("boto3.session.Session", lambda **_: MagicMock())
-    return lambda response: monkeypatch.setattr(Function, "invoke", lambda *_, **__: response)
 
 
 def voter(instance, *, running=True, behind=None, healthy=False):
@@ -31,9 +24,10 @@ def voter(instance, *, running=True, behind=None, healthy=False):
     ],
     ids=["running", "newest", "healthy"],
 )
-def test_connect_chooses_the_best_running_member(respond, monkeypatch, members):
-    respond(oldest_status(members=members, client_scheme="http"))
+def test_connect_chooses_the_best_running_member(functions, monkeypatch, members):
+    functions.respond(STATUS, oldest_status(members=members, client_scheme="http"))
     tunnel = MagicMock()
+    monkeypatch.setattr("boto3.session.Session", lambda **_: MagicMock())
     monkeypatch.setattr(connect, "tunnel", tunnel)
     monkeypatch.setattr(connect, "require_programs", Mock())
 

@@ -11,11 +11,13 @@ import pytest
 from botocore.exceptions import NoCredentialsError
 
 from etcd_aws.__main__ import main
-from etcd_aws.client.backups import BackupClient, Snapshot
-from etcd_aws.client.functions import Function, FunctionFailedError
+from etcd_aws.client.backups import Snapshot
+from etcd_aws.client.functions import FunctionFailedError
 from etcd_aws.client.pause import Pause
 from etcd_aws.client.repair import RepairClient
 from etcd_aws.commands import free_space
+from etcd_aws_cluster.api.backup_operations import TakeSnapshot
+from tests.fakes.fake_functions import FakeFunctions
 from tests.support.aws_stubs import SESSION
 
 UNTIL = datetime(2026, 12, 17, 4, tzinfo=UTC)
@@ -52,36 +54,28 @@ def test_free_space_ends_only_its_own_pause(
 
 
 def run_free_space(monkeypatch, *flags, look=(), usage=(), defragmented=(), history=None):
-    """Run the command with a function that adds these keys to its reports. Return the exit code and the events.
+    """Run the command with a function that adds these keys to its reports. Return the exit code and the requests.
 
     Args:
         defragmented: The sizes of each member.
         history: The response or the error of the step ``history_usage``. Without it, no snapshot is stored.
     """
     steps = [{"defragmented": {"endpoint": "https://10.0.0.1:2379", **sizes}, "done": []} for sizes in defragmented]
-    responses = {
-        "look": [{"members": [], "is_full": True, "revision": 1, **dict(look)}],
-        "free_space": [*steps, {"finished": True}],
-        "usage": [{"percent": 99, "is_whole": True, "prefixes": [], **dict(usage)}],
-        "history_usage": [history],
-    }
-    events = {}
-
-    def invoke(_function, **event):
-        events.update(event)
-        (step,) = event
-        response = responses[step].pop(0)
-        if isinstance(response, Exception):
-            raise response
-        return response
+    functions = FakeFunctions()
+    functions.respond_in_turn("look", {"members": [], "is_full": True, "revision": 1, **dict(look)})
+    functions.respond_in_turn("free_space", *steps, {"finished": True})
+    functions.respond_in_turn("usage", {"percent": 99, "is_whole": True, "prefixes": [], **dict(usage)})
+    functions.respond("history_usage", history)
+    functions.respond(TakeSnapshot, SNAPSHOT.as_payload())
+    functions.install(monkeypatch)
 
     monkeypatch.setattr("boto3.session.Session", lambda **_: MagicMock())
-    monkeypatch.setattr(Function, "invoke", invoke)
-    monkeypatch.setattr(BackupClient, "take", lambda _client: SNAPSHOT)
     monkeypatch.setattr(free_space, "_paused", nullcontext)
     if history is None:
         flags = (*flags, "--without-snapshot")
-    return main(["free-space", "orders", "--yes", "--region", "eu-west-1", *flags]), events
+
+    exit_code = main(["free-space", "orders", "--yes", "--region", "eu-west-1", *flags])
+    return exit_code, {call.operation: call.request for call in functions.calls}
 
 
 @pytest.mark.parametrize(

@@ -1,13 +1,14 @@
 """What ``stop``, ``start`` and ``refresh`` refuse, and what they report of the data. test_newcomer.py runs them."""
 
 import json
+from itertools import chain, repeat
 from unittest.mock import MagicMock
 
 import pytest
 
 from etcd_aws.__main__ import main
-from etcd_aws.client.functions import Function
 from tests.fakes.fake_clock import FakeClock
+from tests.fakes.fake_functions import STATUS
 from tests.support.operations import ask, discard, has_all_data, request_restore
 from tests.support.statuses import oldest_status, status
 from tests.world import formed
@@ -17,8 +18,10 @@ IN_SERVICE = [{"LifecycleState": "InService"}] * 3
 
 
 @pytest.fixture
-def run(monkeypatch, capsys):
-    def run(line, changes, **group):
+def run(functions, monkeypatch, capsys):
+    """Return a function that runs a command that must fail. ``later_changes`` apply from the second status on."""
+
+    def run(line, changes, later_changes=(), **group):
         aws = MagicMock()
         group = {"AutoScalingGroupName": "etcd", "DesiredCapacity": 3, "Instances": [], **group}
         aws.describe_auto_scaling_groups.side_effect = lambda **_: {"AutoScalingGroups": [group.copy()]}
@@ -26,9 +29,10 @@ def run(monkeypatch, capsys):
         aws.describe_instance_refreshes.side_effect = lambda **which: {
             "InstanceRefreshes": [{"Status": "Cancelled"}] if "InstanceRefreshIds" in which else []
         }
-        found = {**status(formed()), "size_zero": "", **changes}
+        response = {**status(formed()), "size_zero": "", **changes}
+        responses = chain([response], repeat(response | dict(later_changes)))
+        functions.respond(STATUS, lambda _call: next(responses))
         monkeypatch.setattr("boto3.session.Session", lambda **_: MagicMock(client=lambda *_, **__: aws))
-        monkeypatch.setattr(Function, "invoke", lambda _: found)
         assert main(line.split(), FakeClock()) == 2
         return capsys.readouterr().err, aws.update_auto_scaling_group.called or aws.start_instance_refresh.called
 
@@ -73,15 +77,8 @@ def test_start_cancels_the_stop_of_a_corrupt_cluster_and_does_not_wait_for_new_m
 
 
 def test_a_cluster_that_fills_up_while_it_starts_is_not_reported_as_ready(run):
-    class FillsUp(list):
-        """No alarm at the first reading, and NOSPACE from then on."""
-
-        def __iter__(self):
-            alarms = self.copy()
-            self[:] = [{"kind": "NOSPACE"}]
-            return iter(alarms)
-
-    assert "accepts no writes" in run("start etcd", {"etcd_alarms": FillsUp()}, Instances=IN_SERVICE)[0]
+    fills_up = {"etcd_alarms": [{"kind": "NOSPACE"}]}
+    assert "accepts no writes" in run("start etcd", {"etcd_alarms": []}, fills_up, Instances=IN_SERVICE)[0]
 
 
 def test_a_cancelled_refresh_is_an_error(run):

@@ -11,6 +11,7 @@ from botocore.stub import ANY
 from etcd_aws.client.repair import RepairClient
 from etcd_aws.commands.repair_record import repair_record
 from etcd_aws.errors import CommandError
+from tests.fakes.fake_functions import FakeFunctions
 from tests.support.aws_stubs import ARN, SESSION, asg, asg_instance, scripted
 
 FOUND = {"wrong": "there is no record", "record": "good", "instances": ["i-1"], "group": ARN}
@@ -44,8 +45,9 @@ def refusal_of(
     """Repair a record. Return why that was refused; empty if it was written."""
     clients: Any = {name: SESSION.client(name) for name in ("autoscaling", "ssm", "lambda")}
     monkeypatch.setattr(SESSION, "client", lambda name, **_: clients[name])
-    answers = iter(found)
-    monkeypatch.setattr("etcd_aws.client.functions.Function.invoke", lambda *_, **__: next(answers))
+    functions = FakeFunctions()
+    functions.respond_in_turn("record", *found)
+    functions.install(monkeypatch)
     with scripted(clients["autoscaling"]) as group, scripted(clients["ssm"]) as ssm:
         group.add_response("describe_auto_scaling_groups", asg(*map(asg_instance, instances)))
         written = {"Name": "/etcd-aws-cluster/orders/record", "Value": "good", "Type": "String", "Tier": "Standard"}

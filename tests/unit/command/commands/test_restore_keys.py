@@ -8,11 +8,12 @@ import pytest
 
 from etcd_aws import console
 from etcd_aws.__main__ import main
-from etcd_aws.client.functions import Function, FunctionFailedError
+from etcd_aws.client.functions import FunctionFailedError
 from etcd_aws.commands import restore_keys
 from etcd_aws.errors import CommandError
-from etcd_aws_cluster.api.names import backup_name, repair_name
+from etcd_aws_cluster.api.backup_operations import AssembleSnapshot, SelectRestorePoint, TakeSnapshot
 from etcd_aws_cluster.api.snapshots import choose, seconds_of
+from tests.fakes.fake_functions import key_names, lost_keys, restore_point
 
 KEYS = ("/app/1", "/app/10", "/app/2", "/other")
 OLD_CLUSTER, NEW_CLUSTER = "c1", "c2"
@@ -39,8 +40,8 @@ def data_of(cluster, revision):
     return dict.fromkeys(KEYS, f"{cluster}@{revision}")
 
 
-class Stack:
-    """The backup function and the repair function of a cluster that was restored once.
+class RestoredOnce:
+    """The keys and the backups of a cluster that was restored once, and the functions that read them.
 
     Attributes:
         data: The keys that the cluster has now.
@@ -48,36 +49,34 @@ class Stack:
         compacted: The first revision in etcd's history.
         later_revisions: How many revisions the continuous backup adds to each snapshot.
         calls: The calls that change something.
-        extra: Further fields of the responses to ``select``, ``lost`` and ``bring_back``.
     """
 
-    def __init__(self, capsys):
+    def __init__(self, functions, capsys):
         self.data = {"/app/2": "newer", "/app/new": "newer"}
         self.written = {}
         self.compacted = 50
         self.later_revisions = 0
         self.can_take_snapshot = True
-        self.is_old_release = False
         self.during_write = lambda: None
         self.calls = []
-        self.extra = {"select": {}, "lost": {}, "bring_back": {}}
         self._stored = {each["version"]: data_of(cluster, revision) for each, cluster, revision in SNAPSHOTS}
         self._capsys = capsys
 
+        self.functions = functions
+        functions.respond(TakeSnapshot, self._take_snapshot)
+        functions.respond(SelectRestorePoint, lambda call: self._select(call.request.selection))
+        functions.respond(AssembleSnapshot, lambda call: self._assemble(call.request.search))
+        functions.respond("lost", lambda call: self.lost(**call.request))
+        functions.respond("bring_back", lambda call: self.bring_back(**call.request))
+
     def run(self, *arguments, command="restore-keys", exit_code=0):
         assert main([command, "orders", *arguments]) == exit_code
+        assert all(call.cluster == "orders" for call in self.functions.calls)
         return "".join(self._capsys.readouterr())
 
-    def invoke(self, **event):
-        if "take" in event:
-            self.calls.append("snapshot")
-            return snapshot("07:00:00", "manual.db") | {"bytes": int(self.can_take_snapshot)}
-        if "select" in event:
-            return self._select(event["select"]) | self.extra["select"]
-        if "assemble" in event:
-            return self._assemble(event["assemble"])
-        ((step, arguments),) = event.items()
-        return getattr(self, step)(**arguments) | self.extra[step]
+    def _take_snapshot(self, _call):
+        self.calls.append("snapshot")
+        return snapshot("07:00:00", "manual.db") | {"bytes": int(self.can_take_snapshot)}
 
     def _select(self, selection):
         if "revision" in selection:
@@ -89,8 +88,7 @@ class Stack:
             _, cluster, revision = next(each for each in SNAPSHOTS if seconds_of(each[0]) == seconds_of(base))
             added = 0 if is_named else self.later_revisions
             revision += added
-        point = {"snapshot": base, "time": base["time"], "cluster": cluster, "revision": revision, "pieces": added}
-        return point | {"notes": [], "doubts": [], "origin": ""}
+        return restore_point(base, cluster=cluster, revision=revision, pieces=added)
 
     def _assemble(self, search):
         cluster = next(cluster for each, cluster, _ in SNAPSHOTS if each == search["snapshot"])
@@ -113,12 +111,9 @@ class Stack:
         values = self._earlier_values(**selection)
         if values is None:
             return {"problem": "etcd's history no longer has it", "is_compacted": True}
-        lists = {"writes": list(values), "newer": [key for key in values if key in self.data]}
-        lists |= {"leased": [], "created": []}
-        found = {"source": "history", "revision": PRESENT} | {name: key_names(keys) for name, keys in lists.items()}
-        if not self.is_old_release:
-            found["existed"] = len(self._earlier_values(**selection | {"only_deleted": False}))
-        return found
+        existing = self._earlier_values(**selection | {"only_deleted": False})
+        newer = [key for key in values if key in self.data]
+        return lost_keys(revision=PRESENT, existed=len(existing), writes=key_names(values), newer=key_names(newer))
 
     def bring_back(self, revision, after, by, **selection):
         """Write one key in each call."""
@@ -131,23 +126,12 @@ class Stack:
         return {"written": 1, "changed": key_names([]), "next": key.encode().hex() if rest else ""}
 
 
-def key_names(keys):
-    return {"count": len(keys), "names": keys}
-
-
 @pytest.fixture
-def stack(monkeypatch, capsys):
-    stack = Stack(capsys)
+def stack(functions, monkeypatch, capsys):
     clients = {"lambda": None, "sts": SimpleNamespace(get_caller_identity=lambda: {"Arn": "arn:alice"})}
     session = SimpleNamespace(region_name="eu-west-1", client=lambda service, **_: clients[service])
-
-    def invoke(function, **event):
-        assert function._name in {backup_name("orders"), repair_name("orders")}
-        return stack.invoke(**event)
-
     monkeypatch.setattr("boto3.session.Session", lambda **_: session)
-    monkeypatch.setattr(Function, "invoke", invoke)
-    return stack
+    return RestoredOnce(functions, capsys)
 
 
 # Which data is read
@@ -187,7 +171,7 @@ def test_a_backup_of_another_origin_or_with_a_failed_verification_is_named(stack
     arguments = ["/app/1", "--at", "2026-01-17T02:10", "--dry-run"]
     assert "Reading hourly.db@2026-01-17T02:00:07+00:00.\n" in stack.run(*arguments)
 
-    stack.extra["select"] = {"origin": "an upload", "doubts": ["one", "two"]}
+    stack.functions.add_keys(SelectRestorePoint, origin="an upload", doubts=["one", "two"])
     output = stack.run(*arguments)
     assert ", which is from an upload." in output
     assert "These backups failed verification, so check the restored values: one, two\n" in output
@@ -231,12 +215,12 @@ def test_bring_back_takes_its_argument_as_a_prefix(stack):
     ],
 )
 def test_skipped_keys_are_listed_with_the_reason(stack, step, field, message):
-    stack.extra[step] = {field: key_names(["/app/1x"])}
+    stack.functions.add_keys(step, **{field: key_names(["/app/1x"])})
     assert f"{message}: 1 key: /app/1x" in stack.run("/app/1", "--prefix", "--before", "71", "--yes")
 
 
 def test_keys_that_are_too_large_fail_the_command_after_all_others_are_written(stack):
-    stack.extra["bring_back"] = {"too_large": key_names(["/app/1x"])}
+    stack.functions.add_keys("bring_back", too_large=key_names(["/app/1x"]))
     output = stack.run("/app/1", "--prefix", "--before", "71", "--yes", exit_code=2)
     assert list(stack.written) == ["/app/1", "/app/10"]
     assert "Too large for etcd's request size limit: 1 key: /app/1x" in output
@@ -295,7 +279,7 @@ def test_an_unchanged_key_is_not_an_error(stack):
 
 
 def test_an_earlier_stack_restores_keys_and_does_not_claim_to_know_a_name_with_escapes(stack):
-    stack.is_old_release = True
+    stack.functions.release = "0.4.0"
     assert "1 of 1 keys are back" in stack.run("/app/1", "--before", "71", "--yes")
     assert "check the spelling" in stack.run("/typo", "--before", "71", "--yes")
     assert "release is too old to understand" in stack.run("/jfs\udcfd", "--before", "71", "--yes", exit_code=2)
@@ -339,7 +323,7 @@ def test_ctrl_c_stops_after_the_running_call_and_reports_what_was_written(stack,
 
 
 def test_ctrl_c_during_the_last_call_of_an_earlier_stack_waits_and_leaves_nothing_to_do(stack, press_ctrl_c):
-    stack.is_old_release = True
+    stack.functions.release = "0.4.0"
     stack.during_write = lambda: press_ctrl_c(until="Stopping")
     output = stack.run("/app/1", "--before", "71", "--yes", exit_code=130)
     assert "which takes up to 13 minutes" in output

@@ -4,7 +4,6 @@ from dataclasses import replace
 
 import pytest
 
-from etcd_aws.client.functions import Function
 from etcd_aws.client.status import parse_status
 from etcd_aws.commands.log import ControllerLog
 from etcd_aws.commands.status import show, show_status
@@ -12,6 +11,7 @@ from etcd_aws_cluster.api.alarms import ALARMS
 from etcd_aws_cluster.core.facts.model import MemberStatus
 from etcd_aws_cluster.status.function import add_alarms, describe
 from tests.fakes.fake_clock import FakeClock
+from tests.fakes.fake_functions import STATUS
 from tests.support.aws_stubs import SESSION
 from tests.support.function_settings import read
 from tests.support.statuses import hang, observed, status
@@ -133,9 +133,9 @@ def test_no_alarm_calls_the_data_of_an_unavailable_cluster_safe(capsys):
     assert "BackupOverdue: Recent snapshots are missing." in output
 
 
-def test_logs_reports_an_outage_that_the_controller_has_not_logged(monkeypatch):
+def test_logs_reports_an_outage_that_the_controller_has_not_logged(functions):
     report = status(without_quorum()) | {"log_group": "controller"}
-    monkeypatch.setattr(Function, "invoke", lambda _: report)
+    functions.respond(STATUS, report)
 
     output = ControllerLog(SESSION, "etcd", FakeClock()).show([])
     assert "etcd is of unknown health (QuorumLost" in output

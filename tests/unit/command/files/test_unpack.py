@@ -111,7 +111,7 @@ def test_a_backup_is_recognized_by_its_content_and_verified_as_a_snapshot(stack,
     assert stack.restored[2 * PAGE : -32] == PAGES[2 * PAGE :]
     assert stack.restored[-32:] == hashlib.sha256(stack.restored[:-32]).digest()
     assert listed(stack) == ["imported.db", "hourly.db"]
-    warnings = [line for line in stack.said if "has no checksum" in line and "may lack the last writes" in line]
+    warnings = [line for line in stack.messages if "has no checksum" in line and "may lack the last writes" in line]
     assert len(warnings) == (0 if has_checksum else 1)
 
 
@@ -271,7 +271,7 @@ def interrupt(*_arguments, **_options):
 
 @pytest.mark.parametrize("ending", ["verification", "risk", "answer", "ctrl-c in the upload", "ctrl-c at the question"])
 def test_a_refused_or_interrupted_import_does_not_become_a_restore_point(stack, source_with, monkeypatch, ending):
-    stack.verdict = {"verification": {"problem": "it is damaged"}, "risk": {"risks": ["no user"]}}.get(ending, {})
+    stack.inspection = {"verification": {"problem": "it is damaged"}, "risk": {"risks": ["no user"]}}.get(ending, {})
     monkeypatch.setattr("builtins.input", interrupt if ending == "ctrl-c at the question" else lambda _question: "no")
     if ending == "ctrl-c in the upload":
         stack.s3.upload_fileobj = interrupt
@@ -279,7 +279,7 @@ def test_a_refused_or_interrupted_import_does_not_become_a_restore_point(stack, 
     with pytest.raises((CommandError, KeyboardInterrupt)):
         stack.restore(source=source_with(gzipped(SNAPSHOT)), ask=ending != "risk")
 
-    assert not stack.calls
+    assert not stack.changes
     assert listed(stack) == ["hourly.db"]
 
 
@@ -302,23 +302,23 @@ def test_a_cluster_without_snapshots_of_its_own_can_import(stack, source_with):
 @pytest.mark.parametrize("source", ["", "s3://orders"])
 def test_a_refused_import_cannot_be_selected_by_its_time(stack, source):
     stack.add("elsewhere", "old.db", SNAPSHOT)
-    stack.verdict = {"problem": "it is damaged"}
+    stack.inspection = {"problem": "it is damaged"}
     assert stack.refuses("s3://elsewhere/old.db cannot be restored: it is damaged", source="s3://elsewhere/old.db")
 
-    stack.verdict = {}
+    stack.inspection = {}
     stack.restore(stack.s3.objects["orders"][-1].stored_at.isoformat(), source=source)
     assert stack.restored == snapshot_of("own")
 
 
 def test_a_second_attempt_uploads_nothing_and_still_warns(stack, source_with):
-    source, stack.verdict = source_with(DATABASE), {"risks": ["no user"]}
+    source, stack.inspection = source_with(DATABASE), {"risks": ["no user"]}
     assert stack.refuses("add --force", source=source)
 
     stack.s3.upload_fileobj = None
-    stack.said.clear()
+    stack.messages.clear()
     version = stack.restore(source=source, force=True)
 
-    assert "has no checksum" in "\n".join(stack.said)
+    assert "has no checksum" in "\n".join(stack.messages)
     assert stack.request["source"] == [version, 0], "or an interrupted restore would not be resumed"
     assert stack.request["key"] == "imported.db"
 

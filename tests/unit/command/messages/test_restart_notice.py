@@ -7,12 +7,12 @@ from unittest.mock import MagicMock
 import pytest
 
 from etcd_aws.__main__ import main
-from etcd_aws.client.functions import Function
 from etcd_aws.client.status import parse_status
 from etcd_aws.messages.restart_notice import restart_notice
 from etcd_aws_cluster.api.clients import Client, clients_path
 from etcd_aws_cluster.core.access.tokens import password_clients
 from etcd_aws_cluster.status.function import describe, read_password_clients
+from tests.fakes.fake_functions import STATUS
 from tests.fakes.fake_store import Parameters
 from tests.support.function_settings import read
 from tests.support.statuses import observed, oldest_status, printed, status
@@ -91,7 +91,7 @@ def test_status_names_the_clients_for_a_day_after_a_restore_or_a_start(capsys, r
     [(0, None, True), (3, "2026-12-17T03:00:00+00:00", True), (3, None, False)],
     ids=["stopped", "started by an interrupted command", "running for long"],
 )
-def test_start_lists_the_clients_that_may_need_a_restart(monkeypatch, capsys, size, resumed_at, is_shown):
+def test_start_lists_the_clients_that_may_need_a_restart(functions, monkeypatch, capsys, size, resumed_at, *, is_shown):
     group = {
         "AutoScalingGroupName": "etcd",
         "DesiredCapacity": size,
@@ -102,7 +102,7 @@ def test_start_lists_the_clients_that_may_need_a_restart(monkeypatch, capsys, si
     aws.update_auto_scaling_group.side_effect = lambda **request: group.update(request)
     response = status(formed()) | WITH_PATRONI | {"size": 3, "resumed_at": resumed_at}
     monkeypatch.setattr("boto3.session.Session", lambda **_: MagicMock(client=lambda *_, **__: aws))
-    monkeypatch.setattr(Function, "invoke", lambda _: response)
+    functions.respond(STATUS, response)
 
     assert main(["start", "etcd"]) == 0
     assert capsys.readouterr().out.splitlines()[-1].startswith(NOTICE) is is_shown

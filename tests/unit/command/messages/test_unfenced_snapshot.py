@@ -2,12 +2,12 @@
 
 import pytest
 
-from etcd_aws.client.functions import Function
 from etcd_aws.commands.destroy.final_data import FinalData
 from etcd_aws.commands.restore.command import RestoreCommand
 from etcd_aws.console import Consent
 from etcd_aws.errors import CommandError
-from tests.support.restore_stack import Stack
+from etcd_aws_cluster.api.backup_operations import TakeSnapshot
+from tests.fakes.fake_functions import STATUS
 
 LOGIN_TIMEOUT = "POST https://10.0.0.4:2379/v3/auth/authenticate: TimeoutError: The read operation timed out"
 UNREADABLE = {"running": True, "error": "it knows no leader, and a login needs a quorum"}
@@ -15,12 +15,14 @@ UNREADABLE_IN_0_4_0 = {"error": LOGIN_TIMEOUT}
 each_command = pytest.mark.parametrize("command", ["restore", "destroy"])
 
 
-def run(stack: Stack, command, *, force=False):
+def run(stack, command, *, force=False):
     if command == "restore":
-        RestoreCommand(stack, "orders", ask=False, force=force, say=stack.said.append, clock=stack.clock).run("latest")
+        RestoreCommand(stack, "orders", ask=False, force=force, say=stack.messages.append, clock=stack.clock).run(
+            "latest"
+        )
     else:
         (group,) = stack.describe_auto_scaling_groups()["AutoScalingGroups"]
-        FinalData(stack, "orders", Consent("orders", ask=False, force=force), stack.said.append, stack.clock).save(
+        FinalData(stack, "orders", Consent("orders", ask=False, force=force), stack.messages.append, stack.clock).save(
             group
         )
 
@@ -29,21 +31,15 @@ def refusal(stack, command):
     """Return all that a refused command has printed."""
     with pytest.raises(CommandError, match="nothing was changed") as raised:
         run(stack, command)
-    assert not stack.calls
-    return "\n".join([*stack.said, str(raised.value)])
+    assert not stack.changes
+    return "\n".join([*stack.messages, str(raised.value)])
 
 
 @pytest.fixture
-def no_snapshot(stack, monkeypatch):
+def no_snapshot(stack):
     """The cluster has no quorum, and no member sends a snapshot."""
-
-    def invoke(_function, **event):
-        if "take" in event:
-            raise CommandError("the cluster has no quorum")
-        return stack.invoke(**event)
-
     stack.lose_quorum()
-    monkeypatch.setattr(Function, "invoke", invoke)
+    stack.functions.respond(TakeSnapshot, CommandError("the cluster has no quorum"))
 
 
 @each_command
@@ -87,7 +83,7 @@ def test_a_running_member_is_named_although_another_member_sent_a_snapshot(stack
 def test_force_continues_and_still_names_the_running_member(stack, command):
     stack.member |= UNREADABLE
     run(stack, command, force=True)
-    assert any("i-1 is running" in line for line in stack.said)
+    assert any("i-1 is running" in line for line in stack.messages)
 
 
 @each_command
@@ -101,9 +97,9 @@ def test_an_unresponsive_member_may_still_have_data(stack, command):
 @each_command
 @pytest.mark.usefixtures("no_snapshot")
 def test_without_the_permission_to_read_the_status_each_instance_may_have_data(stack, command):
-    stack.status_error = CommandError("AccessDeniedException")
+    stack.functions.respond(STATUS, CommandError("AccessDeniedException"))
     run(stack, command, force=True)
-    assert any("i-1 could not be read" in line for line in stack.said)
+    assert any("i-1 could not be read" in line for line in stack.messages)
 
 
 @each_command
@@ -116,23 +112,23 @@ def test_only_a_terminated_instance_is_known_to_have_no_newer_data(stack, comman
         assert "add --force" in refusal(stack, command)
     else:
         run(stack, command)
-        assert not any("could not be read" in line for line in stack.said)
+        assert not any("could not be read" in line for line in stack.messages)
 
 
 def test_a_restore_to_an_earlier_time_names_a_running_member_too(stack):
     stack.lose_quorum(silent=["i-1"])
     stack.member |= UNREADABLE
     assert stack.restore("2026-01-17 03:14 UTC") == "backup"
-    assert any("i-1 is running" in line for line in stack.said)
+    assert any("i-1 is running" in line for line in stack.messages)
 
 
 def test_destroy_stops_if_the_snapshot_may_be_of_a_corrupt_member(stack):
-    stack.final = {"members_differ": True}
+    stack.final_snapshot = {"members_differ": True}
     assert "etcd-aws explain Corrupt" in refusal(stack, "destroy")
     run(stack, "destroy", force=True)
 
 
 def test_restore_is_a_remedy_for_corruption_and_only_warns_of_its_final_snapshot(stack):
-    stack.final = {"members_differ": True}
+    stack.final_snapshot = {"members_differ": True}
     assert stack.restore() == "backup"
-    assert any("may be corrupt" in line for line in stack.said)
+    assert any("may be corrupt" in line for line in stack.messages)

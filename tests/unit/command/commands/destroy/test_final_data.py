@@ -9,7 +9,6 @@ from etcd_aws.commands.destroy.final_data import FinalData
 from etcd_aws.console import Consent
 from etcd_aws.errors import CommandError
 from tests.support.operations import discard, request_restore
-from tests.unit.command.command_harness import lose
 
 
 def save(cluster, *, force=False):
@@ -57,7 +56,7 @@ def test_destroy_needs_force_while_a_healthy_cluster_waits_for_a_restore(cluster
 
 def test_destroy_makes_the_survivors_data_the_default_choice(cluster):
     cluster.back_up()
-    lose(cluster, 2)
+    cluster.lose_instances(2)
     name = save(cluster)
     assert name.startswith("manual.db@")
     assert cluster.data_of(name) == cluster.world.written
@@ -66,7 +65,7 @@ def test_destroy_makes_the_survivors_data_the_default_choice(cluster):
 def test_destroy_names_the_backup_if_the_survivor_is_behind_it(cluster, monkeypatch):
     cluster.back_up()
     backup = cluster.snapshots[-1]
-    lose(cluster, 2)
+    cluster.lose_instances(2)
     find = BackupClient.find
     monkeypatch.setattr(
         BackupClient,

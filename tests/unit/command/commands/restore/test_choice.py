@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.unit.command.command_harness import CommandHarness, lose
+from tests.unit.command.command_harness import CommandHarness
 
 
 @pytest.fixture(params=["by the controller", "by resizing"])
@@ -39,7 +39,7 @@ def test_a_restore_after_a_new_manual_snapshot_is_not_a_repetition(cluster):
 @pytest.mark.usefixtures("backup")
 def test_a_completed_restore_is_repeated_if_its_cluster_is_lost(cluster):
     cluster.run("restore etcd --yes")
-    lose(cluster, 3)
+    cluster.lose_instances(3)
     exit_code, output = cluster.run("restore etcd --yes --force")
     assert (exit_code, cluster.generation) == (0, 3), output
     assert cluster.world.write()
@@ -48,9 +48,9 @@ def test_a_completed_restore_is_repeated_if_its_cluster_is_lost(cluster):
 @pytest.mark.parametrize("has_quorum", [True, False])
 def test_a_completed_restore_is_repeated_only_if_its_cluster_has_no_quorum(stack, has_quorum):
     stack.restore()
-    stack.calls.clear()
-    stack.new_cluster = iter([{"state": "existing", "generation": 3}])
+    stack.changes.clear()
+    stack.next_records = iter([{"state": "existing", "generation": 3}])
     if not has_quorum:
         stack.lose_quorum(revision=1)
     stack.restore(force=True)
-    assert bool(stack.calls) != has_quorum
+    assert bool(stack.changes) != has_quorum

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from tests.support.operations import has_all_data, keep_new_hosts_from_booting, request_restore
-from tests.unit.command.command_harness import CommandHarness, lose
+from tests.unit.command.command_harness import CommandHarness
 
 
 @pytest.fixture(params=["by the controller", "by resizing"])
@@ -53,7 +53,7 @@ def test_a_restore_that_loses_a_race_during_the_prompt_changes_nothing(cluster, 
 
 @pytest.mark.usefixtures("backup")
 def test_after_a_lost_quorum_the_surviving_member_has_the_newest_data(cluster):
-    lose(cluster, 2)
+    cluster.lose_instances(2)
     exit_code, output = cluster.run("restore etcd --yes")
     assert exit_code == 0, output
     assert has_all_data(cluster.world)
@@ -63,7 +63,7 @@ def test_after_a_lost_quorum_the_surviving_member_has_the_newest_data(cluster):
 @pytest.mark.parametrize("is_forgotten", [False, True], ids=["at once", "the next morning"])
 def test_terminated_instances_need_no_force(cluster, backup, lost, is_forgotten):
     instances = set(sorted(cluster.world.in_service())[:lost])
-    lose(cluster, lost)
+    cluster.lose_instances(lost)
     if is_forgotten:
         cluster.world.live(minutes=2)
         cluster.world.group.instances.forgotten |= instances
@@ -80,14 +80,14 @@ def test_terminated_instances_need_no_force(cluster, backup, lost, is_forgotten)
 @pytest.mark.usefixtures("backup")
 def test_an_instance_that_only_does_not_respond_needs_force_which_is_explained(cluster):
     cluster.world.stop_for_good(max(cluster.world.in_service()))
-    lose(cluster, 2)
+    cluster.lose_instances(2)
     exit_code, output = cluster.run("restore etcd --yes")
     assert exit_code == 2
     assert re.search(r"add --force\n--force accepts all .*\n.*even if the final snapshot fails", output)
 
 
 def test_a_survivor_is_restored_although_there_is_no_backup(cluster):
-    lose(cluster, 2)
+    cluster.lose_instances(2)
     exit_code, output = cluster.run("restore etcd --yes")
     assert exit_code == 0, output
     assert has_all_data(cluster.world)

@@ -6,7 +6,7 @@ import pytest
 
 from tests.fakes.etcd_hosts import CONTROLLER
 from tests.support.operations import keep_new_hosts_from_booting, report_suspended_launches
-from tests.unit.command.command_harness import CommandHarness, lose
+from tests.unit.command.command_harness import CommandHarness
 
 REFRESH = {"status": "InProgress", "percent": 0, "since": None, "reason": ""}
 
@@ -99,7 +99,7 @@ def test_an_old_launch_failure_is_no_obstacle(cluster):
 
 def test_a_cluster_without_a_quorum_is_restored_with_warnings(cluster):
     snapshot, _ = cluster.back_up()
-    lose(cluster, 2)
+    cluster.lose_instances(2)
     report_suspended_launches(cluster.world)
     report_group(cluster, refresh=REFRESH, launch_error="No capacity.")
 

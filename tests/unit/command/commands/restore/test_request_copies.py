@@ -7,7 +7,7 @@ import pytest
 
 from etcd_aws_cluster.api.restore import Phase
 from tests.support.operations import ask, has_all_data, request_restore, scale, stored_record
-from tests.unit.command.command_harness import CommandHarness, lose
+from tests.unit.command.command_harness import CommandHarness
 
 
 @pytest.fixture
@@ -117,7 +117,7 @@ def test_a_copy_of_a_request_that_names_a_final_snapshot_is_void(cluster):
 
 def test_a_copy_of_a_request_for_a_lost_cluster_is_void(cluster):
     cluster.is_old_stack = True
-    lose(cluster, 1)
+    cluster.lose_instances(1)
     exit_code, output = cluster.run("restore etcd --yes")
     assert exit_code == 0, output
     cluster.world.clock.advance(timedelta(minutes=15))

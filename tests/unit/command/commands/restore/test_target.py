@@ -7,7 +7,7 @@ import pytest
 def test_instances_in_service_are_not_replaced_because_the_record_lacks_them(stack, record):
     stack.record = record
     assert stack.refuses("nothing was changed")
-    assert "etcd-aws repair-record orders" in stack.said[-1]
+    assert "etcd-aws repair-record orders" in stack.messages[-1]
 
 
 def test_new_instances_have_no_data_to_save(stack):
