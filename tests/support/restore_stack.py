@@ -31,7 +31,7 @@ SURVIVOR = {"has_quorum": False, "silent": [], "cluster": "c1", "revision": 9}
 class RestoreStack:
     """The cluster ``orders``, with one instance. It stands in for boto3's session too.
 
-    Its status is that of release 0.4.0, so the command restores it by resizing the group.
+    Its functions respond like those of 0.4.0, so the command restores it by resizing the group.
 
     Attributes:
         restore_point: The restore point that the backup function selects.
@@ -75,7 +75,7 @@ class RestoreStack:
             "behind": None,
         }
 
-        self.functions = FakeFunctions()
+        self.functions = FakeFunctions(release="0.4.0")
         self.functions.respond(SelectRestorePoint, lambda _call: self.restore_point)
         self.functions.respond(InspectSnapshot, self._inspect)
         self.functions.respond(TakeSnapshot, self._take_snapshot)

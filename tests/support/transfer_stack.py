@@ -34,7 +34,7 @@ def snapshot_of(label):
 class TransferStack(RestoreStack):
     """A ``RestoreStack`` with the backups of ``orders`` and ``users``. Each bucket is named after its cluster.
 
-    The shipped code lists the snapshots and selects restore points.
+    The backup function is today's: the shipped code lists the snapshots and selects restore points.
 
     Attributes:
         selected: For each cluster, keys that the backup function adds to the restore point that it selects.
@@ -50,6 +50,7 @@ class TransferStack(RestoreStack):
         self.inspected = []
         self.is_running = True
 
+        self.functions.release = None
         self.functions.respond(operations.NameBucket, lambda call: {"bucket": call.cluster})
         self.functions.respond(operations.ListSnapshots, lambda call: self.backups(call.cluster).list())
         self.functions.respond(operations.ListWithOrigins, lambda call: list_with_origins(self.backups(call.cluster)))

@@ -12,6 +12,8 @@ from tests.fakes.fake_session import ScriptedSession
 from tests.support.restore_stack import RestoreStack
 from tests.unit.command.command_harness import CommandHarness
 
+pytest.register_assert_rewrite("tests.unit.command.scenarios")
+
 
 @cache
 def _parser_for(_region):

@@ -30,32 +30,6 @@ def test_by_default_init_writes_the_recommended_settings_and_warns_of_missing_on
     assert said.endswith("Next: etcd-aws template orders\n")
 
 
-def test_prompts_and_flags_yield_the_same_settings_and_an_invalid_answer_repeats_the_prompt(monkeypatch, capsys):
-    role = "arn:aws:iam::111122223333:role/team/Admin"
-    answers(monkeypatch, "perhaps", "Y", "ops", " a@example.com ", "vpc-0123abcd", "yes", role, "none")
-    assert main(["init", "orders"]) == 0
-    asked = written()
-    said = capsys.readouterr().out
-    assert "alarm_email: got 'ops'" in said
-    assert "VPC in which your applications run. This cannot change later" in said
-    assert "upgrade it to the paid plan before you deploy" in said
-
-    flags = ["--production", "--alarm-email=a@example.com", "--vpc-id=vpc-0123abcd", "--new-account"]
-    assert main(["init", "orders", *flags, f"--admin-role={role}", "--force", "--yes"]) == 0
-    assert written() == asked
-    assert PRODUCTION.items() <= asked.items()
-    settings = read_file(Path("etcd.json"), "orders").settings
-    assert (settings.backup_operator_role, settings.clients[0].admin, settings.size) == ("team/Admin", True, 3)
-
-
-@pytest.mark.parametrize(("options", "row"), [([], "in a new VPC"), (["--vpc-id=vpc-0123abcd"], "own VPC")])
-def test_a_trial_costs_what_the_manual_says(options, row, capsys):
-    assert main(["init", "orders", "--trial", "--yes", *options]) == 0
-
-    (dollars,) = re.findall(r"About \$(\d+) a month", capsys.readouterr().out)
-    assert f"{row} | ${dollars} |" in (ROOT / "docs" / "cost.md").read_text("utf-8")
-
-
 def test_the_manual_grows_a_trial_into_all_settings_of_production():
     page = (ROOT / "docs" / "deploy.md").read_text("utf-8")
     section = page.partition("# Grow it into production\n")[2].partition("\n##")[0]

@@ -1,0 +1,80 @@
+"""A command that waits outlasts an outage of AWS, or says that it does not know the outcome."""
+
+import re
+
+import pytest
+from botocore.exceptions import (
+    ConnectionClosedError,
+    ConnectTimeoutError,
+    EndpointConnectionError,
+    IncompleteReadError,
+    NoCredentialsError,
+    ReadTimeoutError,
+)
+
+from tests.fakes.fake_session import aws_error
+from tests.unit.command.command_harness import CommandHarness
+from tests.unit.command.scenarios import SCENARIOS
+
+WAITING = ["restore", "restore-old-stack", "stop", "start", "refresh", "destroy"]
+NETWORK_ERRORS = [
+    EndpointConnectionError(endpoint_url="aws"),
+    ConnectTimeoutError(endpoint_url="aws"),
+    ConnectionClosedError(endpoint_url="aws"),
+    ReadTimeoutError(endpoint_url="aws"),
+    IncompleteReadError(actual_bytes=1, expected_bytes=2),
+]
+
+
+def run_with_outage(name, monkeypatch, capsys, error, seconds):
+    """Let Auto Scaling's reads fail from the command's first wait on. Return the cluster, exit code and output."""
+    cluster = CommandHarness(monkeypatch, capsys, size=1)
+    cluster.is_old_stack = SCENARIOS[name].is_old_stack
+    SCENARIOS[name].prepare(cluster)
+    describe = cluster.describe_auto_scaling_groups
+
+    def begin_outage():
+        ends_at = cluster.clock.monotonic() + seconds
+
+        def fail_until_the_end(**request):
+            if cluster.clock.monotonic() < ends_at:
+                raise error
+            return describe(**request)
+
+        cluster.describe_auto_scaling_groups = fail_until_the_end
+
+    cluster.at_step(0, begin_outage)
+    return cluster, *cluster.run(SCENARIOS[name].line)
+
+
+@pytest.mark.parametrize("name", WAITING)
+def test_a_waiting_command_outlasts_minutes_of_throttling(name, monkeypatch, capsys):
+    cluster, exit_code, output = run_with_outage(name, monkeypatch, capsys, aws_error("Throttling", 400), 240)
+    assert exit_code == 0, output
+    SCENARIOS[name].check(cluster, output)
+
+
+@pytest.mark.parametrize("error", NETWORK_ERRORS, ids=lambda error: type(error).__name__)
+def test_a_waiting_command_outlasts_minutes_without_a_network(error, monkeypatch, capsys):
+    cluster, exit_code, output = run_with_outage("stop", monkeypatch, capsys, error, 240)
+    assert exit_code == 0, output
+    assert "A call has failed. Retrying" in output
+    SCENARIOS["stop"].check(cluster, output)
+
+
+@pytest.mark.parametrize("name", WAITING)
+def test_a_command_that_gives_up_says_that_it_does_not_know(name, monkeypatch, capsys):
+    _, exit_code, output = run_with_outage(name, monkeypatch, capsys, EndpointConnectionError(endpoint_url="aws"), 3600)
+    assert exit_code == 2
+    assert re.search("(?i)the outcome is unknown.*\n.*(To watch it: etcd-aws status|run this command again)", output)
+    assert not re.search("has not succeeded|To go back|cancelled", output)
+
+
+@pytest.mark.parametrize(
+    ("error", "remedy"), [(NoCredentialsError(), "aws login"), (aws_error("AccessDenied", 403), "explain permissions")]
+)
+def test_missing_credentials_and_permissions_end_a_wait_at_once(monkeypatch, capsys, error, remedy):
+    _, exit_code, output = run_with_outage("restore", monkeypatch, capsys, error, 60)
+    assert exit_code == 2
+    assert "The restore continues" in output
+    assert remedy in output
