@@ -1,1 +1,1 @@
-"""Fakes of the controller's ports. tests/contract runs the same tests against them and the real thing."""
+"""Fakes of etcd, AWS and the clock. tests/contract runs the same tests against these fakes and what they replace."""

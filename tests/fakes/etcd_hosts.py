@@ -41,12 +41,14 @@ def endpoint_of(peer_url: str) -> str:
 
 @dataclass(eq=False)
 class RaftCluster:
-    """What the members agree on.
+    """The state that the members of one cluster share.
 
     Attributes:
-        data: What clients have written.
-        in_sync: The members that the leader has seen catch up. A new leader clears it; a member's death does not.
-        steady_writes: How many writes of the clients that write steadily were committed. They only move counters.
+        removed: The IDs of removed members. etcd never accepts them again.
+        have_run: The members that have started at least once. They cannot start again without their data.
+        in_sync: The members that the leader has seen catch up. A new leader clears the set; a member's death does not.
+        steady_writes: How many background writes were committed. They change counters, but not ``data``.
+        data: What tests have written.
         is_stalled: The leader's heartbeats arrive, but its log entries do not. Quorum reads succeed, and writes fail.
     """
 
@@ -66,23 +68,26 @@ class RaftCluster:
 
     @property
     def voters(self) -> list[Member]:
-        return [m for m in self.members.values() if not m.is_learner]
+        return [member for member in self.members.values() if not member.is_learner]
 
 
 @dataclass(eq=False)
 class FakeEtcdProcess:
-    """One etcd on its host, and its data directory.
+    """One etcd process with its data directory.
 
     Attributes:
-        cluster: The cluster that its data belongs to; None if the directory is empty.
-        may_serve: Whether it may publish its name and serve clients; real etcd can need 7 s for that.
-        is_ready: It serves clients, which needs a quorum once after its start.
+        cluster: The cluster that its data belongs to, or None if the directory is empty.
+        is_partitioned: The other members cannot reach it.
+        is_unreachable: The controller cannot reach it.
+        may_serve: Whether it may publish its name and serve clients. Real etcd can need 7 s for that.
+        is_ready: It serves clients. For that it must have seen a quorum since its start.
         is_caught_up: It has the leader's whole log.
         deaf_to: A peer that this process cannot reach, although the leader can.
         damage: 0 for correct data. Any other number identifies a corruption, which copies of the database inherit.
-        copies: How many copies of its leader's database it has got since its start.
+        received_snapshots: How many copies of the leader's database it has received since its start.
         compacted: The checksums of its data at each compaction since its start.
-        started: The event number of its last start. Compare it with another's ``hung`` to see which came first.
+        start_event: The position of its last start among all starts and hangs.
+        hang_event: The position of its last hang among all starts and hangs.
         started_at: The time of its last start.
         sync_s: How long its disk takes for a sync. It is infinite if the disk hangs.
         is_accept_queue_full: The kernel opens no more connections for it.
@@ -104,10 +109,10 @@ class FakeEtcdProcess:
     connected_at: float = 0.0
     deaf_to: str = ""
     damage: int = 0
-    copies: int = 0
+    received_snapshots: int = 0
     compacted: list[DataHash] = field(default_factory=list)
-    started: int = 0
-    hung: int = 0
+    start_event: int = 0
+    hang_event: int = 0
     started_at: float | None = None
     sync_s: float = FAST_SYNC_S
     is_volume_full: bool = False
@@ -123,15 +128,15 @@ class FakeEtcdProcess:
 
 
 class EtcdHosts:
-    """Every etcd process there is, and what happens to it.
+    """All etcd processes of a test, and the faults that the test can inject into their hosts and their network.
 
     Args:
         clock: If given, the age of connections is tracked.
-        catches_up_at_once: A joiner needs no ``catch_up``.
-        notices_hung: Members count a hung peer as disconnected. From 3.5 on they do not while the TCP connection
-            stays open, because it has no read timeout.
+        catches_up_at_once: A new member needs no call of ``catch_up``.
+        notices_hung: Members count a hung peer as disconnected. See ``Rules``.
 
     Attributes:
+        processes: The processes by name.
         time: Returns the time, for start times and counters. Without it, the processes report neither.
         zone_of: Returns the zone of a process, given its name.
     """
@@ -151,70 +156,82 @@ class EtcdHosts:
         self._counted_until: int | None = None
 
     def form(self, peer_urls: Mapping[str, str], *, token: str = "etcd-1") -> RaftCluster:  # noqa: S107 - names a cluster
-        """Start one new cluster, all members at once; a second call starts an unrelated cluster."""
+        """Start all members of a new cluster. ``peer_urls`` has the URL of each member by name."""
         for name in peer_urls:
             self.start_new(name, peer_urls, token=token)
         return self.cluster_of(next(iter(peer_urls)))
 
     def start_new(self, name: str, initial_cluster: Mapping[str, str], *, token: str = "etcd-1") -> bool:  # noqa: S107
-        """Start one member of a new cluster, as etcd does with state ``new``: ids follow from URLs and token.
+        """Start etcd with the state ``new``. As in real etcd, the IDs are derived from the URLs and the token.
 
         Returns:
-            Whether it stays up; one that has run before and lost its data does not.
+            Whether the process keeps running. It exits if the member has run before.
         """
-        cluster_id = ClusterId(id_of(token, *sorted(initial_cluster.values())))
-        cluster = next((c for c in self.clusters if c.cluster_id == cluster_id), None)
-        if cluster is None:
-            members = (
-                Member(member_id=MemberId(id_of(token, url)), name=member_name, peer_urls=(url,))
-                for member_name, url in initial_cluster.items()
-            )
-            cluster = RaftCluster(token, cluster_id, {m.member_id: m for m in members})
-            self.clusters.append(cluster)
+        cluster = self._find_or_create_cluster(initial_cluster, token)
         url = initial_cluster[name]
         member_id = MemberId(id_of(token, url))
         if member_id in cluster.have_run:
             return False
+
         self.processes[name] = FakeEtcdProcess(name, url, cluster=cluster, member_id=member_id, is_caught_up=True)
         self._run(self.processes[name])
         return True
 
     def start(self, name: str, peer_url: str | None = None, *, may_serve: bool = True) -> bool:
-        """Start etcd with state ``existing``; return whether it stays up.
+        """Start etcd with the state ``existing``.
 
-        It exits at once when it was removed, is not in any member list, or is in one but has lost its data.
+        Returns:
+            Whether the process keeps running. It exits if its volume is full, if the member was removed or never
+            added, or if the member has lost its data.
         """
         process = self.processes.get(name)
         if process is None or (peer_url is not None and process.peer_url != peer_url):
             if peer_url is None:
                 raise ValueError(f"{name} is new: its first start needs a peer_url")
             process = self.processes[name] = FakeEtcdProcess(name, peer_url)
-        if process.is_volume_full or (process.cluster is None and not self._join(process)):
+
+        if process.is_volume_full:
             return False
+        if process.cluster is None:
+            self._join(process)
         if process.cluster is None or process.member_id in process.cluster.removed:
             return False
+
         process.may_serve = may_serve
         self._run(process)
         return True
 
-    def serve(self, name: str) -> None:
-        """Let a process that was started with ``may_serve=False`` publish its name and serve clients."""
-        self.processes[name].may_serve = True
-        self._settle()
-
     def catch_up(self, name: str) -> None:
-        """Let a joiner's log reach the leader's."""
+        """Let a new member catch up with the leader's log."""
         self.processes[name].is_caught_up = True
         self._settle()
 
+    def fall_behind(self, name: str) -> None:
+        """Let a member miss so much of the log that it gets a copy of the leader's database."""
+        self._receive_snapshot(self.processes[name], self.cluster_of(name))
+
+    def lead(self, cluster: RaftCluster, leader_id: MemberId | None) -> None:
+        """Change the leader. A new leader has not seen any member catch up yet."""
+        if cluster.leader_id == leader_id:
+            return
+
+        self.update_counters()
+        cluster.leader_id = leader_id
+        if leader_id is not None:
+            cluster.term += 1
+        cluster.in_sync.clear()
+        self._announce_leader(cluster)
+
     def stop(self, name: str) -> None:
-        """End the process; its data stays."""
-        self.count()
-        self.processes[name].is_running = self.processes[name].is_ready = False
+        """Stop a process, and keep its data."""
+        self.update_counters()
+        process = self.processes[name]
+        process.is_running = False
+        process.is_ready = False
         self._settle()
 
     def wipe(self, name: str) -> None:
-        """End the process and lose its data."""
+        """Stop a process, and give it a new, empty volume."""
         self.stop(name)
         process = self.processes[name]
         process.cluster = None
@@ -222,13 +239,13 @@ class EtcdHosts:
         process.is_volume_full = False
 
     def restart(self, name: str) -> None:
-        """End the process, and start it again at once with its data."""
+        """Stop a process, and start it again at once with its data."""
         self.stop(name)
         self.start(name)
 
     def slow_disk(self, name: str, sync_s: float) -> None:
         """Set how long each sync of a member takes. With ``math.inf`` its disk hangs, and ``FAST_SYNC_S`` heals it."""
-        self.count()
+        self.update_counters()
         self.processes[name].sync_s = sync_s
         self._settle()
 
@@ -255,18 +272,18 @@ class EtcdHosts:
 
     def stall(self, cluster: RaftCluster, *, is_stalled: bool = True) -> None:
         """Drop the leader's log entries, but not its heartbeats."""
-        self.count()
+        self.update_counters()
         cluster.is_stalled = is_stalled
 
     def cut(self, one: str, other: str) -> None:
         """Drop all packets between two ends. Each is a process's name, a zone or ``CONTROLLER``."""
-        self.count()
+        self.update_counters()
         self._cut_links += [(one, other), (other, one)]
         self._settle()
 
     def repair_network(self) -> None:
         """Undo each ``cut``."""
-        self.count()
+        self.update_counters()
         self._cut_links.clear()
         self._settle()
 
@@ -274,9 +291,10 @@ class EtcdHosts:
         """Whether the link between a process and another process, or ``CONTROLLER``, is cut."""
         if not self._cut_links or name == other:
             return False
-        ends = {name, self.zone_of(name)}
-        other_ends = {other} if other == CONTROLLER else {other, self.zone_of(other)}
-        return any(one in ends and two in other_ends for one, two in self._cut_links)
+
+        sources = {name, self.zone_of(name)}
+        targets = {other} if other == CONTROLLER else {other, self.zone_of(other)}
+        return any(source in sources and target in targets for source, target in self._cut_links)
 
     def write_s(self, name: str) -> float:
         """Return how long a write takes for a client that is connected to this member; infinite if it fails."""
@@ -299,59 +317,45 @@ class EtcdHosts:
         duration_s = self._backlog_s(process) if is_lagging else _SYNCS_PER_WRITE * commit_s
         return duration_s if duration_s < REQUEST_TIMEOUT_S else math.inf
 
-    def _backlog_s(self, process: FakeEtcdProcess) -> float:
-        second = int(self.time()) if self.time else 0
-        return process.sync_s * _SYNCS_PER_WRITE_WHILE_LAGGING[second % len(_SYNCS_PER_WRITE_WHILE_LAGGING)]
-
-    def count(self) -> None:
-        """Bring the counters up to date, as if nothing had changed since the last call."""
+    def update_counters(self) -> None:
+        """Count the background writes since the last call. Call it before a change that affects writes."""
         if self.time is None:
             return
+
         now = int(self.time())
         writes = WRITES_PER_S * (now - (self._counted_until or now))
         self._counted_until = now
-        if not writes:
-            return
-
-        for cluster in self.clusters:
-            running = [p for p in self.processes.values() if p.cluster is cluster and p.is_running]
-            leader = self._process_of(cluster, cluster.leader_id)
-            is_committing = leader is not None and not cluster.is_stalled and math.isfinite(self._commit_s(leader))
-            if is_committing:
-                cluster.steady_writes += writes
-            for process in running:
-                if is_committing and self._leader_of(process) and math.isfinite(process.sync_s):
-                    process.counters.syncs[process.sync_s] += writes
-                    process.counters.committed_index = cluster.index + cluster.steady_writes
-                    if leader and process is not leader and process.is_connected:
-                        leader.counters.received_bytes[process.member_id] += writes
-                if math.isinf(self.write_s(process.name)):
-                    process.counters.failed_proposals += writes
+        if writes:
+            for cluster in self.clusters:
+                self._count_writes(cluster, writes)
 
     def kill(self, endpoint: str) -> None:
-        """End the process at an endpoint: connections are refused."""
-        self.stop(self._at(endpoint).name)
+        """Stop the process at an endpoint, so that connections are refused."""
+        self.stop(self._process_at(endpoint).name)
 
     def hang(self, endpoint: str) -> None:
-        """Stop a process without ending it: it accepts connections and does nothing."""
-        self.count()
-        process = self._at(endpoint)
-        process.is_hung, process.hung = True, next(self._event_numbers)
+        """Freeze a process. It accepts connections, but never responds."""
+        self.update_counters()
+        process = self._process_at(endpoint)
+        process.is_hung = True
+        process.hang_event = next(self._event_numbers)
         self._settle()
 
     def partition(self, endpoint: str) -> None:
         """Cut a member off from the other members; the controller still reaches it."""
-        self._at(endpoint).is_partitioned = True
+        self._process_at(endpoint).is_partitioned = True
         self._settle()
 
     def hide(self, endpoint: str) -> None:
         """Cut a member off from the controller; the other members still reach it."""
-        self._at(endpoint).is_unreachable = True
+        self._process_at(endpoint).is_unreachable = True
 
     def heal(self, endpoint: str) -> None:
         """Undo ``hang``, ``partition`` and ``hide``."""
-        process = self._at(endpoint)
-        process.is_hung = process.is_partitioned = process.is_unreachable = False
+        process = self._process_at(endpoint)
+        process.is_hung = False
+        process.is_partitioned = False
+        process.is_unreachable = False
         process.connected_at = self._now()
         self._settle()
 
@@ -363,82 +367,126 @@ class EtcdHosts:
         return cluster
 
     def has_quorum(self, cluster: RaftCluster) -> bool:
-        """Whether a majority of the voters runs, connected and caught up."""
+        """Whether a majority of the voters is running, connected and caught up."""
         return bool(self._electable(cluster))
 
-    def hears(self, process: FakeEtcdProcess, other: FakeEtcdProcess) -> bool:
-        """Whether a process counts another as connected."""
-        if not process.is_connected or not other.is_running or other.is_partitioned or process.deaf_to == other.name:
+    def hears(self, process: FakeEtcdProcess, peer: FakeEtcdProcess) -> bool:
+        """Whether a process counts a peer as connected."""
+        if not process.is_connected or not peer.is_running or peer.is_partitioned:
             return False
-        if self.is_cut(process.name, other.name):
+        if process.deaf_to == peer.name or self.is_cut(process.name, peer.name):
             return False
-        return not other.is_hung or (not self.notices_hung and process.started < other.hung)
+        if peer.is_hung:
+            # A connection from before the hang stays open.
+            return not self.notices_hung and process.start_event < peer.hang_event
+        return True
 
     def _now(self) -> float:
         return self._clock.now() if self._clock else 0.0
 
+    def _find_or_create_cluster(self, initial_cluster: Mapping[str, str], token: str) -> RaftCluster:
+        cluster_id = ClusterId(id_of(token, *sorted(initial_cluster.values())))
+        for cluster in self.clusters:
+            if cluster.cluster_id == cluster_id:
+                return cluster
+
+        members = [
+            Member(member_id=MemberId(id_of(token, url)), name=name, peer_urls=(url,))
+            for name, url in initial_cluster.items()
+        ]
+        cluster = RaftCluster(token, cluster_id, {member.member_id: member for member in members})
+        self.clusters.append(cluster)
+        return cluster
+
     def _run(self, process: FakeEtcdProcess) -> None:
-        self.count()
+        """Start a process, and reset everything that does not survive a restart."""
+        self.update_counters()
         process.started_at = self.time() if self.time else None
-        process.counters = Counters()
-        process.open_files = FakeEtcdProcess.open_files
-        process.is_accept_queue_full = False
+        process.start_event = next(self._event_numbers)
+        process.connected_at = self._now()
+        process.is_running = True
         if process.cluster is not None:
             process.cluster.have_run.add(process.member_id)
-        process.is_running, process.is_hung, process.is_ready = True, False, False
-        process.started, process.copies = next(self._event_numbers), 0
+
+        process.is_hung = False
+        process.is_ready = False
+        process.is_accept_queue_full = False
+        process.open_files = FakeEtcdProcess.open_files
+        process.counters = Counters()
+        process.received_snapshots = 0
         process.compacted.clear()
-        process.connected_at = self._now()
         self._settle()
 
-    def _join(self, process: FakeEtcdProcess) -> bool:
+    def _join(self, process: FakeEtcdProcess) -> None:
+        """Let a process without data become the member with its peer URL, if that member has never run."""
         for cluster in self.clusters:
             for member in cluster.members.values():
                 if process.peer_url in member.peer_urls and member.member_id not in cluster.have_run:
-                    process.cluster, process.member_id = cluster, member.member_id
+                    process.cluster = cluster
+                    process.member_id = member.member_id
                     process.is_caught_up = self.catches_up_at_once
-                    self._copy(process, cluster)
-                    return True
-        return False
+                    self._receive_snapshot(process, cluster)
+                    return
 
-    def fall_behind(self, name: str) -> None:
-        """Let a member miss so much of the log that it gets a copy of the leader's database."""
-        self._copy(self.processes[name], self.cluster_of(name))
-
-    def _copy(self, process: FakeEtcdProcess, cluster: RaftCluster) -> None:
+    def _receive_snapshot(self, process: FakeEtcdProcess, cluster: RaftCluster) -> None:
         leader = self._process_of(cluster, cluster.leader_id)
-        process.damage, process.copies = leader.damage if leader else 0, process.copies + 1
+        process.damage = leader.damage if leader else 0
+        process.received_snapshots += 1
+
+    def _count_writes(self, cluster: RaftCluster, writes: int) -> None:
+        leader = self._process_of(cluster, cluster.leader_id)
+        is_committing = leader is not None and not cluster.is_stalled and math.isfinite(self._commit_s(leader))
+        if is_committing:
+            cluster.steady_writes += writes
+
+        for process in self.processes.values():
+            if process.cluster is not cluster or not process.is_running:
+                continue
+            if is_committing and self._leader_of(process) and math.isfinite(process.sync_s):
+                process.counters.syncs[process.sync_s] += writes
+                process.counters.committed_index = cluster.index + cluster.steady_writes
+                if process is not leader:
+                    leader.counters.received_bytes[process.member_id] += writes
+            if math.isinf(self.write_s(process.name)):
+                process.counters.failed_proposals += writes
 
     def _settle(self) -> None:
-        """Elect leaders, replicate, end the removed, and let processes that see a quorum publish themselves."""
+        """Let each cluster react to a change: stop removed members, elect a leader, and replicate."""
         for cluster in self.clusters:
-            connected = [p for p in self.processes.values() if p.cluster is cluster and p.is_connected]
-            members = [p for p in connected if p.member_id in cluster.members]
+            connected = [
+                process for process in self.processes.values() if process.cluster is cluster and process.is_connected
+            ]
+            members = [process for process in connected if process.member_id in cluster.members]
             for process in connected:
-                # The others tell it, or it has removed itself, and it exits.
+                # A removed member exits when another member informs it, or when it was the last member.
                 if process.member_id in cluster.removed and (members or not cluster.members):
-                    process.is_running = process.is_ready = False
+                    process.is_running = False
+                    process.is_ready = False
+
             electable = self._electable(cluster)
             if cluster.leader_id not in electable:
                 self.lead(cluster, min(electable, default=None))
-            self._spread_leader(cluster)
+            self._announce_leader(cluster)
+
             for process in members:
                 if self._leader_of(process) and math.isfinite(process.sync_s):
                     self._replicate(process, cluster)
 
     def _electable(self, cluster: RaftCluster) -> set[MemberId]:
-        """Return the voters that can become the leader or stay it: they reach a majority, and send heartbeats."""
-        acting = self._acting_processes(cluster)
+        """Return the voters that can become or remain the leader: they reach a majority, and send heartbeats."""
+        voters = self._active_voters(cluster)
         majority = len(cluster.voters) // 2 + 1
-        connected = [p for p in acting if sum(not self.is_cut(p.name, other.name) for other in acting) >= majority]
-        can_vote = [p for p in connected if math.isfinite(p.sync_s)]
-        punctual = [p for p in can_vote if p.sync_s < ELECTION_TIMEOUT_S]
+        connected = [
+            voter for voter in voters if sum(not self.is_cut(voter.name, peer.name) for peer in voters) >= majority
+        ]
+        can_vote = [voter for voter in connected if math.isfinite(voter.sync_s)]
+        punctual = [voter for voter in can_vote if voter.sync_s < ELECTION_TIMEOUT_S]
         if len(can_vote) >= majority and punctual:
-            return {p.member_id for p in punctual}
+            return {voter.member_id for voter in punctual}
         # Nobody can win an election against the leader, so a leader whose disk hangs keeps its role.
-        return {p.member_id for p in connected}
+        return {voter.member_id for voter in connected}
 
-    def _spread_leader(self, cluster: RaftCluster) -> None:
+    def _announce_leader(self, cluster: RaftCluster) -> None:
         for process in self.processes.values():
             if process.cluster is cluster and math.isfinite(process.sync_s):
                 leader = self._leader_of(process)
@@ -450,25 +498,28 @@ class EtcdHosts:
         if process.cluster is None or not process.is_connected:
             return None
         leader = self._process_of(process.cluster, process.cluster.leader_id)
-        return None if leader is None or self.is_cut(process.name, leader.name) else leader
+        if leader is None or self.is_cut(process.name, leader.name):
+            return None
+        return leader
 
     def _commit_s(self, leader: FakeEtcdProcess) -> float:
         """Return the sync time that limits a commit: the leader's, or the slowest one of the fastest majority."""
         cluster = self.cluster_of(leader.name)
-        syncs_s = sorted(p.sync_s for p in self._acting_processes(cluster) if not self.is_cut(leader.name, p.name))
+        voters = self._active_voters(cluster)
+        syncs_s = sorted(voter.sync_s for voter in voters if not self.is_cut(leader.name, voter.name))
         majority = len(cluster.voters) // 2 + 1
-        return max(leader.sync_s, syncs_s[majority - 1]) if len(syncs_s) >= majority else math.inf
+        if len(syncs_s) < majority:
+            return math.inf
+        return max(leader.sync_s, syncs_s[majority - 1])
 
-    def lead(self, cluster: RaftCluster, leader_id: MemberId | None) -> None:
-        """Change the leader. A new leader has not seen any member catch up yet."""
-        if cluster.leader_id != leader_id:
-            self.count()
-            cluster.leader_id = leader_id
-            cluster.term += leader_id is not None
-            cluster.in_sync.clear()
-            self._spread_leader(cluster)
+    def _backlog_s(self, process: FakeEtcdProcess) -> float:
+        """Return how long a request waits at a follower that is slower than the majority."""
+        second = int(self.time()) if self.time else 0
+        syncs = _SYNCS_PER_WRITE_WHILE_LAGGING[second % len(_SYNCS_PER_WRITE_WHILE_LAGGING)]
+        return process.sync_s * syncs
 
     def _replicate(self, process: FakeEtcdProcess, cluster: RaftCluster) -> None:
+        """Update a member that is connected to the leader. After its start, it publishes its name and client URL."""
         if process.is_caught_up:
             process.applied_index = cluster.index
             cluster.in_sync.add(process.member_id)
@@ -480,29 +531,33 @@ class EtcdHosts:
                 client_urls=(endpoint_of(process.peer_url),),
             )
 
-    def _acting(self, cluster: RaftCluster) -> set[MemberId]:
-        """Return the voters that vote and store."""
-        return {process.member_id for process in self._acting_processes(cluster)}
-
-    def _acting_processes(self, cluster: RaftCluster) -> list[FakeEtcdProcess]:
-        voters = {v.member_id for v in cluster.voters}
+    def _active_voters(self, cluster: RaftCluster) -> list[FakeEtcdProcess]:
+        """Return the processes of the voters that are connected and caught up."""
+        voter_ids = {voter.member_id for voter in cluster.voters}
         return [
-            p
-            for p in self.processes.values()
-            if p.cluster is cluster and p.member_id in voters and p.is_connected and p.is_caught_up
+            process
+            for process in self.processes.values()
+            if process.cluster is cluster
+            and process.member_id in voter_ids
+            and process.is_connected
+            and process.is_caught_up
         ]
 
     def _process_of(self, cluster: RaftCluster, member_id: MemberId | None) -> FakeEtcdProcess | None:
-        processes = self.processes.values()
-        return next((p for p in processes if p.cluster is cluster and p.member_id == member_id), None)
+        for process in self.processes.values():
+            if process.cluster is cluster and process.member_id == member_id:
+                return process
+        return None
 
-    def _at(self, endpoint: str) -> FakeEtcdProcess:
-        """Return the process at an endpoint; the running one, where an address had several."""
-        here = [p for p in self.processes.values() if endpoint_of(p.peer_url) == endpoint]
-        if not here:
+    def _process_at(self, endpoint: str) -> FakeEtcdProcess:
+        """Return the process at an endpoint. If the address was reused, prefer the running process."""
+        processes = [process for process in self.processes.values() if endpoint_of(process.peer_url) == endpoint]
+        if not processes:
             raise ValueError(f"no etcd was ever started at {endpoint}")
-        return max(here, key=lambda p: p.is_running)
+        return max(processes, key=lambda process: process.is_running)
 
 
 def id_of(*parts: str) -> int:
-    return int.from_bytes(hashlib.sha256("\n".join(parts).encode()).digest()[:8], "big")
+    """Derive the 64-bit ID of a member or a cluster."""
+    digest = hashlib.sha256("\n".join(parts).encode()).digest()
+    return int.from_bytes(digest[:8], "big")

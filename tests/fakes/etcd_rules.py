@@ -18,19 +18,20 @@ NOT_LEADER = "etcdserver: not leader"
 BAD_TRANSFEREE = "etcdserver: bad leader transferee"
 NOT_FOR_LEARNERS = "etcdserver: rpc not supported for learner"
 V2_REJECTION = "Internal Server Error"
-"""The v2 API's only message for the first two."""
+"""The v2 API's message in place of ``UNHEALTHY_CLUSTER`` and ``NOT_ENOUGH_STARTED``."""
 
 
 class Rules(NamedTuple):
-    """What kind of etcd it is.
+    """The behaviour that differs between etcd's releases.
 
     Attributes:
-        is_strict: It refuses what would cost the quorum (``--strict-reconfig-check``, the default since 3.0); else it
-            does whatever raft can.
-        has_learners: Since 3.4.
-        notices_hung: A member counts one that hangs as disconnected. From 3.5 it does so only if it was started after
-            the hang, since peer connections have no read timeout.
-        adds_beside_unconnected: Since 3.5.30: a quorum after the addition is enough, not all voters need be connected.
+        is_strict: etcd rejects a change that would lose the quorum. This is ``--strict-reconfig-check``, the default
+            since 3.0.
+        has_learners: etcd supports learners. It does since 3.4.
+        notices_hung: A member counts a hung peer as disconnected. Since 3.5, peer connections have no read timeout, so
+            a member notices only a peer that was already hung when the member started.
+        adds_beside_unconnected: etcd adds a member although some voters are disconnected, if the connected voters are
+            a quorum afterwards. It does since 3.5.30.
     """
 
     is_strict: bool = True
@@ -42,15 +43,20 @@ class Rules(NamedTuple):
     def of(cls, version: str) -> Rules:
         """Return the rules of a release."""
         release = tuple(map(int, version.split(".")))
-        return cls(release >= (3, 0), release >= (3, 4), release < (3, 5), release >= (3, 5, 30))
+        return cls(
+            is_strict=release >= (3, 0),
+            has_learners=release >= (3, 4),
+            notices_hung=release < (3, 5),
+            adds_beside_unconnected=release >= (3, 5, 30),
+        )
 
 
 class Voters(NamedTuple):
-    """The voters, as the asked member counts them.
+    """The numbers of voters, as seen by the member that handles a request.
 
     Attributes:
-        started: Those that have a name.
-        connected: Those that it has been connected to for 5 s, itself included.
+        started: The voters that have published a name.
+        connected: The voters that the member has been connected to for 5 s, including itself.
     """
 
     total: int
@@ -58,38 +64,44 @@ class Voters(NamedTuple):
     connected: int
 
 
-def refuses_addition(rules: Rules, now: Voters, *, as_learner: bool) -> str | None:
-    """Return why a member is not added."""
+def refuses_addition(rules: Rules, voters: Voters, *, as_learner: bool) -> str | None:
+    """Return the error with which etcd rejects a new member, or None."""
     if not rules.is_strict:
         return None
-    is_second = now.total == now.started == 1
-    if not as_learner and not is_second and now.started < _majority(now.total + 1):
+
+    quorum_afterwards = _majority(voters.total + 1)
+    is_second_member = voters.total == voters.started == 1
+    if not as_learner and not is_second_member and voters.started < quorum_afterwards:
         return NOT_ENOUGH_STARTED
-    wanted = _majority(now.total + 1) if rules.adds_beside_unconnected and now.total > 1 else now.total
-    return UNHEALTHY_CLUSTER if now.connected < wanted else None
+
+    is_quorum_enough = rules.adds_beside_unconnected and voters.total > 1
+    min_connected = quorum_afterwards if is_quorum_enough else voters.total
+    return UNHEALTHY_CLUSTER if voters.connected < min_connected else None
 
 
-def refuses_promotion(rules: Rules, now: Voters) -> str | None:
-    """Return why a learner that has caught up is not promoted."""
-    is_refused = rules.is_strict and now.started + 1 < _majority(now.total + 1)
-    return NOT_ENOUGH_STARTED if is_refused else None
+def refuses_promotion(rules: Rules, voters: Voters) -> str | None:
+    """Return the error with which etcd rejects the promotion of a learner that has caught up, or None."""
+    if rules.is_strict and voters.started + 1 < _majority(voters.total + 1):
+        return NOT_ENOUGH_STARTED
+    return None
 
 
-def refuses_removal(rules: Rules, now: Voters, *, left: int, left_started: int, is_down: bool) -> str | None:
-    """Return why a voter is not removed.
+def refuses_removal(rules: Rules, voters: Voters, *, left: int, left_started: int, is_down: bool) -> str | None:
+    """Return the error with which etcd rejects the removal of a voter, or None.
 
     Args:
-        rules: What kind of etcd it is.
-        now: The voters.
-        left: How many voters would be left.
-        left_started: How many of these have started.
-        is_down: Whether the asked member is not connected to the voter that is removed.
+        voters: The voters before the removal.
+        left: How many voters would remain.
+        left_started: How many of the remaining voters have started.
+        is_down: Whether the voter is disconnected from the member that handles the request.
     """
     if not rules.is_strict:
         return None
     if left_started < _majority(left):
         return NOT_ENOUGH_STARTED
-    return UNHEALTHY_CLUSTER if not is_down and now.connected - 1 < _majority(now.total - 1) else None
+    if not is_down and voters.connected - 1 < _majority(voters.total - 1):
+        return UNHEALTHY_CLUSTER
+    return None
 
 
 def _majority(count: int) -> int:

@@ -42,7 +42,7 @@ class ExpiringBuckets(FakeBuckets):
         for bucket, properties in self._properties.items():
             for rule in properties.get("LifecycleConfiguration", {}).get("Rules", ()):
                 for key in self._keys(bucket, rule.get("Prefix", "")):
-                    self._apply(rule, bucket, key)
+                    self._apply_rule(rule, bucket, key)
 
     def age_days(self, stored):
         """Return how many days ago an object was stored."""
@@ -51,14 +51,14 @@ class ExpiringBuckets(FakeBuckets):
     def list_objects_v2(self, **request):
         return {"Contents": ({"Key": key} for key in self._keys(request["Bucket"], request["Prefix"]))}
 
-    def _apply(self, rule, bucket, key):
+    def _apply_rule(self, rule, bucket, key):
         versions = self.versions[bucket][key]
         if "ExpirationInDays" in rule and self.age_days(versions[-1]) > rule["ExpirationInDays"]:
             del self.versions[bucket][key]
         if expiration := rule.get("NoncurrentVersionExpiration"):
-            kept = 1 + expiration.get("NewerNoncurrentVersions", 0)
+            min_versions = 1 + expiration.get("NewerNoncurrentVersions", 0)
             # A version has been noncurrent since the next one was stored.
-            while len(versions) > kept and self.age_days(versions[1]) > expiration["NoncurrentDays"]:
+            while len(versions) > min_versions and self.age_days(versions[1]) > expiration["NoncurrentDays"]:
                 del versions[0]
 
     def _keys(self, bucket, prefix):

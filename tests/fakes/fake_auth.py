@@ -36,8 +36,8 @@ class FakeAuth:
 
     def call(self, path, body):
         """Handle a request for a path such as ``/auth/user/add``. Only a call that changes nothing has a response."""
-        handler = getattr(self, "_" + path.removeprefix("/auth/").replace("/", "_"))
-        response = handler(**body)
+        operation = path.removeprefix("/auth/").replace("/", "_")
+        response = getattr(self, f"_{operation}")(**body)
         if response is None:
             self.revision += 1
         return response or {}
@@ -54,10 +54,10 @@ class FakeAuth:
         return {"roles": sorted(self.roles)}
 
     def _user_get(self, name):
-        return {"roles": sorted(self._user(name).roles)}
+        return {"roles": sorted(self._require_user(name).roles)}
 
     def _role_get(self, role):
-        permissions = self._role(role).items()
+        permissions = self._require_role(role).items()
         return {"perm": [{"key": key, "range_end": end, "permType": kind} for (key, end), kind in permissions]}
 
     def _authenticate(self, name, password):
@@ -88,25 +88,25 @@ class FakeAuth:
         self.users[name] = StoredUser(None if options["no_password"] else password)
 
     def _user_delete(self, name):
-        self._user(name)
+        self._require_user(name)
         del self.users[name]
 
     def _user_changepw(self, name, password):
-        user = self._user(name)
+        user = self._require_user(name)
         if user.password is not None:
             user.password = password
 
     def _user_grant(self, user, role):
-        stored = self._user(user)
+        stored = self._require_user(user)
         if role != "root":
-            self._role(role)
+            self._require_role(role)
         if role in stored.roles:
-            return {}
+            return {}  # nothing changes, so the revision stays
         stored.roles.add(role)
         return None
 
     def _user_revoke(self, name, role):
-        user = self._user(name)
+        user = self._require_user(name)
         if role not in user.roles:
             raise refusal("etcdserver: role is not granted to the user")
         user.roles.remove(role)
@@ -117,24 +117,24 @@ class FakeAuth:
         self.roles[name] = {}
 
     def _role_delete(self, role):
-        self._role(role)
+        self._require_role(role)
         del self.roles[role]
         for user in self.users.values():
             user.roles.discard(role)
 
     def _role_grant(self, name, perm):
-        self._role(name)[perm["key"], perm["range_end"]] = perm["permType"]
+        self._require_role(name)[perm["key"], perm["range_end"]] = perm["permType"]
 
     def _role_revoke(self, role, key, range_end):
-        if self._role(role).pop((key, range_end), None) is None:
+        if self._require_role(role).pop((key, range_end), None) is None:
             raise refusal("etcdserver: permission is not granted to the role")
 
-    def _user(self, name):
+    def _require_user(self, name):
         if name not in self.users:
             raise refusal("etcdserver: user name not found")
         return self.users[name]
 
-    def _role(self, name):
+    def _require_role(self, name):
         if name not in self.roles:
             raise refusal("etcdserver: role name not found")
         return self.roles[name]

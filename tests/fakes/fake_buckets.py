@@ -57,7 +57,8 @@ class FakeBuckets:
 
     def put_object(self, **request):
         body = request["Body"]
-        self.add(request["Bucket"], request["Key"], body if isinstance(body, bytes) else body.read(), {})
+        content = body if isinstance(body, bytes) else body.read()
+        self.add(request["Bucket"], request["Key"], content, {})
 
     def download_fileobj(self, bucket, key, file, **options):
         request = {"Bucket": bucket, "Key": key, **options["ExtraArgs"]}
@@ -68,11 +69,14 @@ class FakeBuckets:
             self.download_fileobj(bucket, key, file, **options)
 
     def copy(self, source, bucket, key, **options):
-        stored, arguments = self._find(source, "HeadObject", "404"), options["ExtraArgs"]
+        stored = self._find(source, "HeadObject", "404")
+        arguments = options["ExtraArgs"]
         if arguments.get("CopySourceIfMatch", stored.etag) != stored.etag:
             raise ClientError({"Error": {"Code": "412", "Message": "Precondition Failed"}}, "HeadObject")
-        is_replaced = arguments.get("MetadataDirective") == "REPLACE"
-        self.add(bucket, key, stored.content, arguments["Metadata"] if is_replaced else stored.metadata)
+
+        replaces_metadata = arguments.get("MetadataDirective") == "REPLACE"
+        metadata = arguments["Metadata"] if replaces_metadata else stored.metadata
+        self.add(bucket, key, stored.content, metadata)
 
     def get_object(self, **request):
         content = self._find(request, "GetObject", "NoSuchKey").content

@@ -7,11 +7,11 @@ from datetime import timedelta
 
 
 class FakeClock:
-    """The port Clock; a sleep returns at once and the time has passed.
+    """The port ``Clock``. A sleep advances the time and returns at once.
 
     Attributes:
-        slept: The sleeps, in seconds.
-        on_advance: Called after each step of time, so that a test's world can go on meanwhile.
+        slept: The duration of each sleep, in seconds.
+        on_advance: Called whenever the time has advanced, so that a test can change things during a sleep.
     """
 
     def __init__(self, now: float = 1_700_000_000.0) -> None:
@@ -29,12 +29,12 @@ class FakeClock:
         return self._now - self._started_at
 
     def sleep(self, seconds: float) -> None:
-        """Let that time pass."""
+        """Record the sleep, and advance the time."""
         self.slept.append(seconds)
         self.advance(timedelta(seconds=seconds))
 
     def advance(self, by: timedelta) -> None:
-        """Let that time pass."""
+        """Advance the time, and call ``on_advance``."""
         if by < timedelta(0):
             raise ValueError(f"time goes forward, not by {by}")
         self._now += by.total_seconds()

@@ -1,4 +1,4 @@
-"""EC2 and an event bus in memory, and boto3's clients, for the lab's model of Auto Scaling."""
+"""EC2 and an event bus in memory, on which the lab's model of Auto Scaling can run without a server."""
 
 from __future__ import annotations
 
@@ -47,23 +47,24 @@ class FakeInstance:
         return self.state == "running"
 
 
-class _Client:
-    """What all clients of boto3 have."""
+class _SinglePageClient:
+    """Gives a fake client boto3's paginators. Every response fits on one page."""
 
     def get_paginator(self, call: str) -> Any:
         return SimpleNamespace(paginate=lambda **request: [getattr(self, call)(**request)])
 
 
-class FakeEc2(dict[InstanceId, FakeInstance], _Client):
-    """All instances there ever were; three zones; one launch template.
+class FakeEc2(dict[InstanceId, FakeInstance], _SinglePageClient):
+    """All instances by ID, including terminated ones. The account has three zones and one launch template.
 
     Attributes:
         latest: The newest version of the launch template.
-        image_id: What its versions name as their image.
+        image_id: The image in every version of the launch template.
         disrupted: The zones in which EC2 neither describes nor launches instances.
-        forgotten: The instances that EC2 no longer knows: it forgets them within an hour of their end.
-        next_ip: The address of the next instance, once; by default the lowest that is free.
-        on_new_volume: Called with an instance's id when it boots from a new root volume.
+        forgotten: The instances that EC2 no longer describes. Real EC2 forgets an instance within an hour of its
+            termination.
+        next_ip: The address of the next instance only. By default, an instance gets the lowest free address.
+        on_new_volume: Called with an instance's ID when it boots from a new root volume.
     """
 
     def __init__(self, clock: Clock) -> None:
@@ -76,10 +77,10 @@ class FakeEc2(dict[InstanceId, FakeInstance], _Client):
         self.next_ip: str | None = None
         self.on_new_volume: Callable[[str], None] = lambda _: None
 
-    # What Auto Scaling asks: lab.local_aws.autoscaling.ports.Fleet
+    # Calls from Auto Scaling: lab.local_aws.autoscaling.ports.Fleet
 
     def subnets(self, subnet_ids: list[str]) -> list[Subnet]:
-        subnets = [Subnet(each, f"us-east-1{each[-1]}") for each in subnet_ids]
+        subnets = [Subnet(subnet_id, f"us-east-1{subnet_id[-1]}") for subnet_id in subnet_ids]
         return [subnet for subnet in subnets if subnet.zone not in self.disrupted]
 
     def template(self, specification: Mapping[str, Any]) -> dict[str, str]:
@@ -93,7 +94,8 @@ class FakeEc2(dict[InstanceId, FakeInstance], _Client):
         return self.image_id
 
     def launch(self, group: Group, subnet: Subnet, launch_template: dict[str, str]) -> Launched:
-        instance_id, ip = InstanceId(f"i-{len(self) + 1:04x}"), self.next_ip or self._free_ip()
+        instance_id = InstanceId(f"i-{len(self) + 1:04x}")
+        ip = self.next_ip or self._free_ip()
         self[instance_id] = FakeInstance(instance_id, ip, self._clock.now(), subnet.zone, group.name)
         self.next_ip = None
         return Launched(instance_id, self.image_id, "t4g.micro", launch_template)
@@ -111,7 +113,7 @@ class FakeEc2(dict[InstanceId, FakeInstance], _Client):
     def impaired(self, instance_id: str) -> bool:
         return not self[InstanceId(instance_id)].passes_status_checks
 
-    # What the controller asks
+    # Calls from the controller: boto3's client for EC2
 
     def describe_instances(
         self,
@@ -126,15 +128,18 @@ class FakeEc2(dict[InstanceId, FakeInstance], _Client):
         """
         self._refuse_unknown(InstanceIds or [], "DescribeInstances")
         self._refuse_disrupted(InstanceIds, "DescribeInstances")
-        filters = {each["Name"]: each["Values"] for each in Filters or []}
-        wanted = InstanceIds or filters.pop("instance-id", list(self))
+
+        filters = {entry["Name"]: entry["Values"] for entry in Filters or []}
+        instance_ids = InstanceIds or filters.pop("instance-id", list(self))
+        instances = [self[instance_id] for instance_id in instance_ids if self._knows(instance_id)]
         for name, values in filters.items():
-            wanted = [i for i in wanted if getattr(self[i], _FILTERED_ATTRIBUTES[name]) in values]
-        return {"Reservations": [{"Instances": [_shown(self[i]) for i in wanted if self._knows(i)]}]}
+            instances = [instance for instance in instances if getattr(instance, _FILTERED_ATTRIBUTES[name]) in values]
+        return {"Reservations": [{"Instances": [_describe(instance) for instance in instances]}]}
 
     def describe_instance_status(self, *, InstanceIds: list[InstanceId]) -> dict[str, Any]:  # noqa: N803
         self._refuse_disrupted(InstanceIds, "DescribeInstanceStatus")
-        return {"InstanceStatuses": [_status_checks(self[i]) for i in InstanceIds if self[i].is_up]}
+        instances = [self[instance_id] for instance_id in InstanceIds]
+        return {"InstanceStatuses": [_status_checks(instance) for instance in instances if instance.is_up]}
 
     def describe_instance_types(self, *, InstanceTypes: list[str]) -> dict[str, Any]:  # noqa: N803
         return {"InstanceTypes": [{"InstanceType": name, "MemoryInfo": {"SizeInMiB": 4096}} for name in InstanceTypes]}
@@ -148,41 +153,48 @@ class FakeEc2(dict[InstanceId, FakeInstance], _Client):
             ]
         }
 
-    def _refuse_unknown(self, named: list[InstanceId], call: str) -> None:
-        if unknown := [i for i in named if not self._knows(i)]:
-            text = f"ID{'s' * (len(unknown) > 1)} '{', '.join(unknown)}' do{'es' * (len(unknown) == 1)} not exist"
-            message = f"The instance {text}"
-            raise ClientError({"Error": {"Code": "InvalidInstanceID.NotFound", "Message": message}}, call)
+    def _refuse_unknown(self, instance_ids: list[InstanceId], call: str) -> None:
+        unknown = [instance_id for instance_id in instance_ids if not self._knows(instance_id)]
+        if not unknown:
+            return
+
+        if len(unknown) == 1:
+            message = f"The instance ID '{unknown[0]}' does not exist"
+        else:
+            message = f"The instance IDs '{', '.join(unknown)}' do not exist"
+        raise ClientError({"Error": {"Code": "InvalidInstanceID.NotFound", "Message": message}}, call)
 
     def _knows(self, instance_id: InstanceId) -> bool:
         return instance_id in self and instance_id not in self.forgotten
 
-    def _refuse_disrupted(self, named: list[InstanceId] | None, call: str) -> None:
-        zones = {self[i].zone for i in named} if named else self.disrupted
+    def _refuse_disrupted(self, instance_ids: list[InstanceId] | None, call: str) -> None:
+        zones = {self[instance_id].zone for instance_id in instance_ids} if instance_ids else self.disrupted
         if zones & self.disrupted:
             raise ClientError({"Error": {"Code": "Unavailable", "Message": "The zone is disrupted."}}, call)
 
     def _free_ip(self) -> str:
-        taken = {i.private_ip for i in self.values() if i.state != "terminated"}
-        return next(ip for ip in (f"10.0.0.{n}" for n in range(4, 255)) if ip not in taken)
+        taken = {instance.private_ip for instance in self.values() if instance.state != "terminated"}
+        addresses = (f"10.0.0.{host}" for host in range(4, 255))
+        return next(address for address in addresses if address not in taken)
 
 
 def _status_checks(instance: FakeInstance) -> dict[str, Any]:
-    own = instance.system_status if instance.passes_status_checks else "impaired"
-    return {"InstanceStatus": {"Status": own}, "SystemStatus": {"Status": instance.system_status}}
+    instance_status = instance.system_status if instance.passes_status_checks else "impaired"
+    return {"InstanceStatus": {"Status": instance_status}, "SystemStatus": {"Status": instance.system_status}}
 
 
-def _shown(instance: FakeInstance) -> dict[str, Any]:
-    address = {"PrivateIpAddress": instance.private_ip} if instance.state != "terminated" else {}
-    return {
+def _describe(instance: FakeInstance) -> dict[str, Any]:
+    description = {
         "InstanceId": instance.instance_id,
         "State": {"Name": instance.state},
         "LaunchTime": datetime.fromtimestamp(instance.launched_at, UTC),
-        **address,
     }
+    if instance.state != "terminated":
+        description["PrivateIpAddress"] = instance.private_ip
+    return description
 
 
-class AutoScalingClient(_Client):
+class AutoScalingClient(_SinglePageClient):
     """Looks like boto3's client, and calls the simulated Auto Scaling directly."""
 
     def __init__(self, scaling: AutoScaling) -> None:
@@ -191,7 +203,7 @@ class AutoScalingClient(_Client):
     def __getattr__(self, call: str) -> Any:
         operation = "".join(word.capitalize() for word in call.split("_"))
 
-        def called(**request: object) -> dict[str, Any]:
+        def call_operation(**request: object) -> dict[str, Any]:
             try:
                 response = OPERATIONS[operation](self._scaling, request)
             except ApiError as error:
@@ -202,12 +214,12 @@ class AutoScalingClient(_Client):
                     entry["StartTime"] = datetime.fromtimestamp(entry["StartTime"], UTC)
             return response
 
-        return called
+        return call_operation
 
 
 @dataclass
 class RecordingOutbox:
-    """Keeps what Auto Scaling sends: lab.local_aws.autoscaling.ports.Outbox."""
+    """Records what Auto Scaling sends. It implements ``lab.local_aws.autoscaling.ports.Outbox``."""
 
     events: list[dict[str, Any]] = field(default_factory=list)
     transitions: list[dict[str, Any]] = field(default_factory=list)
@@ -220,7 +232,7 @@ class RecordingOutbox:
 
 
 def auto_scaling(clock: Clock, ec2: FakeEc2, outbox: RecordingOutbox, pace: Pace) -> AutoScaling:
-    """Return an account's Auto Scaling without a group."""
+    """Return the lab's model of Auto Scaling for an account that has no group yet."""
     numbers = itertools.count(1)
     return AutoScaling(
         fleet=ec2,

@@ -29,7 +29,7 @@ class FakeGateway:
     Attributes:
         login_queue_s: How long a login waits for other clients' logins, by process.
         has_root_certificate: Whether the functions can get a certificate for etcd's user root.
-        certificate_uses: How often they have got one.
+        certificate_uses: How often the functions have requested that certificate.
     """
 
     def __init__(self, etcd: FakeEtcd) -> None:
@@ -85,8 +85,9 @@ class FakeGateway:
             if status.is_learner:
                 raise refusal(NOT_FOR_LEARNERS)
             # A login is a quorum read and a write.
-            if 2 * self._etcd.write_s(process.name) + self.login_queue_s.get(process.name, 0) >= timeout_s:
-                raise _timeout(path)
+            login_s = 2 * self._etcd.write_s(process.name) + self.login_queue_s.get(process.name, 0)
+            if login_s >= timeout_s:
+                raise _timeout_error(path)
             return {"token": "token"}
 
         if not has_token and not status.is_learner:
@@ -97,7 +98,7 @@ class FakeGateway:
 
         assert path == "/v3/cluster/member/list"
         if status.members is None:
-            raise _timeout(path)
+            raise _timeout_error(path)
         return {"header": header, "members": [_member_fields(member) for member in status.members]}
 
     def _call_grpc(self, endpoint: str, method: str, _request: bytes, *, timeout_s: float, **_: Any) -> Iterator[bytes]:
@@ -110,11 +111,11 @@ class FakeGateway:
 
         assert method == "Cluster/MemberList"
         if status.members is None:
-            raise _timeout(method)
+            raise _timeout_error(method)
         yield encode(header) + b"".join(encode(0, _encode_member(member)) for member in status.members)
 
 
-def _timeout(request: str) -> EtcdError:
+def _timeout_error(request: str) -> EtcdError:
     return EtcdError(f"POST {request}: TimeoutError: timed out", timed_out=True)
 
 

@@ -1,6 +1,6 @@
-"""An Auto Scaling group in memory: the shipped adapter on the lab's model of Auto Scaling, without a wire.
+"""An Auto Scaling group in memory: the shipped adapter calls the lab's model of Auto Scaling directly.
 
-AWS acts in ``advance()`` only, so that a test decides when.
+AWS acts only in ``advance()``, so the test decides when that happens.
 
     group = FakeGroup(clock, desired=3)
     group.advance()  # three instances in Pending:Wait at 10.0.0.4, .5, .6
@@ -26,18 +26,18 @@ from .fake_clock import FakeClock
 from .fake_ec2 import SUBNETS, TEMPLATE, AutoScalingClient, FakeEc2, RecordingOutbox, auto_scaling
 
 HOOKS = {Transition.LAUNCHING: "etcd-launch", Transition.TERMINATING: "etcd-terminate"}
-_PASS_BY_THEMSELVES = {State.PENDING, State.PENDING_PROCEED, State.TERMINATING}
+_TRANSIENT_STATES = {State.PENDING, State.PENDING_PROCEED, State.TERMINATING}
 
 
 class FakeGroup(AutoScalingInstanceGroup):
-    """The port InstanceGroup.
+    """The port ``InstanceGroup``.
 
-    ``fail_next`` makes any call of the port fail, by the name of its method.
+    ``fail_next`` takes the name of a method of the port, and makes its next call fail. ``calls`` counts the calls.
 
     Attributes:
-        api: boto3's client, for whatever else an operator does.
-        instances: All instances, terminated ones too.
-        pace: How long AWS takes. By default, no time.
+        api: boto3's client for Auto Scaling, with which a test can act as an operator.
+        instances: All instances, including terminated ones.
+        pace: How long AWS takes for each step. By default, it takes no time.
         completed: The completions that found an active lifecycle action, in order.
     """
 
@@ -62,6 +62,7 @@ class FakeGroup(AutoScalingInstanceGroup):
             ],
         )
         self.retains_abandoned = True
+
         self.completed: list[tuple[InstanceId, Transition, Result]] = []
         self._frozen: Group | None = None
         self._failures = Failures()
@@ -79,78 +80,79 @@ class FakeGroup(AutoScalingInstanceGroup):
 
     @property
     def retains_abandoned(self) -> bool:
-        """Whether an abandoned termination keeps its instance: the group's lifecycle policy."""
+        """Whether the group's lifecycle policy retains an instance whose termination hook was abandoned."""
         return self._group.retains
 
     @retains_abandoned.setter
     def retains_abandoned(self, retains: bool) -> None:
-        triggers = {"TerminateHookAbandon": "retain" if retains else "terminate"}
-        self.api.update_auto_scaling_group(
-            AutoScalingGroupName=self.name, InstanceLifecyclePolicy={"RetentionTriggers": triggers}
-        )
+        action = "retain" if retains else "terminate"
+        policy = {"RetentionTriggers": {"TerminateHookAbandon": action}}
+        self.api.update_auto_scaling_group(AutoScalingGroupName=self.name, InstanceLifecyclePolicy=policy)
 
-    # What a test, or AWS itself, does
+    # Actions of operators and of AWS
 
     def launch(self, *, private_ip: str | None = None) -> InstanceId:
         """Launch an instance beyond the desired capacity, as an instance refresh does."""
         self.instances.next_ip = private_ip
         subnet, *_ = self.instances.subnets(self._group.subnets)
         template = self.instances.template(TEMPLATE)
-        made = self._aws.lifecycle.launch(self._group, subnet, template, self._clock.now(), cause="a refresh")
+        instance = self._aws.lifecycle.launch(self._group, subnet, template, self._clock.now(), cause="a refresh")
         self._settle()
-        return InstanceId(made.instance_id)
+        return InstanceId(instance.instance_id)
 
     def terminate(self, instance_id: InstanceId) -> None:
-        """Have the group terminate an instance: the hook holds it first."""
+        """Terminate an instance through the group, so that it waits in the termination hook."""
         with self._failures.during("terminate"):
             super().terminate(instance_id)
             self._settle()
 
     def enter_standby(self, instance_id: InstanceId, *, is_replaced: bool = False) -> None:
-        """Have an operator put an instance on standby. The desired capacity sinks by one, or the group replaces it."""
+        """Put an instance on standby. Unless the group is to replace it, the desired capacity decreases by one."""
         self.api.enter_standby(
             AutoScalingGroupName=self.name, InstanceIds=[instance_id], ShouldDecrementDesiredCapacity=not is_replaced
         )
 
     def exit_standby(self, instance_id: InstanceId) -> None:
-        """Have an operator put an instance back into service. The desired capacity grows by one."""
+        """Put an instance back into service. The desired capacity increases by one."""
         self.api.exit_standby(AutoScalingGroupName=self.name, InstanceIds=[instance_id])
 
     def protect(self, instance_id: InstanceId) -> None:
-        """Have an operator protect an instance from scale-in."""
+        """Protect an instance from scale-in."""
         self.api.set_instance_protection(
             AutoScalingGroupName=self.name, InstanceIds=[instance_id], ProtectedFromScaleIn=True
         )
 
     def launch_before_terminating(self) -> None:
-        """Have the group terminate an unhealthy instance only when its replacement is in service."""
+        """Let the group terminate an unhealthy instance only when its replacement is in service."""
         policy = {"MinHealthyPercentage": 100, "MaxHealthyPercentage": 110}
         self.api.update_auto_scaling_group(AutoScalingGroupName=self.name, InstanceMaintenancePolicy=policy)
 
     def lose(self, instance_id: InstanceId) -> None:
-        """Have a host die automatically; the group notices when AWS next ``advance()``s."""
+        """Let an instance's host die. The group notices that at the next ``advance()``."""
         self.instances[instance_id].state = "terminated"
 
     def advance(self) -> None:
-        """Let AWS do all that it would do by now: end, time out, replace, scale out and in."""
+        """Let AWS do everything that is due: terminations, timeouts, replacements and scaling."""
         for _ in range(3):  # one tick to notice, one to act, and one to enter the hook
             self._aws.tick()
 
     def freeze(self) -> None:
-        """Have reads answer what is true now until ``thaw()``: AWS's reads may be stale."""
+        """Let ``read`` return the current state until ``thaw()``, because AWS's responses can be stale."""
         self._frozen = super().read(())
 
     def thaw(self) -> None:
-        """Have reads answer the truth again."""
+        """Let ``read`` return the actual state again."""
         self._frozen = None
 
     def held(self, transition: Transition) -> list[InstanceId]:
-        """Return the instances whose lifecycle action of that kind is active."""
-        return [InstanceId(i.instance_id) for i in self._group.instances if HOOKS[transition] in i.actions]
+        """Return the instances that wait in the hook of this transition."""
+        hook = HOOKS[transition]
+        return [InstanceId(instance.instance_id) for instance in self._group.instances if hook in instance.actions]
 
     def in_service(self) -> list[InstanceId]:
         """Return the instances that are InService."""
-        return [InstanceId(i.instance_id) for i in self._group.instances if i.state is State.IN_SERVICE]
+        instances = self._group.instances
+        return [InstanceId(instance.instance_id) for instance in instances if instance.state is State.IN_SERVICE]
 
     def images(self) -> set[str]:
         """Return the images that the group's instances run."""
@@ -169,15 +171,21 @@ class FakeGroup(AutoScalingInstanceGroup):
     def read(self, also: Collection[InstanceId]) -> Group:
         """Return the group as it is, or as it was when frozen."""
         with self._failures.during("read"):
-            truth, frozen = super().read(also), self._frozen
-            if frozen is None:
-                return truth
-            return replace(frozen, elsewhere={i: truth.ec2_state(i) for i in also if frozen.find(i) is None})
+            actual = super().read(also)
+            if self._frozen is None:
+                return actual
+
+            elsewhere = {
+                instance_id: actual.ec2_state(instance_id)
+                for instance_id in also
+                if self._frozen.find(instance_id) is None
+            }
+            return replace(self._frozen, elsewhere=elsewhere)
 
     def complete(
         self, instance_id: InstanceId, transition: Transition, result: Result, *, has_failed_to_join: bool = False
     ) -> None:
-        """Complete a lifecycle action; without an active one nothing happens."""
+        """Complete a lifecycle action. Without an active action, nothing happens."""
         with self._failures.during("complete"):
             if instance_id in self.held(transition):
                 self.completed.append((instance_id, transition, result))
@@ -190,12 +198,12 @@ class FakeGroup(AutoScalingInstanceGroup):
             return super().lifecycle_actions()
 
     def heartbeat(self, instance_id: InstanceId, transition: Transition) -> None:
-        """Restart a lifecycle action's timeout; without an active one nothing happens."""
+        """Restart a lifecycle action's timeout. Without an active action, nothing happens."""
         with self._failures.during("heartbeat"):
             super().heartbeat(instance_id, transition)
 
     def mark_unhealthy(self, instance_id: InstanceId) -> None:
-        """Have the instance replaced at the next ``advance()``."""
+        """Mark an instance as unhealthy. The group replaces it at the next ``advance()``."""
         with self._failures.during("mark_unhealthy"):
             super().mark_unhealthy(instance_id)
 
@@ -216,7 +224,7 @@ class FakeGroup(AutoScalingInstanceGroup):
     def _settle(self) -> None:
         """Move instances through the states that take no time."""
         for instance in list(self._group.instances):
-            while instance.state in _PASS_BY_THEMSELVES:
+            while instance.state in _TRANSIENT_STATES:
                 state = instance.state
                 self._aws.lifecycle.step(self._group, instance, self._clock.now())
                 if instance.state is state:  # ``pace`` gives this state a duration

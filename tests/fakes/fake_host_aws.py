@@ -1,4 +1,4 @@
-"""A loopback HTTP server that answers like IMDSv2, Parameter Store and Auto Scaling, from a script."""
+"""The AWS that the agent sees: a loopback HTTP server for IMDSv2, Parameter Store and Auto Scaling."""
 
 from __future__ import annotations
 
@@ -15,28 +15,38 @@ from xml.sax.saxutils import escape
 INSTANCE = "i-0a1b2c3d"
 ADDRESS = "10.0.0.4"
 TOKEN = "imds-token"
+_AUTO_SCALING_NAMESPACE = "http://autoscaling.amazonaws.com/doc/2011-01-01/"
 
 
 @dataclass
 class Scripted:
-    """One HTTP answer; `drip_s` sends a byte of it every so many seconds."""
+    """A prepared HTTP response.
+
+    Attributes:
+        drip_s: The pause before each byte of the body, to simulate a slow server.
+    """
 
     status: int
     body: bytes
     drip_s: float = 0.0
 
 
+def json_response(document: object, status: int = 200) -> Scripted:
+    return Scripted(status, json.dumps(document).encode())
+
+
 def parameter(value: str) -> Scripted:
-    return Scripted(
-        200, json.dumps({"Parameter": {"Name": "n", "Type": "String", "Value": value, "Version": 1}}).encode()
-    )
+    """Return a response of GetParameter."""
+    return json_response({"Parameter": {"Name": "n", "Type": "String", "Value": value, "Version": 1}})
 
 
 def ssm_error(code: str, status: int = 400, message: str = "") -> Scripted:
-    return Scripted(status, json.dumps({"__type": code, "message": message}).encode())
+    """Return an error of Parameter Store. Secrets Manager uses the same format."""
+    return json_response({"__type": code, "message": message}, status)
 
 
 def tags_page(tags: list[tuple[str, str, str]], next_token: str = "") -> Scripted:
+    """Return a response of DescribeTags. Each tag consists of a group's name, a key and a value."""
     members = "".join(_tag_xml(*tag) for tag in tags)
     return _page("DescribeTags", f"<Tags>{members}</Tags>", next_token)
 
@@ -55,24 +65,33 @@ def _tag_xml(group: str, key: str, value: str) -> str:
 
 
 def _page(operation: str, content: str, next_token: str) -> Scripted:
-    more = f"<NextToken>{next_token}</NextToken>" if next_token else ""
-    body = (
-        f'<{operation}Response xmlns="http://autoscaling.amazonaws.com/doc/2011-01-01/">'
-        f"<{operation}Result>{content}{more}</{operation}Result></{operation}Response>"
-    )
+    if next_token:
+        content += f"<NextToken>{next_token}</NextToken>"
+    result = f"<{operation}Result>{content}</{operation}Result>"
+    body = f'<{operation}Response xmlns="{_AUTO_SCALING_NAMESPACE}">{result}</{operation}Response>'
     return Scripted(200, body.encode())
 
 
 def tags_error(code: str, status: int) -> Scripted:
-    namespace = "http://autoscaling.amazonaws.com/doc/2011-01-01/"
-    return Scripted(
-        status, f'<ErrorResponse xmlns="{namespace}"><Error><Code>{code}</Code></Error></ErrorResponse>'.encode()
-    )
+    """Return an error of Auto Scaling."""
+    body = f'<ErrorResponse xmlns="{_AUTO_SCALING_NAMESPACE}"><Error><Code>{code}</Code></Error></ErrorResponse>'
+    return Scripted(status, body.encode())
 
 
 @dataclass
 class FakeAws:
-    """Gives the answers of a script in order, and repeats the last one."""
+    """Responds to the agent's requests from scripts. Each script repeats its last response.
+
+    Attributes:
+        ssm: The script of Parameter Store.
+        tags: The script of Auto Scaling.
+        document: The instance identity document.
+        raw_document: Bytes to send in place of ``document``.
+        tokens: How many more IMDSv2 tokens are issued.
+        roleless: How many more requests for the instance's role get a 404.
+        requests: The method, path, headers and body of each request so far.
+        url: The address of the server. ``FakeAwsServer`` sets it.
+    """
 
     ssm: list[Scripted] = field(default_factory=lambda: [ssm_error("ParameterNotFound")])
     tags: list[Scripted] = field(default_factory=lambda: [groups_page([])])
@@ -84,21 +103,24 @@ class FakeAws:
     roleless: int = 0
     requests: list[tuple[str, str, dict[str, str], str]] = field(default_factory=list)
     url: str = ""
-    tls_url: str = ""
 
     def paths(self) -> list[str]:
+        """Return each request as a string such as ``GET /path``."""
         return [f"{method} {path}" for method, path, _, _ in self.requests]
 
     def posts(self) -> list[tuple[dict[str, str], str]]:
+        """Return the headers and the body of each POST request."""
         return [(headers, body) for method, _, headers, body in self.requests if method == "POST"]
 
     def answer(self, method: str, path: str, headers: dict[str, str], body: str) -> Scripted:
         self.requests.append((method, path, headers, body))
         if method == "PUT" and path == "/latest/api/token":
             self.tokens -= 1
-            return Scripted(200 if self.tokens >= 0 else 403, TOKEN.encode())
+            status = 200 if self.tokens >= 0 else 403
+            return Scripted(status, TOKEN.encode())
         if path.startswith("/latest/"):
             return self._metadata(path, headers)
+
         script = self.ssm if "x-amz-target" in headers else self.tags
         return script.pop(0) if len(script) > 1 else script[0]
 
@@ -107,21 +129,25 @@ class FakeAws:
             return Scripted(401, b"<html>IMDSv1 is off</html>")
         if path == "/latest/dynamic/instance-identity/document":
             return Scripted(200, self.raw_document or json.dumps(self.document).encode())
-        if path.endswith("/security-credentials/") and self.roleless:
-            self.roleless -= 1
-        elif path.endswith("/security-credentials/"):
-            return Scripted(200, b"etcd-role")
-        elif path.endswith("/security-credentials/etcd-role"):
+        if path.endswith("/security-credentials/"):
+            return self._role_name()
+        if path.endswith("/security-credentials/etcd-role"):
             keys = {"AccessKeyId": "ROLEKEY", "SecretAccessKey": "s", "Token": "session", "Code": "Success"}
-            return Scripted(200, json.dumps({**keys, "Expiration": "2099-01-01T00:00:00Z"}).encode())
+            return json_response(keys | {"Expiration": "2099-01-01T00:00:00Z"})
         return Scripted(404, b"")
+
+    def _role_name(self) -> Scripted:
+        if self.roleless:
+            self.roleless -= 1
+            return Scripted(404, b"")
+        return Scripted(200, b"etcd-role")
 
 
 class FakeAwsHandler(BaseHTTPRequestHandler):
     """Hands every request to the FakeAws of its server."""
 
     protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True  # head and body are two writes, and 40 ms apart with it
+    disable_nagle_algorithm = True  # otherwise the body follows the headers only after 40 ms
     fake: FakeAws
     stopping: threading.Event
 
@@ -145,15 +171,17 @@ class FakeAwsHandler(BaseHTTPRequestHandler):
     def _serve(self) -> None:
         body = self.rfile.read(int(self.headers.get("Content-Length") or 0)).decode()
         headers = {key.lower(): value for key, value in self.headers.items()}
-        answer = self.fake.answer(self.command, self.path, headers, body)
-        self.send_response(answer.status)
-        self.send_header("Content-Length", str(len(answer.body)))
+        response = self.fake.answer(self.command, self.path, headers, body)
+
+        self.send_response(response.status)
+        self.send_header("Content-Length", str(len(response.body)))
         self.end_headers()
-        if not answer.drip_s:
-            self.wfile.write(answer.body)
+        if not response.drip_s:
+            self.wfile.write(response.body)
             return
-        for byte in answer.body:
-            if self.stopping.wait(answer.drip_s):
+
+        for byte in response.body:
+            if self.stopping.wait(response.drip_s):
                 return
             self.wfile.write(bytes([byte]))
 
@@ -169,9 +197,11 @@ class FakeAwsServer:
         self._server.block_on_close = False
         if tls:
             self._server.socket = tls.wrap_socket(self._server.socket, server_side=True, do_handshake_on_connect=False)
+
         self._thread = threading.Thread(target=self._server.serve_forever, kwargs={"poll_interval": 0.02}, daemon=True)
         self._thread.start()
-        fake.url = f"{'https' if tls else 'http'}://127.0.0.1:{self._server.server_port}"
+        scheme = "https" if tls else "http"
+        fake.url = f"{scheme}://127.0.0.1:{self._server.server_port}"
 
     def close(self) -> None:
         self._stopping.set()
@@ -181,4 +211,5 @@ class FakeAwsServer:
 
 
 def form(body: str) -> dict[str, str]:
+    """Parse the body of a request to Auto Scaling."""
     return {key: values[0] for key, values in parse_qs(body).items()}

@@ -1,4 +1,4 @@
-"""etcd without sockets: keeps state, and follows the rules that the contract suite shows real etcd to follow.
+"""etcd's API in memory. tests/contract checks that it behaves like real etcd.
 
     etcd = FakeEtcd()
     etcd.form({"i-1": "http://10.0.0.1:2380", "i-2": "http://10.0.0.2:2380", "i-3": "http://10.0.0.3:2380"})
@@ -6,7 +6,7 @@
     etcd.start("i-4", "http://10.0.0.4:2380")
     etcd.catch_up("i-4")
 
-A process is named after its instance; its endpoint is ``http://<host of its peer URL>:2379``.
+A process is named after its instance. Its endpoint is ``http://<host of its peer URL>:2379``.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from etcd_aws_cluster.core.facts.model import DataHash, EtcdAlarm, Member, Membe
 from etcd_aws_cluster.core.ports import Clock
 from etcd_aws_cluster.etcd.v3 import NO_LEADER
 from etcd_aws_cluster.etcd.wire import with_error
-from tests.fakes import etcd_rules as rules_
+from tests.fakes import etcd_rules
 from tests.fakes.etcd_hosts import (
     CONTROLLER,
     MAX_OPEN_FILES,
@@ -35,31 +35,33 @@ from tests.fakes.etcd_hosts import (
 from tests.fakes.etcd_rules import Rules, Voters, refuses_addition, refuses_promotion, refuses_removal
 
 HEALTH_INTERVAL_S = 5.0
+"""How long a peer must have been connected before etcd counts it for a membership change."""
 READ_TIMEOUT_S = 2.0
 """How long the functions wait for a response."""
 _USED_BYTES = 20_000
 
 
 def refusal(message: str) -> EtcdError:
-    """Return the error for an answer of etcd with this message."""
+    """Return the error that the client raises when etcd responds with this message."""
     return EtcdError(f"the fake etcd answered: {message}", message)
 
 
 class FakeEtcd(EtcdHosts):
-    """Port ``EtcdApi``, with as many clusters as are formed.
+    """The port ``EtcdApi``, for any number of clusters. The port describes its methods.
 
     Args:
-        version: Its release: see ``Rules``.
-        speaks_v2: Whether it is asked by the members API v2, which has no learners and hardly gives reasons; 2.x has no
-            other.
-        clock: If given, changes are refused until all have been connected for 5 s, and ids depend on the second.
-        catches_up_at_once: A joiner needs no ``catch_up``.
+        version: The etcd release. See ``Rules`` for the differences.
+        clock: If given, membership changes are rejected until the members have been connected for 5 s, and a new
+            member's ID depends on the second.
+        catches_up_at_once: A new member needs no call of ``catch_up``.
+        speaks_v2: Whether requests use the v2 members API, which has no learners and few error messages. etcd 2.x
+            has no other API.
 
     Attributes:
         changes: Every change that took effect, in order.
-        alarms: Those that members have raised.
-        free_bytes: How much free space is in the database file of each process.
-        sends_snapshot: The processes that a client reads a snapshot from.
+        alarms: The alarms that members have raised.
+        free_bytes: The free space in the database file of each process.
+        sends_snapshot: The processes from which a client is reading a snapshot.
     """
 
     def __init__(
@@ -84,22 +86,27 @@ class FakeEtcd(EtcdHosts):
         self._failures: dict[str, list[bool]] = {}
 
     def fail_next(self, call: str, *, after_applying: bool = False) -> None:
-        """Lose the answer of the next ``call``, a method of the port, with or without its effect."""
+        """Fail the next call of the port's method. With ``after_applying``, only the response is lost."""
         self._failures.setdefault(call, []).append(after_applying)
 
     def read(self, endpoint: str, timeout_s: float = READ_TIMEOUT_S) -> MemberStatus:
-        """Answer like one member. A quorum read waits for the writes before it, for at most ``timeout_s``."""
+        """Return one member's status. A quorum read waits for the writes before it, for at most ``timeout_s``."""
         try:
             process, cluster = self._reach(endpoint)
         except EtcdError as error:
             return with_error(MemberStatus(endpoint=endpoint), error)
-        if self._takes_failure("read") is not None:
+        if self._pop_failure("read") is not None:
             return MemberStatus(endpoint=endpoint, error="the answer was lost")
+
         member = cluster.members.get(process.member_id)
         is_learner = member is not None and member.is_learner
         is_in_time = self.quorum_read_s(process.name) < timeout_s
         has_list = is_in_time and process.is_caught_up and member is not None and not is_learner
-        listed = tuple(cluster.members[i] for i in sorted(cluster.members))
+        # A release without learners lists its members even when it has no quorum.
+        has_unproven_list = not has_list and not self.rules.has_learners and member is not None
+        members = tuple(cluster.members[member_id] for member_id in sorted(cluster.members))
+        free_bytes = self.free_bytes.get(process.name)
+
         status = MemberStatus(
             endpoint=endpoint,
             cluster_id=cluster.cluster_id,
@@ -109,13 +116,13 @@ class FakeEtcd(EtcdHosts):
             raft_index=process.applied_index,
             revision=1 + len(cluster.data),
             is_learner=is_learner,
-            members=listed if has_list else None,
-            unproven_members=None if has_list or self.rules.has_learners or member is None else listed,
+            members=members if has_list else None,
+            unproven_members=members if has_unproven_list else None,
             supports_learners=self.rules.has_learners,
             version=self.version,
             storage_version=self.version,
-            database_bytes=_USED_BYTES + self.free_bytes[process.name] if process.name in self.free_bytes else None,
-            used_bytes=_USED_BYTES if process.name in self.free_bytes else None,
+            database_bytes=None if free_bytes is None else _USED_BYTES + free_bytes,
+            used_bytes=None if free_bytes is None else _USED_BYTES,
             alarms=frozenset(self.alarms) or None,
         )
         if has_list or is_learner:
@@ -128,20 +135,23 @@ class FakeEtcd(EtcdHosts):
         process, cluster = self._reach_voter(endpoint)
         if as_learner and not self.rules.has_learners:
             raise EtcdError(f"etcd {self.version} has no learners")
-        self._refuse(refuses_addition(self.rules, self._voters(process, cluster), as_learner=as_learner))
+        self._raise_refusal(refuses_addition(self.rules, self._count_voters(process, cluster), as_learner=as_learner))
+
         member_id = self._new_id(cluster, peer_url)
-        member = Member(member_id=member_id, name="", peer_urls=(peer_url,), is_learner=as_learner)
+        new_member = Member(member_id=member_id, name="", peer_urls=(peer_url,), is_learner=as_learner)
 
         def apply() -> bool:
-            self._refuse(rules_.MEMBER_NOT_FOUND if member_id in cluster.removed else None)
-            if any(m.member_id == member_id or peer_url in m.peer_urls for m in cluster.members.values()):
-                raise refusal(rules_.PEER_URL_TAKEN)
-            if as_learner and any(m.is_learner for m in cluster.members.values()):
-                raise refusal(rules_.TOO_MANY_LEARNERS)
-            cluster.members[member_id] = member
+            if member_id in cluster.removed:
+                self._raise_refusal(etcd_rules.MEMBER_NOT_FOUND)
+            members = cluster.members.values()
+            if any(member.member_id == member_id or peer_url in member.peer_urls for member in members):
+                raise refusal(etcd_rules.PEER_URL_TAKEN)
+            if as_learner and any(member.is_learner for member in members):
+                raise refusal(etcd_rules.TOO_MANY_LEARNERS)
+            cluster.members[member_id] = new_member
             return True
 
-        self._commit("add_member", process, apply, str(member))
+        self._commit("add_member", process, apply, str(new_member))
 
     def promote_member(self, endpoint: str, member_id: MemberId) -> None:
         process, cluster = self._reach_voter(endpoint)
@@ -154,12 +164,12 @@ class FakeEtcd(EtcdHosts):
                 # A follower keeps asking the leader, because it does not recognize the error for a removed id.
                 raise EtcdError(f"{member_id:x} was removed")
             if member is None:
-                raise refusal(rules_.MEMBER_NOT_FOUND)
+                raise refusal(etcd_rules.MEMBER_NOT_FOUND)
             if not member.is_learner:
                 return False
             if member_id not in cluster.in_sync:
-                raise refusal(rules_.NOT_IN_SYNC)
-            self._refuse(refuses_promotion(self.rules, self._voters(process, cluster)))
+                raise refusal(etcd_rules.NOT_IN_SYNC)
+            self._raise_refusal(refuses_promotion(self.rules, self._count_voters(process, cluster)))
             cluster.members[member_id] = replace(member, is_learner=False)
             return True
 
@@ -184,14 +194,15 @@ class FakeEtcd(EtcdHosts):
         if self._is_v2:
             raise EtcdError(f"etcd {self.version} has no such call")
         if cluster.leader_id != process.member_id:
-            raise refusal(rules_.NOT_LEADER)
-        if target not in {v.member_id for v in cluster.voters}:
-            raise refusal(rules_.BAD_TRANSFEREE)
+            raise refusal(etcd_rules.NOT_LEADER)
+        if target not in {voter.member_id for voter in cluster.voters}:
+            raise refusal(etcd_rules.BAD_TRANSFEREE)
 
         def apply() -> bool:
             successor = self._process_of(cluster, target)
             is_reached = successor is not None and math.isfinite(self.write_s(successor.name))
-            if target not in self._acting(cluster) or not is_reached:
+            is_active = any(voter.member_id == target for voter in self._active_voters(cluster))
+            if not is_active or not is_reached:
                 raise EtcdError(f"{target:x} does not take over")
             self.lead(cluster, target)
             return True
@@ -200,7 +211,9 @@ class FakeEtcd(EtcdHosts):
 
     def fragment(self, cluster: RaftCluster, *, free_bytes: int) -> None:
         """Leave free space in the database files of all members."""
-        self.free_bytes |= {p.name: free_bytes for p in self.processes.values() if p.cluster is cluster}
+        for process in self.processes.values():
+            if process.cluster is cluster:
+                self.free_bytes[process.name] = free_bytes
 
     def defragment(self, endpoint: str) -> None:
         process, _ = self._reach_voter(endpoint)
@@ -215,7 +228,6 @@ class FakeEtcd(EtcdHosts):
         self._reach_voter(endpoint)
 
     def hash_data(self, endpoint: str, revision: int = 0) -> DataHash:
-        """Return the checksum of a member's data; see the port."""
         process, cluster = self._reach_voter(endpoint)
         if self._is_v2 or self.version < "3.5":
             raise EtcdError(f"etcd {self.version} has no such call")
@@ -225,12 +237,11 @@ class FakeEtcd(EtcdHosts):
         return DataHash(1 + len(cluster.data), 0, process.damage)
 
     def read_metrics(self, endpoint: str) -> MemberMetrics:
-        """Return what a member has counted; see the port."""
         process, cluster = self._reach(endpoint)
         metrics = MemberMetrics(
             wal_syncs=0,
             slow_wal_syncs=0,
-            lineage=f"{process.started}-{process.copies}",
+            lineage=f"{process.start_event}-{process.received_snapshots}",
             compactions=len(process.compacted),
             compact_revision=cluster.compact_revision,
             quota_bytes=self.quota_bytes,
@@ -239,7 +250,7 @@ class FakeEtcd(EtcdHosts):
         if self.time is None or self.version.startswith("2."):
             return metrics
 
-        self.count()
+        self.update_counters()
         counters = process.counters
         return replace(
             metrics,
@@ -257,100 +268,139 @@ class FakeEtcd(EtcdHosts):
         )
 
     def compact(self) -> None:
-        """Have all members remove old revisions, and remember a checksum. While an alarm is armed, none does."""
-        for cluster in () if self.alarms else self.clusters:
+        """Let all members remove old revisions and store a checksum. etcd does not compact while an alarm is armed."""
+        if self.alarms:
+            return
+
+        for cluster in self.clusters:
             cluster.compact_revision += 1
             for process in self.processes.values():
                 if process.cluster is cluster and process.is_ready and process.is_caught_up:
                     process.compacted.append(DataHash(cluster.compact_revision, 0, process.damage))
 
     def write(self, text: str) -> bool:
-        """Have a client write something; return whether that is acknowledged."""
+        """Write to the first cluster whose leader accepts writes, and return whether the write was acknowledged."""
+        cluster = self._writable_cluster()
         is_read_only = any(alarm.kind in {"CORRUPT", "NOSPACE"} for alarm in self.alarms)
-        leaders = (self._process_of(cluster, cluster.leader_id) for cluster in self.clusters)
-        led = next((leader.cluster for leader in leaders if leader and math.isfinite(self.write_s(leader.name))), None)
-        if is_read_only or led is None:
+        if is_read_only or cluster is None:
             return False
-        led.data |= {text}
+
+        cluster.data |= {text}
         return True
 
     def close(self) -> None:
         """Do nothing, because this fake has no connections."""
 
     def arm_alarm(self, endpoint: str, alarm: EtcdAlarm) -> None:
-        """Raise an alarm, of a member or not; see the port."""
         self._reach_voter(endpoint)
         self.alarms.add(alarm)
 
     def disarm_alarm(self, endpoint: str, alarm: EtcdAlarm) -> None:
-        """Forget an alarm; see the port."""
         self._reach_voter(endpoint)
         self.alarms.discard(alarm)
 
+    def _writable_cluster(self) -> RaftCluster | None:
+        for cluster in self.clusters:
+            leader = self._process_of(cluster, cluster.leader_id)
+            if leader and math.isfinite(self.write_s(leader.name)):
+                return cluster
+        return None
+
     def _new_id(self, cluster: RaftCluster, peer_url: str) -> MemberId:
+        """Derive a new member's ID from the current second, as etcd does. Without a clock, use a counter."""
         self._serial += 1
-        return MemberId(id_of(cluster.token, peer_url, str(int(self._now()) if self._clock else self._serial)))
+        salt = int(self._now()) if self._clock else self._serial
+        return MemberId(id_of(cluster.token, peer_url, str(salt)))
 
-    def _refuse(self, why: str | None) -> None:
-        if why:
-            raise refusal(rules_.V2_REJECTION if self._is_v2 else why)
+    def _raise_refusal(self, message: str | None) -> None:
+        """Raise the error for a message, if there is one. The v2 API hides the message."""
+        if message is None:
+            return
+        if self._is_v2:
+            raise refusal(etcd_rules.V2_REJECTION)
+        raise refusal(message)
 
-    def _voters(self, process: FakeEtcdProcess, cluster: RaftCluster) -> Voters:
+    def _count_voters(self, process: FakeEtcdProcess, cluster: RaftCluster) -> Voters:
         voters = cluster.voters
-        return Voters(len(voters), sum(v.name != "" for v in voters), self._connected_to(process, cluster))
+        return Voters(
+            total=len(voters),
+            started=sum(voter.name != "" for voter in voters),
+            connected=sum(self._has_stable_connection(process, cluster, voter.member_id) for voter in voters),
+        )
 
     def _reach(self, endpoint: str) -> tuple[FakeEtcdProcess, RaftCluster]:
-        here = [p for p in self.processes.values() if endpoint_of(p.peer_url) == endpoint and p.is_running]
-        if not here or here[0].cluster is None:
+        """Return the process that responds at an endpoint and its cluster, or raise the error that a client gets."""
+        running = [
+            process
+            for process in self.processes.values()
+            if endpoint_of(process.peer_url) == endpoint and process.is_running
+        ]
+        if not running or running[0].cluster is None:
             raise EtcdError(f"{endpoint}: connection refused", symptom=Symptom.REFUSED)
-        if here[0].is_unreachable or here[0].is_accept_queue_full or self.is_cut(here[0].name, CONTROLLER):
+
+        process = running[0]
+        if process.is_unreachable or process.is_accept_queue_full or self.is_cut(process.name, CONTROLLER):
             raise EtcdError(f"{endpoint}: no connection", symptom=Symptom.UNREACHABLE)
-        if here[0].is_hung or not here[0].is_ready or here[0].open_files >= MAX_OPEN_FILES:
+        if process.is_hung or not process.is_ready or process.open_files >= MAX_OPEN_FILES:
             raise EtcdError(f"{endpoint}: no answer", timed_out=True)
-        return here[0], here[0].cluster
+        return process, process.cluster
 
     def _reach_voter(self, endpoint: str) -> tuple[FakeEtcdProcess, RaftCluster]:
         process, cluster = self._reach(endpoint)
         member = cluster.members.get(process.member_id)
         if member is not None and member.is_learner:
-            raise refusal(rules_.NOT_FOR_LEARNERS)
+            raise refusal(etcd_rules.NOT_FOR_LEARNERS)
         return process, cluster
 
-    def _connected_to(self, process: FakeEtcdProcess, cluster: RaftCluster) -> int:
-        """Return how many voters the process has been connected to for long enough, itself included."""
-        now, wait_s = self._now(), HEALTH_INTERVAL_S if self._clock else 0.0
-        return sum(
-            v.member_id == process.member_id
-            or (
-                (other := self._process_of(cluster, v.member_id)) is not None
-                and self.hears(process, other)
-                and now - max(other.connected_at, process.connected_at) >= wait_s
-            )
-            for v in cluster.voters
-        )
+    def _has_stable_connection(self, process: FakeEtcdProcess, cluster: RaftCluster, member_id: MemberId) -> bool:
+        """Whether the process is that member, or has been connected to it for ``HEALTH_INTERVAL_S``."""
+        if member_id == process.member_id:
+            return True
+
+        peer = self._process_of(cluster, member_id)
+        if peer is None or not self.hears(process, peer):
+            return False
+
+        connected_s = self._now() - max(peer.connected_at, process.connected_at)
+        required_s = HEALTH_INTERVAL_S if self._clock else 0.0
+        return connected_s >= required_s
 
     def _check_removal(self, process: FakeEtcdProcess, cluster: RaftCluster, member_id: MemberId) -> None:
-        left = [v.name != "" for v in cluster.voters if v.member_id != member_id]
-        other = self._process_of(cluster, member_id)
-        is_down = member_id != process.member_id and (other is None or not self.hears(process, other))
-        now = self._voters(process, cluster)
-        self._refuse(refuses_removal(self.rules, now, left=len(left), left_started=sum(left), is_down=is_down))
+        remaining = [voter for voter in cluster.voters if voter.member_id != member_id]
+        target = self._process_of(cluster, member_id)
+        is_down = member_id != process.member_id and (target is None or not self.hears(process, target))
+        message = refuses_removal(
+            self.rules,
+            self._count_voters(process, cluster),
+            left=len(remaining),
+            left_started=sum(voter.name != "" for voter in remaining),
+            is_down=is_down,
+        )
+        self._raise_refusal(message)
 
-    def _takes_failure(self, call: str) -> bool | None:
+    def _pop_failure(self, call: str) -> bool | None:
         """Consume the next injected failure of ``call``. Return its ``after_applying``, or None if there is none."""
-        waiting = self._failures.get(call)
-        return waiting.pop(0) if waiting else None
+        pending = self._failures.get(call)
+        return pending.pop(0) if pending else None
 
-    def _commit(self, call: str, process: FakeEtcdProcess, apply: Callable[[], bool], what: str) -> None:
-        after_applying = self._takes_failure(call)
+    def _commit(self, call: str, process: FakeEtcdProcess, apply: Callable[[], bool], subject: str) -> None:
+        """Commit a change through a member, unless it has no quorum or the test has injected a failure.
+
+        Args:
+            apply: Makes the change, and returns whether anything has changed.
+            subject: What ``changes`` shows after the name of the call.
+        """
+        after_applying = self._pop_failure(call)
         cluster = process.cluster
         if after_applying is False:
             raise EtcdError(f"{call}: lost on the way", timed_out=True)
         if cluster is None or math.isinf(self.write_s(process.name)):
             raise EtcdError(f"{call}: no quorum answered in time", timed_out=True)
+
         if apply():
-            self.changes.append(f"{call} {what}")
+            self.changes.append(f"{call} {subject}")
         cluster.index += 1
         self._settle()
+
         if after_applying:
             raise EtcdError(f"{call}: the answer was lost", timed_out=True)

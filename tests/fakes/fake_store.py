@@ -21,11 +21,12 @@ parse_record = lru_cache(maxsize=1024)(ClusterRecord.from_json)
 
 
 class Parameters(UserDict[str, str]):
-    """Texts by name, and boto3's calls for them. What was written before is kept in ``versions``, oldest first.
+    """Parameter values by name, with the calls of boto3's client for Parameter Store.
 
     Attributes:
-        now: Epoch seconds at which the next parameter is written.
+        now: The time that the next write gets, in epoch seconds.
         changes: The number of writes and deletions.
+        versions: All values of each parameter, the oldest first.
     """
 
     def __init__(self) -> None:
@@ -47,19 +48,23 @@ class Parameters(UserDict[str, str]):
         super().__delitem__(name)
 
     def get_parameters(self, *, Names: list[str]) -> dict[str, Any]:  # noqa: N803 - boto3's
-        found = []
-        for wanted in Names:
-            name, _, version = wanted.removeprefix("/").partition(":")
-            if name in self:
-                number = int(version or len(self.versions[name]))
-                parameter = {
-                    "Name": f"/{name}",
-                    "Value": self.versions[name][number - 1],
-                    "Version": number,
-                    "LastModifiedDate": datetime.fromtimestamp(self._written_at[name, number], UTC),
-                }
-                found.append(parameter | ({"Selector": f":{version}"} if version else {}))
-        return {"Parameters": found}
+        parameters = []
+        for reference in Names:
+            name, _, version = reference.removeprefix("/").partition(":")
+            if name not in self:
+                continue
+
+            number = int(version or len(self.versions[name]))
+            parameter = {
+                "Name": f"/{name}",
+                "Value": self.versions[name][number - 1],
+                "Version": number,
+                "LastModifiedDate": datetime.fromtimestamp(self._written_at[name, number], UTC),
+            }
+            if version:
+                parameter["Selector"] = f":{version}"
+            parameters.append(parameter)
+        return {"Parameters": parameters}
 
     def put_parameter(self, *, Name: str, Value: str, Overwrite: bool, Type: str, Tier: str, Description: str = ""):  # noqa: N803
         assert len(Description) <= 1024, "AWS's limit"
@@ -77,7 +82,7 @@ class Parameters(UserDict[str, str]):
 
 
 class FailingParameters:
-    """boto3's calls, some of which fail. Their names: see ``FakeStore``."""
+    """boto3's client for Parameter Store, with injected failures. ``FakeStore`` lists the names of the calls."""
 
     def __init__(self, parameters: Parameters, failures: Failures) -> None:
         self._parameters = parameters
@@ -88,22 +93,36 @@ class FailingParameters:
             return self._parameters.get_parameters(**request)
 
     def put_parameter(self, **request: Any) -> dict[str, Any]:
-        name = request["Name"]
-        call = {"/record": "write", "/initial-cluster": "write_initial_cluster"}.get(name)
-        with self._failures.during(call or ("conclude" if name.endswith(OUTCOME) else "claim")):
+        with self._failures.during(_write_call(request["Name"])):
             return self._parameters.put_parameter(**request)
 
 
-class FakeStore(SsmRecordStore):
-    """The port RecordStore.
+def _write_call(parameter_name: str) -> str:
+    """Return the name under which ``fail_next`` and ``calls`` know a write of this parameter."""
+    if parameter_name == "/record":
+        return "write"
+    if parameter_name == "/initial-cluster":
+        return "write_initial_cluster"
+    if parameter_name.endswith(OUTCOME):
+        return "conclude"
+    return "claim"
 
-    Calls that can be made to fail: ``read``, and writing the claim (``claim``), the outcome (``conclude``), the record
-    (``write``) and the plain list (``write_initial_cluster``).
+
+class FakeStore(SsmRecordStore):
+    """The port ``RecordStore``.
+
+    ``fail_next`` makes one of these calls fail, and ``calls`` counts them:
+
+    - ``read``: any read.
+    - ``write``: a write of the record.
+    - ``write_initial_cluster``: a write of the plain member list.
+    - ``conclude``: a write of a claim's outcome.
+    - ``claim``: a write of a claim, or of any other parameter.
 
     Attributes:
-        parameters: By name, without the prefix: ``record``, ``initial-cluster``, ``generations/1``,
+        parameters: The values by name, without the prefix: ``record``, ``initial-cluster``, ``generations/1``,
             ``generations/1/outcome``.
-        ssm: What the adapter calls.
+        ssm: The client that the adapter calls.
     """
 
     def __init__(self) -> None:
@@ -113,16 +132,16 @@ class FakeStore(SsmRecordStore):
         self.calls = self._failures.calls
         self.ssm = FailingParameters(self.parameters, self._failures)
         super().__init__(ssm=self.ssm, prefix="")  # type: ignore[arg-type]
-        self._truth = SsmRecordStore(ssm=self.parameters, prefix="")  # type: ignore[arg-type]
+        self._store_without_failures = SsmRecordStore(ssm=self.parameters, prefix="")  # type: ignore[arg-type]
         self._parsed_record: ClusterRecord | None = None
         self._parsed_after_changes = 0
 
     @property
     def record(self) -> ClusterRecord | None:
-        """The stored record: the newest that is not a stale write."""
+        """The newest record that is not a stale write. Reading it never fails, and is not counted in ``calls``."""
         # Simulations read it in each second, and parsing it takes longer than the rest of that second.
         if self._parsed_after_changes != self.parameters.changes:
-            self._parsed_record = self._truth.read().record
+            self._parsed_record = self._store_without_failures.read().record
             self._parsed_after_changes = self.parameters.changes
         return self._parsed_record
 

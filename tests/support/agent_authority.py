@@ -18,7 +18,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from etcd_aws_agent.render import MEMBER_CN
 
 HOUR_S = 3600.0
-BOTH = (ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH)
+_SERVER_AND_CLIENT = (ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH)
 
 
 def new_key() -> ec.EllipticCurvePrivateKey:
@@ -27,7 +27,11 @@ def new_key() -> ec.EllipticCurvePrivateKey:
 
 @dataclass
 class Authority:
-    """Issues any certificate, also invalid ones. With `root` it is an intermediate CA."""
+    """Issues any certificate, including invalid ones.
+
+    Attributes:
+        root: The CA that has signed this CA's certificate. Without it, the certificate is self-signed.
+    """
 
     name: str = "ca"
     key: ec.EllipticCurvePrivateKey = field(default_factory=new_key)
@@ -35,6 +39,7 @@ class Authority:
 
     @cached_property
     def pem(self) -> str:
+        """The CA's own certificate."""
         issuer = self.root or self
         builder = _builder(_name(self.name), _name(issuer.name), self.key.public_key(), -HOUR_S, 1000 * HOUR_S)
         builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
@@ -48,9 +53,9 @@ class Authority:
         *,
         since_s: float = -HOUR_S,
         until_s: float = 10 * HOUR_S,
-        usages: Sequence[x509.ObjectIdentifier] = BOTH,
+        usages: Sequence[x509.ObjectIdentifier] = _SERVER_AND_CLIENT,
     ) -> str:
-        """Return a certificate (PEM) whose times are relative to now."""
+        """Return a certificate in PEM format. It is valid from ``since_s`` to ``until_s`` seconds from now."""
         builder = _builder(_name(name), _name(self.name), public_key, since_s, until_s)
         if addresses:
             names = [x509.IPAddress(ipaddress.ip_address(address)) for address in addresses]
@@ -58,13 +63,13 @@ class Authority:
         builder = builder.add_extension(x509.ExtendedKeyUsage(list(usages)), critical=False)
         return _pem(builder.sign(self.key, hashes.SHA256()))
 
-    def answer(self, request: str, addresses: Sequence[str], **changes: float) -> str:
-        """Return a certificate for the key of a certificate request."""
-        asked = x509.load_pem_x509_csr(request.encode())
-        assert asked.is_signature_valid
-        public_key = asked.public_key()
+    def sign_request(self, csr_pem: str, addresses: Sequence[str], **validity: float) -> str:
+        """Return a member's certificate for the key in a certificate request."""
+        csr = x509.load_pem_x509_csr(csr_pem.encode())
+        assert csr.is_signature_valid
+        public_key = csr.public_key()
         assert isinstance(public_key, ec.EllipticCurvePublicKey)
-        return self.issue(public_key, MEMBER_CN, addresses, **changes)  # type: ignore[arg-type]
+        return self.issue(public_key, MEMBER_CN, addresses, **validity)
 
 
 def key_pem(key: ec.EllipticCurvePrivateKey) -> str:
