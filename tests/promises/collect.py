@@ -1,6 +1,7 @@
 """Prints what the sources in the current folder promise to users, as ``subject: word word ...``.
 
-``comparison.collect`` runs it on any sources. It calls nothing in AWS.
+``comparison.collect`` runs this program with the current sources, or with the sources of a release. It does not call
+AWS. Each collector imports the product itself, so that importing ``LOSSES`` loads none of it.
 """
 
 from __future__ import annotations
@@ -72,19 +73,37 @@ LOSSES: Mapping[str, str] = {
     "AWS::SQS::Queue": "Users would lose the queue to which their own tools write.",
     "AWS::SecretsManager::Secret": "Users would lose the CA, and with it all certificates.",
 }
-"""What is collected, by the first word of its subject, and what happens if it goes.
+"""What would happen to users if a promise were broken, by the first word of its subject.
 
-For ``iam`` and ``warning`` it is the other way round: actions and warnings may go, but none may be added.
-CloudFormation deletes a resource whose logical id is gone, and replaces it if one of ``_FIXED`` changes.
+``iam`` and ``warning`` work the other way round: actions and warnings may be removed, but none may be added.
+CloudFormation deletes a resource whose logical ID is gone, and replaces it if one of ``_IMMUTABLE_PROPERTIES`` changes.
 """
+
 # "Update requires: Replacement" in https://docs.aws.amazon.com/AWSCloudFormation/latest/TemplateReference/
-_FIXED = (
-    *("AlarmName", "AutoScalingGroupName", "AvailabilityZone", "BucketName", "CidrBlock", "DashboardName", "FifoQueue"),
-    *("FifoTopic", "FunctionName", "GroupDescription", "GroupName", "LifecycleHookName", "LogGroupName", "Name"),
-    *("Path", "QueueName", "RoleName", "TopicName"),
+_IMMUTABLE_PROPERTIES = (
+    "AlarmName",
+    "AutoScalingGroupName",
+    "AvailabilityZone",
+    "BucketName",
+    "CidrBlock",
+    "DashboardName",
+    "FifoQueue",
+    "FifoTopic",
+    "FunctionName",
+    "GroupDescription",
+    "GroupName",
+    "LifecycleHookName",
+    "LogGroupName",
+    "Name",
+    "Path",
+    "QueueName",
+    "RoleName",
+    "TopicName",
 )
 
-_ACCOUNT, _REGION, _VPC = "111122223333", "eu-west-1", "vpc-0123456789abcdef0"
+_ACCOUNT = "111122223333"
+_REGION = "eu-west-1"
+_VPC = "vpc-0123456789abcdef0"
 _KMS_KEY = f"arn:aws:kms:{_REGION}:{_ACCOUNT}:key/11111111-2222-3333-4444-555555555555"
 _CLUSTERS: list[dict[str, Any]] = [
     {"cluster_name": "etcd"},
@@ -127,44 +146,56 @@ _CLUSTERS: list[dict[str, Any]] = [
 """Together they have each type of resource that the stack can create. The first one has the default settings."""
 
 Promises: TypeAlias = Iterator[tuple[str, Iterable[object]]]
-"""Subjects with their words. A subject may come several times."""
+"""Subjects with their words. A subject may occur several times."""
 
 
 def project() -> Promises:
-    """What users install, and the commands of a clone."""
-    parsed = tomllib.loads(Path("pyproject.toml").read_text(encoding="utf-8"))
-    extras = (f"[{extra}]" for extra in parsed["project"]["optional-dependencies"])
-    wheel = parsed["tool"]["hatch"]["build"]["targets"]["wheel"]
-    modules = {*(Path(folder).name for folder in wheel["packages"]), *wheel["force-include"].values()}
+    """The package that users install, and the make targets of a clone."""
+    pyproject = tomllib.loads(Path("pyproject.toml").read_text(encoding="utf-8"))
+    package = pyproject["project"]
+    extras = [f"[{extra}]" for extra in package["optional-dependencies"]]
+    wheel = pyproject["tool"]["hatch"]["build"]["targets"]["wheel"]
+    modules = {Path(folder).name for folder in wheel["packages"]} | set(wheel["force-include"].values())
     public_modules = modules & {"etcd_aws_cdk"}
-    yield "package", [parsed["project"]["name"], *extras, *parsed["project"]["scripts"], *public_modules]
-    targets = r"^(install|synth|acceptance|agent-image|demo|lab-\w+):"
-    yield "command make", re.findall(targets, Path("Makefile").read_text(encoding="utf-8"), re.MULTILINE)
+    yield "package", [package["name"], *extras, *package["scripts"], *public_modules]
+
+    public_targets = r"^(install|synth|acceptance|agent-image|demo|lab-\w+):"
+    yield "command make", re.findall(public_targets, Path("Makefile").read_text(encoding="utf-8"), re.MULTILINE)
 
 
 def settings() -> Promises:
     """The keys in cdk.json, which are also arguments of ``EtcdCluster``."""
-    import etcd_aws_cdk.settings.model as module  # noqa: PLC0415
     from etcd_aws_cdk.settings.deprecated import RENAMED  # noqa: PLC0415
+    from etcd_aws_cdk.settings.model import KEY_PREFIX, Settings  # noqa: PLC0415
 
-    fields = module.Settings.model_fields
-    old_names = RENAMED
-    for name, field in {**fields, **{old: fields[new] for old, new in old_names.items()}}.items():
+    fields = Settings.model_fields
+    renamed_fields = {old_name: fields[new_name] for old_name, new_name in RENAMED.items()}
+    for name, field in (fields | renamed_fields).items():
         default = json.dumps(field.default).strip('"')
         if name == "etcd_version":  # a newer patch release breaks no promise
             default = ".".join(default.split(".")[:2])
-        limits = [
-            f"{word}={getattr(limit, key)}"
-            for limit in field.metadata
-            for word, key in (("min", "ge"), ("max", "le"))
-            if hasattr(limit, key)
-        ]
+        limits = [f"{word}={value}" for word, value in _limits(field)]
+        patterns = [f"pattern={pattern}" for pattern in _patterns(field)]
+        yield f"setting {KEY_PREFIX}{name}", [f"default={default}", *limits, *patterns, *_choices(field)]
+
+
+def _limits(field: Any) -> Iterator[tuple[str, object]]:
+    for constraint in field.metadata:
+        if hasattr(constraint, "ge"):
+            yield "min", constraint.ge
+        if hasattr(constraint, "le"):
+            yield "max", constraint.le
+
+
+def _patterns(field: Any) -> Iterator[str]:
+    for constraint in field.metadata:
         # The pattern of the marker Spelled says what is rewritten, not what is accepted.
-        constraints = [each for each in field.metadata if not hasattr(each, "replacement")]
-        patterns = [each.pattern.replace(" ", r"\x20") for each in constraints if getattr(each, "pattern", None)]
-        choices = [each for each in get_args(field.annotation) if isinstance(each, str | int)]
-        words = [f"default={default}", *limits, *(f"pattern={each}" for each in patterns), *choices]
-        yield f"setting {module.KEY_PREFIX}{name}", words
+        if getattr(constraint, "pattern", None) and not hasattr(constraint, "replacement"):
+            yield constraint.pattern.replace(" ", r"\x20")
+
+
+def _choices(field: Any) -> list[object]:
+    return [choice for choice in get_args(field.annotation) if isinstance(choice, str | int)]
 
 
 def endpoints() -> Promises:
@@ -173,8 +204,10 @@ def endpoints() -> Promises:
     from etcd_aws_cdk.settings.rules import needed_endpoints  # noqa: PLC0415
 
     http: dict[str, Any] = {"etcd_client_scheme": "http", "etcd_peer_scheme": "http"}
-    for name, given in {"own": {}, "attached": {"attach": True}, "attached-http": {"attach": True, **http}}.items():
-        yield f"endpoints {name}", [f"needs={'+'.join(needed_endpoints(Settings(**given)))}"]
+    variants = {"own": {}, "attached": {"attach": True}, "attached-http": {"attach": True, **http}}
+    for name, arguments in variants.items():
+        services = needed_endpoints(Settings(**arguments))
+        yield f"endpoints {name}", [f"needs={'+'.join(services)}"]
 
 
 def commands() -> Promises:
@@ -195,59 +228,79 @@ def commands() -> Promises:
 
 
 def _parser_of(main: Callable[[list[str]], object]) -> ArgumentParser:
-    stopped = patch.object(ArgumentParser, "parse_args", autospec=True, side_effect=SystemExit)
-    with stopped as parse, suppress(SystemExit):
+    """Run a program until it parses its arguments, and return its parser."""
+    exit_at_parsing = patch.object(ArgumentParser, "parse_args", autospec=True, side_effect=SystemExit)
+    with exit_at_parsing as parse_args, suppress(SystemExit):
         main([])
-    parser: ArgumentParser = parse.call_args.args[0]
-    return parser
+    return parse_args.call_args.args[0]
 
 
-def _options(name: str, parser: ArgumentParser) -> Promises:
+def _options(command: str, parser: ArgumentParser) -> Promises:
     words: list[str] = []
-    needed: list[str] = []
+    required: list[str] = []
     for action in parser._actions:
         if isinstance(action, _SubParsersAction):
-            for word, subparser in action.choices.items():
-                yield from _options(f"{name} {word}", subparser)
+            for subcommand, subparser in action.choices.items():
+                yield from _options(f"{command} {subcommand}", subparser)
             return
-        if not isinstance(action, _HelpAction) and action.help != SUPPRESS:
-            options = action.option_strings or [action.dest]
-            words += [*options, *(f"{options[-1]}={choice}" for choice in action.choices or ())]
-            needed += options[-1:] if action.required else []
-    yield f"command {name}", [*words, f"needs={'+'.join(needed)}"]
+        if isinstance(action, _HelpAction) or action.help == SUPPRESS:
+            continue
+
+        names = action.option_strings or [action.dest]
+        words += names
+        words += [f"{names[-1]}={choice}" for choice in action.choices or ()]
+        if action.required:
+            required.append(names[-1])
+    yield f"command {command}", [*words, f"needs={'+'.join(required)}"]
 
 
-def answers() -> Promises:
-    """What programs read: JSON from the command, and what its function answers to commands that are installed."""
+def json_outputs() -> Promises:
+    """The JSON that the command prints, and the list of backups that installed commands get from the function."""
     from etcd_aws.__main__ import main  # noqa: PLC0415
     from etcd_aws.client.functions import Function  # noqa: PLC0415
+
+    backups = _example_backups()
+    status = _example_status(backups)
+    for command, response in {"status": status, "plan": status, "backup --list": backups}.items():
+        with patch.object(Function, "invoke", return_value=response), redirect_stdout(StringIO()) as output:
+            main([*command.split(), "etcd", "--region", _REGION, "--output", "json"])
+        yield f"json etcd-aws {command}", _keys(json.loads(output.getvalue()))
+    yield "closed", [f"backups={'+'.join(sorted(backups[0]))}"]
+
+
+def _example_backups() -> list[Any]:
     from etcd_aws_cluster.buckets.snapshots import list_snapshots  # noqa: PLC0415
+
+    version = {"LastModified": datetime.fromtimestamp(0, UTC), "Key": "hourly.db", "VersionId": "1", "Size": 1}
+    s3 = MagicMock()
+    s3.get_paginator.return_value.paginate.return_value = [{"Versions": [version]}]
+    return list_snapshots(s3, "bucket")
+
+
+def _example_status(backups: list[Any]) -> dict[str, Any]:
+    """Return the status function's response for a paused cluster with these backups."""
     from etcd_aws_cluster.runtime.settings import FunctionSettings  # noqa: PLC0415
     from etcd_aws_cluster.status.backups import last_backup  # noqa: PLC0415
     from etcd_aws_cluster.status.function import describe  # noqa: PLC0415
     from tests.builders import NOW, a_view  # noqa: PLC0415
 
-    version = {"LastModified": datetime.fromtimestamp(0, UTC), "Key": "hourly.db", "VersionId": "1", "Size": 1}
-    s3 = MagicMock()
-    s3.get_paginator.return_value.paginate.return_value = [{"Versions": [version]}]
-    backups = list_snapshots(s3, "bucket")
     view = a_view()
     pause = _import_from_core("stored", "record").Pause(until=NOW + 60, reason="disk test")
     view = replace(view, stored=replace(view.stored, pause=pause))
-    policy = {"launch_hook_name": "", "terminate_hook_name": "", "policy": {}}
-    function = FunctionSettings.from_environment(
-        {"SETTINGS": json.dumps({"cluster_name": "etcd", "parameter_prefix": "/etcd", **policy})}
-    )
-    status = {**describe(view, function), "backup": last_backup(lambda: (backups[-1], backups[0]))}
-    for command, answer in {"status": status, "plan": status, "backup --list": backups}.items():
-        with patch.object(Function, "invoke", return_value=answer), redirect_stdout(StringIO()) as printed:
-            main([*command.split(), "etcd", "--region", _REGION, "--output", "json"])
-        yield f"json etcd-aws {command}", _keys(json.loads(printed.getvalue()))
-    yield "closed", [f"backups={'+'.join(sorted(backups[0]))}"]
+
+    variable = {
+        "cluster_name": "etcd",
+        "parameter_prefix": "/etcd",
+        "launch_hook_name": "",
+        "terminate_hook_name": "",
+        "policy": {},
+    }
+    function_settings = FunctionSettings.from_environment({"SETTINGS": json.dumps(variable)})
+    return {**describe(view, function_settings), "backup": last_backup(lambda: (backups[-1], backups[0]))}
 
 
 def stored() -> Promises:
-    """What is in Parameter Store and DNS, and what the agent writes on each instance."""
+    """The record in Parameter Store, the agent's peers file, and the DNS names."""
     from etcd_aws_agent.plan import Identity  # noqa: PLC0415
     from etcd_aws_agent.record import parse_record  # noqa: PLC0415
     from etcd_aws_agent.render import peers_file  # noqa: PLC0415
@@ -255,25 +308,33 @@ def stored() -> Promises:
     from etcd_aws_cluster.aws.route53 import Domain, wanted_records  # noqa: PLC0415
     from tests.builders import a_member, a_record, a_view  # noqa: PLC0415
 
-    record_module = _import_from_core("stored", "record")
-    existing = replace(a_record([a_member(n) for n in (1, 2, 3)]), previous_version=1, restored_at=1)
-    # Read from JSON, because the names of the record's fields differ between releases.
-    snapshot = {"key": "hourly.db", "version": "1", "requested_at": 1, "revision": 1}
-    document = json.loads(existing.to_json()) | {"state": "restoring", "snapshot": snapshot}
-    restoring = record_module.ClusterRecord.from_json(json.dumps(document))
-    parsed = [json.loads(record.to_json()) for record in (existing, restoring)]
-    yield "parameter record", sorted({key for record in parsed for key in _keys(record)})
-    yield "closed", [f"record.schema={parsed[0]['schema']}"]
-    states = sorted({parsed[1]["state"], *record_module.RecordState})
-    yield "closed", [f"record.state={'+'.join(states)}"]
+    members = [a_member(number) for number in (1, 2, 3)]
+    record = replace(a_record(members), previous_version=1, restored_at=1)
+    yield from _record_format(record)
 
-    me = Identity(instance_id=str(existing.members[0].instance), private_ip="10.0.0.1", region=_REGION)
+    identity = Identity(instance_id=str(record.members[0].instance), private_ip="10.0.0.1", region=_REGION)
     environ = {"CLUSTER_NAME": "etcd", "CERTIFICATE_SIGNER": "signer", "ETCD_PEER_CN_CHECK": "on"}
-    record = parse_record(existing.to_json(), parameter="record")
-    lines = peers_file(record, "existing", me, Settings(environ)).splitlines()
+    agent_record = parse_record(record.to_json(), parameter="record")
+    lines = peers_file(agent_record, "existing", identity, Settings(environ)).splitlines()
     yield "peers-file", (line.partition("=")[0] for line in lines)
-    records = wanted_records(a_view(), Domain("Z1", "etcd.internal", "owner"), ["http", "https"], 2379)
-    yield "dns", (f"{each['Name']}{each['Type']}" for each in records)
+
+    dns_records = wanted_records(a_view(), Domain("Z1", "etcd.internal", "owner"), ["http", "https"], 2379)
+    yield "dns", (f"{dns_record['Name']}{dns_record['Type']}" for dns_record in dns_records)
+
+
+def _record_format(record: Any) -> Promises:
+    """The keys, the schema and the states of a record, including the keys that it has only during a restore."""
+    record_module = _import_from_core("stored", "record")
+    existing = json.loads(record.to_json())
+
+    # Build the second record from JSON, because the names of the record's fields differ between releases.
+    snapshot = {"key": "hourly.db", "version": "1", "requested_at": 1, "revision": 1}
+    text = json.dumps(existing | {"state": "restoring", "snapshot": snapshot})
+    restoring = json.loads(record_module.ClusterRecord.from_json(text).to_json())
+
+    states = sorted({restoring["state"], *record_module.RecordState})
+    yield "parameter record", sorted({*_keys(existing), *_keys(restoring)})
+    yield "closed", [f"record.schema={existing['schema']}", f"record.state={'+'.join(states)}"]
 
 
 def _import_from_core(folder: str, name: str) -> ModuleType:
@@ -287,17 +348,17 @@ def _import_from_core(folder: str, name: str) -> ModuleType:
 def _keys(value: object, path: str = "") -> Iterator[str]:
     """Return the keys of a JSON document as the docs write them, such as ``members[].id``."""
     if isinstance(value, list):
-        for each in value:
-            yield from _keys(each, f"{path}[]")
+        for item in value:
+            yield from _keys(item, f"{path}[]")
     elif isinstance(value, dict):
-        for name, each in value.items():
+        for name, item in value.items():
             key = f"{path}.{name}".removeprefix(".")
             yield key
-            yield from _keys(each, key)
+            yield from _keys(item, key)
 
 
 def metrics() -> Promises:
-    """What users' own alarms and dashboards show."""
+    """The metrics in users' own alarms and dashboards, and the reasons of the controller's decisions."""
     from etcd_aws_cluster.api.metrics import Metric  # noqa: PLC0415
     from etcd_aws_cluster.api.names import METRICS_NAMESPACE  # noqa: PLC0415
 
@@ -338,7 +399,7 @@ def warnings() -> Promises:
     with_large_volume = _CLUSTERS[-1] | {"volume_gib": 200}
     changes = [(name, value) for name, field in Settings.model_fields.items() for value in _extreme_values(field)]
     for cluster, (name, value) in itertools.product((*_CLUSTERS, with_large_volume), changes):
-        context = {KEY_PREFIX + key: given for key, given in (cluster | {name: value}).items()}
+        context = {KEY_PREFIX + key: setting for key, setting in (cluster | {name: value}).items()}
         try:
             changed = read_settings(context)
         except SettingsError:
@@ -355,66 +416,94 @@ def _extreme_values(field: Any) -> list[object]:
     """Return a setting's limits, or all its choices."""
     if field.annotation is bool:
         return [False, True]
-    limits = [getattr(limit, key) for limit in field.metadata for key in ("ge", "le") if hasattr(limit, key)]
-    choices = [choice for choice in get_args(field.annotation) if isinstance(choice, str | int)]
-    return limits + choices
+    return [limit for _, limit in _limits(field)] + _choices(field)
 
 
 def templates() -> Promises:
-    """What CloudFormation compares when a stack is upgraded, and the construct."""
+    """What CloudFormation compares when a stack is upgraded, the hosts' files, and the construct."""
     import aws_cdk as cdk  # noqa: PLC0415
-    from aws_cdk import aws_ec2 as ec2  # noqa: PLC0415
-    from constructs import Construct  # noqa: PLC0415
 
-    from etcd_aws_cdk.parts.members import member_settings  # noqa: PLC0415
     from etcd_aws_cdk.settings.clusters import clusters_from_context  # noqa: PLC0415
-    from etcd_aws_cdk.stack import EtcdCluster, EtcdClusterStack  # noqa: PLC0415
-    from etcd_aws_cdk.user_data.host_files import host_files  # noqa: PLC0415
+    from etcd_aws_cdk.stack import EtcdClusterStack  # noqa: PLC0415
     from etcd_aws_cluster.api.names import stack_name  # noqa: PLC0415
 
-    context = json.loads(Path("cdk.json").read_text(encoding="utf-8"))["context"]
-    context = {key: value for key, value in context.items() if not key.startswith("etcd:")}  # init writes them there
-    context |= {
-        "aws:cdk:bundling-stacks": [],  # nothing is built
-        f"availability-zones:account={_ACCOUNT}:region={_REGION}": [f"{_REGION}{letter}" for letter in "abc"],
-        "etcd:clusters": _CLUSTERS,
-    }
+    context = _cdk_context()
     clusters = clusters_from_context(context)
     env = cdk.Environment(account=_ACCOUNT, region=_REGION)
     with tempfile.TemporaryDirectory() as folder:
         app = cdk.App(context=context, outdir=folder)
         for cluster in clusters:
             EtcdClusterStack(app, stack_name(cluster.cluster_name), settings=cluster, env=env)
-        shop = cdk.Stack(app, "Shop", env=env)
-        vpc = ec2.Vpc.from_vpc_attributes(
-            shop,
-            "Vpc",
-            vpc_id=_VPC,
-            availability_zones=[f"{_REGION}a"],
-            private_subnet_ids=["subnet-0123456789abcdef0"],
-        )
-        construct = EtcdCluster(shop, "Orders", vpc=vpc)
+        construct = _add_construct(cdk.Stack(app, "Shop", env=env))
+
         for stack in app.synth().stacks:
-            warned = (message for message in stack.messages if message.level.name == "WARNING")
-            yield f"warning {stack.id}", [_warning_id(message.entry.data) for message in warned]
-        for file in sorted(Path(folder).glob("*.template.json")):
-            template = json.loads(file.read_text(encoding="utf-8"))
-            yield from _template(file.name.partition(".")[0], template)
-            yield from _iam_actions(template["Resources"])
-        # The CDK CLI keeps the answers in the user's cdk.context.json under these keys.
-        missing = json.loads((Path(folder) / "manifest.json").read_text(encoding="utf-8")).get("missing", ())
-        yield "lookup", (each["key"] for each in missing)
-    files = host_files(clusters[0], architecture="arm64")
+            messages = [message for message in stack.messages if message.level.name == "WARNING"]
+            yield f"warning {stack.id}", [_warning_id(message.entry.data) for message in messages]
+        yield from _cloud_assembly(Path(folder))
+
+    yield from _hosts(clusters[0])
+    yield from _construct_api(construct)
+
+
+def _cdk_context() -> dict[str, Any]:
+    """Return the context in cdk.json, with ``_CLUSTERS`` in place of the settings that ``init`` may have written."""
+    context = json.loads(Path("cdk.json").read_text(encoding="utf-8"))["context"]
+    without_settings = {key: value for key, value in context.items() if not key.startswith("etcd:")}
+    return without_settings | {
+        "aws:cdk:bundling-stacks": [],  # nothing is built
+        f"availability-zones:account={_ACCOUNT}:region={_REGION}": [f"{_REGION}{letter}" for letter in "abc"],
+        "etcd:clusters": _CLUSTERS,
+    }
+
+
+def _add_construct(stack: Any) -> Any:
+    """Add an ``EtcdCluster`` to a user's own stack."""
+    from aws_cdk import aws_ec2 as ec2  # noqa: PLC0415
+
+    from etcd_aws_cdk.stack import EtcdCluster  # noqa: PLC0415
+
+    vpc = ec2.Vpc.from_vpc_attributes(
+        stack,
+        "Vpc",
+        vpc_id=_VPC,
+        availability_zones=[f"{_REGION}a"],
+        private_subnet_ids=["subnet-0123456789abcdef0"],
+    )
+    return EtcdCluster(stack, "Orders", vpc=vpc)
+
+
+def _cloud_assembly(folder: Path) -> Promises:
+    for file in sorted(folder.glob("*.template.json")):
+        template = json.loads(file.read_text(encoding="utf-8"))
+        yield from _template(file.name.partition(".")[0], template)
+        yield from _iam_actions(template["Resources"])
+
+    # The CDK CLI stores the results of lookups under these keys, in the user's cdk.context.json.
+    manifest = json.loads((folder / "manifest.json").read_text(encoding="utf-8"))
+    yield "lookup", (lookup["key"] for lookup in manifest.get("missing", ()))
+
+
+def _hosts(cluster: Any) -> Promises:
+    from etcd_aws_cdk.parts.members import member_settings  # noqa: PLC0415
+    from etcd_aws_cdk.user_data.host_files import host_files  # noqa: PLC0415
+
+    files = host_files(cluster, architecture="arm64")
     yield "host-file", (file.path for file in files if file.is_started or file.path.endswith("/agent.env"))
+
     # These are part of the launch template's logical id. A newer patch release of etcd is meant to replace members.
-    yield "launch-template settings", [_checksum(member_settings(clusters[0]) | {"etcd_version": ""})]
-    yield "construct", _arguments(EtcdCluster.__init__)
+    yield "launch-template settings", [_checksum(member_settings(cluster) | {"etcd_version": ""})]
+
+
+def _construct_api(construct: object) -> Promises:
+    """The construct's arguments, its public attributes, and the arguments of its methods."""
+    from constructs import Construct  # noqa: PLC0415
+
+    construct_class = type(construct)
+    yield "construct", _arguments(construct_class.__init__)
     for name in sorted(set(dir(construct)) - set(dir(Construct))):
         if not name.startswith("_"):
-            yield (
-                "construct",
-                [f".{name}", *(f".{name}({each})" for each in _arguments(getattr(EtcdCluster, name, None)))],
-            )
+            arguments = _arguments(getattr(construct_class, name, None))
+            yield "construct", [f".{name}", *(f".{name}({argument})" for argument in arguments)]
 
 
 def _warning_id(text: str) -> str:
@@ -428,31 +517,50 @@ def _checksum(document: object) -> str:
 
 
 def _arguments(function: object) -> list[str]:
-    """Return the names of a function's arguments; none if it is no function."""
-    found = inspect.signature(function).parameters.values() if inspect.isfunction(function) else ()
-    return [each.name for each in found if each.name != "self" and each.kind is not each.VAR_KEYWORD]
+    """Return the names of a function's arguments. Anything other than a function has none."""
+    if not inspect.isfunction(function):
+        return []
+    parameters = inspect.signature(function).parameters.values()
+    return [
+        parameter.name
+        for parameter in parameters
+        if parameter.name != "self" and parameter.kind is not parameter.VAR_KEYWORD
+    ]
 
 
 def _template(stack: str, template: Mapping[str, Any]) -> Promises:
+    outputs = template["Outputs"]
     yield "stack", [stack]
-    yield f"output {stack}", template["Outputs"]
-    yield "export", (each["Export"]["Name"] for each in template["Outputs"].values() if "Export" in each)
+    yield f"output {stack}", outputs
+    yield "export", (output["Export"]["Name"] for output in outputs.values() if "Export" in output)
     yield f"hook {stack}", re.findall(r'"LifecycleHookName": "([^"]+)"', json.dumps(template))
-    for name, resource in template["Resources"].items():
-        kind, properties = resource["Type"], resource.get("Properties", {})
-        fixed = [f"{key}={properties[key]}" for key in _FIXED if isinstance(properties.get(key), str | bool)]
-        if kind in LOSSES and (fixed or kind != "AWS::Lambda::Function"):  # users cannot rely on a generated name
-            yield f"{kind} {stack}", [f"{name}[{','.join(fixed)}]" if fixed else name]
-            kept = (key for key in ("DeletionPolicy", "UpdateReplacePolicy") if "Retain" in resource.get(key, ""))
-            yield f"{kind} {stack}", (f"{name}.{key}=Retain" for key in kept)
-        if kind == "AWS::AutoScaling::AutoScalingGroup":
-            yield f"tag {stack}", (f"{tag['Key']}={tag['Value']}" for tag in properties["Tags"])
-        if kind == "AWS::EC2::LaunchTemplate":
-            # test_member_replacement.py pins the user data, whose etcd release changes with each patch release.
-            data = {key: value for key, value in properties["LaunchTemplateData"].items() if key != "UserData"}
-            yield f"launch-template {stack}", [_checksum(data)]
-        if "Path" in properties:
-            yield "role-path", [properties["Path"]]
+    for logical_id, resource in template["Resources"].items():
+        yield from _resource(stack, logical_id, resource)
+
+
+def _resource(stack: str, logical_id: str, resource: Mapping[str, Any]) -> Promises:
+    kind = resource["Type"]
+    properties = resource.get("Properties", {})
+    immutable = [
+        f"{key}={properties[key]}" for key in _IMMUTABLE_PROPERTIES if isinstance(properties.get(key), str | bool)
+    ]
+    # Users cannot rely on a function whose name CloudFormation generates.
+    is_unnamed_function = kind == "AWS::Lambda::Function" and not immutable
+    if kind in LOSSES and not is_unnamed_function:
+        identity = f"{logical_id}[{','.join(immutable)}]" if immutable else logical_id
+        yield f"{kind} {stack}", [identity]
+        for policy in ("DeletionPolicy", "UpdateReplacePolicy"):
+            if "Retain" in resource.get(policy, ""):
+                yield f"{kind} {stack}", [f"{logical_id}.{policy}=Retain"]
+
+    if kind == "AWS::AutoScaling::AutoScalingGroup":
+        yield f"tag {stack}", (f"{tag['Key']}={tag['Value']}" for tag in properties["Tags"])
+    if kind == "AWS::EC2::LaunchTemplate":
+        # test_member_replacement.py pins the user data, whose etcd release changes with each patch release.
+        data = {key: value for key, value in properties["LaunchTemplateData"].items() if key != "UserData"}
+        yield f"launch-template {stack}", [_checksum(data)]
+    if "Path" in properties:
+        yield "role-path", [properties["Path"]]
 
 
 def _iam_actions(resources: Mapping[str, Any]) -> Promises:
@@ -494,9 +602,20 @@ def _role_name(logical_id: str) -> str:
     return "Dns" if name.startswith("Dns") else name
 
 
+_COLLECTORS = (project, settings, endpoints, commands, json_outputs, stored, metrics, thresholds, warnings, templates)
+
+
+def _print_promises() -> None:
+    words_by_subject: dict[str, list[str]] = {}
+    for collector in _COLLECTORS:
+        for subject, words in collector():
+            words_by_subject.setdefault(subject, []).extend(str(word).replace(" ", "_") for word in words)
+
+    for subject, words in words_by_subject.items():
+        unique_words = dict.fromkeys(words)
+        if unique_words:
+            print(f"{subject}: {' '.join(unique_words)}")  # noqa: T201
+
+
 if __name__ == "__main__":
-    found: dict[str, dict[str, None]] = {}
-    for part in (project, settings, endpoints, commands, answers, stored, metrics, thresholds, warnings, templates):
-        for subject, words in part():
-            found.setdefault(subject, {}).update(dict.fromkeys(str(word).replace(" ", "_") for word in words))
-    print("\n".join(f"{subject}: {' '.join(words)}" for subject, words in found.items() if words))  # noqa: T201
+    _print_promises()

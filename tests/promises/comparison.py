@@ -1,7 +1,9 @@
-"""The releases, what each of them promised, and what the current code does not keep of it.
+"""Compares what the releases have promised with what the current code provides.
 
-``released.txt`` names each release, and below it what was new then. That is written down when a version is
-released, because with the packages of later years its sources may give other templates, or none.
+A promise is a word of a subject: in ``setting etcd:size: default=3``, the word is ``default=3``.
+
+``released.txt`` lists each release with the promises that it added. They are recorded at the time of the release,
+because with newer packages its sources may synthesize other templates, or fail.
 """
 
 from __future__ import annotations
@@ -23,43 +25,49 @@ RELEASED = Path(__file__).with_name("released.txt")
 Promises = dict[str, list[str]]
 """The words of each subject."""
 
-_MAY_CHANGE = {
-    "min": lambda was, now: int(now) <= int(was),
-    "max": lambda was, now: int(now) >= int(was),
+_IS_COMPATIBLE = {
+    "min": lambda old, new: int(new) <= int(old),
+    "max": lambda old, new: int(new) >= int(old),
     "pattern": is_as_wide,
-    "needs": lambda was, now: {*now.split("+")} <= {"", *was.split("+")},
+    "needs": lambda old, new: set(new.split("+")) <= {"", *old.split("+")},
 }
-"""How the values of these words may change. All other words must stay as they are."""
+"""For words such as ``min=1``, whether a new value keeps the promise of the old value. Other words must not change."""
 
 
 def released() -> tuple[list[str], Promises]:
     """Return the released versions, the oldest first, and what they promised."""
-    found = parse(RELEASED.read_text(encoding="utf-8"))
-    return found.pop("release", []), found
+    promises = parse(RELEASED.read_text(encoding="utf-8"))
+    versions = promises.pop("release", [])
+    return versions, promises
 
 
 def parse(text: str) -> Promises:
-    """Read lines like ``subject: word word``. Indented lines continue the one before, and # begins a comment."""
-    found: Promises = {}
+    """Read lines like ``subject: word word``. An indented line continues the previous line, and # begins a comment."""
+    promises: Promises = {}
     for line in text.replace("\n  ", " ").splitlines():
         subject, colon, words = line.partition(": ")
         if colon and not line.startswith("#"):
-            found.setdefault(subject, []).extend(words.split())
-    return found
+            promises.setdefault(subject, []).extend(words.split())
+    return promises
 
 
-def lost(promised: Promises, now: Promises) -> Promises:
-    """Return the promises that are not kept. What is new breaks none."""
-    found = {key: [word for word in words if not _is_kept(word, now.get(key, []))] for key, words in promised.items()}
-    return {subject: words for subject, words in found.items() if words}
+def lost(promised: Promises, current: Promises) -> Promises:
+    """Return the promises that ``current`` does not keep. Additional words in ``current`` break no promise."""
+    losses: Promises = {}
+    for subject, words in promised.items():
+        current_words = current.get(subject, [])
+        lost_words = [word for word in words if not _is_kept(word, current_words)]
+        if lost_words:
+            losses[subject] = lost_words
+    return losses
 
 
-def broken(promised: Promises, now: Promises) -> Promises:
+def broken(promised: Promises, current: Promises) -> Promises:
     """Return the promises that are not kept, and the IAM actions and warnings that no release has had."""
-    losses = {subject: words for subject, words in lost(promised, now).items() if not _may_only_shrink(subject)}
+    losses = {subject: words for subject, words in lost(promised, current).items() if not _may_only_shrink(subject)}
     additions = {
         subject: words
-        for subject, words in lost(now, promised).items()
+        for subject, words in lost(current, promised).items()
         if _may_only_shrink(subject) and not _is_warning_of_new_setting(subject, promised)
     }
     return losses | additions
@@ -73,35 +81,49 @@ def _is_warning_of_new_setting(subject: str, promised: Promises) -> bool:
     return subject.startswith("warning etcd:") and subject.replace("warning", "setting", 1) not in promised
 
 
-def _is_kept(word: str, words: list[str]) -> bool:
-    name, _, was = word.partition("=")
-    if name not in _MAY_CHANGE or not words:
-        return word in words
-    values = [each.partition("=")[2] for each in words if each.startswith(f"{name}=")]
-    return not values or any(_MAY_CHANGE[name](was, value) for value in values)
+def _is_kept(word: str, current_words: list[str]) -> bool:
+    name, _, old_value = word.partition("=")
+    if name not in _IS_COMPATIBLE or not current_words:
+        return word in current_words
+
+    new_values = [current.partition("=")[2] for current in current_words if current.startswith(f"{name}=")]
+    if not new_values:  # the restriction was lifted
+        return True
+    return any(_IS_COMPATIBLE[name](old_value, new_value) for new_value in new_values)
 
 
 def explain(promises: Promises) -> str:
-    """Return the promises, with what users would lose as comments."""
-    found: dict[str, list[str]] = {}
+    """Format the promises, each group below a comment that says what users would lose."""
+    promises_by_loss: dict[str, Promises] = {}
     for subject, words in promises.items():
-        found.setdefault(LOSSES[subject.split()[0]], []).extend(as_lines({subject: words}))
-    return "\n".join(line for loss, lines in found.items() for line in (f"# {loss}", *lines))
+        loss = LOSSES[subject.split()[0]]
+        promises_by_loss.setdefault(loss, {})[subject] = words
+
+    lines = []
+    for loss, group in promises_by_loss.items():
+        lines += [f"# {loss}", *_format_lines(group)]
+    return "\n".join(lines)
 
 
-def as_lines(promises: Promises) -> list[str]:
-    """Return what :func:`parse` reads."""
+def _format_lines(promises: Promises) -> list[str]:
+    """Return the lines that ``parse`` reads."""
     return [f"{subject}: {' '.join(words)}" for subject, words in promises.items()]
 
 
 def add(version: str) -> None:
-    """Add a release to ``released.txt``."""
+    """Add a release to ``released.txt``, with the promises that no earlier release has made."""
     with tempfile.TemporaryDirectory() as folder:
-        write_sources(version, Path(folder) / "sources")
-        new = {"release": [version], **lost(collect(Path(folder) / "sources"), released()[1])}
-    wrapped = textwrap.TextWrapper(118, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False)
+        sources = Path(folder) / "sources"
+        write_sources(version, sources)
+        promises = collect(sources)
+
+    _, earlier_promises = released()
+    additions = {"release": [version]} | lost(promises, earlier_promises)
+
+    wrapper = textwrap.TextWrapper(118, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False)
+    lines = [wrapper.fill(line) for line in _format_lines(additions)]
     with RELEASED.open("a", encoding="utf-8") as file:
-        file.write("\n".join(["", *map(wrapped.fill, as_lines(new)), ""]))
+        file.write("\n".join(["", *lines, ""]))
 
 
 def collect(sources: Path) -> Promises:
@@ -120,7 +142,7 @@ def run_with(sources: Path, program: Path, stdin: str = "") -> str:
     }
     # -P: modules come from the sources, and not from the program's folder.
     command = [sys.executable, "-P", str(program)]
-    done = subprocess.run(
+    result = subprocess.run(
         command, cwd=sources, env=variables, input=stdin, stdout=subprocess.PIPE, text=True, check=True
     )
-    return done.stdout
+    return result.stdout

@@ -1,4 +1,7 @@
-"""Compares regular expressions by examples that take each branch, each character and each limit of the older one."""
+"""Checks that a regular expression accepts what an earlier one did.
+
+It generates examples from the earlier expression, for each branch, each character and each limit of a repetition.
+"""
 
 from __future__ import annotations
 
@@ -9,46 +12,76 @@ from typing import Any
 
 _CHARACTERS = string.ascii_letters + string.digits + string.punctuation + " é"
 _CATEGORIES = {"CATEGORY_SPACE": r"\s", "CATEGORY_DIGIT": r"\d", "CATEGORY_WORD": r"\w"}
-_MANY = 3
+_EXTRA_REPEATS = 3
+"""How far beyond its minimum a repetition without a maximum is tried."""
 
 
-def is_as_wide(was: str, now: str) -> bool:
-    """Whether the new pattern accepts all examples of the old one."""
-    return was == now or all(re.search(now, each) for each in _of_sequence(_parser.parse(was)))
+def is_as_wide(old_pattern: str, new_pattern: str) -> bool:
+    """Whether the new pattern accepts all examples of the old pattern."""
+    if old_pattern == new_pattern:
+        return True
+    examples = _sequence_examples(_parser.parse(old_pattern))
+    return all(re.search(new_pattern, example) for example in examples)
 
 
-def _of_sequence(items: Any) -> list[str]:
-    """Vary one item at a time. The others have their first example."""
-    parts = [_of_item(str(kind), value) for kind, value in items]
-    first = [each[0] for each in parts]
-    return ["".join([*first[:at], each, *first[at + 1 :]]) for at, part in enumerate(parts) for each in part] or [""]
+def _sequence_examples(items: Any) -> list[str]:
+    """Vary one item at a time, while each other item keeps its first example."""
+    examples_by_item = [_item_examples(str(kind), value) for kind, value in items]
+    defaults = [item_examples[0] for item_examples in examples_by_item]
+
+    examples = []
+    for position, item_examples in enumerate(examples_by_item):
+        before = "".join(defaults[:position])
+        after = "".join(defaults[position + 1 :])
+        examples += [before + example + after for example in item_examples]
+    return examples or [""]
 
 
-def _of_item(kind: str, value: Any) -> list[str]:
+def _item_examples(kind: str, value: Any) -> list[str]:
     match kind:
         case "AT":
             return [""]
         case "SUBPATTERN":
-            return _of_sequence(value[-1])
+            return _sequence_examples(value[-1])
         case "BRANCH":
-            return [each for branch in value[1] for each in _of_sequence(branch)]
+            _, branches = value
+            return [example for branch in branches for example in _sequence_examples(branch)]
         case "MAX_REPEAT":
-            least, most, items = value
-            examples, most = _of_sequence(items), least + _MANY if most is _parser.MAXREPEAT else most
-            return [examples[0] * least, examples[0] * most, *(each * max(least, 1) for each in examples)]
+            return _repetition_examples(*value)
         case _:
-            return [each for each in _CHARACTERS if _matches(kind, value, each)]
+            return [character for character in _CHARACTERS if _matches(kind, value, character)]
+
+
+def _repetition_examples(min_count: int, max_count: int, items: Any) -> list[str]:
+    """Return the shortest and the longest repetition, and one for each example of the repeated items."""
+    if max_count is _parser.MAXREPEAT:
+        max_count = min_count + _EXTRA_REPEATS
+    examples = _sequence_examples(items)
+    limits = [examples[0] * min_count, examples[0] * max_count]
+    return limits + [example * max(min_count, 1) for example in examples]
 
 
 def _matches(kind: str, value: Any, character: str) -> bool:
-    if kind == "IN":
-        is_negated = str(value[0][0]) == "NEGATE"
-        return is_negated != any(_matches(str(name), each, character) for name, each in value[is_negated:])
-    tests = {
-        "ANY": lambda: True,
-        "LITERAL": lambda: ord(character) == value,
-        "NOT_LITERAL": lambda: ord(character) != value,
-        "RANGE": lambda: value[0] <= ord(character) <= value[1],
-        "CATEGORY": lambda: re.match(_CATEGORIES[str(value)], character),
-    }
-    return bool(tests[kind]())
+    match kind:
+        case "IN":
+            return _is_in_class(value, character)
+        case "ANY":
+            return True
+        case "LITERAL":
+            return ord(character) == value
+        case "NOT_LITERAL":
+            return ord(character) != value
+        case "RANGE":
+            first, last = value
+            return first <= ord(character) <= last
+        case "CATEGORY":
+            return re.match(_CATEGORIES[str(value)], character) is not None
+        case _:
+            raise NotImplementedError(f"cannot generate examples for {kind} in a regular expression")
+
+
+def _is_in_class(items: Any, character: str) -> bool:
+    first_kind, _ = items[0]
+    if str(first_kind) == "NEGATE":
+        return not _is_in_class(items[1:], character)
+    return any(_matches(str(kind), value, character) for kind, value in items)
