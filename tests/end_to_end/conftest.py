@@ -20,7 +20,7 @@ def _cheap_logins() -> Iterator[None]:
 
 @pytest.fixture(scope="module")
 def deployed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabHarness]:
-    """Three instances in service."""
+    """A lab with the production stack, and three instances in service."""
     with Lab(tmp_path_factory.mktemp("lab")) as lab:
         lab.deploy(SETTINGS)
         lab.wait_in_service(3, SETTLE_S)

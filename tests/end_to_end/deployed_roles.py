@@ -10,8 +10,14 @@ from typing import Any
 from lab import Lab
 from tests.support.grants import Grant, grants_of
 
-_ROLE = "AWS::IAM::Role"
-_FUNCTION = "AWS::Lambda::Function"
+
+def _physical_ids(resources: list[dict[str, Any]], resource_type: str) -> dict[str, str]:
+    """Return the physical ID of each resource of a type, by its logical ID."""
+    return {
+        resource["LogicalResourceId"]: resource["PhysicalResourceId"]
+        for resource in resources
+        if resource["ResourceType"] == resource_type
+    }
 
 
 class DeployedRoles:
@@ -20,52 +26,48 @@ class DeployedRoles:
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
         self._iam = lab.client("iam")
-        pages = lab.client("cloudformation").get_paginator("list_stack_resources")
-        resources = [
-            each
-            for page in pages.paginate(StackName=f"etcd-aws-cluster-{lab.state.cluster}")
-            for each in page["StackResourceSummaries"]
-        ]
-        self._names: dict[str, str] = {
-            each["LogicalResourceId"]: each["PhysicalResourceId"] for each in resources if each["ResourceType"] == _ROLE
-        }
-        self._functions = [each["PhysicalResourceId"] for each in resources if each["ResourceType"] == _FUNCTION]
+
+        paginator = lab.client("cloudformation").get_paginator("list_stack_resources")
+        pages = paginator.paginate(StackName=f"etcd-aws-cluster-{lab.state.cluster}")
+        resources = [resource for page in pages for resource in page["StackResourceSummaries"]]
+        self._role_names = _physical_ids(resources, "AWS::IAM::Role")
+        self._function_names = _physical_ids(resources, "AWS::Lambda::Function")
 
     def grants(self, *parts: str) -> list[Grant]:
-        """Return what the roles of these parts of the stack are granted, as deployed; of all if none is named."""
+        """Return the permissions of the roles of these parts of the stack. Without parts, include all roles."""
         return [
             grant
-            for role, name in self._names.items()
-            if role.startswith(parts or "")
-            for grant in self._grants_of(role, name)
+            for logical_id, name in self._role_names.items()
+            if not parts or logical_id.startswith(parts)
+            for grant in self._grants_of(logical_id, name)
         ]
 
     def calls(self) -> list[dict[str, Any]]:
-        """Return what the roles did, and were refused, since the lab was started."""
-        by_name = {name: role for role, name in self._names.items()}
+        """Return the calls that the roles have made since the lab was started, including denied calls."""
+        logical_ids = {name: logical_id for logical_id, name in self._role_names.items()}
         return [
-            {**call, "role": by_name[call["role"]]}
+            {**call, "role": logical_ids[call["role"]]}
             for call in self._lab.control.permissions()
-            if call["role"] in by_name
+            if call["role"] in logical_ids
         ]
 
     def of(self, part: str) -> str:
-        """Return the ARN of the one role of a part of the stack: ``Controller``, ``Deployment``, ``Members``."""
-        (name,) = (name for role, name in self._names.items() if role.startswith(part))
+        """Return the ARN of the only role of a part of the stack, such as ``Controller`` or ``Members``."""
+        (name,) = (name for logical_id, name in self._role_names.items() if logical_id.startswith(part))
         return str(self._iam.get_role(RoleName=name)["Role"]["Arn"])
 
-    def _grants_of(self, role: str, name: str) -> Iterator[Grant]:
-        for policy in self._iam.list_role_policies(RoleName=name)["PolicyNames"]:
-            found = self._iam.get_role_policy(RoleName=name, PolicyName=policy)
-            yield from grants_of(role, found["PolicyDocument"])
+    def _grants_of(self, logical_id: str, name: str) -> Iterator[Grant]:
+        for policy_name in self._iam.list_role_policies(RoleName=name)["PolicyNames"]:
+            policy = self._iam.get_role_policy(RoleName=name, PolicyName=policy_name)
+            yield from grants_of(logical_id, policy["PolicyDocument"])
 
         arn = self._iam.get_role(RoleName=name)["Role"]["Arn"]
         statements = [statement for statement in self._function_statements() if statement["Principal"] == {"AWS": arn}]
-        yield from grants_of(role, {"Statement": statements})
+        yield from grants_of(logical_id, {"Statement": statements})
 
     def _function_statements(self) -> Iterator[dict[str, Any]]:
         """Yield the statements of all functions' resource policies."""
         client = self._lab.client("lambda")
-        for function in self._functions:
+        for function in self._function_names.values():
             with suppress(client.exceptions.ResourceNotFoundException):  # the function has no policy
                 yield from json.loads(client.get_policy(FunctionName=function)["Policy"])["Statement"]

@@ -8,20 +8,22 @@ from lab.paths import CACHE, ROOT
 from lab.processes import one_at_a_time
 
 
-def install(place: Path, extra: str = "") -> Path:
+def install(environment: Path, extra: str = "") -> Path:
     """Install the package with an extra such as ``[cdk]``, and return the folder of its programs."""
-
-    def uv(*arguments):
-        subprocess.run(["uv", "--quiet", *arguments], cwd=ROOT, check=True)
-
     with one_at_a_time(CACHE / "wheel.lock"), tempfile.TemporaryDirectory() as folder:
-        uv("build", "--wheel", "--out-dir", folder)
+        _uv("build", "--wheel", "--out-dir", folder)
         (wheel,) = Path(folder).glob("*.whl")
+
         constraints = Path(folder, "constraints.txt")
         constraints.write_text("\n".join(_pins()), encoding="utf-8")
-        uv("venv", "--clear", place)
-        uv("pip", "install", "--python", place / "bin/python", "--constraint", constraints, f"{wheel}{extra}")
-    return place / "bin"
+        _uv("venv", "--clear", environment)
+        python = environment / "bin/python"
+        _uv("pip", "install", "--python", python, "--constraint", constraints, f"{wheel}{extra}")
+    return environment / "bin"
+
+
+def _uv(*arguments: str | Path) -> None:
+    subprocess.run(["uv", "--quiet", *arguments], cwd=ROOT, check=True)
 
 
 def _pins() -> list[str]:

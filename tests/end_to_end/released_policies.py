@@ -41,7 +41,10 @@ _STATEMENTS = {
 
 
 def make_released_role(lab, command):
-    """Create the role for one command on the cluster ``etcd``, and return its name. That of stop may start too."""
+    """Create the role for one command on the cluster ``etcd``, and return its name.
+
+    The role for ``stop`` may also run ``start``.
+    """
     role = f"may-{command}"
     statements = [_allow("autoscaling", "DescribeAutoScalingGroups"), *_STATEMENTS[command]]
     policy = json.dumps({"Version": "2012-10-17", "Statement": statements})

@@ -21,11 +21,11 @@ class EtcdctlInVpc:
         self._resolver = resolver
 
     def command(self, *arguments: str) -> list[str | Path]:
-        """Return the whole command."""
+        """Return the command line, for a test that starts the process itself."""
         return self._resolver.command(*self._command, *arguments)
 
     def run(self, *arguments: str) -> str:
-        """Return what it prints."""
-        done = subprocess.run(self.command(*arguments), capture_output=True, text=True, timeout=90, check=False)
-        assert done.returncode == 0, done.stderr
-        return done.stdout
+        """Run etcdctl, assert that it succeeds, and return its output."""
+        result = subprocess.run(self.command(*arguments), capture_output=True, text=True, timeout=90, check=False)
+        assert result.returncode == 0, result.stderr
+        return result.stdout

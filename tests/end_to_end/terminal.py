@@ -14,7 +14,7 @@ from lab.setup import cdk_command
 from tests.end_to_end import session_manager
 from tests.support.aws_cli import aws_cli
 
-# macOS has other options than Linux, so accept only what both have.
+# The options of base64 differ between macOS and Linux, so accept only those that both have.
 _PORTABLE_BASE64 = '#!/bin/sh\ncase "$*" in "" | --decode) exec /usr/bin/base64 "$@" ;; *) exit 64 ;; esac\n'
 
 
@@ -29,27 +29,26 @@ class Terminal:
     def __init__(self, lab: Lab, folder: Path, *, python: Path, cdk_defaults=None):
         self._lab = lab
         self.folder = folder
-        home = lab.directory / "home"
-        home.mkdir()
-        (home / ".cdk.json").write_text(json.dumps(cdk_defaults or {}))
-        (HOME / ".cache").mkdir(parents=True, exist_ok=True)
-        (home / ".cache").symlink_to(HOME / ".cache")  # unpacking CDK's library takes seconds
 
-        programs = session_manager.install(home / "bin", aws_cli() / "aws")
-        (programs / "node").symlink_to(Path(cdk_command()[0]).resolve())
-        (programs / "npx").symlink_to(Path(sys.executable).with_name("npx"))
-        (programs / "base64").write_text(_PORTABLE_BASE64)
-        (programs / "base64").chmod(0o755)
-        path = os.pathsep.join(map(str, [programs, python, Path(lab.state.etcd).parent, "/usr/bin", "/bin"]))
-        # CDK's validation takes seconds to load, and only warns.
-        self._variables = {"PATH": path, "HOME": str(home), "CDK_VALIDATION": "false"}
+        home = lab.directory / "home"
+        _create_home(home, cdk_defaults or {})
+        programs = home / "bin"
+        _install_programs(programs)
+
+        etcd_folder = Path(lab.state.etcd).parent
+        self._variables = {
+            "PATH": os.pathsep.join(map(str, [programs, python, etcd_folder, "/usr/bin", "/bin"])),
+            "HOME": str(home),
+            "CDK_VALIDATION": "false",  # CDK's validation takes seconds to load, and only warns
+        }
 
     def run(self, commands, role=OPERATOR_ROLE):
         """Run commands until one fails, and return their output."""
-        dropped = ("CDK_HOME", "NODE_OPTIONS", "PYTHON", "VIRTUAL_ENV")
+        dropped_prefixes = ("CDK_HOME", "NODE_OPTIONS", "PYTHON", "VIRTUAL_ENV")
         variables = self._lab.operator_environment(role).items()
-        inherited = {name: value for name, value in variables if not name.startswith(dropped)}
-        done = subprocess.run(
+        inherited = {name: value for name, value in variables if not name.startswith(dropped_prefixes)}
+
+        result = subprocess.run(
             ["bash", "-e", "-o", "pipefail", "-c", commands],
             cwd=self.folder,
             env=sealed(inherited | self._variables),
@@ -59,6 +58,23 @@ class Terminal:
             text=True,
             check=False,
         )
-        sys.stdout.write(f"$ {commands}\n{done.stdout}")  # pytest shows it if the test fails
-        assert done.returncode == 0
-        return done.stdout
+        sys.stdout.write(f"$ {commands}\n{result.stdout}")  # pytest shows it if the test fails
+        assert result.returncode == 0
+        return result.stdout
+
+
+def _create_home(home: Path, cdk_defaults) -> None:
+    home.mkdir()
+    (home / ".cdk.json").write_text(json.dumps(cdk_defaults))
+
+    # Share the project's cache, because unpacking CDK's library takes seconds.
+    (HOME / ".cache").mkdir(parents=True, exist_ok=True)
+    (home / ".cache").symlink_to(HOME / ".cache")
+
+
+def _install_programs(folder: Path) -> None:
+    session_manager.install(folder, aws_cli() / "aws")
+    (folder / "node").symlink_to(Path(cdk_command()[0]).resolve())
+    (folder / "npx").symlink_to(Path(sys.executable).with_name("npx"))
+    (folder / "base64").write_text(_PORTABLE_BASE64)
+    (folder / "base64").chmod(0o755)

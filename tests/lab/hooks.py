@@ -3,7 +3,7 @@
 from lab import Lab
 from tests.lab.simulated import LAUNCH_HOOK, TERMINATE_HOOK
 
-# Time is real here: an instance waits for as long as a busy machine takes.
+# A lab runs in real time, so the timeouts must be long enough for a busy machine.
 HOOKS = [hook | {"HeartbeatTimeout": 3600} for hook in (LAUNCH_HOOK, TERMINATE_HOOK)]
 
 

@@ -27,7 +27,7 @@ RETAIN = {"RetentionTriggers": {"TerminateHookAbandon": "retain"}}
 
 
 class SimulatedGroup:
-    """The lab's Auto Scaling, in which time passes only by :meth:`pass_time`."""
+    """One group in the lab's model of Auto Scaling. Time passes only in ``pass_time``."""
 
     def __init__(self) -> None:
         self.clock = FakeClock(START)
@@ -36,12 +36,13 @@ class SimulatedGroup:
         self.scaling = auto_scaling(self.clock, self.fleet, self.outbox, Pace(1, 1, 1))
 
     def call(self, operation: str, name: str | None = GROUP, /, **request: object) -> dict[str, Any]:
-        """Do an operation of the API, by default on the group of these tests."""
-        named = {"AutoScalingGroupName": name} if name else {}
-        return OPERATIONS[operation](self.scaling, named | request)
+        """Call an operation of the API. ``name`` is the group's name, or None if the operation takes no name."""
+        if name:
+            request = {"AutoScalingGroupName": name} | request
+        return OPERATIONS[operation](self.scaling, request)
 
-    def create(self, *, size: int = 3, hooks: Collection[dict[str, Any]] = (), **more: object) -> None:
-        """Make the group of these tests."""
+    def create(self, *, size: int = 3, hooks: Collection[dict[str, Any]] = (), **parameters: object) -> None:
+        """Create the group. ``parameters`` are added to the request."""
         request: dict[str, object] = {
             "MinSize": 0,
             "MaxSize": 10,
@@ -50,7 +51,7 @@ class SimulatedGroup:
             "VPCZoneIdentifier": SUBNETS,
             "LifecycleHookSpecificationList": list(hooks),
         }
-        self.call("CreateAutoScalingGroup", GROUP, **(request | more))
+        self.call("CreateAutoScalingGroup", GROUP, **(request | parameters))
         self.pass_time(0)
 
     def pass_time(self, seconds: float) -> None:
@@ -62,14 +63,13 @@ class SimulatedGroup:
             self.scaling.tick()
 
     def states(self) -> dict[str, str]:
-        """The group's instances with their lifecycle states, as DescribeAutoScalingGroups shows them."""
-        return {each["InstanceId"]: each["LifecycleState"] for each in self.describe()["Instances"]}
+        """Return the lifecycle state of each of the group's instances."""
+        return {instance["InstanceId"]: instance["LifecycleState"] for instance in self.describe()["Instances"]}
 
     def describe(self) -> dict[str, Any]:
-        """The group, as DescribeAutoScalingGroups shows it."""
-        answer: dict[str, Any] = self.call("DescribeAutoScalingGroups", None, AutoScalingGroupNames=[GROUP])
-        group: dict[str, Any] = answer["AutoScalingGroups"][0]
-        return group
+        """Return the group's entry in the response of DescribeAutoScalingGroups."""
+        response = self.call("DescribeAutoScalingGroups", None, AutoScalingGroupNames=[GROUP])
+        return response["AutoScalingGroups"][0]
 
     def complete(self, instance_id: str, result: str = "CONTINUE", hook: str = "etcd-launch") -> None:
         """Complete an instance's lifecycle action, and run the transitions that follow."""
@@ -81,9 +81,11 @@ class SimulatedGroup:
         )
         self.pass_time(0)
 
-    def create_in_service(self, *, size: int = 3, hooks: Collection[dict[str, Any]] = (), **more: object) -> list[str]:
-        """Make a group whose instances are all in service, their launches continued; returns their ids."""
-        self.create(size=size, hooks=hooks, **more)
+    def create_in_service(
+        self, *, size: int = 3, hooks: Collection[dict[str, Any]] = (), **parameters: object
+    ) -> list[str]:
+        """Create the group, bring all its instances into service, and return their IDs."""
+        self.create(size=size, hooks=hooks, **parameters)
         self.pass_time(2)
         for instance_id, state in self.states().items():
             if state == "Pending:Wait":
@@ -92,9 +94,9 @@ class SimulatedGroup:
         return list(self.states())
 
     def state_history(self, instance_id: str) -> list[str]:
-        """The lifecycle states that the instance went through."""
+        """Return the lifecycle states that an instance has gone through."""
         return [
-            each["to"]
-            for each in self.outbox.transitions
-            if (each["kind"], each["instance"]) == ("lifecycle", instance_id)
+            transition["to"]
+            for transition in self.outbox.transitions
+            if (transition["kind"], transition["instance"]) == ("lifecycle", instance_id)
         ]

@@ -1,4 +1,4 @@
-"""Records as the controller writes them; one fact per argument."""
+"""Builds the JSON records that the agent reads, as the controller writes them."""
 
 from __future__ import annotations
 
@@ -21,11 +21,13 @@ def an_entry(
     incarnation: str = "g1",
     peer_urls: list[str] | None = None,
 ) -> dict[str, Any]:
-    """Return an entry. By default a started member has its instance id as name."""
+    """Return a member's entry. By default, a started member is named after its instance, and others have no name."""
+    if name is None:
+        name = instance if instance and started else ""
     return {
         "instance": instance,
         "id": member_id,
-        "name": name if name is not None else (instance or "") * started,
+        "name": name,
         "peer_urls": peer_urls or [f"http://{address}:2380"],
         "client_urls": [f"http://{address}:2379"],
         "started": started,
@@ -36,6 +38,7 @@ def an_entry(
 
 
 def two_others(*, started: bool = True) -> list[dict[str, Any]]:
+    """Return the entries of two members on other instances."""
     return [
         an_entry("i-0000000b", address="10.0.1.4", member_id="b", started=started),
         an_entry("i-0000000c", address="10.0.2.4", member_id="c", started=started),
@@ -43,6 +46,7 @@ def two_others(*, started: bool = True) -> list[dict[str, Any]]:
 
 
 def a_record(*entries: dict[str, Any], state: str = "existing", **changes: object) -> str:
+    """Return a record with these members. ``changes`` replaces top-level keys."""
     document: dict[str, object] = {
         "schema": 1,
         "generation": 1,

@@ -1,4 +1,4 @@
-"""The Pythons of this machine that a host's image may have."""
+"""Finds the installed Python versions that a host's image may have too."""
 
 from __future__ import annotations
 
@@ -10,29 +10,31 @@ import sys
 from functools import cache
 from pathlib import Path
 
-VERSIONS = ("3.9", "3.10", "3.11", "3.12", "3.13", "3.14")
-
-
-@cache
-def python(version: str) -> str | None:
-    """Return a Python of this version that runs, from PATH or from pyenv."""
-    pyenv = os.environ.get("PYENV_ROOT") or Path("~/.pyenv").expanduser()
-    # Path.glob fails where the folder is another user's.
-    installed = sorted(glob.glob(f"{pyenv}/versions/{version}.*/bin/python"))  # noqa: PTH207
-    candidates = [*installed, shutil.which(f"python{version}")]
-    return next((path for path in candidates if path and _is(path, version)), None)
+_VERSIONS = ("3.9", "3.10", "3.11", "3.12", "3.13", "3.14")
 
 
 def host_pythons() -> list[str]:
-    """Return the oldest and the newest that are here."""
-    found = [path for version in VERSIONS if (path := python(version))] or [sys.executable]
-    return sorted({found[0], found[-1]}, key=found.index)
+    """Return the paths of the oldest and the newest installed version. If there is only one, return only its path."""
+    paths = [path for version in _VERSIONS if (path := _find_python(version))]
+    if len(paths) > 1:
+        return [paths[0], paths[-1]]
+    return paths or [sys.executable]
 
 
-def _is(path: str, version: str) -> bool:
+@cache
+def _find_python(version: str) -> str | None:
+    """Return a working Python of this version, from pyenv or from PATH."""
+    pyenv = os.environ.get("PYENV_ROOT") or Path("~/.pyenv").expanduser()
+    # Path.glob fails if the folder belongs to another user.
+    from_pyenv = sorted(glob.glob(f"{pyenv}/versions/{version}.*/bin/python"))  # noqa: PTH207
+    candidates = [*from_pyenv, shutil.which(f"python{version}")]
+    return next((path for path in candidates if path and _has_version(path, version)), None)
+
+
+def _has_version(path: str, version: str) -> bool:
     code = "import sys; print('%d.%d' % sys.version_info[:2])"
     try:
-        done = subprocess.run([path, "-c", code], capture_output=True, text=True, check=False)
-    except OSError:  # another user's
+        result = subprocess.run([path, "-c", code], capture_output=True, text=True, check=False)
+    except OSError:  # the program belongs to another user
         return False
-    return done.stdout.strip() == version
+    return result.stdout.strip() == version

@@ -36,7 +36,7 @@ SETTINGS = PRODUCTION | TIMEOUTS
 
 
 class LabHarness:
-    """A lab with its stack, and what the tests do with it."""
+    """Observes the cluster in a lab, and waits for it."""
 
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
@@ -46,16 +46,16 @@ class LabHarness:
         return self.lab.run_now(SETTLE_S)
 
     def logged(self, message: str) -> list[dict[str, Any]]:
-        """Return the controller's log lines with that message, oldest first."""
-        lines = (line for line in self.lab.function_log() if line.startswith("{"))
-        return [entry for entry in map(json.loads, lines) if entry.get("message") == message]
+        """Return the controller's log entries with this message, the oldest first."""
+        entries = [json.loads(line) for line in self.lab.function_log() if line.startswith("{")]
+        return [entry for entry in entries if entry.get("message") == message]
 
     def calls(self) -> Counter[str]:
         """Return how often each AWS action has been called."""
         return Counter(self.lab.control.calls())
 
     def voters(self) -> set[str]:
-        """Return the names of etcd's voters, by etcdctl. During a long election there are none."""
+        """Return the names of the voters that etcdctl lists. During a long election, the set is empty."""
         with suppress(LabError):
             return self.lab.etcdctl.voters()
         return set()
@@ -64,35 +64,36 @@ class LabHarness:
         """Return the values of the cluster's DNS records, by name and type."""
         route53 = self.lab.client("route53")
         (zone,) = route53.list_hosted_zones()["HostedZones"]
-        found = route53.list_resource_record_sets(HostedZoneId=zone["Id"])["ResourceRecordSets"]
+        record_sets = route53.list_resource_record_sets(HostedZoneId=zone["Id"])["ResourceRecordSets"]
         return {
-            (r["Name"], r["Type"]): {each["Value"] for each in r["ResourceRecords"]}
-            for r in found
-            if r["Type"] not in {"SOA", "NS"}
+            (record_set["Name"], record_set["Type"]): {record["Value"] for record in record_set["ResourceRecords"]}
+            for record_set in record_sets
+            if record_set["Type"] not in {"SOA", "NS"}
         }
 
     def endpoint(self) -> str:
         """Return the URL in the stack's output."""
-        stack = f"etcd-aws-cluster-{self.lab.state.cluster}"
-        (described,) = self.lab.client("cloudformation").describe_stacks(StackName=stack)["Stacks"]
-        (endpoint,) = (each["OutputValue"] for each in described["Outputs"] if each["OutputKey"] == "Endpoint")
+        stack_name = f"etcd-aws-cluster-{self.lab.state.cluster}"
+        (stack,) = self.lab.client("cloudformation").describe_stacks(StackName=stack_name)["Stacks"]
+        (endpoint,) = (output["OutputValue"] for output in stack["Outputs"] if output["OutputKey"] == "Endpoint")
         return str(endpoint)
 
     def is_settled(self, count: int) -> bool:
-        """Whether the group has that many instances, all in service, and exactly those vote."""
+        """Whether the group has ``count`` instances, all are in service, and they are exactly the voters."""
         states = self.lab.instances()
         return list(states.values()) == ["InService"] * count and self.voters() == set(states)
 
     def settle(self, count: int) -> None:
-        """Wait until this many instances are in service, and assert that exactly those vote."""
+        """Wait until ``count`` instances are in service, and assert that they are exactly the voters."""
         self.lab.wait_in_service(count, SETTLE_S)
         assert self.lab.wait_for(self.voters, SETTLE_S, "etcd to answer") == set(self.lab.instances())
 
 
 def lose_most_members(lab: Lab, value: str, *, ec2: str = "terminated") -> None:
-    """Write the key ``orders``, and lose two hosts of three. The one that is left has the write.
+    """Write the key ``orders``, and kill two of the three hosts. The remaining member has the write.
 
-    etcd acknowledges what two members have, and a host still runs for a moment after its power was cut.
+    This waits twice, because etcd acknowledges a write that only two members have, and because a host keeps running
+    for a moment after its power was cut.
 
     Args:
         ec2: What EC2 reports of the lost hosts. The lab's EC2 forgets a terminated instance after a minute.
@@ -100,18 +101,18 @@ def lose_most_members(lab: Lab, value: str, *, ec2: str = "terminated") -> None:
     lab.etcdctl.run("put", "orders", value)
     read = ("get", "orders", "--consistency=s", "--print-value-only")
 
-    def is_everywhere() -> bool:
-        with suppress(LabError):  # a member is slow just then
+    def is_replicated() -> bool:
+        with suppress(LabError):  # a member may be too slow to respond
             return all(lab.etcdctl._ask([url], *read).strip() == value for url in lab.client_urls())
         return False
 
-    lab.wait_for(is_everywhere, SETTLE_S, "all members to have it")
+    lab.wait_for(is_replicated, SETTLE_S, "all members to have the write")
+
     lost = sorted(lab.instances())[:2]
     for instance_id in lost:
         lab.kill(instance_id, ec2=ec2)
-    lab.wait_for(
-        lambda: not any((lab.folder(each) / "etcd.pid").exists() for each in lost), SETTLE_S, "the hosts to be off"
-    )
+    pid_files = [lab.folder(instance_id) / "etcd.pid" for instance_id in lost]
+    lab.wait_for(lambda: not any(file.exists() for file in pid_files), SETTLE_S, "the hosts to be off")
 
 
 def wait_for_first_snapshot(lab: Lab) -> None:
@@ -135,5 +136,5 @@ def wait_for_first_snapshot(lab: Lab) -> None:
 
 
 def networks(lab: Lab) -> list[ipaddress.IPv4Network]:
-    """Return four networks for VPCs."""
+    """Split the lab's address range into four networks, for tests that need several VPCs."""
     return list(ipaddress.IPv4Network(lab.state.cidr).subnets(prefixlen_diff=2))

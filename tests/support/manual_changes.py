@@ -1,4 +1,4 @@
-"""What people and other tools do to the Auto Scaling group, and how they follow the commands that repair it."""
+"""Changes that people and other tools make to a ``FakeGroup``, and a way to run the commands that undo them."""
 
 import json
 import re
@@ -30,7 +30,7 @@ def remove_retention(group):
 
 
 def suspend(group, *processes):
-    """The API of the simulated group refuses to suspend a process whose suspension it does not simulate."""
+    """Mark processes as suspended. This bypasses the lab's API, which rejects suspensions that it does not simulate."""
     group._group.suspended |= set(processes)
 
 
@@ -74,19 +74,23 @@ def follow(output, group):
         getattr(group.api, method)(**_request(method, words))
 
 
-def _request(method, words):
-    """Convert a command's options as the AWS CLI does, with the same model of the API."""
-    shape = _input_shapes()[method]
-    parameters = {f"--{xform_name(name, '-')}": name for name in shape.members}
+def _values_by_option(words):
     options = {}
     for word in words:
         if word.startswith("--"):
             values = options[word] = []
         else:
             values.append(word)
+    return options
+
+
+def _request(method, words):
+    """Convert a command's options as the AWS CLI does, with the same model of the API."""
+    shape = _input_shapes()[method]
+    parameters = {f"--{xform_name(name, '-')}": name for name in shape.members}
 
     request = {}
-    for option, values in options.items():
+    for option, values in _values_by_option(words).items():
         name = parameters[option.replace("--no-", "--")]
         match shape.members[name].type_name:
             case "boolean":

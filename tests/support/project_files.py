@@ -29,7 +29,7 @@ def _tracked_files(root: Path) -> list[str]:
 
 
 def _unignored_files(root: Path) -> Iterator[str]:
-    # The project's .gitignore has only patterns of names.
+    # The project's .gitignore has only patterns for names, and none for paths.
     lines = (root / ".gitignore").read_text(encoding="utf-8").split()
     patterns = [".git", *(line.rstrip("/") for line in lines)]
 

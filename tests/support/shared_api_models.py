@@ -13,8 +13,10 @@ from botocore.client import ClientCreator
 
 @pytest.fixture(scope="session", autouse=True)
 def _share_api_models():
-    load_model, create_methods = ClientCreator._load_service_model, ClientCreator._create_methods
-    models, methods = {}, {}
+    load_model = ClientCreator._load_service_model
+    create_methods = ClientCreator._create_methods
+    models = {}
+    methods = {}
 
     def shared_model(creator, service, api_version=None):
         key = (creator._loader, service, api_version)
@@ -25,7 +27,7 @@ def _share_api_models():
     def shared_methods(creator, model):
         if model not in methods:
             methods[model] = create_methods(creator, model)
-        return dict(methods[model])  # boto3 adds methods such as upload_file
+        return dict(methods[model])  # a copy, because boto3 adds methods such as upload_file
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(botocore.session, "create_loader", cache(botocore.session.create_loader))

@@ -15,20 +15,23 @@ from tests.support.aws_cli import aws_cli
 from tests.support.lab_harness import SETTINGS
 
 PACKAGE = CACHE / "package-with-template"
-# One member, because the tests replace one member after the other.
+# The cluster has one member, because each further member makes a rolling replacement take longer.
 ORDERS = with_lab_client(SETTINGS) | function_platform() | {"etcd:cluster_name": "orders", "etcd:size": "1"}
 
 
 def documented(beginning: str) -> str:
-    page = (ROOT / "docs" / "template.md").read_text("utf-8").replace("\\\n", "")
-    return next(line for line in map(str.strip, page.splitlines()) if line.startswith(beginning))
+    """Return the first command on the page that begins with these words."""
+    page = (ROOT / "docs" / "template.md").read_text("utf-8")
+    lines = [line.strip() for line in page.replace("\\\n", "").splitlines()]
+    return next(line for line in lines if line.startswith(beginning))
 
 
 def run(lab: Lab, command: str, folder: Path = CACHE, *, fails: bool = False) -> str:
+    """Run a command against the lab, assert that it succeeds or ``fails``, and return its output."""
     path = os.pathsep.join([str(aws_cli()), str(PACKAGE / "bin"), "/usr/bin", "/bin"])
     environment = os.environ | aws_environment(lab.state.aws_endpoint) | {"PATH": path, "PYTHONPATH": ""}
-    done = subprocess.run(
+    result = subprocess.run(
         shlex.split(command), cwd=folder, env=environment, capture_output=True, text=True, check=False
     )
-    assert bool(done.returncode) == fails, done.stdout + done.stderr
-    return done.stdout
+    assert bool(result.returncode) == fails, result.stdout + result.stderr
+    return result.stdout
