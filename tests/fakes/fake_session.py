@@ -20,7 +20,7 @@ def aws_error(code, status, message=""):
     return ClientError(response, "Call")
 
 
-class Failure(Enum):
+class CallFailure(Enum):
     """What goes wrong with a call."""
 
     ONCE = "its first attempt fails"
@@ -33,7 +33,7 @@ class FaultyCall(NamedTuple):
 
     number: int
     operation: str
-    failure: Failure
+    failure: CallFailure
 
 
 class _Session:
@@ -89,8 +89,8 @@ class FakeSession(_Session):
         return [
             FaultyCall(number, operation, failure)
             for number, operation in enumerate(self._operations)
-            for failure in Failure
-            if failure is not Failure.LOST_RESPONSE or not operation.startswith(("Describe", "Get", "Head", "List"))
+            for failure in CallFailure
+            if failure is not CallFailure.LOST_RESPONSE or not operation.startswith(("Describe", "Get", "Head", "List"))
         ]
 
     def _begin_call(self, model, params, context, **_):
@@ -102,14 +102,14 @@ class FakeSession(_Session):
     def _attempt(self, _http_request, model, context):
         """Return what botocore expects of one attempt: the HTTP response with its parsed form, and a network error."""
         failure = context.get("failure")
-        if failure is not Failure.ALWAYS:
+        if failure is not CallFailure.ALWAYS:
             context["failure"] = None
 
-        if failure in {Failure.ONCE, Failure.ALWAYS}:
+        if failure in {CallFailure.ONCE, CallFailure.ALWAYS}:
             response = aws_error("InternalFailure", 500).response
         else:
             response = self._response(model, context["request"])
-        if failure is Failure.LOST_RESPONSE:
+        if failure is CallFailure.LOST_RESPONSE:
             return None, ConnectionClosedError(endpoint_url="aws")
 
         status = response["ResponseMetadata"]["HTTPStatusCode"]

@@ -7,7 +7,7 @@ import pytest
 
 from etcd_aws.__main__ import main
 from etcd_aws_cdk.attach import __main__ as command
-from tests.fakes.fake_session import Failure
+from tests.fakes.fake_session import CallFailure
 from tests.infra.attach.existing_groups import (
     DENIED,
     SECURITY_GROUP,
@@ -41,7 +41,7 @@ def test_a_fault_in_any_call_neither_refuses_a_group_nor_shortens_its_report(mon
     _, report = check_group(session)
     for call in session.possible_faults():
         result = check_group(session_with(answers_for("legacy"), call))
-        assert result == ((2, "") if call.failure is Failure.ALWAYS else (0, report)), call
+        assert result == ((2, "") if call.failure is CallFailure.ALWAYS else (0, report)), call
 
 
 def test_the_report_has_the_settings_of_the_guide_and_the_launch_template() -> None:

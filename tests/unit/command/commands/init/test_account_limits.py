@@ -10,7 +10,7 @@ import pytest
 
 from etcd_aws.__main__ import main
 from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION, TRIAL
-from tests.fakes.fake_session import Failure, FakeSession, FaultyCall, aws_error
+from tests.fakes.fake_session import CallFailure, FakeSession, FaultyCall, aws_error
 
 ACCOUNT = "111122223333"
 ROLE = f"arn:aws:iam::{ACCOUNT}:role/Admin"
@@ -296,7 +296,7 @@ def test_one_fault_changes_no_setting_and_a_lasting_one_invents_no_limit(output_
     for call in session.possible_faults():
         output = output_of(FakeSession(account.respond, call), vpc)
 
-        if call.failure is Failure.ALWAYS:
+        if call.failure is CallFailure.ALWAYS:
             assert not json.loads(Path("etcd.json").read_text()).keys() & {"size", "instance_type"}, call
             assert output.count("Fix this") == output.count("not allowed to use the account's default key"), call
         else:
@@ -308,7 +308,7 @@ def test_an_instance_type_whose_check_has_failed_does_not_count_as_fitting(outpu
     session = FakeSession(account.respond)
     output_of(session)
 
-    calls = [call for call in session.possible_faults() if call[1:] == ("GetServiceQuota", Failure.ALWAYS)]
+    calls = [call for call in session.possible_faults() if call[1:] == ("GetServiceQuota", CallFailure.ALWAYS)]
     assert calls
     for call in calls:
         output_of(FakeSession(account.respond, call))
@@ -321,11 +321,11 @@ def test_a_failed_check_does_not_discard_a_candidate_that_is_known_to_run(output
     session = FakeSession(account.respond)
     output_of(session, vpc)
 
-    *_, last_check = (call for call in session.possible_faults() if call[1:] == ("GetServiceQuota", Failure.ALWAYS))
+    *_, last_check = (call for call in session.possible_faults() if call[1:] == ("GetServiceQuota", CallFailure.ALWAYS))
     output_of(FakeSession(account.respond, last_check), vpc)
     assert json.loads(Path("etcd.json").read_text())["instance_type"] == "t4g.small"
 
 
 def test_init_says_that_an_outage_has_kept_it_from_checking_the_account(output_of):
-    outage = FaultyCall(0, "DescribeAvailabilityZones", Failure.ALWAYS)
+    outage = FaultyCall(0, "DescribeAvailabilityZones", CallFailure.ALWAYS)
     assert "could not check the account" in output_of(FakeSession(FakeAccount().respond, outage))

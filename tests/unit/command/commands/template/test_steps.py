@@ -10,7 +10,7 @@ import pytest
 
 from etcd_aws.__main__ import main
 from tests.fakes.fake_clock import FakeClock
-from tests.fakes.fake_session import Failure, FakeSession, aws_error
+from tests.fakes.fake_session import CallFailure, FakeSession, aws_error
 
 DEPLOYED_TEMPLATE = {"Description": "(etcd-aws-cluster)", "Parameters": {}, "Resources": {}}
 NEW_TEMPLATE = DEPLOYED_TEMPLATE | {"Resources": {"Status": {"Type": "AWS::Lambda::Function"}}}
@@ -119,7 +119,7 @@ def test_one_fault_changes_nothing_and_a_lasting_one_is_reported_as_it_is(templa
         account = Account(has_stack=has_stack)
         exit_code, output = template(FakeSession(account.respond, call))
 
-        if exit_code == 2 and call.failure is Failure.ALWAYS:
+        if exit_code == 2 and call.failure is CallFailure.ALWAYS:
             assert call.operation != "DescribeChangeSet", "a failed poll must not end the wait"
             assert "An error occurred (InternalFailure)" in output.err, call
             assert "--bucket" not in output.err, call
