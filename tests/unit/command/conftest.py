@@ -2,6 +2,7 @@
 
 import os
 from functools import cache
+from unittest.mock import Mock
 
 import pytest
 
@@ -9,6 +10,7 @@ from etcd_aws.__main__ import GROUPS
 from etcd_aws.parser import Parser
 from tests.fakes.fake_functions import FakeFunctions
 from tests.fakes.fake_session import ScriptedSession
+from tests.support.aws_stubs import SESSION, asg, asg_instance, scripted
 from tests.support.restore_stack import RestoreStack
 from tests.unit.command.command_harness import CommandHarness
 
@@ -53,3 +55,25 @@ def cluster(monkeypatch, capsys):
 def stack(monkeypatch):
     """A cluster without a controller, whose state the test sets."""
     return RestoreStack(monkeypatch)
+
+
+@pytest.fixture
+def region_with_clusters(monkeypatch):
+    """``orders`` is starting, ``users`` is stopped, and ``gone`` has left only its record. ``web`` is not etcd."""
+    clients = {"ssm": SESSION.client("ssm"), "autoscaling": SESSION.client("autoscaling"), "lambda": None}
+    session = Mock(region_name="eu-west-1", client=lambda name, **_: clients[name])
+    monkeypatch.setattr("boto3.session.Session", lambda **_: session)
+
+    names = ("orders/record", "users/record", "gone/record", "orders/generations/1", "users/pause")
+    parameters = [{"Name": f"/etcd-aws-cluster/{name}"} for name in names]
+    responses = [
+        asg(asg_instance("i-1"), asg_instance("i-2", "Pending:Wait"), AutoScalingGroupName="orders"),
+        asg(AutoScalingGroupName="users", DesiredCapacity=0),
+        asg(AutoScalingGroupName="web"),
+    ]
+    groups = [response["AutoScalingGroups"][0] for response in responses]
+
+    with scripted(clients["ssm"]) as ssm, scripted(clients["autoscaling"]) as autoscaling:
+        ssm.add_response("describe_parameters", {"Parameters": parameters})
+        autoscaling.add_response("describe_auto_scaling_groups", {"AutoScalingGroups": groups})
+        yield

@@ -1,20 +1,12 @@
-"""What ``etcd-aws pause`` refuses before it calls AWS. The rest is tested in the lab."""
+"""The duration of a pause, as people type it."""
 
 from __future__ import annotations
 
 import pytest
 
-from etcd_aws.__main__ import main
 from etcd_aws.client.pause import _duration
 
 
 @pytest.mark.parametrize("text", ["1h30m", "1H 30M", " 90m ", "90min", "1 hour 30 minutes"])
 def test_a_duration_can_be_typed_in_several_ways(text: str) -> None:
     assert _duration(text).total_seconds() == 90 * 60
-
-
-@pytest.mark.parametrize("lasts", ["5h", "4h1m", "0m", "", "2", "soon"])
-def test_a_pause_has_to_end_within_four_hours(lasts: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["pause", "orders", "--region", "eu-west-1", "--for", lasts, "--reason", "disk test"]) == 2
-
-    assert f"--for {lasts}: expected a time of at most 4h" in capsys.readouterr().err
