@@ -38,9 +38,9 @@ AREAS: Final = {
         ["etcd_aws_cluster/core/**/*.py"],
         [
             "core",
-            "core/rules/test_scale_to_zero.py",
-            "core/rules/test_corruption.py",
+            "controller/tasks/test_hash_check.py",
             "controller/tasks/test_users.py",
+            "controller/test_execute.py",
         ],
         type_checked="etcd_aws_cluster/core",
     ),

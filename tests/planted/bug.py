@@ -45,10 +45,19 @@ NO_SECOND_CHECK = Edit(
     "    match action:\n        case actions.FormCluster(record):",
     "    return\n    match action:\n        case actions.FormCluster(record):",
 )
-DECISIONS, SCENARIOS = "tests/unit/core/test_decisions.py", "tests/unit/controller/test_scenarios.py"
-HOOKS, TROUBLED = "tests/unit/controller/test_reconcile_heartbeats.py", "tests/unit/core/rules/test_corruption.py"
-ZERO, LOST = "tests/unit/core/rules/test_scale_to_zero.py", "tests/unit/core/rules/test_lost_cluster.py"
-FAILED_CALLS, DEAD = "tests/unit/controller/test_reconcile_failed_calls.py", "tests/unit/core/observation/test_grace.py"
+
+PLANNER = "tests/unit/core/test_planner.py"
+CORRUPTION = "tests/unit/core/rules/test_corruption.py"
+FINAL_SNAPSHOT = "tests/unit/core/rules/test_final_snapshot.py"
+FORMATION = "tests/unit/core/rules/test_formation.py"
+LOST = "tests/unit/core/rules/test_lost_cluster.py"
+MEMBERSHIP = "tests/unit/core/rules/test_membership.py"
+ZERO = "tests/unit/core/rules/test_scale_to_zero.py"
+DEAD = "tests/unit/core/observation/test_grace.py"
+EXECUTE = "tests/unit/controller/test_execute.py"
+FAILED_CALLS = "tests/unit/controller/test_reconcile_failed_calls.py"
+HOOKS = "tests/unit/controller/test_reconcile_heartbeats.py"
+SCENARIOS = "tests/unit/controller/test_scenarios.py"
 CHANGES, READING = "tests/unit/etcd/test_v3_changes.py", "tests/unit/etcd/test_v3.py"
 STORE = ("tests/contract/aws/test_parameter_store.py", "-k", "memory")
 AGENT_PLAN = "tests/unit/agent/test_plan.py"

@@ -2,7 +2,18 @@
 
 from __future__ import annotations
 
-from tests.planted.bug import CHANGES, DECISIONS, ETCD, READING, TOP, TROUBLED, Bug, Edit, core
+from tests.planted.bug import (
+    CHANGES,
+    ETCD,
+    EXECUTE,
+    MEMBERSHIP,
+    PLANNER,
+    READING,
+    TOP,
+    Bug,
+    Edit,
+    core,
+)
 
 JOINING_BUGS = (
     # Joining
@@ -15,7 +26,7 @@ JOINING_BUGS = (
             "joining = ()",
         ),
         "learnerless-lenient",
-        (DECISIONS,),
+        (MEMBERSHIP,),
         without_check=True,
     ),
     Bug(
@@ -25,7 +36,7 @@ JOINING_BUGS = (
             "rules/membership.py", "    as_learner = cluster.membership.supports_learners\n", "    as_learner = False\n"
         ),
         "replace-3",
-        (DECISIONS,),
+        (MEMBERSHIP,),
         without_check=True,
     ),
     Bug(
@@ -37,7 +48,7 @@ JOINING_BUGS = (
             "is_ready = True",
         ),
         "replace-3",
-        (DECISIONS,),
+        (MEMBERSHIP,),
     ),
     Bug(
         "the list is published before the member is added",
@@ -56,14 +67,14 @@ JOINING_BUGS = (
             "    return Act(\n        action=actions.AddMember(",
         ),
         "replace-3",
-        (DECISIONS,),
+        (MEMBERSHIP,),
     ),
     Bug(
         "the list is not published again",
         "bash container L27: never computed again",
         core("planner.py", "    _Rule(membership.publish_members),\n", ""),
         "replace-3",
-        (DECISIONS,),
+        (PLANNER,),
     ),
     Bug(
         "members that have not started vanish from the list",
@@ -74,7 +85,7 @@ JOINING_BUGS = (
             "_entry(view, previous, membership, member) for member in membership.members if member.is_started)",
         ),
         "replace-3",
-        (DECISIONS,),
+        (MEMBERSHIP,),
         without_check=True,
     ),
     Bug(
@@ -93,7 +104,7 @@ JOINING_BUGS = (
         "a new instance uses the member of a terminated one",
         "bash container L152; etcd#9616",
         core("rules/membership.py", "    if holder:\n", "    if False:\n"),
-        tests=(DECISIONS,),
+        tests=(MEMBERSHIP,),
     ),
     Bug(
         "the controller waits forever for a learner",
@@ -103,14 +114,14 @@ JOINING_BUGS = (
             "    return waited_s >= cluster.policy.join_timeout.total_seconds()",
             "    return False",
         ),
-        tests=(DECISIONS,),
+        tests=(MEMBERSHIP,),
     ),
     Bug(
         "all changes go to the same voter",
         "etcd checks only the connections of the member that is asked",
         (Edit(TOP + "controller/execute.py", "key=lambda endpoint: refusals[endpoint])", "key=lambda endpoint: 0)"),),
         "apart-3",
-        (TROUBLED,),
+        (EXECUTE,),
     ),
     Bug(
         "an instance with an etcd of its own blocks the whole cluster",
@@ -120,20 +131,20 @@ JOINING_BUGS = (
             "if urlsplit(status.endpoint).hostname not in ignored_addresses",
             "if ignored_addresses or True",
         ),
-        tests=(TROUBLED,),
+        tests=(MEMBERSHIP,),
     ),
     Bug(
         "a voter for which the quorum waits is published only in a cluster of one",
         "with etcd 2, a voter can die while another is added",
         core("observation/view.py", "len(statuses) < majority(len(recorded_ids))", "len(recorded_ids) != 1"),
         "learnerless-grow",
-        (TROUBLED,),
+        (MEMBERSHIP,),
     ),
     Bug(
         "a second voter is added before its host is up",
         "bash container L148; etcd#3505",
         core("rules/membership.py", "if adds_second_voter and", "if False and"),
-        tests=(DECISIONS,),
+        tests=(MEMBERSHIP,),
     ),
     Bug(
         "a member list without a quorum is used",

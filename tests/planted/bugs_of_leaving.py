@@ -2,7 +2,18 @@
 
 from __future__ import annotations
 
-from tests.planted.bug import AWS, DEAD, DECISIONS, SCENARIOS, TOP, TROUBLED, Bug, Edit, core
+from tests.planted.bug import (
+    AWS,
+    DEAD,
+    EXECUTE,
+    MEMBERSHIP,
+    PLANNER,
+    SCENARIOS,
+    TOP,
+    Bug,
+    Edit,
+    core,
+)
 
 LEAVING_BUGS = (
     # Removals
@@ -26,7 +37,7 @@ LEAVING_BUGS = (
         "bash container L85, L102; etcd-bootstrap; crewjam",
         core("observation/view.py", "            and self.view.group.ec2_state(owner).is_ending\n", ""),
         "replace-3-faults",
-        (DECISIONS,),
+        (MEMBERSHIP,),
         without_check=True,
     ),
     Bug(
@@ -34,7 +45,7 @@ LEAVING_BUGS = (
         "the same bug",
         core("observation/view.py", "            and self.view.group.ec2_state(owner).is_ending\n", ""),
         "replace-3-faults",
-        (DECISIONS,),
+        (MEMBERSHIP,),
     ),
     Bug(
         "a member outside the group is removed",
@@ -46,7 +57,7 @@ LEAVING_BUGS = (
             "            and getattr(self.view.group.find(owner), 'lifecycle', None) != 'InService'",
         ),
         "form-3",
-        (DECISIONS,),
+        (MEMBERSHIP,),
         without_check=True,
     ),
     Bug(
@@ -58,7 +69,7 @@ LEAVING_BUGS = (
             "return instance.lifecycle in LEAVING | POOL | {'Standby'} or",
         ),
         "refresh-3",
-        (DECISIONS,),
+        (MEMBERSHIP,),
         without_check=True,
     ),
     Bug(
@@ -70,13 +81,13 @@ LEAVING_BUGS = (
             "Lifecycle.TERMINATING_WAIT, Lifecycle.TERMINATING_PROCEED, Lifecycle.TERMINATING_RETAINED})",
         ),
         "retain-3",
-        (DECISIONS,),
+        (MEMBERSHIP,),
     ),
     Bug(
         "a member that answers is removed because of EC2's state",
         "cluster-etcd-operator: leaves a healthy member without a machine to a person",
         core("observation/view.py", "            and member.member_id not in self.membership.answering\n", ""),
-        tests=(DECISIONS,),
+        tests=(MEMBERSHIP,),
     ),
     Bug(
         "members without a name are removed",
@@ -88,7 +99,7 @@ LEAVING_BUGS = (
             "or (\n            owner is not None",
         ),
         "replace-3",
-        (DECISIONS,),
+        (MEMBERSHIP,),
         without_check=True,
     ),
     Bug(
@@ -103,7 +114,7 @@ LEAVING_BUGS = (
             "    if INSTANCE_ID.fullmatch(member.name):",
         ),
         "replace-3-late",
-        (DECISIONS,),
+        (MEMBERSHIP,),
     ),
     Bug(
         "a member is removed during a pause",
@@ -113,7 +124,7 @@ LEAVING_BUGS = (
             "not isinstance(action, _DURING_PAUSE)",
             "not isinstance(action, _DURING_PAUSE) and 'Remove' not in type(action).__name__",
         ),
-        tests=(DECISIONS,),
+        tests=(PLANNER,),
     ),
     # Quorum
     Bug(
@@ -125,7 +136,7 @@ LEAVING_BUGS = (
             "return voters > 0",
         ),
         "replace-3-lenient",
-        (DECISIONS,),
+        (MEMBERSHIP,),
         without_check=True,
     ),
     Bug(
@@ -137,7 +148,7 @@ LEAVING_BUGS = (
             "return True",
         ),
         "replace-3-lenient",
-        (DECISIONS, "tests/unit/core/facts/test_quorum.py"),
+        (MEMBERSHIP, "tests/unit/core/facts/test_quorum.py"),
         without_check=True,
     ),
     Bug(
@@ -157,7 +168,7 @@ LEAVING_BUGS = (
             "return voters == 0 or survives(voters=voters, unresponsive=unresponsive)",
         ),
         "last-1",
-        (DECISIONS,),
+        (MEMBERSHIP,),
         without_check=True,
     ),
     Bug(
@@ -168,7 +179,7 @@ LEAVING_BUGS = (
             "if _waits_for_replacement(cluster, first):",
             "if False:",
         ),
-        tests=(DECISIONS, SCENARIOS),
+        tests=(MEMBERSHIP, SCENARIOS),
     ),
     Bug(
         "one voter after another leaves without a replacement",
@@ -182,7 +193,7 @@ LEAVING_BUGS = (
         "a leaving leader does not transfer leadership",
         "etcd-manager: a TODO",
         core("rules/membership.py", "    if first.member_id == leader and target and", "    if False and"),
-        tests=(DECISIONS, SCENARIOS),
+        tests=(MEMBERSHIP, SCENARIOS),
     ),
     Bug(
         "leadership goes to an unresponsive member",
@@ -195,7 +206,7 @@ LEAVING_BUGS = (
             ),
         ),
         "refresh-5",
-        (DECISIONS,),
+        (MEMBERSHIP,),
         without_check=True,
     ),
     Bug(
@@ -203,20 +214,20 @@ LEAVING_BUGS = (
         "a member can fail just after its promotion",
         core("rules/publish.py", "if instance.lifecycle is Lifecycle.PENDING_WAIT and", "if False and"),
         "form-3-wipe",
-        (DECISIONS,),
+        (MEMBERSHIP,),
     ),
     Bug(
         "an unresponsive new voter counts as a replacement",
         "a member can fail just after its promotion",
         core("rules/membership.py", "len(_healthy_staying_voters(cluster)) >=", "len(cluster.staying_voters()) >="),
-        tests=(DECISIONS,),
+        tests=(MEMBERSHIP,),
     ),
     Bug(
         "a voter that was slow in two observations is replaced",
         "cron jobs begin when the scheduled run does",
         core("observation/grace.py", " and view.run_age_s >= _BRIEF_STALL_S", ""),
         "slow-3",
-        (DECISIONS,),
+        (MEMBERSHIP,),
     ),
     Bug(
         "an unresponsive voter stays until its replacement is in service",
@@ -227,14 +238,14 @@ LEAVING_BUGS = (
             "return _add(cluster, instance)",
         ),
         "launch-first-5",
-        (TROUBLED,),
+        (MEMBERSHIP,),
     ),
     Bug(
         "an instance is marked unhealthy again and again",
         "AWS is eventually consistent",
         (Edit(TOP + "runtime/observe.py", "if instance.instance_id in self.unhealthy:", "if False:"),),
         "replace-3-faults",
-        (TROUBLED, "-k", "marked_unhealthy_once"),  # the other tests would never end
+        (EXECUTE, "-k", "marked_unhealthy_once"),  # the other tests would never end
     ),
     Bug(
         "several unresponsive voters are replaced at once",
@@ -244,7 +255,7 @@ LEAVING_BUGS = (
             "        if _waits_for_its_turn(cluster, instance):\n",
             "        if False:\n",
         ),
-        tests=(DECISIONS,),
+        tests=(MEMBERSHIP,),
     ),
     Bug(
         "two unresponsive voters wait for each other in a group that launches first",
@@ -255,7 +266,7 @@ LEAVING_BUGS = (
             "bool(other_members)",
         ),
         "impaired-5",
-        (TROUBLED, "-k", "waiting_replacement"),
+        (MEMBERSHIP, "-k", "waiting_replacement"),
     ),
     # Dead hosts
     Bug(

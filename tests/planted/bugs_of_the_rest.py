@@ -6,13 +6,15 @@ from tests.planted.bug import (
     AGENT,
     AGENT_PLAN,
     AWS,
-    DECISIONS,
+    CORRUPTION,
     FAILED_CALLS,
+    FINAL_SNAPSHOT,
+    FORMATION,
     HOOKS,
     LOST,
+    MEMBERSHIP,
     STORE,
     TOP,
-    TROUBLED,
     ZERO,
     Bug,
     Edit,
@@ -31,7 +33,7 @@ OTHER_BUGS = (
             "        if True:\n            return complete(instance, Transition.TERMINATING",
         ),
         "replace-3-lenient",
-        (DECISIONS,),
+        (MEMBERSHIP,),
         without_check=True,
     ),
     Bug(
@@ -44,7 +46,7 @@ OTHER_BUGS = (
             "        if member:",
         ),
         "replace-3",
-        (DECISIONS,),
+        (MEMBERSHIP,),
         without_check=True,
     ),
     Bug(
@@ -57,7 +59,7 @@ OTHER_BUGS = (
             "        if member and not member.is_learner:",
         ),
         "learnerless-3",
-        (DECISIONS,),
+        (MEMBERSHIP,),
         without_check=True,
     ),
     Bug(
@@ -94,7 +96,7 @@ OTHER_BUGS = (
             "    if True:\n        return Act(action=retire(record, request)",
         ),
         "night-1",
-        (DECISIONS, ZERO),
+        (ZERO,),
         without_check=True,
     ),
     Bug(
@@ -106,7 +108,7 @@ OTHER_BUGS = (
             "    if snapshot.key:",
         ),
         "night-1",
-        (DECISIONS,),
+        (ZERO,),
         without_check=True,
     ),
     Bug(
@@ -118,7 +120,7 @@ OTHER_BUGS = (
             "    if False:",
         ),
         "night-two",
-        (DECISIONS, ZERO),
+        (FINAL_SNAPSHOT, ZERO),
         without_check=True,
     ),
     Bug(
@@ -166,7 +168,7 @@ OTHER_BUGS = (
             "elif not view.group.ec2_state(member.instance).is_ending",
         ),
         "generations",
-        (DECISIONS,),
+        (FORMATION,),
         without_check=True,
     ),
     Bug(
@@ -178,7 +180,7 @@ OTHER_BUGS = (
             "    if record is None or record:\n        return None\n    survivors",
         ),
         "generations",
-        (DECISIONS,),
+        (FORMATION,),
         without_check=True,
     ),
     Bug(
@@ -214,7 +216,7 @@ OTHER_BUGS = (
             "        return None\n\n    with_data",
         ),
         "generations",
-        (DECISIONS,),
+        (FORMATION,),
         without_check=True,
     ),
     Bug(
@@ -226,7 +228,7 @@ OTHER_BUGS = (
             "        Lifecycle.ENTERING",
         ),
         "adopt-1",
-        (DECISIONS,),
+        (FORMATION,),
     ),
     Bug(
         "a group that looks empty counts as scaled to zero",
@@ -236,13 +238,13 @@ OTHER_BUGS = (
             "return all(instance_id and group.ec2_state(instance_id).is_ending for instance_id in unlisted_ids)",
             "return True",
         ),
-        tests=(DECISIONS,),
+        tests=(ZERO,),
     ),
     Bug(
         "the first instance forms a cluster alone",
         "bash container L180; rabbitmq-autocluster#43: two instances each started a cluster",
         core("rules/formation.py", "bool(chosen) and len(chosen) == view.group.desired", "bool(chosen)"),
-        tests=(DECISIONS,),
+        tests=(FORMATION,),
     ),
     Bug(
         "the claim is not atomic",
@@ -270,7 +272,7 @@ OTHER_BUGS = (
             "return actions.ConcludeFormation(retired)",
             "return actions.PublishRecord(retired)",
         ),
-        tests=(DECISIONS,),
+        tests=(FORMATION,),
         without_check=True,
     ),
     Bug(
@@ -306,13 +308,13 @@ OTHER_BUGS = (
             "if listed.ec2_state is Ec2State.ABSENT:",
             "if False:",
         ),
-        tests=(DECISIONS,),
+        tests=(FORMATION,),
     ),
     Bug(
         "a member of another cluster is not noticed",
         "etcd-druid#1022: several clusters behind one service",
         core("rules/formation.py", "    if not foreign:\n        return None", "    if True:\n        return None"),
-        tests=(DECISIONS,),
+        tests=(FORMATION,),
     ),
     # After an answer that never came
     Bug(
@@ -396,7 +398,7 @@ OTHER_BUGS = (
         "runbooks that replace a member first: the new one copies the damaged database of the leader",
         core("planner.py", "    _Rule(corruption.repair_corruption),\n", ""),
         "damaged-3",
-        (TROUBLED,),
+        (CORRUPTION,),
         without_check=True,
     ),
     Bug(
@@ -408,7 +410,7 @@ OTHER_BUGS = (
             "return True",
         ),
         "damaged-copy",
-        (TROUBLED,),
+        (CORRUPTION,),
     ),
     Bug(
         "a member is replaced before its data is saved",
@@ -419,13 +421,13 @@ OTHER_BUGS = (
             "return _replace_voter(",
         ),
         "damaged-3",
-        (TROUBLED,),
+        (CORRUPTION,),
     ),
     Bug(
         "etcd accepts writes again while members' data differ",
         "runbooks that begin with etcdctl alarm disarm",
         core("rules/corruption.py", "if len(groups) == 1 and not unhashed and", "if"),
         "damaged-3",
-        (TROUBLED,),
+        (CORRUPTION,),
     ),
 )

@@ -9,7 +9,9 @@ from datetime import timedelta
 import pytest
 
 from etcd_aws_cluster.core.facts.model import EtcdAlarm, InstanceId, MemberStatus
+from etcd_aws_cluster.status.function import describe, observe
 from lab.local_aws.autoscaling.ports import ApiError
+from tests.support.function_settings import read
 from tests.world import POLL_INTERVALS, World, formed
 
 REVISION = 100
@@ -76,8 +78,21 @@ class Full:
         world.etcd.read, world.etcd.read_metrics, world.etcd.defragment = sized, counted, defragment
         world.etcd.recount_free_pages = self.recounted.append
 
+    def status(self):
+        world = self.world
+        return describe(observe(world.etcd, world.group, world.store, world.clock, world.policy), read())
+
     def compact(self, leaving, revision=None):
         self.compactions += 1
         self.compact_revision = revision or self.compactions
         self.live_percent = leaving
         self.recounted.clear()
+
+
+def compared(size: int = 3) -> World:
+    """Return a cluster whose members have compared their data."""
+    world = formed(size)
+    world.live(minutes=4)
+    assert world.store.record
+    assert len(world.store.record.matching_lineages) == size
+    return world

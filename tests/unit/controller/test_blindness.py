@@ -2,46 +2,32 @@
 
 from dataclasses import replace
 from datetime import timedelta
-from unittest.mock import Mock
 
 import pytest
-from botocore.exceptions import ReadTimeoutError
 
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberStatus
 from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.core.stored.stage import is_retired
-from lab.local_aws.autoscaling.ports import ApiError
 from tests.fakes.fake_ec2 import FakeInstance
 from tests.support.operations import request_restore, with_data
-from tests.support.wired_functions import Functions, deny
+from tests.support.wired_functions import Functions
+from tests.unit.controller.outages import (
+    break_service,
+    gauges_of_next_run,
+    refuse_launches,
+    stop_cluster,
+    stopped_cluster,
+)
 from tests.world import RUN_S, formed
 
-HANGING_CALL_S = 9
 SERVICES = ["Auto Scaling", "EC2", "Parameter Store"]
 
 
 @pytest.fixture
 def functions(monkeypatch):
     return Functions(monkeypatch)
-
-
-def break_service(world, monkeypatch, service, *, hangs=False):
-    client, method = {
-        "Auto Scaling": (world.group.api, "describe_auto_scaling_groups"),
-        "EC2": (world.group.instances, "describe_instances"),
-        "Parameter Store": (world.store.ssm, "get_parameters"),
-    }[service]
-
-    def hang(**_):
-        world.clock.sleep(HANGING_CALL_S)
-        raise ReadTimeoutError(endpoint_url=service)
-
-    if hangs:
-        monkeypatch.setattr(client, method, hang)
-    else:
-        deny(monkeypatch, client, method)
 
 
 def lose_quorum(world):
@@ -52,31 +38,6 @@ def lose_quorum(world):
 def lose_all(world):
     for instance_id in world.group.in_service():
         world.group.lose(instance_id)
-
-
-def refuse_launches(world, monkeypatch):
-    monkeypatch.setattr(world.group.instances, "launch", Mock(side_effect=ApiError("VcpuLimitExceeded", "")))
-
-
-def stopped(**facts):
-    world = formed(**facts)
-    world.group.desired = 0
-    world.live(minutes=5)
-    assert not any(instance.is_up for instance in world.group.instances.values())
-    return world
-
-
-def stop(functions, monkeypatch):
-    monkeypatch.setattr("etcd_aws_cluster.controller.wiring.BackupFunction", lambda *_: functions.world.backups)
-    functions.start_new_process()
-    functions.world.group.desired = 0
-    functions.live(minutes=4)
-
-
-def gauges_of_next_run(world):
-    world.telemetry.gauges.clear()
-    world.live(minutes=1)
-    return world.telemetry.gauges
 
 
 # A controller that cannot read AWS
@@ -166,7 +127,7 @@ def test_a_new_process_continues_the_count_of_blind_minutes(functions, monkeypat
 
 @pytest.mark.parametrize("service", SERVICES)
 def test_a_stopped_cluster_withholds_the_page_until_it_is_started(monkeypatch, service):
-    world = stopped()
+    world = stopped_cluster()
     break_service(world, monkeypatch, service)
     assert gauges_of_next_run(world) == {Metric.TOLERATED_BLIND_RUNS: 1}
 
@@ -176,7 +137,7 @@ def test_a_stopped_cluster_withholds_the_page_until_it_is_started(monkeypatch, s
 
 
 def test_a_cluster_is_not_known_to_be_stopped_without_auto_scaling_and_ec2(monkeypatch):
-    world = stopped()
+    world = stopped_cluster()
     break_service(world, monkeypatch, "Auto Scaling")
     break_service(world, monkeypatch, "EC2")
 
@@ -184,7 +145,7 @@ def test_a_cluster_is_not_known_to_be_stopped_without_auto_scaling_and_ec2(monke
 
 
 def test_the_instances_of_another_group_are_no_start(monkeypatch):
-    world = stopped()
+    world = stopped_cluster()
     world.group.instances["i-other"] = FakeInstance("i-other", "10.0.1.4", 0, group_name="other", state="running")
     break_service(world, monkeypatch, "Auto Scaling")
 
@@ -194,7 +155,7 @@ def test_the_instances_of_another_group_are_no_start(monkeypatch):
 @pytest.mark.parametrize("is_cold", [False, True], ids=["warm", "cold"])
 def test_a_start_without_capacity_is_not_taken_for_a_stop_once_aws_fails(functions, monkeypatch, is_cold):
     world = functions.world
-    stop(functions, monkeypatch)
+    stop_cluster(functions, monkeypatch)
     refuse_launches(world, monkeypatch)
     world.group.desired = 3
     functions.live(minutes=1)
@@ -258,87 +219,7 @@ def test_a_stall_is_noticed_without_a_valid_record(monkeypatch):
 
 
 def test_a_stopped_cluster_with_an_invalid_record_has_lost_no_quorum(monkeypatch):
-    world = stopped()
+    world = stopped_cluster()
     damage_record(world, monkeypatch, "not JSON")
 
     assert not gauges_of_next_run(world)[Metric.QUORUM_LOST]
-
-
-# A start that does not finish
-
-
-@pytest.mark.parametrize("is_cold", [False, True], ids=["warm", "cold"])
-@pytest.mark.parametrize("fault", ["no capacity", "unwritable parameters"])
-def test_a_start_is_stuck_twenty_minutes_after_it_began(functions, monkeypatch, fault, is_cold):
-    world = functions.world
-    stop(functions, monkeypatch)
-    world.clock.advance(timedelta(hours=12))
-    functions.live(minutes=1)
-    assert Metric.RESTORE_STUCK not in world.telemetry.gauges
-
-    if fault == "no capacity":
-        refuse_launches(world, monkeypatch)
-    else:
-        deny(monkeypatch, world.store.ssm, "put_parameter")
-    world.group.desired = 3
-    functions.live(minutes=1)
-
-    for minutes, is_stuck in ((15, False), (4, True)):
-        world.clock.advance(timedelta(minutes=minutes))
-        if is_cold:
-            functions.start_new_process()
-        functions.live(minutes=1)
-        assert (Metric.RESTORE_STUCK in world.telemetry.gauges) == is_stuck
-
-
-@pytest.mark.parametrize(("has_backups", "metric"), [(True, Metric.RESTORE_STUCK), (False, Metric.QUORUM_LOST)])
-def test_a_stuck_start_raises_an_alarm_that_the_stack_has_until_it_is_cancelled(monkeypatch, has_backups, metric):
-    world = stopped(policy=Policy(has_backups=True))
-    world.policy = Policy(has_backups=has_backups)
-    refuse_launches(world, monkeypatch)
-    world.group.desired = 3
-    assert not gauges_of_next_run(world).get(metric)
-
-    world.clock.advance(timedelta(minutes=20))
-    assert gauges_of_next_run(world)[metric]
-
-    world.group.desired = 0
-    assert not gauges_of_next_run(world).get(metric)
-
-
-# Members that keep restarting
-
-
-def restart(world, instances):
-    """Restart members between two runs, so that no run sees them down."""
-    for instance_id in instances:
-        world.etcd.stop(instance_id)
-        world.let_hosts_act()
-
-
-@pytest.mark.parametrize("fault", ["none", "Auto Scaling", "unwritable parameters"])
-@pytest.mark.parametrize(("restarting", "is_lost"), [(1, False), (2, True)])
-def test_a_majority_that_keeps_restarting_counts_as_a_lost_quorum(monkeypatch, fault, restarting, is_lost):
-    world = formed()
-    world.clock.advance(timedelta(hours=1))
-    world.live(minutes=1)
-    monkeypatch.setattr(world.group, "mark_unhealthy", Mock())
-    if fault == "Auto Scaling":
-        break_service(world, monkeypatch, fault)
-    elif fault == "unwritable parameters":
-        deny(monkeypatch, world.store.ssm, "put_parameter")
-
-    lost = []
-    for _ in range(5):
-        restart(world, world.followers()[:restarting])
-        lost.append(gauges_of_next_run(world)[Metric.QUORUM_LOST])
-
-    assert lost == [False, False, False, False, is_lost]
-
-
-def test_a_rolling_restart_does_not_count_as_a_lost_quorum():
-    world = formed()
-
-    for instance_id in world.group.in_service() * 2:
-        restart(world, [instance_id])
-        assert not gauges_of_next_run(world)[Metric.QUORUM_LOST]

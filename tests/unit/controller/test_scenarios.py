@@ -3,21 +3,15 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from datetime import timedelta
 
 import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
-from etcd_aws_cluster.core.errors import EtcdError, InvariantViolationError
-from etcd_aws_cluster.core.facts.model import MemberId, Result, Transition
+from etcd_aws_cluster.core.facts.model import Result, Transition
 from etcd_aws_cluster.core.polling import PollIntervals
 from etcd_aws_cluster.core.stored.record import RecordState
 from etcd_aws_cluster.repair.record import Text, newest_good, record_problem
-from tests.fakes.etcd_hosts import endpoint_of
-from tests.fakes.fake_membership import FakeEtcd
-from tests.world import POLL_INTERVALS, World, formed
-
-GIB = 1024**3
+from tests.world import POLL_INTERVALS, formed
 
 
 @pytest.mark.parametrize("desired", [1, 3, 5, 7, 9])
@@ -26,31 +20,6 @@ def test_a_cluster_forms(desired: int) -> None:
     assert world.store.record is not None
     assert world.store.record.state is RecordState.EXISTING
     assert world.store.parameters["initial-cluster"] == world.store.record.initial_cluster()
-
-
-def test_a_cluster_forms_however_far_apart_its_hosts_boot() -> None:
-    world = World(desired=3)
-    world.group.advance()
-    late = world.group.held(Transition.LAUNCHING)
-    for instance_id in late:
-        world.boots[instance_id] = False
-    for instance_id in late:
-        world.boots[instance_id] = True
-        world.live(minutes=2)
-    world.live(minutes=2)
-    assert world.is_as_desired()
-    assert len(world.etcd.clusters) == 1
-
-
-def test_a_run_without_changes_reads_the_group_and_the_record_once() -> None:
-    world = formed()
-    before = world.group.calls + world.store.calls
-    changes = len(world.etcd.changes)
-    report = world.run()
-    assert report is not None
-    assert (report.decision, report.steps) == ("Settled", 1)
-    assert (world.group.calls + world.store.calls) - before == {"read": 2}
-    assert len(world.etcd.changes) == changes
 
 
 def test_a_lost_host_is_replaced_by_a_voter() -> None:
@@ -155,86 +124,6 @@ def test_the_leader_transfers_leadership_before_it_leaves() -> None:
     assert kinds == ["add_member", "promote_member", "move_leadership", "remove_member"]
 
 
-def test_a_former_leader_is_removed_by_an_older_member_than_the_new_leader() -> None:
-    world = World(desired=3)
-    world.etcd = FakeEtcd(clock=world.clock, catches_up_at_once=True)  # refuses as long as connections are new
-    world.live(minutes=3)
-    leader = next(v.name for v in world.cluster().voters if v.member_id == world.cluster().leader_id)
-    world.group.terminate(leader)  # type: ignore[arg-type]
-    world.live(minutes=3)
-    assert world.is_as_desired()
-    added, _, moved, removed = world.etcd.changes
-    assert moved.split()[1] == added.split()[1], "leadership must go to the new member"
-    assert removed.startswith("remove_member")
-    assert not [warning for warning in world.telemetry.warnings if warning.startswith("RemoveMember")]
-
-
-def test_no_member_is_asked_to_remove_itself(monkeypatch: pytest.MonkeyPatch) -> None:
-    world, remove, removals = formed(), FakeEtcd.remove_member, []
-
-    def watched(etcd: FakeEtcd, endpoint: str, member_id: MemberId) -> None:
-        removals.append((endpoint, endpoint_of(world.cluster().members[member_id].peer_urls[0])))
-        remove(etcd, endpoint, member_id)
-
-    monkeypatch.setattr(FakeEtcd, "remove_member", watched)
-    first = world.group.in_service()
-    for each in first:
-        world.group.terminate(each)
-        world.live(minutes=5)
-    assert world.is_as_desired()
-    assert len(removals) == len(first)
-    assert [asked for asked, removed in removals if asked == removed] == []
-
-
-def test_fragmented_databases_are_defragmented_one_by_one_and_the_leader_comes_last() -> None:
-    world = formed()
-    leader = world.cluster().members[world.cluster().leader_id or MemberId(0)].name
-    world.etcd.fragment(world.cluster(), free_bytes=GIB)
-
-    world.live(minutes=1)
-
-    *first, moved, last = [c.partition(" ") for c in world.etcd.changes if not c.startswith(("add", "promote"))]
-    assert {what for what, _, _ in first} == {"defragment"}
-    assert len({name for _, _, name in first}) == 2
-    assert moved[0] == "move_leadership"
-    assert last == ("defragment", " ", leader)
-
-
-def test_a_database_that_is_fragmented_again_is_defragmented_again() -> None:
-    world = formed()
-    for _ in range(2):
-        world.etcd.fragment(world.cluster(), free_bytes=GIB)
-        world.live(minutes=2)
-
-    assert sum(change.startswith("defragment") for change in world.etcd.changes) == 6
-
-
-def test_a_database_that_does_not_shrink_is_defragmented_once() -> None:
-    world = formed()
-    world.etcd.fragment(world.cluster(), free_bytes=GIB)
-    world.etcd.fail_next("defragment")
-
-    world.live(minutes=5)
-
-    assert sum(decision.startswith("Act Defragment") for decision in world.telemetry.decisions) == 1
-
-
-@pytest.mark.parametrize(("timed_out", "reason"), [(True, "DEFRAGMENTING"), (False, "CHANGE_FAILED")])
-def test_a_defragmentation_counts_as_running_after_a_timeout_but_not_after_an_error(
-    *, timed_out: bool, reason: str
-) -> None:
-    world = formed()
-    world.etcd.fragment(world.cluster(), free_bytes=GIB)
-
-    def defragment(endpoint: str) -> None:
-        raise EtcdError(f"{endpoint}: no answer", timed_out=timed_out)
-
-    world.etcd.defragment = defragment  # type: ignore[method-assign]
-    world.live(minutes=1)
-
-    assert {reason} == {"DEFRAGMENTING", "CHANGE_FAILED"} & {d.split()[1] for d in world.telemetry.decisions}
-
-
 def test_an_instance_that_never_starts_etcd_is_replaced() -> None:
     world = formed()
     world.group.terminate(world.group.in_service()[0])
@@ -284,17 +173,6 @@ def test_the_instances_of_a_force_deleted_group_do_not_wait_for_their_hooks_to_t
     assert not world.group.held(Transition.TERMINATING)
 
 
-def test_instances_that_do_not_form_a_cluster_are_replaced() -> None:
-    world = World(desired=3)
-    world.group.advance()
-    for instance_id in world.group.held(Transition.LAUNCHING):
-        world.boots[instance_id] = False
-    world.live(minutes=20)
-    assert world.store.record is not None
-    assert world.store.record.generation == 2
-    assert world.is_as_desired()
-
-
 def test_the_only_instance_of_a_group_can_be_replaced() -> None:
     world = formed(desired=1)
     only = world.group.in_service()[0]
@@ -322,18 +200,6 @@ def test_a_second_member_of_etcd_2_waits_for_its_host() -> None:
     assert world.etcd.changes == []
     world.group.instances[new_instance].passes_status_checks = True
     world.live(minutes=3)
-    assert world.is_as_desired()
-
-
-def test_a_running_cluster_is_adopted_and_kept() -> None:
-    world = formed()
-    for name in ("record", "initial-cluster", "generations/1"):
-        del world.store.parameters[name]
-    world.live(minutes=2)
-    assert world.store.record is not None
-    assert world.store.record.state is RecordState.EXISTING
-    world.group.lose(world.group.in_service()[0])
-    world.live(minutes=5)
     assert world.is_as_desired()
 
 
@@ -365,28 +231,3 @@ def test_a_voter_counts_even_if_an_outdated_record_lacks_it() -> None:
     world.live(minutes=6)
     assert new_instance in world.voters()
     assert world.is_as_desired()
-
-
-def test_an_action_that_would_break_a_safety_rule_stops_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The planner is replaced by one that removes any member: the second check must stop it."""
-    from etcd_aws_cluster.controller import reconcile  # noqa: PLC0415
-    from etcd_aws_cluster.core.rules.actions import Act, Reason, RemoveMember  # noqa: PLC0415
-
-    world = formed()
-    victim = world.cluster().voters[0].member_id
-    monkeypatch.setattr(reconcile, "plan", lambda *_: Act(action=RemoveMember(victim), reason=Reason.INSTANCE_LEAVING))
-    with pytest.raises(InvariantViolationError, match="INV-4: the voter's instance"):
-        world.run()
-    assert len(world.voters()) == 3
-
-
-def test_a_run_ends_before_its_shutdown_margin() -> None:
-    world = World(desired=3)
-    world.group.advance()
-    for instance_id in world.group.held(Transition.LAUNCHING):
-        world.boots[instance_id] = False
-    started = world.clock.monotonic()
-    report = world.run()
-    assert report is not None
-    assert report.reason == "FORMING"
-    assert timedelta(seconds=world.clock.monotonic() - started) <= timedelta(seconds=50)

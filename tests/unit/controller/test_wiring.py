@@ -20,7 +20,6 @@ from etcd_aws_cluster.controller.tasks.hook_check import report_broken_hooks
 from etcd_aws_cluster.controller.wiring import build
 from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.etcd.client import EtcdClient
-from etcd_aws_cluster.runtime.connect import CLIENT_CONFIG, SystemClock
 from tests.builders import a_view
 from tests.support.function_settings import REQUIRED, read
 from tests.unit.controller.first_records import FORMED, RESTORING
@@ -84,12 +83,6 @@ print([name for name in sys.modules if name.startswith(("etcd_aws_cluster.certif
     assert ran.stdout.strip() == "[]", ran.stderr
 
 
-def test_an_aws_call_that_hangs_ends_within_the_shutdown_margin() -> None:
-    config: Any = CLIENT_CONFIG  # its options are attributes that the type does not have
-    longest = config.retries["total_max_attempts"] * max(config.read_timeout, config.connect_timeout) + 1  # and a pause
-    assert longest < read().shutdown_margin.total_seconds()
-
-
 def test_no_connection_to_etcd_outlives_a_run(
     session: tuple[boto3.session.Session, list[str]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -102,16 +95,6 @@ def test_no_connection_to_etcd_outlives_a_run(
     with pytest.raises(AwsError):
         build(read(), session[0]).run(lambda: 0)
     assert closed == ["etcd"]
-
-
-def test_the_system_clock_does_not_run_backwards() -> None:
-    clock = SystemClock()
-    before, before_epoch = clock.monotonic(), clock.now()
-
-    clock.sleep(0)
-
-    assert clock.monotonic() >= before
-    assert clock.now() >= before_epoch
 
 
 def test_the_controller_starts_an_hourly_backup_run_after_a_restore(monkeypatch):

@@ -1,10 +1,62 @@
-"""A controller that an operator has paused, as ``etcd-aws pause`` does."""
+"""What the planner decides without a quorum, and during an operator's pause.
+
+The table of single decisions is tests/unit/core/decisions/planner.py.
+"""
 
 from __future__ import annotations
 
+import pytest
+
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.facts.model import Transition
+from tests.builders import POLICY, decide
+from tests.unit.core.decisions import (
+    corruption,
+    defragmentation,
+    defragmentation_memory,
+    final_snapshot,
+    formation,
+    membership,
+    planner,
+    scale_to_zero,
+)
+from tests.unit.core.decisions.views import paused
 from tests.world import formed
+
+TABLES = (
+    (POLICY, corruption.CASES),
+    (POLICY, defragmentation.CASES),
+    (POLICY, defragmentation_memory.CASES),
+    (POLICY, final_snapshot.CASES),
+    (POLICY, formation.CASES),
+    (POLICY, membership.CASES),
+    (membership.HTTPS, membership.HTTPS_CASES),
+    (POLICY, planner.CASES),
+    (POLICY, scale_to_zero.CASES),
+)
+"""Each table in ``decisions/``, and the policy that its cases are decided with."""
+
+
+@pytest.mark.parametrize("case", planner.CASES, ids=lambda case: case[0])
+def test_the_planner_makes_the_expected_decision(case):
+    _, view, decision = case
+    assert decide(view) == decision
+
+
+def test_a_pause_prevents_membership_changes_in_every_situation() -> None:
+    stopped = (
+        "Add",
+        "Promote",
+        "Remove",
+        "MoveLeadership",
+        "Defragment",
+        "MarkUnhealthy",
+        "FormCluster",
+        "AdoptCluster",
+    )
+    decisions = {sentence: decide(paused(view), policy) for policy, cases in TABLES for sentence, view, _ in cases}
+
+    assert {sentence: decision for sentence, decision in decisions.items() if decision.startswith(stopped)} == {}
 
 
 def test_the_controller_changes_nothing_during_a_pause_and_continues_afterwards() -> None:

@@ -8,7 +8,7 @@ from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.controller.reconcile import BackgroundTask
 from etcd_aws_cluster.core.facts.model import MemberMetrics, MemberStatus
 from etcd_aws_cluster.runtime.metrics_history import MetricsHistory
-from tests.world import POLL_INTERVALS, formed
+from tests.world import formed
 
 
 def count(world, counters):
@@ -47,21 +47,6 @@ def test_a_cluster_that_serves_quorum_reads_pages_if_writes_fail_and_nothing_is_
     world.run()
 
     assert world.telemetry.gauges[Metric.QUORUM_LOST] == is_lost
-
-
-def test_a_run_does_not_begin_a_slow_step_that_would_outlast_it():
-    world = formed()
-    read = world.etcd.read
-
-    def read_slowly(endpoint):
-        world.clock.sleep(3)
-        return replace(read(endpoint), members=None)
-
-    world.etcd.read = read_slowly
-    began = world.clock.monotonic()
-    world.run(run_s=POLL_INTERVALS.shutdown_margin.total_seconds() + 12)
-
-    assert world.clock.monotonic() - began < 12
 
 
 def recent_sync_s(*readings):

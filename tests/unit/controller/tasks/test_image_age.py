@@ -1,30 +1,15 @@
-"""The metrics behind the alarms Outdated and EtcdOutdated."""
+"""The metric behind the alarm Outdated."""
 
-from datetime import UTC, datetime
 from unittest.mock import Mock
 
 import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
-from etcd_aws_cluster.aws.parameter_store import SsmRecordStore
 from etcd_aws_cluster.buckets.snapshots import as_time
-from etcd_aws_cluster.controller.tasks.etcd_age import EtcdAge
 from etcd_aws_cluster.controller.tasks.image_age import ImageAge
 from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.status.function import add_alarms
-from tests.support.aws_stubs import SESSION, scripted
-
-DAY_S = 24 * 3600
-NOW = datetime(2027, 1, 1, tzinfo=UTC).timestamp()
-
-
-def published(task_type, read, minutes=(0,)):
-    """Run a task at these minutes, and return the metrics and values that it has published."""
-    telemetry = Mock()
-    task = task_type(telemetry, read)
-    for minute in minutes:
-        task.run(Mock(observed_at=NOW + 60 * minute, group=Mock(instances=[Mock()])))
-    return [call.args for call in telemetry.gauge.mock_calls]
+from tests.unit.controller.tasks.ages import DAY_S, NOW, published
 
 
 def image(age_days, newer=""):
@@ -45,28 +30,6 @@ def test_a_missing_image_is_looked_up_again_before_the_alarm_can_fire():
     read = Mock(side_effect=[image(None), image(1)])
 
     assert [days for _, days in published(ImageAge, read, minutes=(0, 5))] == [3650, 0]
-
-
-def test_the_age_of_etcd_is_published_only_while_it_is_known():
-    read = Mock(side_effect=[None, AwsError("denied"), NOW + 120 - 3 * DAY_S, AwsError("denied")])
-
-    assert published(EtcdAge, read, minutes=(0, 1, 2, 12)) == [(Metric.ETCD_AGE, 3)]
-
-
-@pytest.mark.parametrize(
-    ("value", "age_days"),
-    [('{"version": "3.7.4", "released_on": "2026-11-18"}', 44), ('{"version": "3.7.99"}', 2), ("damaged", 2)],
-)
-def test_an_unlisted_release_counts_from_its_deployment(value, age_days):
-    ssm = SESSION.client("ssm")
-    deployed_at = datetime(2026, 12, 30, tzinfo=UTC)
-    with scripted(ssm) as script:
-        parameter = {"Name": "/orders/etcd-release", "Value": value, "LastModifiedDate": deployed_at}
-        script.add_response("get_parameters", {"Parameters": [parameter]})
-
-        released_at = SsmRecordStore(ssm=ssm, prefix="/orders").etcd_released_at()
-
-    assert NOW - released_at == age_days * DAY_S
 
 
 def test_the_reminder_never_makes_a_cluster_unhealthy():

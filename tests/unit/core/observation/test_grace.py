@@ -6,12 +6,15 @@ Auto Scaling's own health check does not act during ``seconds_until_replaced``, 
 from __future__ import annotations
 
 import math
+from dataclasses import replace
 from datetime import timedelta
 from unittest.mock import patch
 
 import pytest
 
 from etcd_aws_cluster.core.facts.model import InstanceId, MemberStatus
+from etcd_aws_cluster.core.observation.grace import is_grace_over
+from etcd_aws_cluster.status.function import observe
 from tests.fakes.fake_ec2 import FakeInstance
 from tests.support.troubles import answer, endpoint
 from tests.world import World, formed
@@ -184,3 +187,54 @@ def test_no_failed_host_is_replaced_without_a_quorum(world: World) -> None:
     for instance in world.group.instances.values():
         instance.system_status = "impaired"
     assert seconds_until_replaced(world) == math.inf
+
+
+# Slow members
+
+
+def test_a_voter_that_is_slow_only_when_runs_begin_is_not_replaced() -> None:
+    world = formed()
+    slow, began = world.group.in_service()[0], [0.0]
+
+    def answers(reading: MemberStatus) -> MemberStatus:
+        is_slow = world.clock.monotonic() - began[0] < 4
+        return MemberStatus(endpoint=reading.endpoint, error="no answer within 2 s") if is_slow else reading
+
+    answer(world, slow, answers)
+    for _ in range(10):
+        began[0] = world.clock.monotonic()
+        world.live(minutes=1)
+    assert slow in world.in_service()
+    assert world.group.calls["mark_unhealthy"] == 0
+
+
+@pytest.mark.parametrize(("minutes", "is_replaced"), [(4, False), (8, True)])
+def test_a_member_that_is_defragmented_has_a_longer_grace_period(minutes: int, *, is_replaced: bool) -> None:
+    """Its etcd only answers requests for its version."""
+    world = formed()
+    busy = world.group.in_service()[0]
+    answer(world, busy, lambda r: MemberStatus(endpoint=r.endpoint, version=r.version, error="no answer within 2 s"))
+    world.live(minutes=minutes)
+    assert (busy not in world.in_service()) is is_replaced
+
+
+def test_a_member_that_is_cut_off_and_accepts_no_login_has_the_usual_grace_period() -> None:
+    """It reports no status either, but its metrics say that it knows no leader."""
+    world = formed()
+    cut_off = world.group.in_service()[0]
+    answer(world, cut_off, lambda r: MemberStatus(endpoint=r.endpoint, version=r.version, reports_no_leader=True))
+    world.live(minutes=4)
+    assert cut_off not in world.in_service()
+
+
+@pytest.mark.parametrize(("version", "is_over"), [("3.7.4", False), ("", True)], ids=["running", "unresponsive"])
+def test_a_failed_status_check_shortens_the_grace_period_only_if_etcd_does_not_respond(version, is_over) -> None:
+    world = formed()
+    view = observe(world.etcd, world.group, world.store, world.clock, world.policy)
+    instance = view.group.instances[0]
+    instance_id = instance.instance_id
+    status = MemberStatus(endpoint=endpoint(world, instance_id), version=version, reports_no_leader=bool(version))
+    view = replace(view, statuses=(status,), failed_hosts=frozenset({instance_id}), run_age_s=10)
+    record = replace(view.stored.record, unresponsive_since={instance_id: int(view.observed_at) - 10})
+
+    assert is_grace_over(view, world.policy, record, instance) is is_over

@@ -4,12 +4,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from etcd_aws_cluster.core.errors import AwsError, EtcdError
+from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId, MemberStatus
 from etcd_aws_cluster.core.rules.defragmentation import disarm_no_space
-from etcd_aws_cluster.status.function import describe, observe
-from tests.support.function_settings import read
-from tests.support.statuses import printed
 from tests.support.troubles import REVISION, Full, endpoint
 from tests.world import formed
 
@@ -56,50 +53,11 @@ def test_a_compaction_before_the_alarm_counts_even_if_the_members_have_restarted
     assert full.world.etcd.alarms == set()
 
 
-@pytest.mark.parametrize(
-    ("keys", "live_percent", "recovers"),
-    [(8_000, 70, False), (8_000, 5, True), (1_000_000, 70, True)],
-    ids=["large values", "large values but little live data", "small values"],
-)
-def test_a_full_member_is_defragmented_only_if_that_fits_into_memory(keys, live_percent, recovers):
-    full = Full()
-    full.keys = keys
-    full.compact(live_percent)
-    full.world.live(minutes=3)
-
-    assert len(full.defragmented) == (3 if recovers else 0)
-    assert any("NOT_ENOUGH_MEMORY" in decision for decision in full.world.telemetry.decisions) is not recovers
-
-
-def test_the_status_reports_why_nothing_is_defragmented_and_the_remedy(capsys):
-    full = Full()
-    full.keys = 8_000
-    full.compact(70)
-    full.world.live(minutes=1)
-
-    output = printed(capsys, function_status(full.world))
-
-    assert "may need 5734 MiB, and 3584 of its host's 4096 MiB are free (NOT_ENOUGH_MEMORY)" in output
-    assert "First: Deploy an `etcd:instance_type` with more memory" in output
-
-
-def test_an_idle_member_needs_memory_for_its_heap_to_grow_again():
-    full = Full()
-    full.keys = 8_000
-    full.memory = {"memory_bytes": 1.1 * GIB, "heap_goal_bytes": 2 * GIB}
-    full.compact(25)
-
-    full.world.live(minutes=1)
-
-    assert full.defragmented == []
-    assert "may need 2048 MiB, and 1536 of its host's" in full.world.telemetry.decisions[-1]
-
-
 def test_only_the_controller_triggers_a_recount_and_never_during_a_pause():
     full = Full()
     full.compact(95)
 
-    function_status(full.world)
+    full.status()
     assert full.recounted == []
 
     full.world.pause(minutes=2)
@@ -126,31 +84,6 @@ def test_a_member_that_fails_right_after_its_recount_is_not_defragmented_uncheck
     full.world.live(minutes=1)
 
     assert full.defragmented == []
-
-
-def function_status(world):
-    return describe(observe(world.etcd, world.group, world.store, world.clock, world.policy), read())
-
-
-def test_without_the_hosts_memory_a_full_member_is_defragmented():
-    full = Full()
-    full.keys = 8_000
-    full.compact(70)
-    full.world.group.memory_of = Mock(side_effect=AwsError("DescribeInstanceTypes: AccessDenied"))
-    full.world.live(minutes=1)
-    assert full.world.etcd.alarms == set()
-
-
-def test_a_full_member_that_cannot_recount_is_not_refused_for_the_size_that_it_reports():
-    full = Full()
-    full.keys = 8_000
-    full.world.etcd.version = "3.4.38"
-    full.world.live(minutes=1)
-    full.compact(5, revision=REVISION)
-    assert function_status(full.world)["plan"]["reason"] == "DATABASE_FULL"
-
-    full.world.live(minutes=1)
-    assert (full.recounted, full.world.etcd.alarms) == ([], set())
 
 
 def test_nothing_is_defragmented_while_a_compaction_is_running():

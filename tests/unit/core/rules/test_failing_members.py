@@ -1,62 +1,32 @@
 """A voter that takes part in the cluster but fails its clients, and similar symptoms that must cost no voter."""
 
-import math
 from dataclasses import replace
 from datetime import timedelta
 from unittest.mock import Mock, patch
 
 import pytest
 
-from etcd_aws_cluster.api.symptoms import Fault
 from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.core.stored.record import ClusterRecord
-from tests.fakes.etcd_hosts import CONTROLLER, FAST_SYNC_S
 from tests.support.statuses import printed, status
 from tests.support.troubles import poll_every, refuse_launches
+from tests.unit.core.failing_voters import (
+    blocked_network,
+    lack_voters,
+    leak_quickly,
+    leak_slowly,
+    live,
+    many_open_files,
+    replaced,
+    slow_down,
+)
 from tests.world import formed
-
-SLOW_S = 0.51
-"""The member still passes each health check, so no grace period ever runs."""
 
 
 @pytest.fixture(autouse=True)
 def _rare_polls(monkeypatch):
     poll_every(monkeypatch, 20)
-
-
-def live(world, minutes):
-    """Run the controller at the start of each minute, however long a run takes."""
-    for _ in range(minutes):
-        began = world.clock.now()
-        world.group.advance()
-        world.let_hosts_act()
-        world.run()
-        world.clock.advance(timedelta(seconds=max(began + 60 - world.clock.now(), 0)))
-
-
-def replaced(world):
-    """Return the instances that the controller has marked unhealthy for failing their clients."""
-    decisions = world.telemetry.decisions
-    return [decision.split()[3] for decision in decisions if decision.startswith("Act MarkUnhealthy FAILS_CLIENTS")]
-
-
-def slow_down(world, member):
-    world.etcd.slow_disk(member, SLOW_S)
-
-
-def leak_slowly(world, member):
-    """The controller sees many open files, and next time no connection opens."""
-    world.etcd.leak_connections(member, share=0.9001)
-    live(world, 1)
-    world.etcd.fill_accept_queue(member)
-
-
-def leak_quickly(world, member):
-    """The controller sees requests hang, and next time no connection opens."""
-    world.etcd.exhaust_connections(member)
-    live(world, 1)
-    world.etcd.fill_accept_queue(member)
 
 
 def leak_for_long(world, member):
@@ -138,203 +108,11 @@ def test_a_longer_grace_period_applies(fail):
     assert replaced(world)
 
 
-# What is no fault
-
-
-def slow_but_usable(world, member):
-    world.etcd.slow_disk(member, 0.49)
-
-
-def load_on_another_member(world, member):
-    slow_down(world, member)
-    world.etcd.slow_disk(world.followers()[1], 0.065)
-
-
-def load_on_all_members(world, _member):
-    for voter in world.voters():
-        slow_down(world, voter)
-
-
-def report_metrics(world, member, **changes):
-    read_metrics = world.etcd.read_metrics
-    endpoint = world.endpoint(member)
-    world.etcd.read_metrics = lambda at: replace(read_metrics(at), **changes) if at == endpoint else read_metrics(at)
-
-
-def snapshot(world, member):
-    slow_down(world, member)
-    world.etcd.sends_snapshot.add(member)
-
-
-def defragmentation(world, member):
-    slow_down(world, member)
-    report_metrics(world, member, is_defragmenting=True)
-
-
-def defragmentation_of_etcd_3_4(world, member):
-    slow_down(world, member)
-    read = world.etcd.read
-    endpoint = world.endpoint(member)
-
-    def read_without_status(at):
-        status = read(at)
-        if at != endpoint:
-            return status
-        return replace(status, version="3.4.44", cluster_id=None, member_id=None, members=None, error="timeout")
-
-    world.etcd.read = read_without_status
-
-
-def another_member_without_metrics(world, member):
-    slow_down(world, member)
-    report_metrics(world, world.leader(), wal_syncs=0)
-
-
-def blocked_network(world, member):
-    world.etcd.cut(member, CONTROLLER)
-
-
-def blocked_network_with_ordinary_load(world, member):
-    world.etcd.leak_connections(member, share=0.89)
-    live(world, 1)
-    blocked_network(world, member)
-
-
-def blocked_network_with_steady_high_load(world, member):
-    world.etcd.leak_connections(member, share=0.98)
-    live(world, 11)
-    blocked_network(world, member)
-
-
-def hang_once(world, member):
-    """One request hangs, as it does if the network is blocked while the request is under way."""
-    world.etcd.exhaust_connections(member)
-    world.run(run_s=0)
-    world.etcd.leak_connections(member, share=0.01)
-    world.clock.advance(timedelta(seconds=5))
-
-
-def blocked_network_during_a_request_to_a_slow_member(world, member):
-    world.etcd.slow_disk(member, math.inf)
-    world.run(run_s=0)
-    world.etcd.slow_disk(member, FAST_SYNC_S)
-    world.clock.advance(timedelta(seconds=5))
-    blocked_network_during_a_request(world, member)
-
-
-def blocked_network_during_two_requests(world, member):
-    for _ in range(2):
-        world.etcd.repair_network()
-        blocked_network_during_a_request(world, member)
-        live(world, 1)
-
-
-def blocked_network_during_a_request(world, member):
-    hang_once(world, member)
-    blocked_network(world, member)
-
-
-def blocked_network_after_a_leak_has_ended(world, member):
-    leak_quickly(world, member)
-    world.etcd.restart(member)
-    live(world, 1)
-    blocked_network(world, member)
-
-
-def blocked_network_after_etcd_has_stopped(world, member):
-    leak_slowly(world, member)
-    live(world, 1)
-    world.etcd.stop(member)
-    world.run(run_s=0)
-    world.let_hosts_act()
-    blocked_network(world, member)
-
-
-def many_open_files(world, member):
-    world.etcd.leak_connections(member, share=0.99)
-
-
-def standby(world, member):
-    world.group.enter_standby(member)
-    world.group.advance()
-    slow_down(world, member)
-
-
-@pytest.mark.parametrize(
-    "cause",
-    [
-        slow_but_usable,
-        load_on_another_member,
-        load_on_all_members,
-        snapshot,
-        defragmentation,
-        defragmentation_of_etcd_3_4,
-        another_member_without_metrics,
-        blocked_network,
-        blocked_network_with_ordinary_load,
-        blocked_network_with_steady_high_load,
-        blocked_network_during_a_request,
-        blocked_network_during_a_request_to_a_slow_member,
-        blocked_network_during_two_requests,
-        blocked_network_after_a_leak_has_ended,
-        blocked_network_after_etcd_has_stopped,
-        many_open_files,
-        standby,
-    ],
-)
-def test_a_similar_symptom_is_no_fault_and_costs_no_voter(cause):
-    world = formed()
-    voters = world.voters()
-    cause(world, world.followers()[0])
-
-    live(world, 8)
-
-    assert world.voters() == voters
-    assert not replaced(world)
-    assert {timer.fault for timer in world.store.record.faults.values()} <= {Fault.MANY_OPEN_FILES}
-
-
-def test_one_fast_minute_begins_the_five_minutes_again():
-    world = formed()
-    member = world.followers()[0]
-    for _ in range(3):
-        slow_down(world, member)
-        live(world, 4)
-        world.etcd.slow_disk(member, FAST_SYNC_S)
-        live(world, 1)
-    assert not replaced(world)
-
-
-def test_time_without_readings_does_not_count():
-    world = formed()
-    slow_down(world, world.followers()[0])
-    live(world, 3)
-    world.clock.advance(timedelta(minutes=10))
-    live(world, 4)
-    assert not replaced(world)
-
-
-def test_a_member_that_only_hangs_is_left_to_its_grace_period():
-    world = formed(policy=Policy(unresponsive_grace=timedelta(minutes=5)))
-    member = world.followers()[0]
-    world.etcd.leak_connections(member, share=0.95)
-    live(world, 1)
-    world.etcd.hang(world.endpoint(member))
-    live(world, 8)
-    assert member not in world.voters()
-    assert world.store.record.fault_replacement is None
-
-
 # What holds a replacement back
 
 
 def pause(world):
     world.pause(minutes=60)
-
-
-def lack_voters(world):
-    world.group.desired = 7
-    refuse_launches(world)
 
 
 def let_another_leave(world):
@@ -387,18 +165,6 @@ def test_a_failing_member_stays_unless_the_rest_of_the_cluster_is_settled(fail, 
     assert all(row["obstacle"] for row in status(world)["failing"])
 
 
-def test_the_five_minutes_begin_again_after_a_pause():
-    world = formed()
-    slow_down(world, world.followers()[0])
-    world.pause(minutes=8)
-    live(world, 7)
-    assert status(world)["failing"][0]["obstacle"] == "the controller is paused"
-    live(world, 5)
-    assert not replaced(world)
-    live(world, 2)
-    assert replaced(world)
-
-
 def test_a_cluster_of_two_keeps_its_slow_follower_and_stops_writing_about_it():
     world = formed(2)
     slow_down(world, world.followers()[0])
@@ -407,20 +173,6 @@ def test_a_cluster_of_two_keeps_its_slow_follower_and_stops_writing_about_it():
         live(world, 3)
     write.assert_not_called()
     assert not replaced(world)
-
-
-def test_a_disk_that_was_slow_for_long_needs_a_fresh_reading():
-    world = formed(5)
-    slow_down(world, world.followers()[0])
-    lack_voters(world)
-    live(world, 8)
-
-    world.group.desired = 5
-    world.cold_start()
-    live(world, 1)
-    assert not replaced(world)
-    live(world, 1)
-    assert replaced(world)
 
 
 def restart_often(world, member):

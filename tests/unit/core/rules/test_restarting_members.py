@@ -10,33 +10,17 @@ import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.errors import AwsError
-from etcd_aws_cluster.core.facts.model import InstanceId
-from etcd_aws_cluster.core.stored.record import MAX_BYTES, ClusterRecord, Replacement
+from etcd_aws_cluster.core.stored.record import ClusterRecord
 from tests.fakes.fake_group import FakeGroup
 from tests.support.statuses import printed, status
 from tests.support.troubles import answer, poll_every
-from tests.world import World, formed
+from tests.unit.core.restarting_voters import replaced, restart
+from tests.world import formed
 
 
 @pytest.fixture(autouse=True)
 def _rare_polls(monkeypatch: pytest.MonkeyPatch) -> None:
     poll_every(monkeypatch, 5)  # shorter than any member's time between two crashes
-
-
-def restart(world: World, *instances: InstanceId, times: int = 1) -> None:
-    """Restart these members once a minute, so quickly that the controller never sees them down."""
-    for _ in range(times):
-        for instance_id in instances:
-            world.etcd.restart(instance_id)
-        world.cold_start()
-        for _ in range(3):  # a run without time takes one step, and a replacement needs three
-            world.run(run_s=0)
-        world.clock.advance(timedelta(minutes=1))
-
-
-def replaced(world: World) -> list[str]:
-    """Return the instances that the controller has marked unhealthy."""
-    return [decision.split()[3] for decision in world.telemetry.decisions if "MarkUnhealthy" in decision]
 
 
 @pytest.mark.parametrize("launches_first", [False, True])
@@ -98,15 +82,6 @@ def test_the_fifth_start_replaces_the_member_and_the_log_says_why(capsys: pytest
     assert f"{member} was replaced because it kept restarting" in printed(capsys, found)
 
 
-def test_restarts_that_are_far_apart_replace_nobody() -> None:
-    world = formed()
-    member = world.followers()[0]
-    for _ in range(8):
-        world.clock.advance(timedelta(minutes=7))
-        restart(world, member)
-    assert not replaced(world)
-
-
 def test_rolling_restarts_replace_nobody() -> None:
     world = formed()
     members = world.group.in_service()
@@ -116,47 +91,6 @@ def test_rolling_restarts_replace_nobody() -> None:
 
     assert not replaced(world)
     assert "has restarted too" in status(world)["restarting"][0]["obstacle"]
-
-
-def test_timeouts_replace_nobody() -> None:
-    world = formed()
-    endpoint = world.endpoint(world.followers()[0])
-    for _ in range(10):
-        world.etcd.hang(endpoint)
-        world.run(run_s=0)
-        world.clock.advance(timedelta(seconds=50))
-        world.run(run_s=0)
-        world.etcd.heal(endpoint)
-        world.run()
-    assert not replaced(world)
-
-
-def test_a_start_time_that_wavers_with_the_hosts_clock_is_no_restart() -> None:
-    world = formed()
-    process = world.etcd.processes[world.followers()[0]]
-    for _ in range(5):
-        process.started_at += 1
-        world.live(minutes=1)
-    assert len(world.store.record.starts[process.name]) <= 2
-
-
-def test_restarts_during_a_pause_do_not_count() -> None:
-    world = formed()
-    member = world.followers()[0]
-    world.pause(minutes=60)
-    restart(world, member, times=6)
-    world.pause(minutes=0)
-    world.live(minutes=2)
-    assert not replaced(world)
-
-
-def test_restarts_on_standby_do_not_count() -> None:
-    world = formed()
-    member = world.followers()[0]
-    world.group.enter_standby(member)
-    world.group.advance()
-    restart(world, member, times=6)
-    assert not status(world)["restarting"]
 
 
 @pytest.mark.parametrize("size", [1, 2])
@@ -235,19 +169,6 @@ def test_a_replacement_whose_call_has_failed_is_tried_again() -> None:
     assert member not in world.voters()
 
 
-def test_a_start_costs_one_write_and_its_expiry_none() -> None:
-    world = formed()
-    with patch.object(world.store, "write", wraps=world.store.write) as write:
-        restart(world, world.followers()[0])
-        assert write.call_count == 1
-
-        world.live(minutes=5)  # the next comparison of the members' data is recorded too
-        write.reset_mock()
-        world.clock.advance(timedelta(hours=1))
-        world.live(minutes=1)
-        assert write.call_count == 0
-
-
 def test_a_run_keeps_watching_while_members_keep_restarting() -> None:
     world = formed()
     restart(world, *world.group.in_service(), times=5)
@@ -265,18 +186,6 @@ def test_a_run_keeps_watching_while_members_keep_restarting() -> None:
     world.clock.on_advance = crash_for_a_while
     assert world.run().reason == "SETTLED"
     assert world.telemetry.gauges[Metric.QUORUM_LOST] == 1
-
-
-def test_a_full_record_drops_the_starts_and_keeps_the_limit() -> None:
-    record = formed().store.record
-    member = record.members[0]
-    note = Replacement(member.instance, record.created_at)
-    record = replace(record, starts={}, matching_lineages={member.member_id: "1-0"}, restart_replacement=note)
-    padding = "x" * (MAX_BYTES - len(record.to_json()))
-    full = replace(record, group_arn=record.group_arn + padding)
-    too_full = replace(full, starts={member.instance: (record.created_at,)})
-
-    assert ClusterRecord.from_json(too_full.to_json()) == too_full.as_stored() == full
 
 
 def test_nobody_is_replaced_if_the_record_has_no_room_for_the_limit() -> None:

@@ -1,4 +1,7 @@
-"""A group that shrinks to zero keeps its data, and has it when it grows again."""
+"""A group that shrinks to zero keeps its data, and has it when it grows again.
+
+The table of single decisions is tests/unit/core/decisions/scale_to_zero.py.
+"""
 
 from __future__ import annotations
 
@@ -11,13 +14,21 @@ from etcd_aws_cluster.core.errors import AwsError, EtcdError
 from etcd_aws_cluster.core.facts.model import InstanceId, Transition
 from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.core.stored.record import ClusterRecord, RecordState
+from tests.builders import decide
 from tests.support.operations import ask, discard, fail_backup_calls, has_all_data, running, scale, with_data
+from tests.unit.core.decisions.scale_to_zero import CASES
 from tests.world import World, formed
 
 
 def refuse() -> None:
     """Fail as a call to AWS does."""
     raise AwsError("Invoke failed: AccessDenied")
+
+
+@pytest.mark.parametrize("case", CASES, ids=lambda case: case[0])
+def test_the_planner_makes_the_expected_decision(case):
+    _, view, decision = case
+    assert decide(view) == decision
 
 
 def test_a_cluster_keeps_its_data_across_scaling_to_zero() -> None:

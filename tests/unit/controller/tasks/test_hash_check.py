@@ -1,0 +1,43 @@
+"""When the controller compares the members' data."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from etcd_aws_cluster.core.facts.model import DataHash
+from etcd_aws_cluster.core.stored.record import MAX_BYTES
+from tests.support.troubles import compared
+from tests.world import formed
+
+
+def test_members_compare_their_data_once_and_not_in_each_run() -> None:
+    world = compared()
+    hash_data, asked = world.etcd.hash_data, []
+
+    def counting(endpoint: str, revision: int = 0) -> DataHash:
+        asked.append(endpoint)
+        return hash_data(endpoint, revision)
+
+    world.etcd.hash_data = counting  # type: ignore[method-assign]
+    world.live(minutes=20)
+    assert not asked
+    world.group.lose(world.group.in_service()[0])
+    world.live(minutes=10)
+    assert len(asked) == len(world.voters())
+
+
+def test_a_record_that_has_no_room_for_the_comparison_is_not_written_in_each_run() -> None:
+    world = formed(7)
+    record = world.store.record
+    assert record
+    record = replace(record, matching_lineages={}, starts={})
+    fill = "x" * ((MAX_BYTES - len(record.to_json()) - 20) // (2 * len(record.members)))  # written twice for each
+    members = tuple(replace(m, incarnation=m.incarnation + fill) for m in record.members)
+    world.store.write(replace(record, members=members))
+    world.live(minutes=6)
+    settled = world.store.record
+    assert settled
+    assert not settled.matching_lineages
+    world.live(minutes=6)
+    assert world.store.record == settled
+    assert len(world.store.parameters.versions["record"]) == settled.previous_version
