@@ -1,17 +1,13 @@
-"""One real etcd member with its buckets in the lab's S3."""
+"""One real etcd member, with its snapshots and its continuous backup in the lab's S3."""
 
 from __future__ import annotations
 
 import gzip
-import json
 import random
-import subprocess
 import time
 import uuid
-from base64 import b64encode
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
-from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
@@ -26,114 +22,138 @@ from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User
 from lab import Lab
+from tests.contract.etcd_tools import etcdutl, snapshot_status
+from tests.contract.gateway import ALL_KEYS, CALL_TIMEOUT, b64
 from tests.support.real_etcd import RealEtcd, eventually, find_binary
 
-ALL = {"key": "AA==", "range_end": "AA=="}
-PATIENT = timedelta(seconds=20)
+_VALUE_SIZES = (0, 10, 127, 128, 5000)
+"""From 128 bytes, Protocol Buffers need a second byte for a length."""
 
 
-def text(raw: bytes) -> str:
-    return b64encode(raw).decode()
+class BackedUpMember:
+    """A cluster of one member, and its two buckets.
 
-
-class Cluster:
-    """One member and its two buckets. After ``restore`` the member is another one."""
+    Attributes:
+        name: The member's name. It changes with each restore, and so does ``endpoint``.
+        snapshot_bucket: The name of the bucket behind ``backups``.
+        change_bucket: The name of the bucket behind ``changes``.
+    """
 
     def __init__(self, hosts: RealEtcd, client: EtcdClient, s3: Any) -> None:
-        self.hosts, self.client, self.s3, self.name = hosts, client, s3, "a"
-        snapshots, self.bucket = uuid.uuid4().hex, uuid.uuid4().hex
-        for bucket in (snapshots, self.bucket):
-            s3.create_bucket(Bucket=bucket)
-        s3.put_bucket_versioning(Bucket=snapshots, VersioningConfiguration={"Status": "Enabled"})
-        self.snapshots = snapshots
-        self.backups, self.changes = SnapshotBucket(s3, snapshots, Owner("orders")), ChangeBucket(s3, self.bucket)
-        self.points = RestorePoints(self.backups, self.changes)
-        self._start()
+        self.hosts = hosts
+        self.client = client
+        self.s3 = s3
+        self.name = "a"
 
-    def _start(self) -> None:
+        self.snapshot_bucket = self._create_bucket()
+        self.change_bucket = self._create_bucket()
+        s3.put_bucket_versioning(Bucket=self.snapshot_bucket, VersioningConfiguration={"Status": "Enabled"})
+        self.backups = SnapshotBucket(s3, self.snapshot_bucket, Owner("orders"))
+        self.changes = ChangeBucket(s3, self.change_bucket)
+        self.points = RestorePoints(self.backups, self.changes)
+
+        self.start()
+
+    def start(self) -> None:
+        """Start the member, and wait until it serves reads."""
         self.hosts.form([self.name])
         self.endpoint = self.hosts.endpoint(self.name)
         eventually(lambda: self.client.read(self.endpoint).is_linearizable)
 
     def call(self, path: str, **body: object) -> Any:
-        return self.client.call(self.endpoint, path, body, PATIENT)
+        """Call etcd's gateway. The path has no version, as in ``/kv/put``."""
+        return self.client.call(self.endpoint, path, body, CALL_TIMEOUT)
 
     def put(self, key: bytes, value: bytes = b"value", lease: int = 0) -> int:
-        return int(self.call("/kv/put", key=text(key), value=text(value), lease=str(lease))["header"]["revision"])
+        """Write a key, and return the revision of the write."""
+        response = self.call("/kv/put", key=b64(key), value=b64(value), lease=str(lease))
+        return int(response["header"]["revision"])
+
+    def delete(self, key: bytes) -> int:
+        """Delete a key, and return the revision of the deletion."""
+        response = self.call("/kv/deleterange", key=b64(key))
+        return int(response["header"]["revision"])
 
     def data(self, revision: int = 0) -> list[Mapping[str, str]]:
         """Return all keys, each with its value, revisions, version and lease."""
-        return list(self.call("/kv/range", **ALL, revision=str(revision)).get("kvs", ()))
+        response = self.call("/kv/range", **ALL_KEYS, revision=str(revision))
+        return list(response.get("kvs", ()))
 
-    def change_at_random(self, dice: random.Random, leases: list[int]) -> None:
+    def change_at_random(self, rng: random.Random, leases: list[int]) -> None:
+        """Write keys and values of many lengths in transactions, and delete ranges of them."""
         for _ in range(20):
-            names = [b"\xff/%03d" % number * (1 + number % 50) for number in dice.sample(range(900), 40)]
-            values = [dice.randbytes(dice.choice((0, 10, 127, 128, 5000))) for _ in names]
+            keys = [b"\xff/%03d" % number * (1 + number % 50) for number in rng.sample(range(900), 40)]
+            values = [rng.randbytes(rng.choice(_VALUE_SIZES)) for _ in keys]
             puts = [
-                {"request_put": {"key": text(name), "value": text(value), "lease": str(dice.choice([0, *leases]))}}
-                for name, value in zip(names, values, strict=True)
+                {"request_put": {"key": b64(key), "value": b64(value), "lease": str(rng.choice([0, *leases]))}}
+                for key, value in zip(keys, values, strict=True)
             ]
             self.call("/kv/txn", success=puts)
-            self.call("/kv/deleterange", key=text(names[0][:4]), range_end=text(names[0][:4] + b"5"))
+
+            prefix = keys[0][:4]
+            self.call("/kv/deleterange", key=b64(prefix), range_end=b64(prefix + b"5"))
 
     def capture(self) -> bool:
-        """Run as each minute."""
+        """Run the continuous backup once. Return whether the backup is complete without a new snapshot."""
         return capture.capture(self.client, [self.endpoint], (), self.backups, self.changes, has_nat=False)
 
-    def begin(self) -> None:
-        """Have the first snapshot taken. S3 tells times in whole seconds, so go on in the next one."""
+    def begin_backup(self) -> None:
+        """Run the continuous backup for the first time, which takes a snapshot."""
         assert not self.capture(), "the first run has no snapshot to continue"
-        self.next_second()
+        self.wait_for_next_second()
 
-    def next_second(self) -> None:
+    def wait_for_next_second(self) -> None:
+        """S3 reports times in whole seconds. This gives the next object a later time than the previous one."""
         now = int(time.time())
         eventually(lambda: int(time.time()) > now)
 
     def snapshot(self, key: str = "") -> Snapshot:
+        """Store a snapshot in the bucket."""
         return self.backups.take(self.client, self.client.read(self.endpoint), key)
 
-    def latest(self) -> RestorePoint:
+    def latest_point(self) -> RestorePoint:
+        """Return the newest snapshot with all the changes that continue it."""
         return self.points.latest(newest(self.backups.newest()))
 
     def restore(self, point: RestorePoint, *flags: str) -> None:
-        """Replace the member by one with the data of a restore point."""
+        """Replace the member with a new one that has the data of a restore point. The flags are etcdutl's."""
         self.hosts.kill(self.name)
         self.name += "a"
-        path, peer = self.hosts.directory / f"{self.name}.db", self.hosts.peer_url(self.name)
+
+        path = self.hosts.directory / f"{self.name}.db"
         with path.open("wb") as file:
             self.backups.download(self.points.store(point), file)
-        status(self.hosts, path)  # etcd's own tool checks each page
-        tool = next(each for each in map(self.hosts.binary.with_name, ("etcdutl", "etcdctl")) if each.exists())
-        member = [
+        snapshot_status(self.hosts, path)  # fails if a page is corrupt
+
+        peer_url = self.hosts.peer_url(self.name)
+        member_flags = [
+            f"--data-dir={path.with_suffix('.data')}",
             f"--name={self.name}",
-            f"--initial-cluster={self.name}={peer}",
-            f"--initial-advertise-peer-urls={peer}",
+            f"--initial-cluster={self.name}={peer_url}",
+            f"--initial-advertise-peer-urls={peer_url}",
         ]
-        command = [str(tool), "snapshot", "restore", str(path), f"--data-dir={path.with_suffix('.data')}"]
-        subprocess.run([*command, *member, *flags], env={"ETCDCTL_API": "3"}, capture_output=True, check=True)
-        self._start()
+        etcdutl(self.hosts, "snapshot", "restore", str(path), *member_flags, *flags)
+        self.start()
 
     def replace_in(self, segment: Segment, old: bytes, new: bytes) -> None:
-        content = gzip.decompress(self.s3.get_object(Bucket=self.bucket, Key=segment.key)["Body"].read())
+        """Falsify stored changes, and leave the object a valid gzip file."""
+        location = {"Bucket": self.change_bucket, "Key": segment.key}
+        content = gzip.decompress(self.s3.get_object(**location)["Body"].read())
         assert old in content
-        self.s3.put_object(Bucket=self.bucket, Key=segment.key, Body=gzip.compress(content.replace(old, new)))
+        self.s3.put_object(**location, Body=gzip.compress(content.replace(old, new)))
+
+    def _create_bucket(self) -> str:
+        name = uuid.uuid4().hex
+        self.s3.create_bucket(Bucket=name)
+        return name
 
 
 @contextmanager
-def backed_up(version: str, lab: Lab, directory: Path) -> Iterator[Cluster]:
+def backed_up(version: str, lab: Lab, directory: Path) -> Iterator[BackedUpMember]:
+    """Run a member of a minor version. If a test enables authentication, the client logs in as root with "secret"."""
     login = Login(lambda: User("root", "secret"))
     with (
         closing(RealEtcd(find_binary(version), directory, ["--bcrypt-cost=4"])) as hosts,
-        EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT, login=login) as client,
+        EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT, login=login) as client,
     ):
-        yield Cluster(hosts, client, lab.client("s3"))
-
-
-def status(hosts: RealEtcd, path: Path) -> dict[str, int]:
-    """Return what etcd's own tool finds in a snapshot."""
-    tool = hosts.binary.with_name("etcdutl")
-    tool = tool if tool.exists() else hosts.binary.with_name("etcdctl")
-    command = [str(tool), "snapshot", "status", str(path), "--write-out=json"]
-    told = subprocess.run(command, env={"ETCDCTL_API": "3"}, capture_output=True, text=True, check=True).stdout
-    found: dict[str, int] = json.loads(told)
-    return found
+        yield BackedUpMember(hosts, client, lab.client("s3"))

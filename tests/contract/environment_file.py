@@ -5,12 +5,15 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+_ASSIGNMENT = re.compile(r'(?P<key>[A-Z_]+)=(?:"(?P<quoted>[^"\\$`]*)"|(?P<plain>[^\s"\'\\$`#;]+))')
+"""The part of systemd.exec(5)'s syntax that a shell reads in the same way."""
 
-def as_systemd_reads_it(path: Path) -> dict[str, str]:
-    """Read an EnvironmentFile as systemd.exec(5) says, as far as the agent's files go: anything else is an error."""
-    values = {}
+
+def read_environment_file(path: Path) -> dict[str, str]:
+    """Return the variables of an EnvironmentFile. Fail on a line that a shell might read differently."""
+    variables = {}
     for line in path.read_text().splitlines():
-        match = re.fullmatch(r'(?P<key>[A-Z_]+)=(?:"(?P<quoted>[^"\\$`]*)"|(?P<plain>[^\s"\'\\$`#;]+))', line)
+        match = _ASSIGNMENT.fullmatch(line)
         assert match, f"systemd and the shell might not agree about {line!r}"
-        values[match["key"]] = match["quoted"] if match["quoted"] is not None else match["plain"]
-    return values
+        variables[match["key"]] = match["plain"] or match["quoted"]
+    return variables

@@ -24,9 +24,9 @@ class PeerProxy(socketserver.ThreadingTCPServer):
     daemon_threads = True
 
     def __init__(self, host: str, port: int, member_port: int) -> None:
-        super().__init__((host, port), _Connection)
+        super().__init__((host, port), _PeerConnection)
         self.member_address = (host, member_port)
-        self.entry_streams: set[_Connection] = set()
+        self.entry_streams: set[_PeerConnection] = set()
         self.drops_entries = False
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
@@ -36,7 +36,7 @@ class PeerProxy(socketserver.ThreadingTCPServer):
         self.server_close()
 
 
-class _Connection(socketserver.BaseRequestHandler):
+class _PeerConnection(socketserver.BaseRequestHandler):
     server: PeerProxy
     _carries_entries = False
 

@@ -1,4 +1,4 @@
-"""Runs the same tests against the fake etcd and against real etcd of each version. Each of these is a ``World``."""
+"""Lets the same test run against the fake etcd and against real etcd of each version."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import timedelta
 from functools import partial
-from pathlib import Path
 from typing import Protocol
 
 import pytest
@@ -23,10 +22,12 @@ from tests.fakes.fake_membership import FakeEtcd
 from tests.support.real_etcd import RealEtcd, eventually, find_binary
 
 _numbers = itertools.count(1)
+_NOT_READY = {UNHEALTHY_CLUSTER, V2_REJECTION, MEMBER_NOT_FOUND}
+"""Refusals that end once the members have been connected for long enough, or have all applied a change."""
 
 
-class Hosts(Protocol):
-    """What can be done to etcd's processes, fake or real."""
+class EtcdProcesses(Protocol):
+    """What a test can do to etcd's processes, fake or real. ``RealEtcd`` describes the methods."""
 
     def peer_url(self, name: str) -> str: ...
     def endpoint(self, name: str) -> str: ...
@@ -40,7 +41,7 @@ class Hosts(Protocol):
     def fragment(self, name: str) -> None: ...
 
 
-class FakeHosts:
+class FakeEtcdProcesses:
     """The fake's processes, with the same methods as ``RealEtcd``."""
 
     def __init__(self, etcd: FakeEtcd) -> None:
@@ -48,7 +49,9 @@ class FakeHosts:
         self._addresses: dict[str, str] = {}
 
     def peer_url(self, name: str) -> str:
-        return f"http://{self._addresses.setdefault(name, f'10.0.0.{len(self._addresses) + 1}')}:2380"
+        if name not in self._addresses:
+            self._addresses[name] = f"10.0.0.{len(self._addresses) + 1}"
+        return f"http://{self._addresses[name]}:2380"
 
     def endpoint(self, name: str) -> str:
         return endpoint_of(self.peer_url(name))
@@ -81,34 +84,36 @@ class FakeHosts:
 
 
 @dataclass
-class World:
-    """A ``EtcdApi`` and the etcd processes that it talks to."""
+class EtcdWorld:
+    """An ``EtcdApi`` and the etcd processes that it talks to."""
 
     api: EtcdApi
-    hosts: Hosts
-    started: list[str] = field(default_factory=list)
+    hosts: EtcdProcesses
+    started_names: list[str] = field(default_factory=list)
 
-    def a_cluster(self, size: int) -> Cluster:
-        """Form a new cluster and wait until all its members answer."""
+    def a_cluster(self, size: int) -> ContractCluster:
+        """Form a new cluster and wait until all its members respond."""
         number = next(_numbers)
-        names = [f"c{number}-{i}" for i in range(1, size + 1)]
-        self.hosts.form(names, token=f"cluster-{number}" if number > 1 else "etcd-1")
-        self.started += names
-        cluster = Cluster(self, names)
+        names = [f"c{number}-{position}" for position in range(1, size + 1)]
+        token = "etcd-1" if number == 1 else f"cluster-{number}"
+        self.hosts.form(names, token=token)
+        self.started_names += names
+
+        cluster = ContractCluster(self, names)
         eventually(lambda: all(cluster.read(name).is_linearizable for name in names))
         return cluster
 
     def close(self) -> None:
         """Discard the members that were started here."""
-        for name in self.started:
+        for name in self.started_names:
             self.hosts.discard(name)
 
 
 @dataclass
-class Cluster:
+class ContractCluster:
     """A cluster as ``EtcdApi`` shows it. The methods take member names."""
 
-    world: World
+    world: EtcdWorld
     names: list[str]
 
     def read(self, name: str) -> MemberStatus:
@@ -116,48 +121,52 @@ class Cluster:
 
     @property
     def endpoint(self) -> str:
+        """The first member's endpoint, to which changes are sent."""
         return self.world.hosts.endpoint(self.names[0])
 
     def members(self) -> dict[str, Member]:
         """Return the member list, by peer URL."""
         members = eventually(lambda: self.read(self.names[0]).members)
-        assert members is not None
-        return {m.peer_urls[0]: m for m in members}
+        return {member.peer_urls[0]: member for member in members}
 
     def member(self, name: str) -> Member:
         return self.members()[self.world.hosts.peer_url(name)]
 
     def leader(self) -> str:
-        """Return the leader's name."""
-        return eventually(
-            lambda: next((n for n in self.names if (r := self.read(n)).leader_id == r.member_id is not None), "")
-        )
+        """Wait for a leader, and return its name."""
+        return eventually(lambda: next(filter(self._is_leader, self.names), ""))
 
     def followers(self) -> list[str]:
         leader = self.leader()
         return [name for name in self.names if name != leader]
 
     def add(self, name: str, *, as_learner: bool = True) -> None:
-        """Add a member, as soon as etcd finds the cluster healthy for long enough."""
-        hosts, api = self.world.hosts, self.world.api
-        when_accepted(lambda: api.add_member(self.endpoint, hosts.peer_url(name), as_learner=as_learner))
+        """Add a member as soon as etcd accepts it."""
+        peer_url = self.world.hosts.peer_url(name)
+        when_accepted(lambda: self.world.api.add_member(self.endpoint, peer_url, as_learner=as_learner))
 
     def start(self, name: str) -> None:
         """Start a member that was added, and wait until the member list has its name."""
-        others = [(m.name or "unstarted", url) for url, m in self.members().items()]
-        hosts = self.world.hosts
-        hosts.join(name, [other for other in others if other[1] != hosts.peer_url(name)])
-        self.world.started.append(name)
+        own_url = self.world.hosts.peer_url(name)
+        others = [(member.name or "unstarted", url) for url, member in self.members().items() if url != own_url]
+        self.world.hosts.join(name, others)
+        self.world.started_names.append(name)
         eventually(lambda: self.member(name).is_started)
 
-    def restore(self) -> None:
-        """Remove the members that a test has added."""
+    def remove_added_members(self) -> None:
+        """Return to the initial members, so that the next test can use the cluster."""
+        initial_urls = {self.world.hosts.peer_url(name) for name in self.names}
         for url, member in self.members().items():
-            if url not in {self.world.hosts.peer_url(name) for name in self.names}:
+            if url not in initial_urls:
                 when_accepted(partial(self.world.api.remove_member, self.endpoint, member.member_id))
         eventually(lambda: len(self.members()) == len(self.names))
-        for name in set(self.world.started) - set(self.names):
+
+        for name in set(self.world.started_names) - set(self.names):
             self.world.hosts.discard(name)
+
+    def _is_leader(self, name: str) -> bool:
+        status = self.read(name)
+        return status.member_id is not None and status.leader_id == status.member_id
 
 
 def when_accepted(change: Callable[[], None]) -> None:
@@ -167,7 +176,7 @@ def when_accepted(change: Callable[[], None]) -> None:
         try:
             change()
         except EtcdError as error:
-            if error.message in {UNHEALTHY_CLUSTER, V2_REJECTION, MEMBER_NOT_FOUND} or error.is_learner_behind:
+            if error.message in _NOT_READY or error.is_learner_behind:
                 return False
             raise
         return True
@@ -181,54 +190,60 @@ def new_host_name() -> str:
 
 
 class V2Client(EtcdClient):
-    """Speaks v2 to an etcd 3.x that serves it."""
+    """Uses the v2 API even with etcd 3.x, which needs ``--enable-v2`` for that."""
 
     def _api(self, endpoint: str) -> V2Api:
         return V2Api(self._transport, self.versions(endpoint), self._login)
 
 
-def _client(kind: type[EtcdClient], timeout_s: float) -> EtcdClient:
-    timeout = timedelta(seconds=timeout_s)
-    return kind(connect_timeout=timeout, read_timeout=timeout)
+class EtcdWorlds:
+    """Creates worlds, and shares real clusters between tests, because a new one accepts no member change for 5 s.
 
-
-class Worlds:
-    """Real etcd of each version, started once: etcd takes 5 s before it accepts the first change."""
+    A case names a client and a version, such as ``v3 3.6``. The client is ``v3`` or ``v2`` for real etcd, and ``fake``
+    or ``fake-v2`` for the fake.
+    """
 
     def __init__(self, tmp_path_factory: pytest.TempPathFactory) -> None:
         self._tmp_path_factory = tmp_path_factory
-        self._real: dict[str, RealEtcd] = {}
-        self._shared: dict[str, Cluster] = {}
+        self._real_by_version: dict[str, RealEtcd] = {}
+        self._shared_by_version: dict[str, ContractCluster] = {}
         self._clients: list[EtcdClient] = []
 
-    def world(self, case: str, *, timeout_s: float = 5.0) -> World:
-        """Return the world of a case such as ``v3 3.6``. The timeout is short, because some members will not answer."""
+    def world(self, case: str, *, timeout_s: float = 5.0) -> EtcdWorld:
+        """Return a world without members. The timeout is short, because tests wait for unresponsive members."""
         kind, _, version = case.partition(" ")
         if kind.startswith("fake"):
             etcd = FakeEtcd(version=version, speaks_v2=kind == "fake-v2")
-            return World(etcd, FakeHosts(etcd))
-        if version not in self._real:
-            binary = find_binary(version)
-            flags = ["--enable-v2"] if version in {"3.4", "3.5"} else []
-            self._real[version] = RealEtcd(binary, self._directory(version), flags)
-        self._clients.append(_client(V2Client if kind == "v2" else EtcdClient, timeout_s))
-        return World(self._clients[-1], self._real[version])
+            return EtcdWorld(etcd, FakeEtcdProcesses(etcd))
 
-    def shared(self, case: str) -> Cluster:
-        """Return a cluster of three that tests share. A test that changes it must restore it."""
+        hosts = self._real_etcd(version)
+        client_class = V2Client if kind == "v2" else EtcdClient
+        timeout = timedelta(seconds=timeout_s)
+        client = client_class(connect_timeout=timeout, read_timeout=timeout)
+        self._clients.append(client)
+        return EtcdWorld(client, hosts)
+
+    def shared_cluster(self, case: str) -> ContractCluster:
+        """Return a cluster of three that tests share. A test must remove the members that it adds."""
         kind, _, version = case.partition(" ")
         world = self.world(case, timeout_s=30.0)
         if kind.startswith("fake"):
             return world.a_cluster(3)
-        if version not in self._shared:
-            self._shared[version] = world.a_cluster(3)
-        return Cluster(world, self._shared[version].names)
+
+        if version not in self._shared_by_version:
+            self._shared_by_version[version] = world.a_cluster(3)
+        return ContractCluster(world, self._shared_by_version[version].names)
 
     def close(self) -> None:
         for client in self._clients:
             client.close()
-        for etcd in self._real.values():
+        for etcd in self._real_by_version.values():
             etcd.close()
 
-    def _directory(self, version: str) -> Path:
-        return self._tmp_path_factory.mktemp(f"etcd-{version}-")
+    def _real_etcd(self, version: str) -> RealEtcd:
+        if version not in self._real_by_version:
+            binary = find_binary(version)
+            directory = self._tmp_path_factory.mktemp(f"etcd-{version}-")
+            flags = ["--enable-v2"] if version in {"3.4", "3.5"} else []
+            self._real_by_version[version] = RealEtcd(binary, directory, flags)
+        return self._real_by_version[version]

@@ -22,7 +22,7 @@ from lab.settings import OPERATOR_ROLE
 from tests.end_to_end.installed import install
 from tests.support.backup_files import gzipped, zipped
 from tests.support.lab_harness import SETTINGS, SETTLE_S, networks
-from tests.support.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import REQUEST_TIMEOUTS_S, V3, RealEtcd, eventually, find_binary
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
@@ -88,7 +88,7 @@ def foreign_snapshot(minor, folder, *, has_users=False, history_mb=0, is_corrupt
         etcdctl.run("put", "/app/version", f"{minor} {folder.name}")
         if has_users:
             etcdctl.run("put", "/app/lock", "held", f"--lease={etcdctl.run('lease', 'grant', '9000').split()[1]}")
-        with Kv(timeout_s=ANSWER_S) as kv:
+        with Kv(timeout_s=REQUEST_TIMEOUTS_S) as kv:
             for _ in range(history_mb):
                 large = {"key": b64encode(b"/app/large").decode(), "value": b64encode(os.urandom(10**6)).decode()}
                 kv.post(hosts.endpoint("old"), "/v3/kv/put", large)

@@ -1,4 +1,4 @@
-"""The function's clients with scripted responses. botocore checks all parameters and responses against AWS's model."""
+"""boto3 clients with scripted responses. botocore checks all parameters and responses against AWS's API model."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ ARN = "arn:aws:autoscaling:eu-west-1:123456789012:autoScalingGroup:0f2c8e9a:auto
 
 @contextmanager
 def scripted(client: Any) -> Iterator[Stubber]:
-    """Script a client's answers; in the end all of them must have been asked for."""
+    """Script a client's responses. The block fails unless the code under test has requested all of them."""
     with Stubber(client) as stubber:
         yield stubber
         stubber.assert_no_pending_responses()
 
 
 def asg_instance(instance_id: str, state: str = "InService", *, health: str = "Healthy") -> dict[str, Any]:
-    """Return an instance as DescribeAutoScalingGroups shows it."""
+    """Return an instance as DescribeAutoScalingGroups lists it."""
     return {
         "InstanceId": instance_id,
         "InstanceType": "t3.small",
@@ -36,8 +36,8 @@ def asg_instance(instance_id: str, state: str = "InService", *, health: str = "H
     }
 
 
-def asg(*instances: dict[str, Any], **more: object) -> dict[str, Any]:
-    """Return DescribeAutoScalingGroups' answer."""
+def asg(*instances: dict[str, Any], **fields: object) -> dict[str, Any]:
+    """Return a response of DescribeAutoScalingGroups. ``fields`` adds or replaces fields of the group."""
     group = {
         "AutoScalingGroupName": "etcd",
         "AutoScalingGroupARN": ARN,
@@ -50,19 +50,24 @@ def asg(*instances: dict[str, Any], **more: object) -> dict[str, Any]:
         "CreatedTime": datetime(2024, 1, 1, tzinfo=UTC),
         "Instances": list(instances),
     }
-    return {"AutoScalingGroups": [group | more]}
+    return {"AutoScalingGroups": [group | fields]}
 
 
 def ec2_instance(instance_id: str, ip: str | None, state: str = "running", *, minute: int = 0) -> dict[str, Any]:
-    """Return an instance as DescribeInstances shows it, launched at that minute."""
+    """Return an instance as DescribeInstances lists it. ``minute`` sets its launch time."""
     instance: dict[str, Any] = {
         "InstanceId": instance_id,
         "State": {"Code": 16, "Name": state},
         "LaunchTime": datetime(2024, 1, 1, 0, minute, tzinfo=UTC),
     }
-    return instance if ip is None else instance | {"PrivateIpAddress": ip}
+    if ip is not None:
+        instance["PrivateIpAddress"] = ip
+    return instance
 
 
-def ec2(*instances: dict[str, Any], **more: object) -> dict[str, Any]:
-    """Return DescribeInstances' answer: each instance in a reservation of its own, as the group launches them."""
-    return {"Reservations": [{"ReservationId": f"r-{n}", "Instances": [i]} for n, i in enumerate(instances)], **more}
+def ec2(*instances: dict[str, Any], **fields: object) -> dict[str, Any]:
+    """Return a response of DescribeInstances. Auto Scaling launches each instance in its own reservation."""
+    reservations = [
+        {"ReservationId": f"r-{number}", "Instances": [instance]} for number, instance in enumerate(instances)
+    ]
+    return {"Reservations": reservations, **fields}

@@ -1,11 +1,13 @@
-"""Packs a snapshot as other tools do."""
+"""Compresses a snapshot as other backup tools do."""
 
 import gzip
 import io
 import zipfile
 
 
-class _Pipe(io.BytesIO):
+class _UnseekableBuffer(io.BytesIO):
+    """Keeps zipfile from going back to write an entry's size into its header."""
+
     def seek(self, *_arguments):
         raise OSError
 
@@ -15,7 +17,7 @@ def zipped(files, method=zipfile.ZIP_DEFLATED):
 
     https://github.com/k3s-io/k3s/blob/master/pkg/etcd/snapshot.go
     """
-    output = _Pipe()
+    output = _UnseekableBuffer()
     with zipfile.ZipFile(output, "w", method) as archive:
         for name, content in files.items():
             archive.writestr(name, content)

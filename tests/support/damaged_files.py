@@ -9,45 +9,73 @@ from etcd_aws_cluster.buckets.chain import Segment
 from etcd_aws_cluster.buckets.changes import ChangeBucket
 from etcd_aws_cluster.snapshot.mvcc import entries
 
-PAGE_BYTES, LAST = 512, 120
-SEGMENT = Segment("c1", 0, 1, LAST)
-EVENTS = [
-    {
-        "kv": {"key": b64encode(b"key%d" % (n % 50)).decode(), "value": b64encode(b"v" * n * (n % 7)).decode()}
-        | {"create_revision": "2", "mod_revision": str(n), "version": "1", "lease": str(n % 2)},
-        **({"type": "DELETE"} if n % 11 == 0 else {}),
+PAGE_BYTES = 512
+LAST_REVISION = 120
+SEGMENT = Segment("c1", 0, 1, LAST_REVISION)
+_PAGE_HEADER_BYTES = 48
+"""The header of a page, and its first elements."""
+
+
+def _event(revision):
+    """Return a change of one of 50 keys. Some are deletions, some have a lease, and some values exceed a page."""
+    key = b"key%d" % (revision % 50)
+    value = b"v" * revision * (revision % 7)
+    event = {
+        "kv": {
+            "key": b64encode(key).decode(),
+            "value": b64encode(value).decode(),
+            "create_revision": "2",
+            "mod_revision": str(revision),
+            "version": "1",
+            "lease": str(revision % 2),
+        }
     }
-    for n in range(2, LAST + 1)
-]
+    if revision % 11 == 0:
+        event["type"] = "DELETE"
+    return event
+
+
+EVENTS = [_event(revision) for revision in range(2, LAST_REVISION + 1)]
 LINES = [{"events": EVENTS[:60]}, {"events": EVENTS[60:]}, {"leases": {"1": 60}}]
+"""The lines of a segment with those events."""
 
 
-def damage(content, dice):
-    """Return bytes with the kind of damage that disks and transfers cause. Page headers get much of it."""
+def damage(content, rng):
+    """Return the content with the kinds of damage that disks and transfers cause."""
     content = bytearray(content)
-    for _ in range(dice.choice((1, 1, 3, 20))):
-        place = dice.randrange(len(content))
-        place = dice.choice((place, min(place - place % PAGE_BYTES + dice.randrange(48), len(content) - 1)))
-        other = dice.randrange(0, len(content), PAGE_BYTES)
-        match dice.randrange(5):
-            case 0:
-                content[place] ^= 1 << dice.randrange(8)
-            case 1:
-                content[place : place + 4] = b"\xff" * 4
-            case 2:
-                content[place] = dice.randrange(len(content) // PAGE_BYTES + 1) % 256  # the number of another page
-            case 3:
-                start = place - place % PAGE_BYTES
-                content[start : start + PAGE_BYTES] = dice.choice((bytes(PAGE_BYTES), content[other:][:PAGE_BYTES]))
-            case _:
-                del content[place + 1 :]
+    for _ in range(rng.choice((1, 1, 3, 20))):
+        _damage_once(content, rng)
     return bytes(content)
 
 
-def as_text(lines):
+def _damage_once(content, rng):
+    anywhere = rng.randrange(len(content))
+    page_start = anywhere - anywhere % PAGE_BYTES
+    in_page_header = min(page_start + rng.randrange(_PAGE_HEADER_BYTES), len(content) - 1)
+    offset = rng.choice((anywhere, in_page_header))
+    other_page_start = rng.randrange(0, len(content), PAGE_BYTES)
+
+    match rng.randrange(5):
+        case 0:  # a flipped bit
+            content[offset] ^= 1 << rng.randrange(8)
+        case 1:  # a huge number
+            content[offset : offset + 4] = b"\xff" * 4
+        case 2:  # the number of another page
+            content[offset] = rng.randrange(len(content) // PAGE_BYTES + 1) % 256
+        case 3:  # a page that is zeroed, or overwritten with another one
+            other_page = content[other_page_start : other_page_start + PAGE_BYTES]
+            content[page_start : page_start + PAGE_BYTES] = rng.choice((bytes(PAGE_BYTES), other_page))
+        case _:  # a truncation
+            del content[offset + 1 :]
+
+
+def json_lines(lines):
+    """Return the uncompressed content of a segment."""
     return "".join(json.dumps(line) + "\n" for line in lines).encode()
 
 
 def read_segment(content):
+    """Read a compressed segment as a restore does, and return its entries."""
     s3 = SimpleNamespace(get_object=lambda **_request: {"Body": io.BytesIO(content)})
-    return list(entries(ChangeBucket(s3, "bucket").events([SEGMENT], {}), 1, LAST))
+    events = ChangeBucket(s3, "bucket").events([SEGMENT], {})
+    return list(entries(events, 1, LAST_REVISION))

@@ -57,11 +57,13 @@ def put_events(keys, first_revision=2):
 
 def snapshot_file(keys, *, administrator=None):
     """Return a snapshot with these keys. With an administrator, authentication is enabled in it."""
-    buckets = {b"key": mvcc.entries(put_events(keys), 1, 1 + len(keys)), b"meta": (), b"lease": (), b"alarm": ()}
+    last_revision = 1 + len(keys)
+    buckets = {b"key": mvcc.entries(put_events(keys), 1, last_revision), b"meta": (), b"lease": (), b"alarm": ()}
     if administrator:
         name = administrator.encode()
         buckets[b"auth"] = [(b"authEnabled", b"\1")]
         buckets[b"authUsers"] = [(name, encode(name, b"password hash", b"root"))]
+
     file = io.BytesIO()
     bolt.write(file, buckets, _PAGE_BYTES)
     return file.getvalue()
@@ -108,7 +110,9 @@ class FakeEtcdClient(FakeEtcd):
     def read(self, endpoint):
         self.is_open = True
         status = super().read(endpoint)
-        return replace(status, database_bytes=self.database_bytes) if status.member_id else status
+        if not status.member_id:
+            return status
+        return replace(status, database_bytes=self.database_bytes)
 
     def versions(self, endpoint):
         self._reach(endpoint)
@@ -137,7 +141,7 @@ class FakeEtcdClient(FakeEtcd):
 
 
 class FakeSigner:
-    """A signer that issues a certificate to any caller. ``invoke`` is the call of boto3's client for Lambda.
+    """A signer that issues a certificate to any caller. ``invoke`` replaces that method of boto3's Lambda client.
 
     Attributes:
         crashes: How many of the next requests fail.
@@ -220,7 +224,7 @@ class LambdaHarness:
         }
         self._respond = Mock()
 
-        self._replace_the_edges()
+        self._patch_edges()
         self._isolate_metrics()
         self.configure()
         self._form_cluster(scheme)
@@ -238,16 +242,17 @@ class LambdaHarness:
         return self._signer
 
     def change_record(self, **fields):
+        """Change fields of the stored record."""
         record = replace(self.store.record, previous_version=None, **fields)
         self.store.parameters["record"] = record.to_json()
 
     def kill(self, *members):
-        """End the etcd processes of members, given by their positions."""
+        """Kill the etcd processes of members, which are given by their positions in ``instances``."""
         for member in members:
             self.etcd.stop(self.instances[member])
 
     def corrupt(self, *members):
-        """Give each of these members data of its own, and raise etcd's alarm."""
+        """Make the data of each of these members differ from all others, and raise etcd's CORRUPT alarm."""
         for member in members:
             self.etcd.processes[self.instances[member]].damage = 1 + member
         self.etcd.alarms.add(EtcdAlarm(MemberId(0), "CORRUPT"))
@@ -266,7 +271,7 @@ class LambdaHarness:
         self.store.write_last_backup({"time": "", "key": "last.db", "version": "final", "bytes": 100 * MIB})
 
     def send_request(self, handler, request_type, properties, old_properties=None, resource_type="Custom::Any"):
-        """Send a request of CloudFormation to a handler. Return the response's ``problem`` and attributes."""
+        """Send a CloudFormation request to a handler. Return the response's ``problem`` and its attributes."""
         event = {
             "RequestType": request_type,
             "ResourceType": resource_type,
@@ -277,12 +282,13 @@ class LambdaHarness:
         }
         if old_properties:
             event["OldResourceProperties"] = old_properties
+
         self._respond.reset_mock()
         handler(event, self.context)
         self._respond.assert_called_once()
         return self._respond.call_args.kwargs
 
-    def _replace_the_edges(self):
+    def _patch_edges(self):
         def client(service, config=None):
             self.client_configs.append(config)
             return self.clients[service]
@@ -335,6 +341,7 @@ class LambdaHarness:
         self.group.advance()
 
     def _invoke(self, **invocation):
+        """Run the shipped preflight function. Any other function is the signer."""
         if invocation["FunctionName"] != self._settings["preflight_function"]:
             return self._signer.invoke(**invocation)
         response = rehearsal.handle(json.loads(invocation["Payload"]), self.context)

@@ -14,10 +14,12 @@ from tests.builders import CLUSTER, SAVING, a_member, a_record, iid
 from tests.fakes.fake_buckets import FakeBuckets
 from tests.fakes.fake_clock import FakeClock
 
-LOST = replace(a_record([a_member(1)]), snapshot_attempt=SAVING, terminated_since={iid(1): SAVING})
-NAME = "1/eu-west-1/orders"
-OURS = {"owner": NAME, "cluster-id": f"{CLUSTER:x}"}
+LOST_RECORD = replace(a_record([a_member(1)]), snapshot_attempt=SAVING, terminated_since={iid(1): SAVING})
+"""The record of a cluster whose only instance is terminated."""
+OWNER = "1/eu-west-1/orders"
+OURS = {"owner": OWNER, "cluster-id": f"{CLUSTER:x}"}
 THEIRS = OURS | {"owner": "1/eu-west-1/users"}
+"""The S3 metadata of another cluster's snapshot. ``OURS`` is the metadata of this cluster's."""
 
 
 def s3_with(*objects):
@@ -31,8 +33,10 @@ def s3_with(*objects):
 
 
 def restores(*objects, **findings):
-    """Return the restores of a bucket. ``findings`` has the inspections by version; other snapshots pass."""
-    backups = SnapshotBucket(s3_with(*objects), "bucket", Owner(NAME))
-    inspector = SimpleNamespace(stored=lambda snapshot: findings.get(snapshot["version"], Findings(keys=7)))
-    inspector.settings = SimpleNamespace(manages_users=False)
+    """Return ``Restores`` for a bucket. ``findings`` has inspection results by version, and other snapshots pass."""
+    backups = SnapshotBucket(s3_with(*objects), "bucket", Owner(OWNER))
+    inspector = SimpleNamespace(
+        stored=lambda snapshot: findings.get(snapshot["version"], Findings(keys=7)),
+        settings=SimpleNamespace(manages_users=False),
+    )
     return Restores(backups, RestorePoints(backups, None), inspector)

@@ -31,26 +31,22 @@ def csr(key: object, name: str = "whatever") -> str:
     """Return a certificate signing request."""
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
     builder = x509.CertificateSigningRequestBuilder().subject_name(subject)
-    signed = builder.sign(key, hashes.SHA256())  # type: ignore[arg-type]
-    return signed.public_bytes(serialization.Encoding.PEM).decode()
+    request = builder.sign(key, hashes.SHA256())
+    return request.public_bytes(serialization.Encoding.PEM).decode()
 
 
 def credentials(ca: CaGeneration, *, now: float, subject: Subject | None = None) -> TlsCredentials:
-    """Return what the signer gives the controller: a client's certificate without a common name, for a day."""
+    """Return a client certificate that is valid for a day. By default it has no common name, like the controller's."""
     key = new_key()
-    issued = ca.issue(subject or Subject(), key.public_key(), valid_for=timedelta(hours=24), now=now)
+    certificate = ca.issue(subject or Subject(), key.public_key(), valid_for=timedelta(hours=24), now=now)
     return TlsCredentials(
-        source="signer", ca=pem(ca.certificate), certificate=pem(issued), key=key_pem(key), is_given=False
+        source="signer", ca=pem(ca.certificate), certificate=pem(certificate), key=key_pem(key), is_given=False
     )
 
 
 @dataclass
 class Pki:
-    """A CA, and the files that it makes.
-
-    Args:
-        directory: The folder for the files.
-    """
+    """A CA that writes keys and certificates as files into ``directory``."""
 
     directory: Path
     ca: CaGeneration = field(default_factory=lambda: CaGeneration.new("etcd", 1, now=time.time()))
@@ -64,28 +60,30 @@ class Pki:
         """Issue a member's certificate, and return the etcd flags that use it and verify clients and peers."""
         certificate, key = self.files(name, member("i-0a", address))
         ca = str(self.directory / "ca.pem")
-        both = {"cert-file": certificate, "key-file": key, "trusted-ca-file": ca, "client-cert-auth": "true"}
-        peers = {f"peer-{option}": value for option, value in both.items()}
-        return both | peers | {"peer-cert-allowed-cn": MEMBER_CN}
+        client_flags = {"cert-file": certificate, "key-file": key, "trusted-ca-file": ca, "client-cert-auth": "true"}
+        peer_flags = {f"peer-{option}": value for option, value in client_flags.items()}
+        return client_flags | peer_flags | {"peer-cert-allowed-cn": MEMBER_CN}
 
     def files(self, name: str, subject: Subject) -> tuple[str, str]:
-        """Create a key and its certificate. Return the paths of certificate and key."""
+        """Create a key and its certificate. Return the paths of the certificate and of the key."""
+        key_file = self.directory / f"{name}-key.pem"
         self._keys[name] = new_key()
-        (self.directory / f"{name}-key.pem").write_text(key_pem(self._keys[name]))
+        key_file.write_text(key_pem(self._keys[name]))
         self.certify(name, subject)
-        return str(self.directory / f"{name}.pem"), str(self.directory / f"{name}-key.pem")
+        return str(self.directory / f"{name}.pem"), str(key_file)
 
     def certify(self, name: str, subject: Subject, *, valid_for: timedelta = timedelta(hours=1)) -> None:
         """Write a certificate for an existing key, atomically, as the agent does."""
         public_key = requested_key(csr(self._keys[name]))
-        issued = self.ca.issue(subject, public_key, valid_for=valid_for, now=time.time())
-        (self.directory / "new").write_text(pem(issued))
-        (self.directory / "new").rename(self.directory / f"{name}.pem")
+        certificate = self.ca.issue(subject, public_key, valid_for=valid_for, now=time.time())
+        temporary_file = self.directory / "new"
+        temporary_file.write_text(pem(certificate))
+        temporary_file.rename(self.directory / f"{name}.pem")
 
-    def identity(self) -> ClientTls:
+    def controller_tls(self) -> ClientTls:
         """Return the controller's TLS credentials."""
         return ClientTls(lambda: credentials(self.ca, now=time.time()), now=time.time)
 
-    def stranger(self) -> ssl.SSLContext:
-        """Return a client that trusts the CA and has no certificate."""
+    def anonymous_context(self) -> ssl.SSLContext:
+        """Return the TLS context of a client that trusts the CA and has no certificate."""
         return ssl.create_default_context(cadata=pem(self.ca.certificate))

@@ -31,64 +31,67 @@ PEER_PORT = 2380
 V3 = [minor for minor in TESTED if minor >= "3"]
 """The minor versions with the v3 API."""
 WAIT_S = 90.0
-"""The timeout for anything that etcd does automatically. On an idle machine the slowest of it takes 7 s."""
-ANSWER_S = (WAIT_S, WAIT_S)
+"""The timeout for anything that etcd does automatically. On an idle machine, the slowest step takes 7 s."""
+REQUEST_TIMEOUTS_S = (WAIT_S, WAIT_S)
 """Connect and read timeouts for a client that does not retry."""
 TIMEOUT = timedelta(seconds=30)
 """The timeout of the shipped etcd client in tests."""
 
 
 def find_binary(minor: str) -> Path:
-    """Return etcd of a minor version such as 3.5; a test that cannot have it here is skipped."""
-    found = _fetched(minor)
-    if isinstance(found, str):
-        pytest.skip(f"not run: {found}")
-    return found
+    """Return the etcd binary of a minor version such as 3.5. Skip the test if it cannot be fetched or built."""
+    binary = _fetch(minor)
+    if isinstance(binary, NotAtHandError):
+        pytest.skip(f"not run: {binary}")
+    return binary
 
 
 @functools.cache
-def _fetched(minor: str) -> Path | str:
+def _fetch(minor: str) -> Path | NotAtHandError:
+    """Return the error instead of raising it, so that the cache keeps it too."""
     try:
         return etcd(minor) / "etcd"
     except NotAtHandError as error:
-        return str(error)
+        return error
 
 
-def eventually(ask: Callable[[], _T]) -> _T:
-    """Call a function until its result is true, and return that.
+def eventually(probe: Callable[[], _T]) -> _T:
+    """Call a function until its result is true, and return that result.
 
     Raises:
-        AssertionError: There was none within WAIT_S.
+        AssertionError: The result is still false after ``WAIT_S``.
     """
     deadline = time.monotonic() + WAIT_S
-    while not (answer := ask()):
+    while not (result := probe()):
         if time.monotonic() > deadline:
-            raise AssertionError(f"still {answer!r} after {WAIT_S} s")
+            raise AssertionError(f"still {result!r} after {WAIT_S} s")
         time.sleep(0.05)
-    return answer
+    return result
 
 
 def change_byte(database: Path, value: bytes) -> None:
-    """Change the first byte of a value in a database file. The running etcd reads it then, and does not notice."""
+    """Change the first byte of a value in a database file. A running etcd serves the changed value without noticing."""
     eventually(lambda: value in database.read_bytes())  # etcd writes it within 0.1 s
-    places = [found.start() for found in re.finditer(re.escape(value), database.read_bytes())]
+
+    # Free pages have old copies of the value, so change every occurrence.
+    offsets = [match.start() for match in re.finditer(re.escape(value), database.read_bytes())]
     with database.open("r+b") as file:
-        for place in places:  # free pages have old copies
-            file.seek(place)
+        for offset in offsets:
+            file.seek(offset)
             file.write(bytes([value[0] ^ 1]))
 
 
 @dataclass
 class RealEtcd:
-    """Any number of members, each on a loopback address of its own.
+    """Runs any number of members, each on its own loopback address. The methods take member names.
 
     Args:
-        binary: Of any version from 3.4.
-        directory: Where data and logs go.
-        flags: For every member.
-        tls: Gives a member's TLS options, by name, from its own name and address. With it all URLs are https.
-        plain_peers: Members whose peer URLs are http all the same.
-        listen_peer_port: Another port than the advertised one leaves room for a proxy between the members.
+        binary: The etcd program.
+        directory: The folder for the members' data and logs.
+        flags: Additional flags for every member.
+        tls: Returns the TLS options for a member's name and address. If it is set, all URLs are https.
+        plain_peers: The members whose peer URLs are http despite ``tls``.
+        listen_peer_port: If this is not the advertised port, a proxy can listen there.
     """
 
     binary: Path
@@ -101,16 +104,17 @@ class RealEtcd:
     _addresses: dict[str, str] = field(default_factory=dict)
 
     def peer_url(self, name: str) -> str:
-        """Return a member's peer URL; its address is free when first asked for."""
-        if name not in self._addresses:
-            self._addresses[name] = _free_address()
         scheme = "http" if name in self.plain_peers else self._scheme
-        return f"{scheme}://{self._addresses[name]}:{PEER_PORT}"
+        return f"{scheme}://{self._address(name)}:{PEER_PORT}"
 
     def endpoint(self, name: str) -> str:
-        """Return a member's client endpoint."""
-        self.peer_url(name)
-        return f"{self._scheme}://{self._addresses[name]}:{CLIENT_PORT}"
+        return f"{self._scheme}://{self._address(name)}:{CLIENT_PORT}"
+
+    def _address(self, name: str) -> str:
+        """Return a member's address. A new name gets a free one."""
+        if name not in self._addresses:
+            self._addresses[name] = free_address()
+        return self._addresses[name]
 
     @property
     def _scheme(self) -> str:
@@ -123,7 +127,7 @@ class RealEtcd:
             self._start(name, _initial_cluster(members), "new", token)
 
     def join(self, name: str, others: Sequence[tuple[str, str]]) -> None:
-        """Start a member that was added; ``others`` are names and peer URLs of the rest."""
+        """Start a member that was added. ``others`` has the name and the peer URL of each other member."""
         members = {**dict(others), name: self.peer_url(name)}
         self._start(name, _initial_cluster(members), "existing", "etcd-1")
 
@@ -141,35 +145,35 @@ class RealEtcd:
         """Freeze a member's process, and wait until it is frozen."""
         process = self._processes[name]
         process.send_signal(signal.SIGSTOP)
-        # The signal stops all threads once one of them has run, and on a busy machine others may serve until then.
-        eventually(lambda: _is_stopped(process.pid))
+        # The signal takes effect when one thread handles it. On a busy machine, the others may serve until then.
+        eventually(lambda: _is_frozen(process.pid))
 
     def resume(self, name: str) -> None:
-        """Let a hung member go on."""
+        """Let a frozen member continue."""
         self._processes[name].send_signal(signal.SIGCONT)
 
     def pid(self, name: str) -> int:
-        """Return the ID of a member's process."""
         return self._processes[name].pid
 
     def is_running(self, name: str) -> bool:
-        """Whether the member's process is there."""
         return name in self._processes and self._processes[name].poll() is None
 
     def fragment(self, name: str) -> None:
         """Write a megabyte and delete it, which leaves free space in the database files of all members."""
-        key = {"key": base64.b64encode(b"large").decode()}
-        with Kv(timeout_s=ANSWER_S) as kv:
-            kv.post(self.endpoint(name), "/v3/kv/put", key | {"value": base64.b64encode(bytes(1_000_000)).decode()})
-            deleted = Header.of(kv.post(self.endpoint(name), "/v3/kv/deleterange", key))
-            kv.post(self.endpoint(name), "/v3/kv/compaction", {"revision": deleted.revision, "physical": True})
+        endpoint = self.endpoint(name)
+        key = base64.b64encode(b"large").decode()
+        value = base64.b64encode(bytes(1_000_000)).decode()
+        with Kv(timeout_s=REQUEST_TIMEOUTS_S) as kv:
+            kv.post(endpoint, "/v3/kv/put", {"key": key, "value": value})
+            deletion = Header.of(kv.post(endpoint, "/v3/kv/deleterange", {"key": key}))
+            kv.post(endpoint, "/v3/kv/compaction", {"revision": deletion.revision, "physical": True})
 
     def damage(self, name: str, value: bytes) -> None:
         """Change a byte of a stored value in a member's database file."""
         change_byte(self.directory / f"{name}.data" / "member" / "snap" / "db", value)
 
     def discard(self, name: str) -> None:
-        """Kill a member if it runs, and delete its data: etcd reserves 128 MB even when it is empty. Its log stays."""
+        """Kill a member if it runs, and delete its data, which takes at least 128 MB. Its log stays."""
         if name in self._processes:
             self.kill(name)
         shutil.rmtree(self.directory / f"{name}.data", ignore_errors=True)
@@ -178,20 +182,22 @@ class RealEtcd:
         """Discard all members, and release their addresses."""
         for name in self._addresses:
             self.discard(name)
-        _taken.difference_update(self._addresses.values())
+        _taken_addresses.difference_update(self._addresses.values())
         self._addresses.clear()
 
     def _start(self, name: str, initial_cluster: str, state: str, token: str) -> None:
-        peer, client = self.peer_url(name), self.endpoint(name)
+        peer_url = self.peer_url(name)
+        endpoint = self.endpoint(name)
+        listen_peer_url = peer_url.replace(f":{PEER_PORT}", f":{self.listen_peer_port}")
         command = [
             *_die_with_parent(),
             str(self.binary),
             *("--name", name),
             *("--data-dir", str(self.directory / f"{name}.data")),
-            *("--listen-peer-urls", peer.replace(f":{PEER_PORT}", f":{self.listen_peer_port}")),
-            *("--initial-advertise-peer-urls", peer),
-            *("--listen-client-urls", client),
-            *("--advertise-client-urls", client),
+            *("--listen-peer-urls", listen_peer_url),
+            *("--initial-advertise-peer-urls", peer_url),
+            *("--listen-client-urls", endpoint),
+            *("--advertise-client-urls", endpoint),
             *("--initial-cluster", initial_cluster),
             *("--initial-cluster-state", state),
             *("--initial-cluster-token", token),
@@ -214,24 +220,31 @@ def _initial_cluster(peer_urls: dict[str, str]) -> str:
 
 
 def _die_with_parent() -> list[str]:
+    """Return a prefix for a command, so that no member outlives a test run that is killed."""
     setpriv = shutil.which("setpriv")
     return [setpriv, "--pdeathsig", "KILL"] if setpriv else []
 
 
-def _is_stopped(pid: int) -> bool:
-    stats = Path(f"/proc/{pid}/task").glob("*/stat")
-    return all(each.read_text().rpartition(")")[2].split()[0] == "T" for each in stats)
+def _is_frozen(pid: int) -> bool:
+    """Whether a signal has stopped all threads of a process."""
+    for stat in Path(f"/proc/{pid}/task").glob("*/stat"):
+        fields_after_name = stat.read_text().rpartition(")")[2].split()
+        if fields_after_name[0] != "T":
+            return False
+    return True
 
 
-_hosts = itertools.count(1)
-_taken: set[str] = set()
+_host_numbers = itertools.count(1)
+_taken_addresses: set[str] = set()
 
 
-def _free_address() -> str:
+def free_address() -> str:
     """Return an address whose etcd ports are free. Each process has its own range, outside the labs' networks."""
-    for number in itertools.islice(_hosts, 250):
-        address = f"127.{1 + os.getpid() % 32}.{os.getpid() // 32 % 256}.{number % 250 + 1}"
-        if address not in _taken and all(is_free(address, port) for port in (CLIENT_PORT, PEER_PORT)):
-            _taken.add(address)
+    pid = os.getpid()
+    network = f"127.{1 + pid % 32}.{pid // 32 % 256}"
+    for number in itertools.islice(_host_numbers, 250):
+        address = f"{network}.{number % 250 + 1}"
+        if address not in _taken_addresses and all(is_free(address, port) for port in (CLIENT_PORT, PEER_PORT)):
+            _taken_addresses.add(address)
             return address
     raise AssertionError("no address is free")

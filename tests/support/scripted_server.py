@@ -1,4 +1,4 @@
-"""A server on 127.0.0.1 that says exactly what a test tells it to, well formed or not."""
+"""A server on 127.0.0.1 that sends exactly the bytes that a test gives it, whether or not they are valid HTTP."""
 
 from __future__ import annotations
 
@@ -8,128 +8,134 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from typing import BinaryIO
 
-Behaviour = Callable[[socket.socket], None]
-Script = Behaviour | bytes | list[bytes]
-"""What to do, what to answer each time, or what to answer one time after the other."""
+ConnectionHandler = Callable[[socket.socket], None]
+"""Takes over a connection after its request was read. The connection is closed when the handler returns."""
+Script = ConnectionHandler | bytes | list[bytes]
+"""A handler, the response to every request, or the responses to successive requests."""
 
-VERSION_3_5 = b'{"etcdserver":"3.5.1","etcdcluster":"3.5.0"}'
+_VERSION_3_5 = '{"etcdserver":"3.5.1","etcdcluster":"3.5.0"}'
+_ETCD_PATHS = {
+    "version": "/version",
+    "status": "/v3/maintenance/status",
+    "list": "/v3/cluster/member/list",
+    "range": "/v3/kv/range",
+    "add": "/v3/cluster/member/add",
+    "promote": "/v3/cluster/member/promote",
+    "remove": "/v3/cluster/member/remove",
+    "transfer": "/v3/maintenance/transfer-leadership",
+    "login": "/v3/auth/authenticate",
+    "v2_self": "/v2/stats/self",
+    "v2_keys": "/v2/keys/?quorum=true",
+    "v2_members": "/v2/members",
+    "v2_leader": "/v2/members/leader",
+    "v2_member": "/v2/members/3039",
+}
 
 
 @dataclass
 class ScriptedServer:
-    """Answers by path; a path without an answer gets etcd's own 404.
+    """Responds to each request by its path, and records it.
 
     Attributes:
-        requests: Method, path and body of what was asked, in order.
-        authorizations: The Authorization headers of these, empty where there was none.
-        connections: How many were accepted.
-        stopping: Set when the test is over, for behaviours that would go on.
+        responses: The script for each path. Other paths get the same 404 as from etcd.
+        requests: The method, path and body of each request, in order.
+        authorizations: The Authorization header of each request, or an empty string if it had none.
+        connections: The number of accepted connections.
     """
 
-    answers: dict[str, Script]
+    responses: dict[str, Script]
     endpoint: str = ""
     requests: list[tuple[str, str, bytes]] = field(default_factory=list)
     authorizations: list[str] = field(default_factory=list)
     connections: int = 0
-    stopping: threading.Event = field(default_factory=threading.Event)
+
+    def bodies_sent_to(self, path: str) -> list[object]:
+        """Return the decoded JSON bodies of all requests for a path."""
+        return [json.loads(body or b"null") for _, request_path, body in self.requests if request_path == path]
 
     def handle(self, connection: socket.socket) -> None:
+        """Serve the requests on one connection."""
         with suppress(OSError), connection, connection.makefile("rb") as stream:
-            while request := stream.readline():
-                method, path, _ = request.decode().split(" ", 2)
-                length, authorization = 0, ""
-                while (line := stream.readline().strip()) != b"":
-                    if line.lower().startswith(b"content-length:"):
-                        length = int(line.partition(b":")[2])
-                    if line.lower().startswith(b"authorization:"):
-                        authorization = line.decode().partition(": ")[2]
-                self.requests.append((method, path, stream.read(length)))
-                self.authorizations.append(authorization)
-                answer = self.answers.get(path, http(404, b"404 page not found\n"))
-                if callable(answer):
-                    answer(connection)
-                    return
-                connection.sendall(answer.pop(0) if isinstance(answer, list) else answer)
+            while request_line := stream.readline():
+                method, path, _ = request_line.decode().split(" ", 2)
+                headers = _read_headers(stream)
+                body = stream.read(int(headers.get("content-length", 0)))
+                self.requests.append((method, path, body))
+                self.authorizations.append(headers.get("authorization", ""))
 
-    def asked(self, path: str) -> list[object]:
-        """Return the decoded bodies of all requests for a path."""
-        return [json.loads(body or b"null") for _, asked, body in self.requests if asked == path]
+                script = self.responses.get(path, http(404, b"404 page not found\n"))
+                if callable(script):
+                    script(connection)
+                    return
+                response = script.pop(0) if isinstance(script, list) else script
+                connection.sendall(response)
 
 
 def http(status: int, body: bytes, **headers: str) -> bytes:
-    """Return a whole HTTP answer; underscores in header names stand for dashes."""
+    """Return a whole HTTP response. Underscores in the names of headers become dashes."""
     lines = [f"HTTP/1.1 {status} whatever", f"Content-Length: {len(body)}"]
     lines += [f"{name.replace('_', '-')}: {value}" for name, value in headers.items()]
     return "\r\n".join([*lines, "", ""]).encode() + body
 
 
 def ok(body: str) -> bytes:
-    """Return an HTTP 200."""
+    """Return a response with the status 200."""
     return http(200, body.encode())
 
 
 @contextmanager
-def serving(**answers: Script) -> Iterator[ScriptedServer]:
-    """Serve ``answers``, by the last part of their path; ``version`` is 3.5's by default.
-
-    ``list=`` stands for ``/v3/cluster/member/list`` and so on.
-    """
-    paths = {
-        "version": "/version",
-        "status": "/v3/maintenance/status",
-        "list": "/v3/cluster/member/list",
-        "range": "/v3/kv/range",
-        "add": "/v3/cluster/member/add",
-        "promote": "/v3/cluster/member/promote",
-        "remove": "/v3/cluster/member/remove",
-        "transfer": "/v3/maintenance/transfer-leadership",
-        "login": "/v3/auth/authenticate",
-        "v2_self": "/v2/stats/self",
-        "v2_keys": "/v2/keys/?quorum=true",
-        "v2_members": "/v2/members",
-        "v2_leader": "/v2/members/leader",
-        "v2_member": "/v2/members/3039",
-    }
-    by_path: dict[str, Script] = {
-        "/version": ok(VERSION_3_5.decode()),
-        **{paths[name]: answer for name, answer in answers.items()},
-    }
-    with serving_paths(by_path) as server:
+def serving(**scripts: Script) -> Iterator[ScriptedServer]:
+    """Serve etcd's paths by their short names, such as ``list``. Without ``version``, the server is etcd 3.5."""
+    scripts.setdefault("version", ok(_VERSION_3_5))
+    with serving_paths({_ETCD_PATHS[name]: script for name, script in scripts.items()}) as server:
         yield server
 
 
 @contextmanager
-def serving_paths(answers: dict[str, Script]) -> Iterator[ScriptedServer]:
-    """Serve ``answers`` by their whole path."""
+def serving_paths(responses: dict[str, Script]) -> Iterator[ScriptedServer]:
+    """Serve any paths, with a thread for each connection."""
     listener = socket.create_server(("127.0.0.1", 0))
-    server = ScriptedServer(answers, endpoint=f"http://127.0.0.1:{listener.getsockname()[1]}")
-    threads: list[threading.Thread] = []
-    connections: list[socket.socket] = []
+    _, port = listener.getsockname()
+    server = ScriptedServer(responses, endpoint=f"http://127.0.0.1:{port}")
+    threads: dict[socket.socket, threading.Thread] = {}
 
-    def accept() -> None:
+    def accept_connections() -> None:
         while True:
             try:
                 connection, _ = listener.accept()
             except OSError:
                 return
             server.connections += 1
-            connections.append(connection)
-            threads.append(threading.Thread(target=server.handle, args=(connection,)))
-            threads[-1].start()
+            threads[connection] = threading.Thread(target=server.handle, args=(connection,))
+            threads[connection].start()
 
-    acceptor = threading.Thread(target=accept)
+    acceptor = threading.Thread(target=accept_connections)
     acceptor.start()
     try:
         yield server
     finally:
-        server.stopping.set()
-        with suppress(OSError):
-            listener.shutdown(socket.SHUT_RDWR)
+        _interrupt(listener)
         listener.close()
         acceptor.join()
-        for connection in connections:
-            with suppress(OSError):
-                connection.shutdown(socket.SHUT_RDWR)
-        for thread in threads:
+
+        for connection in threads:
+            _interrupt(connection)
+        for thread in threads.values():
             thread.join()
+
+
+def _read_headers(stream: BinaryIO) -> dict[str, str]:
+    """Return a request's headers by their names in lower case."""
+    headers = {}
+    while line := stream.readline().strip():
+        name, _, value = line.decode().partition(":")
+        headers[name.lower()] = value.strip()
+    return headers
+
+
+def _interrupt(open_socket: socket.socket) -> None:
+    """Wake the thread that is blocked on a socket. Closing the socket would not do that."""
+    with suppress(OSError):
+        open_socket.shutdown(socket.SHUT_RDWR)

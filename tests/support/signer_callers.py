@@ -1,4 +1,4 @@
-"""Requests to the signer, the identities of their callers, and trust policies of roles."""
+"""The proofs that callers send to the signer, the identities that STS reports for them, and roles' trust policies."""
 
 from __future__ import annotations
 
@@ -20,14 +20,19 @@ FIELDS = {
     "X-Amz-Security-Token": "a+b/c==",
     "X-Amz-Signature": "00ff",
 }
+"""The fields of a presigned request to STS that was signed at ``NOW``."""
 
 
-def query(fields: Mapping[str, str] = FIELDS, **changed: str) -> str:
-    return urlencode(dict(fields) | {name.replace("_", "-"): value for name, value in changed.items()})
+def query(fields: Mapping[str, str] = FIELDS, **changes: str) -> str:
+    """Return a proof, which is a query string. Underscores in the names of ``changes`` become dashes."""
+    changed_fields = {name.replace("_", "-"): value for name, value in changes.items()}
+    return urlencode({**fields, **changed_fields})
 
 
 def identity(arn: str, account: str = ACCOUNT) -> dict[str, str]:
-    return {"Arn": arn, "Account": account, "UserId": f"AROAEXAMPLE:{arn.rpartition('/')[2]}"}
+    """Return what GetCallerIdentity reports for a caller."""
+    session_name = arn.rpartition("/")[2]
+    return {"Arn": arn, "Account": account, "UserId": f"AROAEXAMPLE:{session_name}"}
 
 
 def allow(principal: object) -> dict[str, Any]:
@@ -47,4 +52,4 @@ TRUST_POLICIES = [
     ([allow("*")], False),
     ([{"Effect": "Allow", "NotPrincipal": EC2, "Action": "sts:AssumeRole"}], False),
 ]
-"""Statements of trust policies, and whether they let EC2 alone assume the role."""
+"""Statements of trust policies, and whether only EC2 may assume a role that has them."""

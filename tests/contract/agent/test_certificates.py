@@ -20,13 +20,13 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from lab.paths import etcd_version
 from lab.processes import free_ports
-from tests.contract.environment_file import as_systemd_reads_it
+from tests.contract.environment_file import read_environment_file
 from tests.fakes.fake_host_aws import FakeAwsServer
 from tests.fakes.fake_signer_aws import RECORD, SIGNER, PkiAws
 from tests.support.agent_authority import Authority, key_pem, new_key
 from tests.support.agent_host import AgentHost
 from tests.support.agent_records import a_record, an_entry
-from tests.support.real_etcd import V3, _free_address, eventually, find_binary
+from tests.support.real_etcd import V3, eventually, find_binary, free_address
 
 _T = TypeVar("_T")
 
@@ -37,7 +37,7 @@ BEFORE_15495 = {*(f"3.4.{patch}" for patch in range(25)), *(f"3.5.{patch}" for p
 """Versions in which serving http and https on one port fails for gRPC over http in some starts."""
 
 HTTPS = {"ETCD_CLIENT_SCHEME": "https", "ETCD_PEER_SCHEME": "https"}
-ANSWER_S = 30.0
+TIMEOUT_S = 30.0
 UNANSWERED = (urllib.error.URLError, ConnectionError, TimeoutError, ssl.SSLError)
 
 
@@ -70,7 +70,7 @@ class Member:
     def http_status(self, port: int) -> int:
         """Return the status that etcd answers with on one of its ports."""
         with urllib.request.urlopen(
-            f"https://{self.address}:{port}/version", timeout=ANSWER_S, context=self.context()
+            f"https://{self.address}:{port}/version", timeout=TIMEOUT_S, context=self.context()
         ) as answer:
             return int(answer.status)
 
@@ -84,7 +84,7 @@ class Member:
         url = f"{scheme}://{at or self.address}:{self.port}{path}"
         context = self.context(with_certificate=with_certificate) if scheme == "https" else None
         request = urllib.request.Request(url, json.dumps(body).encode())  # noqa: S310 - our own host's
-        with urllib.request.urlopen(request, timeout=ANSWER_S, context=context) as answer:  # noqa: S310 - as above
+        with urllib.request.urlopen(request, timeout=TIMEOUT_S, context=context) as answer:  # noqa: S310 - as above
             return dict(json.load(answer))
 
     def put(self, *, scheme: str = "https") -> dict[str, Any]:
@@ -96,7 +96,7 @@ class Member:
         return str(answer["kvs"][0]["value"])
 
 
-class Hosts:
+class CertifiedHosts:
     """Hosts that share a CA and a record."""
 
     def __init__(self, directory: Path, binary: Path) -> None:
@@ -109,7 +109,7 @@ class Hosts:
         self._numbers = itertools.count(1)
 
     def add(self, **env: str) -> Member:
-        instance, address = f"i-0000000{next(self._numbers)}", _free_address()
+        instance, address = f"i-0000000{next(self._numbers)}", free_address()
         document = {"instanceId": instance, "privateIp": address, "region": "us-east-1"}
         aws = PkiAws(document=document, ca=self.ca, parameters=self._parameters)
         self._resources.callback(FakeAwsServer(aws).close)
@@ -137,7 +137,7 @@ class Hosts:
         self._parameters[RECORD] = a_record(*entries, state="new")
 
     def start(self, member: Member) -> None:
-        env = {**as_systemd_reads_it(member.host.peers_file), "ETCD_DATA_DIR": str(member.host.data_dir)}
+        env = {**read_environment_file(member.host.peers_file), "ETCD_DATA_DIR": str(member.host.data_dir)}
         log = self._resources.enter_context((member.host.root / "etcd.log").open("ab"))
         process = subprocess.Popen([self._binary], env=env, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
         self._resources.callback(process.wait, 60)
@@ -148,8 +148,8 @@ class Hosts:
 
 
 @pytest.fixture(params=V3)
-def hosts(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Hosts]:
-    hosts = Hosts(tmp_path, find_binary(request.param))
+def hosts(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[CertifiedHosts]:
+    hosts = CertifiedHosts(tmp_path, find_binary(request.param))
     yield hosts
     hosts.close()
 
@@ -168,7 +168,7 @@ def answered(ask: Callable[[], _T]) -> _T:
     return answer
 
 
-def test_three_hosts_form_a_cluster_that_refuses_clients_without_a_certificate(hosts: Hosts) -> None:
+def test_three_hosts_form_a_cluster_that_refuses_clients_without_a_certificate(hosts: CertifiedHosts) -> None:
     members = [hosts.add(**HTTPS, ETCD_PEER_CN_CHECK="on") for _ in range(3)]
     hosts.publish(members, peer="https", client="https")
 
@@ -191,7 +191,7 @@ def test_three_hosts_form_a_cluster_that_refuses_clients_without_a_certificate(h
         members[0].http_status(2380)
 
 
-def test_hosts_with_and_without_the_check_of_peer_names_form_a_cluster(hosts: Hosts) -> None:
+def test_hosts_with_and_without_the_check_of_peer_names_form_a_cluster(hosts: CertifiedHosts) -> None:
     """This happens during the rollout that switches the check on."""
     members = [hosts.add(**HTTPS, ETCD_PEER_CN_CHECK=check) for check in ("off", "on", "on")]
     hosts.publish(members, peer="https", client="https")
@@ -206,7 +206,7 @@ def test_hosts_with_and_without_the_check_of_peer_names_form_a_cluster(hosts: Ho
     assert members[0].http_status(2380) == 200  # without the check, a client reaches the peer port
 
 
-def test_etcd_takes_a_renewed_certificate_without_a_restart(hosts: Hosts) -> None:
+def test_etcd_takes_a_renewed_certificate_without_a_restart(hosts: CertifiedHosts) -> None:
     member = hosts.add(ETCD_CLIENT_SCHEME="https", ETCD_PEER_SCHEME="https")
     hosts.publish([member], peer="https", client="https")
     assert member.host.run() == 0
@@ -217,14 +217,14 @@ def test_etcd_takes_a_renewed_certificate_without_a_restart(hosts: Hosts) -> Non
 
     renewed = (Path(member.host.env["ETCD_PKI_DIR"]) / "host.crt").read_text()
     with (
-        socket.create_connection((member.address, member.port), timeout=ANSWER_S) as plain,
+        socket.create_connection((member.address, member.port), timeout=TIMEOUT_S) as plain,
         member.context().wrap_socket(plain, server_hostname=member.address) as served,
     ):
         assert served.getpeercert(binary_form=True) == ssl.PEM_cert_to_DER_cert(renewed)
     assert member.read() == "Yg=="
 
 
-def test_during_the_migration_to_https_one_port_serves_both_schemes(hosts: Hosts) -> None:
+def test_during_the_migration_to_https_one_port_serves_both_schemes(hosts: CertifiedHosts) -> None:
     if hosts.version in BEFORE_15495:
         pytest.skip(f"not run: etcd {hosts.version} has https://github.com/etcd-io/etcd/issues/15495")
     (port,) = map(str, free_ports(1))
@@ -250,7 +250,7 @@ def test_during_the_migration_to_https_one_port_serves_both_schemes(hosts: Hosts
     ]
 
 
-def test_where_urls_are_http_certificates_do_no_harm(hosts: Hosts) -> None:
+def test_where_urls_are_http_certificates_do_no_harm(hosts: CertifiedHosts) -> None:
     member = hosts.add(ETCD_PEER_CN_CHECK="on")
     hosts.publish([member], peer="http", client="http")
     assert member.host.run() == 0
@@ -264,7 +264,7 @@ def test_where_urls_are_http_certificates_do_no_harm(hosts: Hosts) -> None:
         member.read()
 
 
-def test_a_proxy_with_own_certificates_reaches_a_cluster_that_requires_them(hosts: Hosts) -> None:
+def test_a_proxy_with_own_certificates_reaches_a_cluster_that_requires_them(hosts: CertifiedHosts) -> None:
     own = {
         "CERTIFICATE_SIGNER": "",
         "HOST_TLS_SOURCE": SECRET,

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from lab.processes import free_ports
-from tests.contract.environment_file import as_systemd_reads_it
+from tests.contract.environment_file import read_environment_file
 from tests.fakes.fake_host_aws import FakeAws, FakeAwsServer, parameter
 from tests.support.agent_host import AgentHost
 from tests.support.agent_records import INITIAL_CLUSTER_TOKEN, a_record, an_entry
@@ -87,14 +87,14 @@ def test_systemd_and_the_shell_read_the_same_values(host: AgentHost, publish: Pu
     shell = subprocess.run(command, env={}, capture_output=True, text=True, check=True)
 
     sourced = dict(line.split("=", 1) for line in shell.stdout.splitlines() if line.startswith("ETCD_"))
-    assert sourced == as_systemd_reads_it(host.peers_file)
+    assert sourced == read_environment_file(host.peers_file)
 
 
 @contextmanager
 def etcd_running(host: AgentHost, *flags: str, binary: Path | None = None) -> Iterator[Path]:
     """Run a real etcd with the file's variables, and yield the path of its log."""
     binary = binary or find_binary("3.5")
-    environment = {**as_systemd_reads_it(host.peers_file), "ETCD_DATA_DIR": str(host.data_dir)}
+    environment = {**read_environment_file(host.peers_file), "ETCD_DATA_DIR": str(host.data_dir)}
     log = host.root / "etcd.log"
     with log.open("ab") as output:
         process = subprocess.Popen([binary, *flags], env=environment, stdout=output, stderr=output)

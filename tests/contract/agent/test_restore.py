@@ -15,8 +15,8 @@ from etcd_aws_agent.record import Member, Record, Snapshot
 from etcd_aws_agent.restore import restore
 from etcd_aws_agent.settings import Settings
 from etcd_aws_cluster.etcd.client import EtcdClient
-from tests.contract.backed_up import PATIENT, status
-from tests.contract.snapshot_source import etcdctl, save
+from tests.contract.etcd_tools import etcdctl, save_snapshot, snapshot_status
+from tests.contract.gateway import CALL_TIMEOUT
 from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
 
@@ -25,7 +25,7 @@ def etcd(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[RealEtcd]:
     """One member with 100 keys."""
     with closing(RealEtcd(find_binary(request.param), tmp_path)) as hosts:
         hosts.form(["a"])
-        with EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as client:
+        with EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT) as client:
             eventually(lambda: client.read(hosts.endpoint("a")).is_linearizable)
         lines = "".join(f"put key{number} {'x' * 1000}\n" for number in range(100))
         etcdctl(hosts, "txn", stdin=f"\n{lines}\n\n")
@@ -36,9 +36,9 @@ def test_members_that_restore_a_snapshot_form_a_cluster_at_a_higher_revision(
     etcd: RealEtcd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("PATH", str(etcd.binary.parent), prepend=os.pathsep)
-    with EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as client:
-        save(client, etcd, tmp_path / "ours.db")
-    if status(etcd, tmp_path / "ours.db") and etcd.binary.parent.name.startswith("3.4.23"):
+    with EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT) as client:
+        save_snapshot(client, etcd, tmp_path / "ours.db")
+    if snapshot_status(etcd, tmp_path / "ours.db") and etcd.binary.parent.name.startswith("3.4.23"):
         pytest.skip("not run: etcd 3.4 can set revisions since 3.4.27, and this is 3.4.23")
     later = 1_797_488_151_007_054
     names = ("i-0a", "i-0b", "i-0c")

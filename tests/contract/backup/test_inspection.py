@@ -56,7 +56,7 @@ def inspector(cluster, *, user=None, memory_bytes=10**9, **settings):
 
 
 def upload(cluster, content):
-    cluster.s3.put_object(Bucket=cluster.snapshots, Key="upload.db", Body=content)
+    cluster.s3.put_object(Bucket=cluster.snapshot_bucket, Key="upload.db", Body=content)
     return next(each for each in cluster.backups.list() if each["key"] == "upload.db")
 
 
@@ -218,8 +218,8 @@ def test_two_clusters_can_share_a_bucket(cluster, monkeypatch):
 
     assert inspector(cluster).stored(taken).keys == 100
     assert [each.snapshot["version"] for each in cluster.backups.own()] == [taken["version"]]
-    assert cluster.latest().base.snapshot["version"] == taken["version"]
+    assert cluster.latest_point().base.snapshot["version"] == taken["version"]
     assert cluster.points.select({}).base.snapshot["version"] == taken["version"]
-    (theirs,) = SnapshotBucket(cluster.s3, cluster.snapshots, Owner("users")).own()
+    (theirs,) = SnapshotBucket(cluster.s3, cluster.snapshot_bucket, Owner("users")).own()
     named = cluster.points.select({"key": "daily.db", "version": theirs.snapshot["version"]})
     assert cluster.points.describe(named)["origin"] == "the cluster 'users'"

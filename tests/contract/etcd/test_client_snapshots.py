@@ -19,8 +19,8 @@ from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.etcd.streams import blobs_of_gateway
 from etcd_aws_cluster.snapshot.checksum import SnapshotFile
-from tests.contract.backed_up import PATIENT, status
-from tests.contract.snapshot_source import etcdctl, save
+from tests.contract.etcd_tools import etcdctl, save_snapshot, snapshot_status
+from tests.contract.gateway import CALL_TIMEOUT
 from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
 
@@ -29,7 +29,7 @@ def etcd(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[RealEtcd]:
     """One member with 100 keys."""
     with closing(RealEtcd(find_binary(request.param), tmp_path)) as hosts:
         hosts.form(["a"])
-        with EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as client:
+        with EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT) as client:
             eventually(lambda: client.read(hosts.endpoint("a")).is_linearizable)
         lines = "".join(f"put key{number} {'x' * 1000}\n" for number in range(100))
         etcdctl(hosts, "txn", stdin=f"\n{lines}\n\n")
@@ -37,50 +37,50 @@ def etcd(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[RealEtcd]:
 
 
 def test_a_snapshot_is_what_etcdctl_saves(etcd: RealEtcd, tmp_path: Path) -> None:
-    with EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as client:
-        save(client, etcd, tmp_path / "ours.db")
+    with EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT) as client:
+        save_snapshot(client, etcd, tmp_path / "ours.db")
     etcdctl(etcd, "snapshot", "save", str(tmp_path / "theirs.db"))
 
-    ours, theirs = status(etcd, tmp_path / "ours.db"), status(etcd, tmp_path / "theirs.db")
+    ours, theirs = snapshot_status(etcd, tmp_path / "ours.db"), snapshot_status(etcd, tmp_path / "theirs.db")
     assert (ours["revision"], ours["totalKey"]) == (theirs["revision"], theirs["totalKey"])
 
 
 def test_a_snapshot_comes_over_grpc_and_otherwise_through_the_gateway(etcd, tmp_path, monkeypatch):
-    with EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as client:
+    with EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT) as client:
         with monkeypatch.context() as patch:
             patch.setattr(client, "stream", None)
-            save(client, etcd, tmp_path / "grpc.db")
+            save_snapshot(client, etcd, tmp_path / "grpc.db")
         monkeypatch.setattr("etcd_aws_cluster.etcd.grpc.call", MagicMock(side_effect=EtcdError("no HTTP/2")))
-        save(client, etcd, tmp_path / "gateway.db")
-    assert all(status(etcd, tmp_path / name)["totalKey"] >= 100 for name in ("grpc.db", "gateway.db"))
+        save_snapshot(client, etcd, tmp_path / "gateway.db")
+    assert all(snapshot_status(etcd, tmp_path / name)["totalKey"] >= 100 for name in ("grpc.db", "gateway.db"))
 
 
 def test_a_snapshot_is_taken_where_etcd_has_users(etcd: RealEtcd, tmp_path: Path) -> None:
     login = Login(lambda: User("root", "secret"))
-    with EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT, login=login) as client:
-        save(client, etcd, tmp_path / "before.db")  # etcd asks for no login yet
+    with EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT, login=login) as client:
+        save_snapshot(client, etcd, tmp_path / "before.db")  # etcd asks for no login yet
         etcdctl(etcd, "user", "add", "root:secret")
         etcdctl(etcd, "user", "grant-role", "root", "root")
         without_login = metadata_of(client, client.read(etcd.endpoint("a")))
     etcdctl(etcd, "auth", "enable")
 
     with (
-        EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as client,
+        EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT) as client,
         pytest.raises(EtcdError, match="user name"),
     ):
-        save(client, etcd, tmp_path / "refused.db")
-    with EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT, login=login) as client:
-        save(client, etcd, tmp_path / "ours.db")
+        save_snapshot(client, etcd, tmp_path / "refused.db")
+    with EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT, login=login) as client:
+        save_snapshot(client, etcd, tmp_path / "ours.db")
         metadata = [metadata_of(client, client.read(etcd.endpoint("a"))) for _ in range(2)]
         etcdctl(etcd, "--user=root:secret", "user", "add", "bob:secret")
         with_bob = metadata_of(client, client.read(etcd.endpoint("a")))
 
-    assert status(etcd, tmp_path / "ours.db")["totalKey"] >= 100
+    assert snapshot_status(etcd, tmp_path / "ours.db")["totalKey"] >= 100
     assert without_login != metadata[0] == metadata[1] != with_bob
 
 
 def test_a_truncated_snapshot_is_never_accepted_as_complete(etcd: RealEtcd, tmp_path: Path) -> None:
-    with EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as client:
+    with EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT) as client:
         with client.stream(etcd.endpoint("a"), "/maintenance/snapshot", {}) as chunks:
             body = b"".join(chunks)
         lines = body.splitlines(keepends=True)
@@ -101,14 +101,14 @@ def test_the_data_of_one_survivor_becomes_a_snapshot_as_the_docs_say(etcd: RealE
     with (tmp_path / "rescue.log").open("wb") as log:
         rescue = subprocess.Popen([str(etcd.binary), *text.split()[1:]], stdout=log, stderr=log)
     try:
-        with EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as client:
+        with EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT) as client:
             eventually(lambda: client.read(etcd.endpoint("a")).is_linearizable)
         etcdctl(etcd, "snapshot", "save", str(tmp_path / "rescued.db"))
     finally:
         rescue.kill()
         rescue.wait()
 
-    assert status(etcd, tmp_path / "rescued.db")["totalKey"] >= 100
+    assert snapshot_status(etcd, tmp_path / "rescued.db")["totalKey"] >= 100
 
 
 @pytest.mark.parametrize("version", V3)
@@ -116,7 +116,7 @@ def test_an_alarm_for_a_full_database_is_disarmed(version: str, tmp_path: Path) 
     flags = ["--quota-backend-bytes=100000"]
     with (
         closing(RealEtcd(find_binary(version), tmp_path, flags=flags)) as hosts,
-        EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as client,
+        EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT) as client,
     ):
         hosts.form(["a"])
         endpoint = hosts.endpoint("a")
@@ -139,7 +139,7 @@ def test_an_alarm_for_a_nonexistent_member_stops_all_writes_until_it_is_disarmed
     stop, changes = write_fence(1_766_460_000), (("put", "a", "2"), ("del", "a"), ("lease", "grant", "60"))
     with (
         closing(RealEtcd(find_binary(version), tmp_path)) as hosts,
-        EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as client,
+        EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT) as client,
     ):
         hosts.form(["a"])
         endpoint = hosts.endpoint("a")

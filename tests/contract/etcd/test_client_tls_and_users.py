@@ -19,7 +19,7 @@ from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.etcd.transport import Transport
-from tests.contract.worlds import Cluster, V2Client, World, new_host_name, when_accepted
+from tests.contract.worlds import ContractCluster, EtcdWorld, V2Client, new_host_name, when_accepted
 from tests.support.pki import Pki
 from tests.support.real_etcd import TIMEOUT, V3, RealEtcd, eventually, find_binary
 
@@ -62,14 +62,14 @@ def secured(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
     etcd = RealEtcd(binary, directory, flags, tls=pki.member_flags)
     etcd.form(["tls-1"])
     secured = Secured(pki, etcd, request.param)
-    with client(pki.identity()) as first:
+    with client(pki.controller_tls()) as first:
         eventually(lambda: first.read(secured.endpoint).is_linearizable)
     yield secured
     etcd.close()
 
 
 def test_the_whole_members_api_works_through_mutual_tls(secured: Secured) -> None:
-    cluster = Cluster(World(client(secured.pki.identity()), secured.etcd), ["tls-1"])
+    cluster = ContractCluster(EtcdWorld(client(secured.pki.controller_tls()), secured.etcd), ["tls-1"])
     joiner, api = new_host_name(), cluster.world.api
 
     cluster.add(joiner)
@@ -91,14 +91,14 @@ def test_the_whole_members_api_works_through_mutual_tls(secured: Secured) -> Non
     secured.etcd.kill(joiner)
 
 
-def _endpoint_of(cluster: Cluster, member_id: int) -> str:
+def _endpoint_of(cluster: ContractCluster, member_id: int) -> str:
     return next(m.client_urls[0] for m in cluster.members().values() if m.member_id == member_id)
 
 
 def test_the_v2_api_works_through_mutual_tls(secured: Secured) -> None:
     if secured.version >= "3.6":
         pytest.skip("etcd 3.6 and newer have no v2 API")
-    status = client(secured.pki.identity(), kind=V2Client).read(secured.endpoint)
+    status = client(secured.pki.controller_tls(), kind=V2Client).read(secured.endpoint)
     assert status.error == ""
     assert status.is_linearizable
     assert status.certificate_ends_at is not None
@@ -114,7 +114,7 @@ def test_the_peer_port_accepts_only_certificates_with_the_members_common_name(se
     pki, address = secured.pki, secured.address
 
     def status(files: tuple[str, str], port: int) -> int:
-        context = pki.stranger()
+        context = pki.anonymous_context()
         context.load_cert_chain(*files)
         with urllib.request.urlopen(
             f"https://{address}:{port}/version", timeout=TIMEOUT.total_seconds(), context=context
@@ -136,7 +136,7 @@ def test_the_peer_port_accepts_only_certificates_with_the_members_common_name(se
 
 
 def test_prometheus_gets_etcds_metrics_with_a_clients_certificate(secured: Secured) -> None:
-    context = secured.pki.stranger()
+    context = secured.pki.anonymous_context()
     context.load_cert_chain(*secured.pki.files("prometheus", Subject()))
     with urllib.request.urlopen(
         f"https://{secured.address}:2379/metrics", timeout=TIMEOUT.total_seconds(), context=context
@@ -150,13 +150,13 @@ def test_a_client_without_a_certificate_is_refused(secured: Secured) -> None:
 
 def test_a_certificate_of_another_ca_is_refused(secured: Secured, tmp_path: Path) -> None:
     other = Pki(tmp_path)
-    context = secured.pki.stranger()
+    context = secured.pki.anonymous_context()
     context.load_cert_chain(*other.files("client", member("i-0a", "127.0.0.1")))
     assert "SSL" in refused(secured, lambda: context)
 
 
 def test_a_server_of_another_ca_is_refused(secured: Secured, tmp_path: Path) -> None:
-    assert "SSLCertVerificationError" in refused(secured, Pki(tmp_path).identity())
+    assert "SSLCertVerificationError" in refused(secured, Pki(tmp_path).controller_tls())
 
 
 def test_a_server_whose_certificate_is_for_another_address_is_refused(secured: Secured, tmp_path: Path) -> None:
@@ -166,7 +166,7 @@ def test_a_server_whose_certificate_is_for_another_address_is_refused(secured: S
     )
     try:
         etcd.form(["elsewhere"])
-        with client(pki.identity()) as ours:
+        with client(pki.controller_tls()) as ours:
             problem = eventually(
                 lambda: p if "Connection refused" not in (p := ours.read(etcd.endpoint("elsewhere")).error) else ""
             )
@@ -177,11 +177,11 @@ def test_a_server_whose_certificate_is_for_another_address_is_refused(secured: S
 
 
 def test_a_replaced_certificate_is_served_without_a_restart(secured: Secured) -> None:
-    with client(secured.pki.identity()) as ours:
+    with client(secured.pki.controller_tls()) as ours:
         before = ours.read(secured.endpoint).certificate_ends_at
     secured.pki.certify("tls-1", member("i-0a", secured.address), valid_for=timedelta(hours=2))
 
-    with client(secured.pki.identity()) as ours:
+    with client(secured.pki.controller_tls()) as ours:
         after = ours.read(secured.endpoint).certificate_ends_at
 
     assert before is not None
@@ -195,13 +195,13 @@ def test_a_replaced_certificate_is_served_without_a_restart(secured: Secured) ->
 @pytest.fixture
 def with_users(secured: Secured) -> Iterator[Secured]:
     """The cluster, with authentication enabled during the test."""
-    transport = Transport(connect_timeout=TIMEOUT, read_timeout=TIMEOUT, tls=secured.pki.identity())
+    transport = Transport(connect_timeout=TIMEOUT, read_timeout=TIMEOUT, tls=secured.pki.controller_tls())
     name = {"name": ROOT.name, "user": ROOT.name, "password": ROOT.password, "role": "root"}
     for path in ("user/add", "role/add", "user/grant", "enable"):
         with suppress(EtcdError):  # an earlier test has added the user
             transport.send("POST", secured.endpoint, f"/v3/auth/{path}", name)
     transport.close()
-    with client(secured.pki.identity()) as anonymous, pytest.raises(EtcdError):  # authentication is really on
+    with client(secured.pki.controller_tls()) as anonymous, pytest.raises(EtcdError):  # authentication is really on
         anonymous.add_member(secured.endpoint, SPARE, as_learner=True)
     yield secured
     body = {"name": ROOT.name, "password": ROOT.password}
@@ -211,7 +211,7 @@ def with_users(secured: Secured) -> Iterator[Secured]:
 
 
 def test_with_the_right_password_everything_works(with_users: Secured) -> None:
-    with client(with_users.pki.identity(), user=ROOT) as ours:
+    with client(with_users.pki.controller_tls(), user=ROOT) as ours:
         status = ours.read(with_users.endpoint)
         assert status.error == ""
         assert status.is_linearizable
@@ -224,8 +224,8 @@ def test_with_the_right_password_everything_works(with_users: Secured) -> None:
 
 def test_a_learner_is_read_and_promoted_although_it_accepts_no_login(with_users: Secured) -> None:
     joiner = new_host_name()
-    with client(with_users.pki.identity(), user=ROOT) as ours:
-        cluster = Cluster(World(ours, with_users.etcd), ["tls-1"])
+    with client(with_users.pki.controller_tls(), user=ROOT) as ours:
+        cluster = ContractCluster(EtcdWorld(ours, with_users.etcd), ["tls-1"])
         cluster.add(joiner)
         cluster.start(joiner)
         learner = eventually(lambda: r if not (r := cluster.read(joiner)).error else None)
@@ -240,12 +240,12 @@ def test_a_learner_is_read_and_promoted_although_it_accepts_no_login(with_users:
 
 def test_a_learner_is_read_by_a_client_that_has_not_logged_in_yet(with_users: Secured) -> None:
     joiner = new_host_name()
-    with client(with_users.pki.identity(), user=ROOT) as earlier:
-        cluster = Cluster(World(earlier, with_users.etcd), ["tls-1"])
+    with client(with_users.pki.controller_tls(), user=ROOT) as earlier:
+        cluster = ContractCluster(EtcdWorld(earlier, with_users.etcd), ["tls-1"])
         cluster.add(joiner)
         cluster.start(joiner)
         member = cluster.member(joiner)
-    with client(with_users.pki.identity(), user=ROOT) as ours:
+    with client(with_users.pki.controller_tls(), user=ROOT) as ours:
 
         def problems() -> list[str]:
             return [ours.read(with_users.etcd.endpoint(each)).error for each in (joiner, "tls-1")]
@@ -258,20 +258,20 @@ def test_a_learner_is_read_by_a_client_that_has_not_logged_in_yet(with_users: Se
 @pytest.mark.parametrize("user", [None, User("root", "wrong"), User("nobody", "x")], ids=["none", "wrong", "unknown"])
 def test_without_a_valid_login_a_change_fails_with_the_reason(with_users: Secured, user: User | None) -> None:
     refused = pytest.raises(EtcdError, match=r"user name|invalid user ID or password")
-    with client(with_users.pki.identity(), user=user) as ours, refused:
+    with client(with_users.pki.controller_tls(), user=user) as ours, refused:
         ours.add_member(with_users.endpoint, SPARE, as_learner=True)
 
 
 def test_with_users_the_gateway_refuses_a_certificate_with_a_common_name(with_users: Secured) -> None:
     """This is why the controller's own certificate has none."""
-    context = with_users.pki.stranger()
+    context = with_users.pki.anonymous_context()
     context.load_cert_chain(*with_users.pki.files("named", Subject("controller")))
     with client(lambda: context, user=ROOT) as named:
         assert "CommonName of client sending a request against gateway" in named.read(with_users.endpoint).error
 
 
 def test_a_user_for_an_etcd_without_users_does_no_harm(secured: Secured) -> None:
-    with client(secured.pki.identity(), user=ROOT) as ours:
+    with client(secured.pki.controller_tls(), user=ROOT) as ours:
         assert ours.read(secured.endpoint).is_linearizable
         when_accepted(lambda: _add_and_remove(ours, secured.endpoint))
 
@@ -293,7 +293,7 @@ def test_a_member_with_an_https_peer_url_can_join_members_with_http(tmp_path: Pa
     etcd = RealEtcd(find_binary("3.5"), tmp_path, tls=pki.member_flags, plain_peers=names)
     try:
         etcd.form(names)
-        api = client(pki.identity())
+        api = client(pki.controller_tls())
         endpoint = etcd.endpoint("a")
         eventually(lambda: api.read(endpoint).is_linearizable)
         when_accepted(lambda: api.add_member(endpoint, etcd.peer_url("d"), as_learner=True))

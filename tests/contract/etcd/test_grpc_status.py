@@ -27,7 +27,7 @@ ALARM = EtcdAlarm(MemberId(7), "NOSPACE")
 FLAGS = ["--bcrypt-cost=4"]
 
 
-class Cluster:
+class TwoMembers:
     """Two members. ``survivor`` has no quorum once ``lost`` is killed."""
 
     def __init__(self, hosts, pki):
@@ -41,7 +41,7 @@ class Cluster:
         return context_of(credentials(self.pki.ca, now=time.time(), subject=Subject("root")))
 
     def client(self, root_tls=None, read_timeout=TIMEOUT):
-        tls = self.pki.identity()
+        tls = self.pki.controller_tls()
         return EtcdClient(
             connect_timeout=TIMEOUT,
             read_timeout=read_timeout,
@@ -93,7 +93,7 @@ def _if_healthy(status):
 def without_quorum(minor, folder, *, has_authentication):
     pki = Pki(folder / "pki")
     with closing(RealEtcd(find_binary(minor), folder, FLAGS, tls=pki.member_flags)) as hosts:
-        cluster = Cluster(hosts, pki)
+        cluster = TwoMembers(hosts, pki)
         cluster.form(has_authentication=has_authentication)
         cluster.lose_quorum()
         yield cluster

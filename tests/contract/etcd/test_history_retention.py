@@ -10,7 +10,7 @@ from contextlib import closing
 import pytest
 
 from etcd_aws_cluster.etcd.client import EtcdClient
-from tests.contract.backed_up import PATIENT, text
+from tests.contract.gateway import CALL_TIMEOUT, b64
 from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
@@ -33,7 +33,7 @@ class Writer:
 
     def write(self):
         began_at = time.monotonic()
-        response = self._etcd.call(self._endpoint, "/kv/put", {"key": text(b"key")}, PATIENT)
+        response = self._etcd.call(self._endpoint, "/kv/put", {"key": b64(b"key")}, CALL_TIMEOUT)
         self._began_at[int(response["header"]["revision"])] = began_at
 
     def history_s(self):
@@ -56,7 +56,7 @@ class Writer:
 
 def test_the_history_grows_to_twice_the_retention_and_a_new_leader_adds_another_retention(tmp_path):
     hosts = RealEtcd(find_binary(V3[-1]), tmp_path, FLAGS)
-    with closing(hosts), EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as etcd:
+    with closing(hosts), EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT) as etcd:
         hosts.form(["a"])
         endpoint = hosts.endpoint("a")
         eventually(lambda: etcd.read(endpoint).is_linearizable)

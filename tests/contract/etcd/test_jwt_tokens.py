@@ -7,7 +7,7 @@ import requests
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from etcd_aws_cluster.certificates.ca import key_pem
-from tests.support.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import REQUEST_TIMEOUTS_S, V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 KEY = {"key": "YQ=="}
@@ -33,7 +33,7 @@ class Gateway:
 
     def post(self, path, body, token=None):
         headers = {"Authorization": token} if token else {}
-        return requests.post(f"{self.endpoint}/v3/{path}", json=body, headers=headers, timeout=ANSWER_S)
+        return requests.post(f"{self.endpoint}/v3/{path}", json=body, headers=headers, timeout=REQUEST_TIMEOUTS_S)
 
     def call(self, path, body, token=None):
         response = self.post(path, body, token)

@@ -11,14 +11,16 @@ from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.leases import granted_ttls
 from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.etcd.protobuf import encode
-from tests.contract.backed_up import PATIENT
+from tests.contract.gateway import CALL_TIMEOUT
 from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 
 
 def new_client():
-    return EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT, login=Login(lambda: User("root", "secret")))
+    return EtcdClient(
+        connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT, login=Login(lambda: User("root", "secret"))
+    )
 
 
 @pytest.mark.parametrize(
@@ -36,7 +38,7 @@ def test_concurrent_calls_return_the_same_ttls_as_the_gateway(version, flags, tm
             list(etcd.grpc_calls(endpoint, "Lease/LeaseGrant", grants))
         for step in ("user/add", "role/add", "user/grant", "enable"):
             root = {"name": "root", "user": "root", "password": "secret", "role": "root"}
-            etcd.call(endpoint, f"/auth/{step}", root, PATIENT)
+            etcd.call(endpoint, f"/auth/{step}", root, CALL_TIMEOUT)
 
         with monkeypatch.context() as patch:
             patch.setattr(etcd, "call", Mock(side_effect=AssertionError("the gateway was used")))

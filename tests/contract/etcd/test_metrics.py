@@ -14,7 +14,7 @@ from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.protobuf import encode
 from etcd_aws_cluster.repair.function import RefusedError, Repair
 from lab.kv import Kv
-from tests.support.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import REQUEST_TIMEOUTS_S, V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 PATIENT = timedelta(seconds=60)
@@ -35,7 +35,10 @@ def member(request, tmp_path_factory):
 def test_load_latency_and_memory_are_counted(member):
     etcd, endpoint = member
     before = etcd.read_metrics(endpoint)
-    with Kv(timeout_s=ANSWER_S) as kv, etcd.stream(endpoint, "/watch", {"create_request": {"key": "YQ=="}}) as watch:
+    with (
+        Kv(timeout_s=REQUEST_TIMEOUTS_S) as kv,
+        etcd.stream(endpoint, "/watch", {"create_request": {"key": "YQ=="}}) as watch,
+    ):
         next(watch)
         for _ in range(10):
             kv.put(endpoint, "key", "x" * 997)
@@ -98,7 +101,7 @@ def test_the_leader_counts_messages_only_from_followers_that_work(version, tmp_p
 
 def test_failed_proposals_and_defragmentations_have_their_metrics(member):
     etcd, endpoint = member
-    text = requests.get(f"{endpoint}/metrics", timeout=ANSWER_S).text
+    text = requests.get(f"{endpoint}/metrics", timeout=REQUEST_TIMEOUTS_S).text
     assert "\netcd_server_proposals_failed_total " in text
     assert "\netcd_disk_defrag_inflight 0" in text or etcd.versions(endpoint).server == (3, 4)
 
@@ -106,7 +109,7 @@ def test_failed_proposals_and_defragmentations_have_their_metrics(member):
 @pytest.mark.parametrize("through_gateway", [False, True])
 def test_a_snapshot_blocks_free_space_until_its_reader_disconnects(member, through_gateway, monkeypatch):
     etcd, endpoint = member
-    with Kv(timeout_s=ANSWER_S) as kv:
+    with Kv(timeout_s=REQUEST_TIMEOUTS_S) as kv:
         for number in range(60):  # more than the buffers between etcd and the reader hold
             kv.put(endpoint, f"large/{number}", "x" * 1_000_000)
     with EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as reader:

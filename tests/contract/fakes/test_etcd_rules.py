@@ -13,7 +13,7 @@ import pytest
 
 from etcd_aws_cdk.settings.etcd_versions import TESTED
 from etcd_aws_cluster.core.errors import EtcdError
-from tests.contract.worlds import World, Worlds, new_host_name, when_accepted
+from tests.contract.worlds import EtcdWorld, EtcdWorlds, new_host_name, when_accepted
 from tests.fakes.etcd_rules import PEER_URL_TAKEN, UNHEALTHY_CLUSTER
 from tests.support.real_etcd import eventually
 
@@ -25,7 +25,7 @@ each_release = pytest.mark.parametrize("minor", [minor for minor in TESTED if mi
 
 
 @each_release
-def test_the_fake_handles_member_add_as_etcd_does_while_a_voter_is_down(worlds: Worlds, minor: str) -> None:
+def test_the_fake_handles_member_add_as_etcd_does_while_a_voter_is_down(worlds: EtcdWorlds, minor: str) -> None:
     cases = [(3, "kill"), (4, "kill"), (3, "hang")]  # the number of voters, and how one of them fails
     expected = {case: answer_to_an_addition(worlds.world(f"fake {TESTED[minor]}"), *case, notice_s=0) for case in cases}
     real = {case: worlds.world(f"v3 {minor}") for case in cases}
@@ -41,7 +41,7 @@ def test_the_fake_handles_member_add_as_etcd_does_while_a_voter_is_down(worlds: 
     assert answers == expected
 
 
-def answer_to_an_addition(world: World, voters: int, failure: str, *, notice_s: float, expected: str = "") -> str:
+def answer_to_an_addition(world: EtcdWorld, voters: int, failure: str, *, notice_s: float, expected: str = "") -> str:
     """Return what etcd says to an addition while a voter is down.
 
     The peer URL is taken, so nothing changes: etcd finds this out after it has checked the health of the cluster.
@@ -66,7 +66,7 @@ def answer_to_an_addition(world: World, voters: int, failure: str, *, notice_s: 
 
 @each_release
 @pytest.mark.parametrize("is_real", [False, True])
-def test_a_learner_that_has_died_can_be_promoted(worlds: Worlds, minor: str, *, is_real: bool) -> None:
+def test_a_learner_that_has_died_can_be_promoted(worlds: EtcdWorlds, minor: str, *, is_real: bool) -> None:
     """So the controller has to check automatically that a learner runs."""
     world = worlds.world(f"v3 {minor}" if is_real else f"fake {TESTED[minor]}")
     cluster, joiner = world.a_cluster(3), new_host_name()

@@ -10,7 +10,7 @@ from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.etcd.users import UserApi
-from tests.contract.backed_up import PATIENT
+from tests.contract.gateway import CALL_TIMEOUT
 from tests.fakes.fake_auth import FakeAuth
 from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
@@ -63,14 +63,14 @@ def observe(api, users_revision, call, password):
 
 
 def test_the_fake_follows_etcds_rules_for_users(tmp_path, monkeypatch):
-    monkeypatch.setattr("etcd_aws_cluster.etcd.users._REQUEST_TIMEOUT", PATIENT)
+    monkeypatch.setattr("etcd_aws_cluster.etcd.users._REQUEST_TIMEOUT", CALL_TIMEOUT)
     fake = FakeAuth()
     fake_api = UserApi(SimpleNamespace(call=lambda _endpoint, path, body, _timeout: fake.call(path, body)), "")
     login = Login(lambda: User("root", "secret"))
 
     with (
         closing(RealEtcd(find_binary(V3[-1]), tmp_path, ["--bcrypt-cost=4"])) as hosts,
-        EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT, login=login) as etcd,
+        EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT, login=login) as etcd,
     ):
         hosts.form(["a"])
         endpoint = hosts.endpoint("a")

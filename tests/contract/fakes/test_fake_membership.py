@@ -8,7 +8,7 @@ import pytest
 
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.model import MemberId
-from tests.contract.worlds import Cluster, World, new_host_name
+from tests.contract.worlds import ContractCluster, EtcdWorld, new_host_name
 from tests.fakes import etcd_rules as rules
 from tests.support.real_etcd import eventually
 
@@ -18,7 +18,7 @@ UNKNOWN_ID = MemberId(12345)
 # MemberStatus
 
 
-def test_every_voter_reports_the_same_members_cluster_and_leader(any_cluster: Cluster) -> None:
+def test_every_voter_reports_the_same_members_cluster_and_leader(any_cluster: ContractCluster) -> None:
     statuses = [any_cluster.read(name) for name in any_cluster.names]
 
     assert len({r.cluster_id for r in statuses}) == 1
@@ -29,7 +29,7 @@ def test_every_voter_reports_the_same_members_cluster_and_leader(any_cluster: Cl
     assert statuses[0].leader_id in {r.member_id for r in statuses}
 
 
-def test_a_voter_is_shown_with_its_name_and_urls(any_cluster: Cluster) -> None:
+def test_a_voter_is_shown_with_its_name_and_urls(any_cluster: ContractCluster) -> None:
     name = any_cluster.names[1]
     hosts = any_cluster.world.hosts
 
@@ -46,7 +46,7 @@ def test_a_voter_is_shown_with_its_name_and_urls(any_cluster: Cluster) -> None:
     assert status.version != ""
 
 
-def test_reads_and_changes_fail_at_a_dead_endpoint(any_cluster: Cluster) -> None:
+def test_reads_and_changes_fail_at_a_dead_endpoint(any_cluster: ContractCluster) -> None:
     nowhere = any_cluster.world.hosts.endpoint(new_host_name())
 
     status = any_cluster.world.api.read(nowhere)
@@ -58,7 +58,7 @@ def test_reads_and_changes_fail_at_a_dead_endpoint(any_cluster: Cluster) -> None
     assert status.members is None
 
 
-def test_another_cluster_has_another_id(any_cluster: Cluster) -> None:
+def test_another_cluster_has_another_id(any_cluster: ContractCluster) -> None:
     other = any_cluster.world.a_cluster(1)
 
     theirs, ours = other.read(other.names[0]), any_cluster.read(any_cluster.names[0])
@@ -67,7 +67,7 @@ def test_another_cluster_has_another_id(any_cluster: Cluster) -> None:
     assert theirs.cluster_id != ours.cluster_id
 
 
-def test_a_hung_member_cannot_be_read_until_it_resumes(world: World) -> None:
+def test_a_hung_member_cannot_be_read_until_it_resumes(world: EtcdWorld) -> None:
     cluster = world.a_cluster(1)
     name = cluster.names[0]
 
@@ -83,7 +83,7 @@ def test_a_hung_member_cannot_be_read_until_it_resumes(world: World) -> None:
 # Without a quorum
 
 
-def test_without_a_quorum_there_is_no_member_list_and_no_change_succeeds(world: World) -> None:
+def test_without_a_quorum_there_is_no_member_list_and_no_change_succeeds(world: EtcdWorld) -> None:
     cluster = world.a_cluster(3)
     survivor, *lost = cluster.names
     lost_id, own_id = cluster.member(lost[0]).member_id, cluster.member(survivor).member_id
@@ -106,7 +106,7 @@ def test_without_a_quorum_there_is_no_member_list_and_no_change_succeeds(world: 
     assert status.cluster_id is not None
 
 
-def test_with_one_of_three_voters_dead_etcd_accepts_only_its_removal(strict_world: World) -> None:
+def test_with_one_of_three_voters_dead_etcd_accepts_only_its_removal(strict_world: EtcdWorld) -> None:
     world, cluster = strict_world, strict_world.a_cluster(3)
     dead = cluster.followers()[-1]
     cluster.names.remove(dead)
@@ -124,7 +124,7 @@ def test_with_one_of_three_voters_dead_etcd_accepts_only_its_removal(strict_worl
     assert dead_id not in {m.member_id for m in cluster.members().values()}
 
 
-def test_the_last_voter_cannot_be_removed(strict_world: World) -> None:
+def test_the_last_voter_cannot_be_removed(strict_world: EtcdWorld) -> None:
     world, cluster = strict_world, strict_world.a_cluster(1)
 
     with pytest.raises(EtcdError):
@@ -136,7 +136,7 @@ def test_the_last_voter_cannot_be_removed(strict_world: World) -> None:
 # Learners
 
 
-def test_an_added_learner_is_listed_unstarted(cluster: Cluster) -> None:
+def test_an_added_learner_is_listed_unstarted(cluster: ContractCluster) -> None:
     joiner = new_host_name()
 
     cluster.add(joiner)
@@ -147,7 +147,7 @@ def test_an_added_learner_is_listed_unstarted(cluster: Cluster) -> None:
     assert cluster.read(cluster.names[0]).supports_learners
 
 
-def test_a_peer_url_that_is_taken_cannot_be_added_again(cluster: Cluster) -> None:
+def test_a_peer_url_that_is_taken_cannot_be_added_again(cluster: ContractCluster) -> None:
     joiner = new_host_name()
     cluster.add(joiner)
 
@@ -156,7 +156,7 @@ def test_a_peer_url_that_is_taken_cannot_be_added_again(cluster: Cluster) -> Non
             cluster.add(taken)
 
 
-def test_a_second_learner_is_refused(cluster: Cluster) -> None:
+def test_a_second_learner_is_refused(cluster: ContractCluster) -> None:
     cluster.add(new_host_name())
 
     with pytest.raises(EtcdError) as error:
@@ -165,7 +165,7 @@ def test_a_second_learner_is_refused(cluster: Cluster) -> None:
     assert error.value.message == rules.TOO_MANY_LEARNERS
 
 
-def test_an_unstarted_learner_is_not_promoted(cluster: Cluster) -> None:
+def test_an_unstarted_learner_is_not_promoted(cluster: ContractCluster) -> None:
     joiner = new_host_name()
     cluster.add(joiner)
 
@@ -176,7 +176,7 @@ def test_an_unstarted_learner_is_not_promoted(cluster: Cluster) -> None:
     assert cluster.member(joiner).is_learner
 
 
-def test_a_running_learner_reports_its_id_but_no_member_list(cluster: Cluster) -> None:
+def test_a_running_learner_reports_its_id_but_no_member_list(cluster: ContractCluster) -> None:
     joiner = new_host_name()
     cluster.add(joiner)
     cluster.start(joiner)
@@ -191,7 +191,7 @@ def test_a_running_learner_reports_its_id_but_no_member_list(cluster: Cluster) -
     assert status.cluster_id == cluster.read(cluster.names[0]).cluster_id
 
 
-def test_a_learner_makes_no_changes(cluster: Cluster) -> None:
+def test_a_learner_makes_no_changes(cluster: ContractCluster) -> None:
     joiner = new_host_name()
     cluster.add(joiner)
     cluster.start(joiner)
@@ -204,7 +204,7 @@ def test_a_learner_makes_no_changes(cluster: Cluster) -> None:
     assert joiner in {m.name for m in cluster.members().values()}
 
 
-def test_promoting_and_removing_a_caught_up_learner_are_idempotent(cluster: Cluster) -> None:
+def test_promoting_and_removing_a_caught_up_learner_are_idempotent(cluster: ContractCluster) -> None:
     api, joiner = cluster.world.api, new_host_name()
     cluster.add(joiner)
     cluster.start(joiner)
@@ -215,19 +215,19 @@ def test_promoting_and_removing_a_caught_up_learner_are_idempotent(cluster: Clus
     eventually(lambda: cluster.read(joiner).is_linearizable)
 
     assert not cluster.member(joiner).is_learner
-    cluster.restore()
+    cluster.remove_added_members()
     api.remove_member(cluster.endpoint, member_id)
     assert eventually(lambda: not cluster.world.hosts.is_running(joiner))
 
 
-def promotes(cluster: Cluster, member_id: MemberId) -> bool:
+def promotes(cluster: ContractCluster, member_id: MemberId) -> bool:
     with contextlib.suppress(EtcdError):
         cluster.world.api.promote_member(cluster.endpoint, member_id)
         return True
     return False
 
 
-def test_removing_an_unknown_member_succeeds_and_promoting_it_fails(cluster: Cluster) -> None:
+def test_removing_an_unknown_member_succeeds_and_promoting_it_fails(cluster: ContractCluster) -> None:
     cluster.world.api.remove_member(cluster.endpoint, UNKNOWN_ID)
 
     with pytest.raises(EtcdError) as error:
@@ -237,11 +237,11 @@ def test_removing_an_unknown_member_succeeds_and_promoting_it_fails(cluster: Clu
     assert len(cluster.members()) == 3
 
 
-def test_a_removed_peer_url_comes_back_under_another_id(cluster: Cluster) -> None:
+def test_a_removed_peer_url_comes_back_under_another_id(cluster: ContractCluster) -> None:
     joiner = new_host_name()
     cluster.add(joiner)
     first = cluster.member(joiner).member_id
-    cluster.restore()
+    cluster.remove_added_members()
 
     cluster.add(joiner)
 
@@ -251,7 +251,7 @@ def test_a_removed_peer_url_comes_back_under_another_id(cluster: Cluster) -> Non
 # Leadership
 
 
-def test_leadership_moves_to_a_follower(cluster: Cluster) -> None:
+def test_leadership_moves_to_a_follower(cluster: ContractCluster) -> None:
     leader, follower = cluster.leader(), cluster.followers()[0]
 
     cluster.world.api.move_leadership(cluster.world.hosts.endpoint(leader), cluster.member(follower).member_id)
@@ -259,7 +259,7 @@ def test_leadership_moves_to_a_follower(cluster: Cluster) -> None:
     assert eventually(lambda: cluster.leader() == follower)
 
 
-def test_only_the_leader_can_move_leadership(cluster: Cluster) -> None:
+def test_only_the_leader_can_move_leadership(cluster: ContractCluster) -> None:
     leader, follower = cluster.leader(), cluster.followers()[0]
 
     with pytest.raises(EtcdError) as error:
@@ -269,7 +269,7 @@ def test_only_the_leader_can_move_leadership(cluster: Cluster) -> None:
     assert cluster.leader() == leader
 
 
-def test_leadership_moves_neither_to_a_learner_nor_to_an_unknown_member(cluster: Cluster) -> None:
+def test_leadership_moves_neither_to_a_learner_nor_to_an_unknown_member(cluster: ContractCluster) -> None:
     joiner = new_host_name()
     cluster.add(joiner)
     leader = cluster.world.hosts.endpoint(cluster.leader())
@@ -283,7 +283,7 @@ def test_leadership_moves_neither_to_a_learner_nor_to_an_unknown_member(cluster:
 # Defragmentation
 
 
-def test_a_defragmentation_shrinks_the_database_of_exactly_one_member(cluster: Cluster) -> None:
+def test_a_defragmentation_shrinks_the_database_of_exactly_one_member(cluster: ContractCluster) -> None:
     asked = cluster.names[0]
 
     def size(name: str) -> int:
@@ -309,7 +309,7 @@ def test_a_defragmentation_shrinks_the_database_of_exactly_one_member(cluster: C
 # Checksums of the data
 
 
-def test_members_with_the_same_data_have_the_same_checksum(cluster: Cluster) -> None:
+def test_members_with_the_same_data_have_the_same_checksum(cluster: ContractCluster) -> None:
     endpoints = [cluster.world.hosts.endpoint(name) for name in cluster.names]
     if cluster.read(cluster.names[0]).version < "3.5":
         with pytest.raises(EtcdError):
@@ -321,7 +321,7 @@ def test_members_with_the_same_data_have_the_same_checksum(cluster: Cluster) -> 
 # v2: voters only
 
 
-def test_v2_never_adds_a_voter_when_a_learner_was_requested(v2_cluster: Cluster) -> None:
+def test_v2_never_adds_a_voter_when_a_learner_was_requested(v2_cluster: ContractCluster) -> None:
     with pytest.raises(EtcdError):
         v2_cluster.world.api.add_member(
             v2_cluster.endpoint, v2_cluster.world.hosts.peer_url(new_host_name()), as_learner=True
@@ -331,7 +331,7 @@ def test_v2_never_adds_a_voter_when_a_learner_was_requested(v2_cluster: Cluster)
     assert not v2_cluster.read(v2_cluster.names[0]).supports_learners
 
 
-def test_v2_adds_a_voter_and_no_other_until_it_has_started(strict_v2_cluster: Cluster) -> None:
+def test_v2_adds_a_voter_and_no_other_until_it_has_started(strict_v2_cluster: ContractCluster) -> None:
     v2_cluster, api, joiner = strict_v2_cluster, strict_v2_cluster.world.api, new_host_name()
     v2_cluster.add(joiner, as_learner=False)
 
@@ -345,12 +345,12 @@ def test_v2_adds_a_voter_and_no_other_until_it_has_started(strict_v2_cluster: Cl
     assert eventually(lambda: v2_cluster.read(joiner).is_linearizable)
 
 
-def test_v2_refuses_a_peer_url_that_is_taken(v2_cluster: Cluster) -> None:
+def test_v2_refuses_a_peer_url_that_is_taken(v2_cluster: ContractCluster) -> None:
     with pytest.raises(EtcdError, match="exists"):
         v2_cluster.add(v2_cluster.names[1], as_learner=False)
 
 
-def test_v2_removal_succeeds_also_for_a_removed_or_unknown_member(v2_cluster: Cluster) -> None:
+def test_v2_removal_succeeds_also_for_a_removed_or_unknown_member(v2_cluster: ContractCluster) -> None:
     api, joiner = v2_cluster.world.api, new_host_name()
     v2_cluster.add(joiner, as_learner=False)
     member_id = v2_cluster.member(joiner).member_id
@@ -361,7 +361,7 @@ def test_v2_removal_succeeds_also_for_a_removed_or_unknown_member(v2_cluster: Cl
     assert len(v2_cluster.members()) == 3
 
 
-def test_v2_lone_voter_shows_its_own_list_until_its_second_voter_has_started(v2_world: World) -> None:
+def test_v2_lone_voter_shows_its_own_list_until_its_second_voter_has_started(v2_world: EtcdWorld) -> None:
     cluster, joiner = v2_world.a_cluster(1), new_host_name()
     name, hosts = cluster.names[0], v2_world.hosts
     cluster.add(joiner, as_learner=False)
@@ -379,7 +379,7 @@ def test_v2_lone_voter_shows_its_own_list_until_its_second_voter_has_started(v2_
     assert cluster.read(name).unproven_members is None
 
 
-def test_v2_neither_promotes_nor_moves_leadership(v2_cluster: Cluster) -> None:
+def test_v2_neither_promotes_nor_moves_leadership(v2_cluster: ContractCluster) -> None:
     api, target = v2_cluster.world.api, v2_cluster.member(v2_cluster.names[0]).member_id
 
     for change in (api.promote_member, api.move_leadership):
@@ -390,7 +390,7 @@ def test_v2_neither_promotes_nor_moves_leadership(v2_cluster: Cluster) -> None:
 # etcd 2.3
 
 
-def test_etcd_2_has_a_quorum_right_after_its_leader_was_removed(etcd_2: World) -> None:
+def test_etcd_2_has_a_quorum_right_after_its_leader_was_removed(etcd_2: EtcdWorld) -> None:
     cluster = etcd_2.a_cluster(3)
     leader, follower = cluster.leader(), cluster.followers()[0]
 
@@ -399,7 +399,7 @@ def test_etcd_2_has_a_quorum_right_after_its_leader_was_removed(etcd_2: World) -
     assert etcd_2.api.read(etcd_2.hosts.endpoint(follower)).error == ""
 
 
-def test_etcd_2_accepts_additions_that_lose_the_quorum_permanently(etcd_2: World) -> None:
+def test_etcd_2_accepts_additions_that_lose_the_quorum_permanently(etcd_2: EtcdWorld) -> None:
     cluster, hosts, api = etcd_2.a_cluster(3), etcd_2.hosts, etcd_2.api
 
     for _ in range(3):
@@ -413,7 +413,7 @@ def test_etcd_2_accepts_additions_that_lose_the_quorum_permanently(etcd_2: World
     assert len(unstarted) == 3
 
 
-def test_etcd_2_removes_the_last_member(etcd_2: World) -> None:
+def test_etcd_2_removes_the_last_member(etcd_2: EtcdWorld) -> None:
     cluster = etcd_2.a_cluster(1)
 
     with contextlib.suppress(EtcdError):  # it may end before it answers

@@ -20,7 +20,7 @@ from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
 from lab.slow_disks import HANGS_S, slow_syncs
 from tests.contract.peer_proxy import PeerProxy
-from tests.contract.worlds import FakeHosts, World
+from tests.contract.worlds import EtcdWorld, FakeEtcdProcesses
 from tests.fakes.etcd_hosts import FAST_SYNC_S
 from tests.fakes.fake_membership import READ_TIMEOUT_S, FakeEtcd
 from tests.support.real_etcd import PEER_PORT, V3, WAIT_S, RealEtcd, eventually, find_binary
@@ -34,7 +34,7 @@ class Fake:
     def __init__(self):
         self.etcd = FakeEtcd(version="3.7.4")
         self.etcd.time = itertools.count(1).__next__
-        self.cluster = World(self.etcd, FakeHosts(self.etcd)).a_cluster(3)
+        self.cluster = EtcdWorld(self.etcd, FakeEtcdProcesses(self.etcd)).a_cluster(3)
 
     def write(self, name):
         return math.isfinite(self.etcd.write_s(name))
@@ -70,7 +70,7 @@ class Real:
     def __init__(self, hosts, client):
         self._hosts = hosts
         self._client = client
-        self.cluster = World(client, hosts).a_cluster(3)
+        self.cluster = EtcdWorld(client, hosts).a_cluster(3)
 
     def write(self, name):
         try:

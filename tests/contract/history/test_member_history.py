@@ -7,8 +7,8 @@ import pytest
 
 from etcd_aws_cluster.api.key_names import KeyPattern
 from etcd_aws_cluster.history import keys, member_history
-from tests.contract.backed_up import ALL, text
-from tests.contract.key_history import delete, repair, summary
+from tests.contract.gateway import ALL_KEYS, b64
+from tests.contract.key_history import repair, summary
 
 pytestmark = [pytest.mark.real_etcd, pytest.mark.usefixtures("no_repair_time_limits")]
 
@@ -18,7 +18,7 @@ def change_at_random(cluster, dice):
     for number in range(12):
         for _ in range(dice.choice((0, 0, 1, 7))):
             cluster.put(b"/other")
-        delete(cluster, b"/app/old%d" % number) if dice.random() < 0.4 else cluster.put(b"/app/%d" % dice.randrange(4))
+        cluster.delete(b"/app/old%d" % number) if dice.random() < 0.4 else cluster.put(b"/app/%d" % dice.randrange(4))
 
 
 def rows(found):
@@ -63,7 +63,7 @@ def test_a_search_for_a_small_key_does_not_make_the_member_load_many_large_value
 
 def test_a_listing_has_small_pages_if_its_values_may_be_large(cluster, monkeypatch):
     for start in range(0, 500, 100):
-        cluster.call("/kv/txn", success=[{"request_put": {"key": text(b"/%d" % (start + n))}} for n in range(100)])
+        cluster.call("/kv/txn", success=[{"request_put": {"key": b64(b"/%d" % (start + n))}} for n in range(100)])
     monkeypatch.setattr(cluster.client, "call", call := Mock(wraps=cluster.client.call))
     for database_bytes, requests in ((10**6, 2), (10**9, 5)):
         call.reset_mock()
@@ -89,6 +89,6 @@ def test_a_compaction_during_the_search_does_not_end_it(cluster, monkeypatch):
 def test_the_newest_revision_is_read_whole_if_it_comes_in_fragments(cluster, monkeypatch):
     for number in range(5):
         cluster.put(b"/app/%d" % number)
-    cluster.call("/kv/deleterange", **ALL)
+    cluster.call("/kv/deleterange", **ALL_KEYS)
     monkeypatch.setattr("etcd_aws_cluster.etcd.watch_messages._FRAGMENT_BYTES", 1)
     assert repair(cluster).changes("/app/", 20)["changes"][0]["deleted"] == 5

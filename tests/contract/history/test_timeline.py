@@ -11,7 +11,7 @@ from etcd_aws_cluster.buckets.metadata import Owner
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.history import search, timeline
-from tests.contract.key_history import delete, pages, repair, summary
+from tests.contract.key_history import repair, search_pages, summary
 
 pytestmark = [pytest.mark.real_etcd, pytest.mark.usefixtures("no_repair_time_limits")]
 
@@ -20,22 +20,22 @@ def restart(cluster, generation, point=None):
     """Form the next cluster as a start or a restore does: from a snapshot, with a higher revision."""
     final = cluster.backups.info(cluster.snapshot("replaced.db" if point else "last.db"))
     point = point or RestorePoint(final, (), final.revision)
-    cluster.next_second()
+    cluster.wait_for_next_second()
     cluster.restore(point, f"--bump-revision={generation * 10**12}", "--mark-compacted")
-    cluster.next_second()
+    cluster.wait_for_next_second()
 
 
 @pytest.mark.parametrize("changes", [True, False], ids=["continuous backup", "only snapshots"])
 def test_the_search_crosses_stops_and_restores(cluster, changes, monkeypatch):
-    cluster.begin()
+    cluster.begin_backup()
     for key in (b"/app/a", b"/app/b"):
         cluster.put(key)
         cluster.capture()
-    mistake = delete(cluster, b"/app/a")  # only the final snapshot has it
+    mistake = cluster.delete(b"/app/a")  # only the final snapshot has it
     restart(cluster, 1)
     cluster.put(b"/app/b")  # before the first backup of this cluster
-    cluster.begin()
-    before_c = cluster.latest()
+    cluster.begin_backup()
+    before_c = cluster.latest_point()
     cluster.put(b"/app/c")
     cluster.capture()
     restart(cluster, 2, before_c)
@@ -49,7 +49,7 @@ def test_the_search_crosses_stops_and_restores(cluster, changes, monkeypatch):
         ("created", "/app/a", "/app/b"),
     ]
 
-    (found,) = pages(cluster, "/app/", changes=changes)
+    (found,) = search_pages(cluster, "/app/", changes=changes)
     assert summary(found) == expected
     assert (found["changes"][4]["first"], found["searched_after"], found["is_discarded"]) == (mistake, 1, False)
     assert ["restored or started" in note for note in found["notes"]] == [True]
@@ -63,9 +63,9 @@ def test_the_search_crosses_stops_and_restores(cluster, changes, monkeypatch):
         summary(repair(cluster, changes=changes).changes("/app/", 20, read_selection(stopped_at, time.time())))
         == expected[4:]
     )
-    assert summary(*pages(cluster, "/app/", lines=1, changes=changes)) == expected
+    assert summary(*search_pages(cluster, "/app/", lines=1, changes=changes)) == expected
     monkeypatch.setattr(search, "SEARCH_S", -1)
-    assert summary(*pages(cluster, "/app/", changes=changes))[:5] == expected[:5]
+    assert summary(*search_pages(cluster, "/app/", changes=changes))[:5] == expected[:5]
 
 
 def test_a_deletion_that_is_in_no_history_is_found_by_comparing_snapshots(cluster):
@@ -73,20 +73,20 @@ def test_a_deletion_that_is_in_no_history_is_found_by_comparing_snapshots(cluste
     last_with_key = cluster.put(b"/app/kept")
     cluster.snapshot()
     cluster.put(b"/other")
-    delete(cluster, b"/app/deleted")
+    cluster.delete(b"/app/deleted")
     cluster.put(b"/app/kept")
     cluster.call("/kv/compaction", revision=str(cluster.put(b"/other")), physical=True)
     expected = [("overwritten", "/app/kept"), ("deleted", "/app/deleted"), ("created", "/app/deleted", "/app/kept")]
 
-    (found,) = pages(cluster, "/app/")
+    (found,) = search_pages(cluster, "/app/")
     assert summary(found) == expected
     assert found["changes"][1]["first"] == last_with_key + 1
     assert "only the keys before and after them could be compared" in found["notes"][0]
 
-    cluster.next_second()
+    cluster.wait_for_next_second()
     cluster.snapshot()
     cluster.call("/kv/compaction", revision=str(cluster.put(b"/other")), physical=True)
-    assert summary(*pages(cluster, "/app/", lines=1)) == expected
+    assert summary(*search_pages(cluster, "/app/", lines=1)) == expected
 
 
 def test_a_snapshot_with_too_many_events_is_read_in_parts(cluster, monkeypatch):
@@ -95,7 +95,7 @@ def test_a_snapshot_with_too_many_events_is_read_in_parts(cluster, monkeypatch):
     cluster.call("/kv/compaction", revision=str(revisions[-1]), physical=True)
     monkeypatch.setattr(timeline, "MAX_EVENTS", 3)
     monkeypatch.setattr(search, "MAX_EVENTS", 3)
-    found = [[row["last"] for row in page["changes"]] for page in pages(cluster, "/app/")]
+    found = [[row["last"] for row in page["changes"]] for page in search_pages(cluster, "/app/")]
     assert found == [revisions[:1:-1], revisions[1::-1]]
 
 
@@ -103,13 +103,13 @@ def test_discarded_data_is_searched_only_on_request_because_its_revisions_were_u
     cluster.put(b"/app/discarded")
     cluster.snapshot()
     cluster.hosts.kill(cluster.name)
-    cluster.next_second()
+    cluster.wait_for_next_second()
     cluster.name = "empty"
-    cluster._start()
+    cluster.start()
     for _ in range(3):
         cluster.put(b"/other")
 
-    present, discarded = pages(cluster, "/app/")
+    present, discarded = search_pages(cluster, "/app/")
 
     assert (summary(present), present["is_discarded"]) == ([], False)
     assert (summary(discarded), discarded["is_discarded"]) == ([("created", "/app/discarded")], True)
@@ -117,11 +117,11 @@ def test_discarded_data_is_searched_only_on_request_because_its_revisions_were_u
 
 def test_another_clusters_snapshots_in_a_shared_bucket_are_not_searched(cluster):
     revision = cluster.put(b"/app/key")
-    SnapshotBucket(cluster.s3, cluster.snapshots, Owner("users")).take(
+    SnapshotBucket(cluster.s3, cluster.snapshot_bucket, Owner("users")).take(
         cluster.client, cluster.client.read(cluster.endpoint), ""
     )
     cluster.call("/kv/compaction", revision=str(revision))
-    (found,) = pages(cluster, "/app/")
+    (found,) = search_pages(cluster, "/app/")
     assert (found["changes"], found["searched_after"]) == ([], revision)
     assert found["notes"] == []
 
@@ -129,18 +129,18 @@ def test_another_clusters_snapshots_in_a_shared_bucket_are_not_searched(cluster)
 def test_a_snapshot_without_a_revision_is_reported_as_not_searched(cluster):
     revision = cluster.put(b"/app/key")
     metadata = {"owner": cluster.backups.owner.name, "cluster-id": "abc"}  # as it is stored without a quorum
-    cluster.s3.put_object(Bucket=cluster.snapshots, Key="replaced.db", Body=b"data", Metadata=metadata)
+    cluster.s3.put_object(Bucket=cluster.snapshot_bucket, Key="replaced.db", Body=b"data", Metadata=metadata)
     cluster.call("/kv/compaction", revision=str(revision))
-    (found,) = pages(cluster, "/app/")
+    (found,) = search_pages(cluster, "/app/")
     assert "were not searched, such as replaced.db@" in found["notes"][0]
 
 
 def test_unreadable_backups_are_not_mistaken_for_empty_backups(cluster, monkeypatch):
-    cluster.begin()
+    cluster.begin_backup()
     revision = cluster.put(b"/app/key")
     cluster.capture()
     cluster.call("/kv/compaction", revision=str(revision))
-    cluster.s3.put_object(Bucket=cluster.bucket, Key=cluster.latest().chain[0].key, Body=b"no gzip")
+    cluster.s3.put_object(Bucket=cluster.change_bucket, Key=cluster.latest_point().chain[0].key, Body=b"no gzip")
     assert "is damaged" in repair(cluster, changes=True).changes("/app/", 20)["notes"][0]
 
     monkeypatch.setattr(cluster.backups, "list", Mock(side_effect=AwsError("denied")))

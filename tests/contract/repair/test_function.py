@@ -16,7 +16,8 @@ from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login
 from etcd_aws_cluster.repair.function import RefusedError, Repair
-from tests.contract.small_database import PATIENT, ROOT, Database, text
+from tests.contract.gateway import CALL_TIMEOUT, b64
+from tests.contract.small_database import ROOT, SmallDatabase
 from tests.fakes.fake_buckets import FakeBuckets
 from tests.fakes.fake_clock import FakeClock
 from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
@@ -25,24 +26,24 @@ pytestmark = [pytest.mark.real_etcd, pytest.mark.usefixtures("no_repair_time_lim
 
 
 @pytest.fixture(params=V3)
-def database(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Database]:
+def database(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[SmallDatabase]:
     folder = tmp_path_factory.mktemp("repair")
     login = Login(lambda: ROOT)  # nobody is asked for it before there are users
     with (
         closing(RealEtcd(find_binary(request.param), folder, ["--quota-backend-bytes=4000000"])) as etcd,
-        EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT, login=login) as client,
+        EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT, login=login) as client,
     ):
         etcd.form(["a"])
         eventually(lambda: client.read(etcd.endpoint("a")).is_linearizable)
-        database = Database(etcd, client, request.param)
+        database = SmallDatabase(etcd, client, request.param)
         with database.kv:
             yield database
 
 
-def test_a_thousand_deleted_and_overwritten_keys_are_restored(database: Database) -> None:
+def test_a_thousand_deleted_and_overwritten_keys_are_restored(database: SmallDatabase) -> None:
     database.fill("/app/", 1000)
     lease = database.post("/v3/lease/grant", {"TTL": 600})["ID"]
-    database.post("/v3/kv/put", {"key": text("/app/lock"), "value": text("mine"), "lease": lease})
+    database.post("/v3/kv/put", {"key": b64("/app/lock"), "value": b64("mine"), "lease": lease})
     database.put("/app2/other", "stays")
     before = database.values("/app/")
 
@@ -117,7 +118,7 @@ def test_the_history_in_a_snapshot_is_counted_by_prefix_also_after_a_compaction(
     assert count(-math.inf) == {"prefixes": [], "is_whole": False}
 
 
-def test_a_database_that_one_keys_history_has_filled_accepts_writes_again(database: Database) -> None:
+def test_a_database_that_one_keys_history_has_filled_accepts_writes_again(database: SmallDatabase) -> None:
     puts = (database.put("/counters/one", f"{number}" * 50_000) for number in itertools.count())
     with pytest.raises(requests.HTTPError):
         all(puts)
@@ -148,7 +149,7 @@ def test_a_database_that_one_keys_history_has_filled_accepts_writes_again(databa
     assert [(each["prefix"], each["keys"]) for each in prefixes] == [("/a/b/", 200), ("/counters/", 1)]
 
     gone = database.delete("/a/", "/b/")
-    database.require_users()
+    database.enable_authentication()
     (deleted, created, *_) = database.repair.changes("/a/", 5)["changes"]
     assert (deleted["deleted"], created["created"]) == (200, 200)
     lost = database.repair.lost(prefix="/a/", before=gone)

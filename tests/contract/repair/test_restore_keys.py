@@ -8,9 +8,9 @@ import pytest
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.repair import restore_keys
-from tests.contract.backed_up import ALL, text
-from tests.contract.key_history import delete, repair, summary
-from tests.contract.small_database import PATIENT, Database
+from tests.contract.gateway import ALL_KEYS, CALL_TIMEOUT, b64
+from tests.contract.key_history import repair, summary
+from tests.contract.small_database import SmallDatabase
 from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
 pytestmark = [pytest.mark.real_etcd, pytest.mark.usefixtures("no_repair_time_limits")]
@@ -20,14 +20,14 @@ pytestmark = [pytest.mark.real_etcd, pytest.mark.usefixtures("no_repair_time_lim
 def test_each_key_is_found_and_restored_by_the_name_that_history_shows(cluster, source):
     odd_keys = [b"/jfs\xfdA\x01\x02D", b"\0", b"\xff\xff", b"/a\\x41\xfe", b"/unit\\x2dname", "/\u0080".encode()]
     odd_keys += [b"/long" * 100 + b"1", b"/long" * 100 + b"2"]
-    cluster.begin()
+    cluster.begin_backup()
     for key in (*odd_keys, b"/unit-name"):
         cluster.put(key, key)
     backup = {"snapshot": cluster.snapshot()} if source == "backup" else {}
-    delete(cluster, b"/unit-name")
+    cluster.delete(b"/unit-name")
 
     for key in odd_keys:
-        mistake = delete(cluster, key)
+        mistake = cluster.delete(key)
         name = repair(cluster).changes("", 100)["changes"][0]["examples"][-1]
         if backup:
             cluster.capture()
@@ -35,15 +35,15 @@ def test_each_key_is_found_and_restored_by_the_name_that_history_shows(cluster, 
         selection = {"prefix": name, "exact": True, "before": 0 if backup else mistake, **backup}
         assert repair(cluster).bring_back(**selection, revision=mistake)["written"] == 1
 
-    assert {each["key"]: each["value"] for each in cluster.data()} == {text(key): text(key) for key in odd_keys}
+    assert {each["key"]: each["value"] for each in cluster.data()} == {b64(key): b64(key) for key in odd_keys}
     assert repair(cluster).lost(prefix="/typo", exact=True, before=mistake, **backup)["existed"] == 0
 
 
 def test_each_call_writes_only_for_a_moment_and_the_snapshot_is_downloaded_once(cluster, monkeypatch):
     for start in range(0, 300, 100):
-        cluster.call("/kv/txn", success=[{"request_put": {"key": text(b"/%d" % (start + n))}} for n in range(100)])
+        cluster.call("/kv/txn", success=[{"request_put": {"key": b64(b"/%d" % (start + n))}} for n in range(100)])
     selection = {"prefix": "/", "before": 0, "snapshot": cluster.snapshot()}
-    cluster.call("/kv/deleterange", **ALL)
+    cluster.call("/kv/deleterange", **ALL_KEYS)
     monkeypatch.setattr(restore_keys, "WRITE_S", -1)
     monkeypatch.setattr(cluster.backups, "download", download := Mock(wraps=cluster.backups.download))
     steps = repair(cluster)
@@ -59,7 +59,7 @@ def test_each_call_writes_only_for_a_moment_and_the_snapshot_is_downloaded_once(
 def test_the_plan_of_one_restore_is_not_used_for_another(cluster):
     cluster.put(b"/a")
     cluster.put(b"/b")
-    mistake = int(cluster.call("/kv/deleterange", **ALL)["header"]["revision"])
+    mistake = int(cluster.call("/kv/deleterange", **ALL_KEYS)["header"]["revision"])
     steps = repair(cluster)
     steps.lost(prefix="/", before=mistake)
     assert steps.bring_back(prefix="/a", before=mistake, revision=mistake)["written"] == 1
@@ -72,10 +72,10 @@ def test_keys_are_restored_from_a_snapshot(cluster):
     for key in (b"/app/deleted", b"/app/deleted-too", b"/app/overwritten", b"/app/same", b"/app/gone", b"/other"):
         cluster.put(key, b"older")
         cluster.put(key, b"right\xff" + key)
-    delete(cluster, b"/app/gone")
+    cluster.delete(b"/app/gone")
     wanted = {"before": 0, "snapshot": cluster.snapshot()}
     for key in (b"/app/deleted", b"/app/deleted-too", b"/app/lock", b"/other"):
-        delete(cluster, key)
+        cluster.delete(key)
     cluster.put(b"/app/new")
     before = cluster.put(b"/app/overwritten", b"wrong")
     cluster.call("/kv/compaction", revision=str(before), physical=True)
@@ -92,7 +92,7 @@ def test_keys_are_restored_from_a_snapshot(cluster):
     assert repair(cluster).bring_back(**wanted, prefix="/app/", revision=before)["written"] == 3
     restored = {each["key"]: each["value"] for each in cluster.data()}
     keys = (b"/app/deleted", b"/app/deleted-too", b"/app/overwritten", b"/app/same")
-    assert restored == {text(key): text(b"right\xff" + key) for key in keys} | {text(b"/app/new"): text(b"value")}
+    assert restored == {b64(key): b64(b"right\xff" + key) for key in keys} | {b64(b"/app/new"): b64(b"value")}
 
 
 def test_a_revision_of_another_cluster_is_not_read_from_this_clusters_history(cluster):
@@ -104,7 +104,7 @@ def test_a_revision_of_another_cluster_is_not_read_from_this_clusters_history(cl
 def test_the_log_records_who_restored_which_keys(cluster, monkeypatch):
     monkeypatch.setattr("etcd_aws_cluster.repair.function.logger", logger := Mock())
     cluster.put(b"key")
-    mistake = delete(cluster, b"key")
+    mistake = cluster.delete(b"key")
     repair(cluster).bring_back(prefix="key", before=mistake, revision=mistake, by="arn:alice")
     logged = logger.warning.call_args.kwargs["extra"]
     assert [logged[each] for each in ("by", "prefix", "before", "written")] == ["arn:alice", "key", mistake, 1]
@@ -114,11 +114,11 @@ def test_the_log_records_who_restored_which_keys(cluster, monkeypatch):
 def database(request, tmp_path):
     with (
         closing(RealEtcd(find_binary(V3[-1]), tmp_path, request.param)) as etcd,
-        EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as client,
+        EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT) as client,
     ):
         etcd.form(["a"])
         eventually(lambda: client.read(etcd.endpoint("a")).is_linearizable)
-        database = Database(etcd, client, V3[-1])
+        database = SmallDatabase(etcd, client, V3[-1])
         with database.kv:
             yield database
 

@@ -21,7 +21,7 @@ from etcd_aws_cluster.buckets.snapshots import SnapshotBucket, as_time
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.snapshot.mvcc import Database
 from etcd_aws_cluster.status.backups import report_backups
-from tests.contract.backed_up import PATIENT, text
+from tests.contract.gateway import CALL_TIMEOUT, b64
 from tests.fakes.fake_buckets import FakeBuckets
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_store import FakeStore
@@ -73,14 +73,14 @@ class Backups:
 
     def write(self):
         self.clock.sleep(60)
-        response = self._etcd.call(self._endpoint, "/kv/put", {"key": text(b"key")}, PATIENT)
+        response = self._etcd.call(self._endpoint, "/kv/put", {"key": b64(b"key")}, CALL_TIMEOUT)
         self.written_at[int(response["header"]["revision"])] = self.clock.now()
 
     def compact(self):
         """Compact changes that are not stored yet, which causes a gap in the next run."""
         self.write()
         self.write()
-        self._etcd.call(self._endpoint, "/kv/compaction", {"revision": str(self.revision)}, PATIENT)
+        self._etcd.call(self._endpoint, "/kv/compaction", {"revision": str(self.revision)}, CALL_TIMEOUT)
 
     def run(self):
         """Run the continuous backup, and return whether it reports success."""
@@ -141,7 +141,7 @@ def newest_point_in(status):
 @pytest.fixture(scope="module")
 def member(tmp_path_factory):
     hosts = RealEtcd(find_binary(V3[-1]), tmp_path_factory.mktemp("restore-points"))
-    with closing(hosts), EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT) as etcd:
+    with closing(hosts), EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT) as etcd:
         hosts.form(["a"])
         eventually(lambda: etcd.read(hosts.endpoint("a")).is_linearizable)
         yield etcd, hosts.endpoint("a")

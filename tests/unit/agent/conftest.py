@@ -22,11 +22,12 @@ def aws() -> Iterator[FakeAws]:
 @pytest.fixture
 def host(tmp_path: Path, aws: FakeAws) -> AgentHost:
     root = tmp_path / "host"
-    (root / "lib" / "etcd").mkdir(parents=True)
+    data_dir = root / "lib" / "etcd"
+    data_dir.mkdir(parents=True)
     env = {
         "HOME": str(tmp_path / "home"),
         "CLUSTER_NAME": "etcd",
-        "ETCD_DATA_DIR": str(root / "lib" / "etcd"),
+        "ETCD_DATA_DIR": str(data_dir),
         "ETCD_PEERS_FILE": str(root / "sysconfig" / "etcd-peers"),
         "AGENT_DEADLINE_S": "60",
         "AWS_ENDPOINT_URL": aws.url,

@@ -16,6 +16,14 @@ OTHER_OWNERS = {
     "cluster": "111122223333/eu-west-1/users",
 }
 ATTEMPT = 1_700_000_000
+"""The time at which the controller has requested a final snapshot."""
+
+HOURLY_RUN = {"every_min": 60, "has_nat": False}
+# The stack adds "list" to these events, so that the function of an earlier release only lists the snapshots.
+QUICK_RUN = {"every_min": 1, "has_nat": False, "list": True}
+STORE_CHANGES = {"changes": True, "has_nat": False, "list": True}
+VERIFY = {"prove": True, "list": True}
+MEASURE_COPY = {"copy": True, "list": True}
 
 
 class BackupFunction(LambdaHarness):
@@ -39,6 +47,7 @@ class BackupFunction(LambdaHarness):
         return self.s3.objects["snapshots"]
 
     def invoke(self, event, _context=None):
+        """Call the handler, and check that it closes its connections to etcd."""
         self._capsys.readouterr()
         try:
             return function.handle(event, self.context)
@@ -47,10 +56,13 @@ class BackupFunction(LambdaHarness):
             self.metrics = self._printed_metrics()
 
     def add_snapshot(self, key, content=None, **metadata):
-        """Store a snapshot a minute after the previous one, and return it as commands name it."""
+        """Store a snapshot a minute after the previous one, and return it as commands name it.
+
+        An empty value in ``metadata`` removes that field.
+        """
         self.clock.sleep(60)
-        own = {"owner": OWNER, "cluster-id": f"{self.cluster.cluster_id:x}", "revision": "3"}
-        metadata = {name: value for name, value in (own | metadata).items() if value}
+        defaults = {"owner": OWNER, "cluster-id": f"{self.cluster.cluster_id:x}", "revision": "3"}
+        metadata = {name: value for name, value in (defaults | metadata).items() if value}
         stored = self.s3.add("snapshots", key, content or snapshot_file(["a", "b"]), metadata)
         return {
             "time": stored.stored_at.isoformat(),
@@ -98,8 +110,3 @@ class BackupFunction(LambdaHarness):
                 assert line["cluster"] == "orders"
                 printed |= {metric["Name"]: sum(line[metric["Name"]]) for metric in directive["Metrics"]}
         return printed
-
-
-HOURLY_RUN = {"every_min": 60, "has_nat": False}
-STORE_CHANGES = {"changes": True, "has_nat": False, "list": True}
-VERIFY = {"prove": True, "list": True}

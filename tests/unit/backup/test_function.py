@@ -21,12 +21,17 @@ from etcd_aws_cluster.core.errors import EtcdError, RecordError, SnapshotError
 from etcd_aws_cluster.core.stored.record import RecordState, Restore
 from tests.fakes.fake_auth import FakeAuth
 from tests.support.lambda_harness import snapshot_file, with_damaged_page
-from tests.unit.backup.function_harness import HOURLY_RUN, OTHER_OWNERS, OWNER, STORE_CHANGES, VERIFY
+from tests.unit.backup.function_harness import (
+    HOURLY_RUN,
+    MEASURE_COPY,
+    OTHER_OWNERS,
+    OWNER,
+    QUICK_RUN,
+    STORE_CHANGES,
+    VERIFY,
+)
 
 pytestmark = pytest.mark.filterwarnings("ignore:No application metrics to publish")
-# The stack adds "list" to these events, so that the function of an earlier release only lists the snapshots.
-QUICK_RUN = {"every_min": 1, "has_nat": False, "list": True}
-MEASURE_COPY = {"copy": True, "list": True}
 
 
 def run_in_zone_of(backup, member, monkeypatch):

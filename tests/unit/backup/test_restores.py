@@ -7,7 +7,7 @@ import pytest
 from etcd_aws_cluster.backup.inspection import Findings
 from etcd_aws_cluster.backup.trial_restore import CannotRunError
 from etcd_aws_cluster.core.errors import SnapshotError
-from tests.support.owned_snapshots import LOST, OURS, THEIRS, restores
+from tests.support.owned_snapshots import LOST_RECORD, OURS, THEIRS, restores
 
 
 @pytest.mark.parametrize(
@@ -23,13 +23,13 @@ from tests.support.owned_snapshots import LOST, OURS, THEIRS, restores
     ids=["earlier cluster", "other owner", "uploaded", "wrong data", "fails the inspection", "older"],
 )
 def test_a_lost_cluster_gets_its_newest_snapshot_that_passes(newer):
-    snapshot, at = restores(("daily.db", 5, OURS), newer, v8=Findings(problem="damaged")).newest_of(LOST)
+    snapshot, at = restores(("daily.db", 5, OURS), newer, v8=Findings(problem="damaged")).newest_of(LOST_RECORD)
     assert (snapshot["key"], snapshot["version"], at) == ("daily.db", "v5", 300)
 
 
 def test_a_skipped_check_or_a_full_database_does_not_stop_an_automatic_restore():
     found = Findings(skipped=["etcd was not started"], quota="it is full")
-    assert restores(("daily.db", 5, OURS), v5=found).newest_of(LOST)[0]["version"] == "v5"
+    assert restores(("daily.db", 5, OURS), v5=found).newest_of(LOST_RECORD)[0]["version"] == "v5"
 
 
 @pytest.mark.parametrize(
@@ -41,14 +41,14 @@ def test_a_skipped_check_or_a_full_database_does_not_stop_an_automatic_restore()
 )
 def test_an_automatic_restore_reports_why_it_has_no_snapshot(found, reason):
     with pytest.raises(SnapshotError, match=reason):
-        restores(("daily.db", 5, OURS), v5=found).newest_of(LOST)
+        restores(("daily.db", 5, OURS), v5=found).newest_of(LOST_RECORD)
 
 
 def test_an_automatic_restore_uses_nothing_that_failed_verification():
     found = restores(("daily.db", 5, OURS), ("daily.db", 4, OURS))
     found.points.suspects = lambda _point: ["daily.db of today"]
     with pytest.raises(SnapshotError, match=r"daily\.db of today failed verification"):
-        found.newest_of(LOST)
+        found.newest_of(LOST_RECORD)
 
 
 def test_an_automatic_restore_inspects_what_it_has_assembled():
@@ -56,7 +56,7 @@ def test_an_automatic_restore_inspects_what_it_has_assembled():
     found.points.latest = lambda base: Mock(base=base, chain=["a segment"])
     found.points.store = lambda _point: {"key": "assembled.db", "time": "now", "version": "assembled"}
     with pytest.raises(SnapshotError, match="it is damaged"):
-        found.newest_of(LOST)
+        found.newest_of(LOST_RECORD)
 
 
 def test_an_older_command_cannot_restore_another_owners_snapshot_by_accident():

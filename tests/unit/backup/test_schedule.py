@@ -30,7 +30,7 @@ MB = 10**6
 DAY_MIN = 24 * 60
 
 
-class Cluster:
+class ScheduledBackups:
     """Three members and their bucket. Everything takes no time, unless ``takes_s`` says so.
 
     Attributes:
@@ -127,8 +127,8 @@ class Cluster:
 
 
 @pytest.fixture
-def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
-    cluster = Cluster()
+def cluster(monkeypatch: pytest.MonkeyPatch) -> ScheduledBackups:
+    cluster = ScheduledBackups()
     monkeypatch.setattr(schedule, "time", SimpleNamespace(time=lambda: cluster.now))
     monkeypatch.setattr(schedule, "BACKOFF", schedule.Backoff())
     monkeypatch.setattr("etcd_aws_cluster.runtime.members.ThreadPoolExecutor", InlineExecutor)
@@ -138,28 +138,28 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
 
 @pytest.mark.parametrize(("size", "minutes"), [(MB, 1), (15 * MB, 1), (100 * MB, 5), (800 * MB, 32), (1000 * MB, 60)])
 def test_a_changing_database_is_backed_up_as_often_as_the_cost_limit_allows(
-    cluster: Cluster, size: int, minutes: int
+    cluster: ScheduledBackups, size: int, minutes: int
 ) -> None:
     cluster.size = size
     cluster.live(3 * 60, cluster.write)
     assert cluster.longest_loss_min() == minutes
 
 
-def test_without_a_change_no_snapshot_is_taken_and_no_alarm_fires(cluster: Cluster) -> None:
+def test_without_a_change_no_snapshot_is_taken_and_no_alarm_fires(cluster: ScheduledBackups) -> None:
     cluster.live(DAY_MIN)
     assert [kind for _, kind in cluster.taken] == [DAILY]
     assert len(cluster.published) >= DAY_MIN
     assert cluster.now - cluster.unchanged <= HOUR_S, "or a lost cluster would not be restored"
 
 
-def test_a_changed_password_is_saved_like_a_changed_key(cluster: Cluster) -> None:
+def test_a_changed_password_is_saved_like_a_changed_key(cluster: ScheduledBackups) -> None:
     cluster.live(10)
     cluster.users += 1
     cluster.live(10)
     assert len(cluster.taken) == 2
 
 
-def test_a_snapshot_of_a_removed_member_is_followed_by_a_new_snapshot(cluster: Cluster) -> None:
+def test_a_snapshot_of_a_removed_member_is_followed_by_a_new_snapshot(cluster: ScheduledBackups) -> None:
     """It may have been replaced because it had wrong data."""
     cluster.live(10)
     cluster.have_members(4, 5, 6)
@@ -167,7 +167,7 @@ def test_a_snapshot_of_a_removed_member_is_followed_by_a_new_snapshot(cluster: C
     assert [kind for _, kind in cluster.taken] == [DAILY, HOURLY]
 
 
-def test_a_snapshot_without_an_owner_is_followed_by_one_with_an_owner(cluster: Cluster) -> None:
+def test_a_snapshot_without_an_owner_is_followed_by_one_with_an_owner(cluster: ScheduledBackups) -> None:
     owner, cluster.owner = cluster.owner, {}
     cluster.live(1)
     before, cluster.owner = len(cluster.taken), owner
@@ -175,7 +175,7 @@ def test_a_snapshot_without_an_owner_is_followed_by_one_with_an_owner(cluster: C
     assert len(cluster.taken) == before + 1
 
 
-def test_after_a_restore_a_snapshot_is_taken_at_once(cluster: Cluster) -> None:
+def test_after_a_restore_a_snapshot_is_taken_at_once(cluster: ScheduledBackups) -> None:
     """Until then, the newest backup has the data that the restore has replaced."""
     cluster.size = 500 * MB
     cluster.live(2, cluster.write)
@@ -184,7 +184,9 @@ def test_after_a_restore_a_snapshot_is_taken_at_once(cluster: Cluster) -> None:
     assert [kind for _, kind in cluster.taken] == [DAILY, HOURLY]
 
 
-def test_the_run_that_the_controller_starts_after_a_restore_saves_a_database_of_any_size(cluster: Cluster) -> None:
+def test_the_run_that_the_controller_starts_after_a_restore_saves_a_database_of_any_size(
+    cluster: ScheduledBackups,
+) -> None:
     cluster.size = 4000 * MB
     cluster.live(2, cluster.write)
     cluster._statuses = {name: replace(status, cluster_id=7) for name, status in cluster._statuses.items()}
@@ -195,7 +197,7 @@ def test_the_run_that_the_controller_starts_after_a_restore_saves_a_database_of_
     assert [kind for _, kind in cluster.taken] == [DAILY, HOURLY]
 
 
-def test_the_last_state_of_a_busy_day_is_kept_as_a_daily_snapshot_too(cluster: Cluster) -> None:
+def test_the_last_state_of_a_busy_day_is_kept_as_a_daily_snapshot_too(cluster: ScheduledBackups) -> None:
     cluster.live(10, cluster.write)
     cluster.live(DAY_MIN)
     cluster.now += 3 * 24 * HOUR_S
@@ -203,7 +205,7 @@ def test_the_last_state_of_a_busy_day_is_kept_as_a_daily_snapshot_too(cluster: C
     assert [kind for _, kind in cluster.taken] == [DAILY, *[HOURLY] * 9, DAILY]
 
 
-def test_during_corruption_one_snapshot_an_hour_is_stored_as_replaced_data(cluster: Cluster) -> None:
+def test_during_corruption_one_snapshot_an_hour_is_stored_as_replaced_data(cluster: ScheduledBackups) -> None:
     cluster.live(10, cluster.write)
     good = len(cluster.taken)
     cluster.alarms = frozenset({EtcdAlarm(MemberId(0), "CORRUPT")})
@@ -211,13 +213,13 @@ def test_during_corruption_one_snapshot_an_hour_is_stored_as_replaced_data(clust
     assert [kind for _, kind in cluster.taken[good:]] == ["replaced.db"] * 2
 
 
-def test_a_slow_snapshot_is_not_repeated_at_once(cluster: Cluster) -> None:
+def test_a_slow_snapshot_is_not_repeated_at_once(cluster: ScheduledBackups) -> None:
     cluster.takes_s = 30
     cluster.live(60, cluster.write)
     assert 5 <= cluster.longest_loss_min() <= 7
 
 
-def test_a_failed_snapshot_is_retried_and_not_published_as_a_backup(cluster: Cluster) -> None:
+def test_a_failed_snapshot_is_retried_and_not_published_as_a_backup(cluster: ScheduledBackups) -> None:
     cluster.live(5, cluster.write)
     cluster.is_broken = True
     cluster.published.clear()
@@ -231,7 +233,7 @@ def test_a_failed_snapshot_is_retried_and_not_published_as_a_backup(cluster: Clu
 
 @pytest.mark.parametrize(("part", "error"), [("store", AwsError("throttled")), ("etcd", EtcdError("no leader"))])
 def test_a_quick_run_that_cannot_read_logs_a_warning_with_the_cause(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, part: str, error: Exception
+    cluster: ScheduledBackups, monkeypatch: pytest.MonkeyPatch, part: str, error: Exception
 ) -> None:
     """An outage is no fault of the function. If the run failed, Lambda would repeat it beside the next ones."""
     monkeypatch.setattr(cluster.store if part == "store" else cluster, "read", Mock(side_effect=error))

@@ -14,12 +14,12 @@ import pytest
 from etcd_aws_cluster.buckets.chain import Segment
 from etcd_aws_cluster.buckets.changes import ChangeBucket
 from etcd_aws_cluster.core.errors import SnapshotError
-from tests.support.damaged_files import LINES, as_text, damage, read_segment
+from tests.support.damaged_files import LINES, damage, json_lines, read_segment
 
 
 @pytest.mark.parametrize("seed", range(3))
 def test_a_segment_with_corrupt_bytes_is_refused_or_reads_unchanged(seed):
-    dice, content = random.Random(seed), gzip.compress(as_text(LINES), mtime=0)  # noqa: S311 - no secret
+    dice, content = random.Random(seed), gzip.compress(json_lines(LINES), mtime=0)  # noqa: S311 - no secret
     whole = read_segment(content)
     for _ in range(100):
         with suppress(SnapshotError):
@@ -47,7 +47,7 @@ def test_a_segment_with_unexpected_json_raises_only_snapshot_errors(seed):
         place = dice.randrange(len(lines))
         lines[place] = with_other_value(lines[place], dice)
         try:
-            read_segment(gzip.compress(as_text(lines), 1))
+            read_segment(gzip.compress(json_lines(lines), 1))
         except SnapshotError:
             refused += 1
     assert refused > 50

@@ -7,14 +7,14 @@ import pytest
 from etcd_aws_cluster.buckets.metadata import Owner, SnapshotInfo
 from etcd_aws_cluster.core.stored.record import Restore
 from tests.builders import CLUSTER
-from tests.support.owned_snapshots import LOST, NAME, OURS, THEIRS
+from tests.support.owned_snapshots import LOST_RECORD, OURS, OWNER, THEIRS
 
 
 @pytest.mark.parametrize(
     ("metadata", "has_own_bucket", "named", "origin"),
     [
         (OURS, False, "", ""),
-        ({"owner": NAME, "cluster-id": "destroyed"}, False, "", ""),
+        ({"owner": OWNER, "cluster-id": "destroyed"}, False, "", ""),
         (THEIRS, True, "v1", "the cluster '1/eu-west-1/users'"),
         ({"owner": "2/eu-west-1/orders"}, True, "", "the cluster '2/eu-west-1/orders'"),
         ({"owner": "1/us-east-1/orders"}, True, "", "the cluster '1/us-east-1/orders'"),
@@ -28,6 +28,8 @@ from tests.support.owned_snapshots import LOST, NAME, OURS, THEIRS
     ],
 )
 def test_the_origin_of_a_snapshot(metadata, has_own_bucket, named, origin):
-    record = replace(LOST, next_snapshot=Restore(key="last.db", version=named, requested_at=1) if named else None)
-    owner = Owner(NAME, has_own_bucket, lambda: record)
+    record = replace(
+        LOST_RECORD, next_snapshot=Restore(key="last.db", version=named, requested_at=1) if named else None
+    )
+    owner = Owner(OWNER, has_own_bucket, lambda: record)
     assert owner.origin_of(SnapshotInfo({"version": "v1"}, metadata)) == origin

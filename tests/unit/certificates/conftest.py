@@ -2,12 +2,12 @@
 
 import pytest
 
-from tests.unit.certificates.signer_harness import SHOP, Signing
+from tests.unit.certificates.signer_harness import SHOP, SignerHarness
 
 
 @pytest.fixture
 def signing(monkeypatch):
-    signing = Signing(monkeypatch)
+    signing = SignerHarness(monkeypatch)
     signing.declare(SHOP)
     assert signing.certificate() == ("CN=shop,O=orders", 48)
     return signing

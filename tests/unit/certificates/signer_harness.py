@@ -16,19 +16,19 @@ from tests.support.signer_callers import ACCOUNT, NOW, identity, query
 SHOP = Client(role="shop-role", user="shop", write=["/shop/"], secret=True, certificate_hours=48)
 
 
-def response_of_sts(status, **fields):
+def sts_response(status, **fields):
     elements = "".join(f"<{name}>{value}</{name}>" for name, value in fields.items())
     return Mock(status=status, data=f"<Response>{elements}</Response>")
 
 
-class Signing:
+class SignerHarness:
     """The signer of a stack with one client, and a caller that has the role ``shop-role``."""
 
     def __init__(self, monkeypatch):
         ca = CaGeneration.new("orders", 1, now=NOW.timestamp())
         caller = identity(f"arn:aws:sts::{ACCOUNT}:assumed-role/shop-role/session")
         monkeypatch.setattr(CaSecret, "generation", lambda *_: ca)
-        self.sts = Mock(return_value=response_of_sts(200, **caller))
+        self.sts = Mock(return_value=sts_response(200, **caller))
         monkeypatch.setattr("urllib3.PoolManager.request", self.sts)
 
         self.elapsed_s = 0
@@ -58,4 +58,5 @@ class Signing:
         """Return the subject of the caller's new certificate, and for how many hours it is valid."""
         response = self.signer.issue({"csr": csr(new_key()), "proof": query()})
         certificate = x509.load_pem_x509_certificate(response["certificate"].encode())
-        return certificate.subject.rfc4514_string(), (certificate.not_valid_after_utc - NOW).total_seconds() // 3600
+        valid_hours = (certificate.not_valid_after_utc - NOW).total_seconds() // 3600
+        return certificate.subject.rfc4514_string(), valid_hours

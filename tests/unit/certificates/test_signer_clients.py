@@ -6,7 +6,7 @@ from urllib3.exceptions import ProtocolError
 from etcd_aws_cluster.api.clients import Client
 from etcd_aws_cluster.certificates.signer import RefusedError
 from etcd_aws_cluster.core.errors import AwsError
-from tests.unit.certificates.signer_harness import SHOP, response_of_sts
+from tests.unit.certificates.signer_harness import SHOP, sts_response
 
 
 def test_a_role_that_was_removed_from_its_client_gets_no_certificate(signing):
@@ -27,13 +27,13 @@ def test_a_shorter_validity_applies_to_the_next_certificate(signing):
 
 @pytest.mark.parametrize(("code", "expected"), [("Throttling", AwsError), ("ExpiredToken", RefusedError)])
 def test_throttling_by_sts_is_not_reported_as_a_refusal(signing, code, expected):
-    signing.sts.return_value = response_of_sts(400, Code=code)
+    signing.sts.return_value = sts_response(400, Code=code)
 
     with pytest.raises(expected, match=code):
         signing.certificate()
 
 
-@pytest.mark.parametrize("failure", [ProtocolError(), response_of_sts(500)], ids=["closed connection", "500"])
+@pytest.mark.parametrize("failure", [ProtocolError(), sts_response(500)], ids=["closed connection", "500"])
 def test_one_failed_call_to_sts_does_not_fail_a_request(signing, failure):
     signing.sts.side_effect = [failure, signing.sts.return_value]
 

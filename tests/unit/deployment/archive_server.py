@@ -10,8 +10,11 @@ ARCHIVE = gzip.compress(b"etcd")
 SHA256 = hashlib.sha256(ARCHIVE).hexdigest()
 
 
-class Mirror(BaseHTTPRequestHandler):
-    """Answers /STATUS?LOCATION. Like some real servers, it calls the archive's compression an encoding."""
+class ArchiveHandler(BaseHTTPRequestHandler):
+    """Responds to /STATUS?LOCATION with that status and location.
+
+    Like some real servers, it declares the archive's compression as a content encoding.
+    """
 
     def do_GET(self) -> None:
         status, _, location = self.path[1:].partition("?")

@@ -9,7 +9,7 @@ from http.server import HTTPServer
 
 import pytest
 
-from tests.unit.deployment.archive_server import Mirror
+from tests.unit.deployment.archive_server import ArchiveHandler
 
 
 @pytest.fixture
@@ -23,7 +23,8 @@ def slept(monkeypatch: pytest.MonkeyPatch) -> list[float]:
 
 @pytest.fixture(scope="module")
 def mirror() -> Iterator[str]:
-    with HTTPServer(("127.0.0.1", 0), Mirror) as server:
+    """The URL of a server that has the archive."""
+    with HTTPServer(("127.0.0.1", 0), ArchiveHandler) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         yield f"http://127.0.0.1:{server.server_port}"
         server.shutdown()
@@ -31,7 +32,7 @@ def mirror() -> Iterator[str]:
 
 @pytest.fixture
 def closed() -> Iterator[str]:
-    """An address that refuses connections."""
-    with socket.socket() as held:
-        held.bind(("127.0.0.2", 0))
-        yield f"http://127.0.0.2:{held.getsockname()[1]}"
+    """A URL that refuses connections."""
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.2", 0))
+        yield f"http://127.0.0.2:{reserved.getsockname()[1]}"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from etcd_aws_cluster.api.findings import Finding
 
 DENIED = "GetParameters for /etcd-aws-cluster/etcd/record failed: AccessDeniedException: no"
-NO_WAY = "DescribeInstances for the region failed: ConnectTimeoutError: https://ec2.eu-west-1.amazonaws.com/"
+NO_ROUTE = "DescribeInstances for the region failed: ConnectTimeoutError: https://ec2.eu-west-1.amazonaws.com/"
 
 
 def problems(*messages):

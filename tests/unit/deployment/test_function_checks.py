@@ -10,18 +10,18 @@ import pytest
 from etcd_aws_cluster.api.findings import Finding, Severity
 from etcd_aws_cluster.deployment.function_checks import invoke_function, retry_check
 from tests.support.aws_stubs import SESSION, scripted
-from tests.unit.deployment.findings import DENIED, NO_WAY, problems
+from tests.unit.deployment.findings import DENIED, NO_ROUTE, problems
 
 
 def test_new_permissions_and_routes_get_three_minutes(slept: list[float]) -> None:
-    answers = iter([problems(DENIED), problems(DENIED, NO_WAY), []])
+    answers = iter([problems(DENIED), problems(DENIED, NO_ROUTE), []])
     assert retry_check(lambda: next(answers)) == []
     assert len(slept) == 2
     slept.clear()
-    findings = retry_check(lambda: problems(DENIED, NO_WAY, NO_WAY))
+    findings = retry_check(lambda: problems(DENIED, NO_ROUTE, NO_ROUTE))
     *messages, permissions, routes = (finding.message for finding in findings)
     assert sum(slept) == 180
-    assert messages == [f"{DENIED}.", f"{NO_WAY}.", f"{NO_WAY}."]
+    assert messages == [f"{DENIED}.", f"{NO_ROUTE}.", f"{NO_ROUTE}."]
     assert permissions.startswith("Allow the call in your organization's service control policies")
     assert routes.startswith("The subnets may have no route to that destination")
 

@@ -15,7 +15,7 @@ from etcd_aws_cluster.deployment import preflight
 from etcd_aws_cluster.deployment.preflight import create_auto_scaling_role, has_hook
 from tests.support.aws_stubs import SESSION, asg, scripted
 from tests.support.function_settings import read
-from tests.unit.deployment.findings import DENIED, NO_WAY, problems
+from tests.unit.deployment.findings import DENIED, NO_ROUTE, problems
 
 
 @pytest.mark.parametrize(
@@ -78,8 +78,8 @@ def test_a_warning_stops_nothing_and_is_appended_to_earlier_warnings(answer: Any
 def test_an_update_of_a_stopped_cluster_is_checked_and_warns_of_untested_settings(answer: Any) -> None:
     problem, _ = answer(problems("No such archive"), "Update", is_stopped=True, Template="b")
     assert problem.startswith("The cluster is stopped, and would fail to start after this deployment. No such archive.")
-    problem, warnings = answer(problems(NO_WAY), "Update", is_stopped=True, Template="b")
-    assert (problem, "no instance has tried them" in warnings, NO_WAY in warnings) == ("", True, True)
+    problem, warnings = answer(problems(NO_ROUTE), "Update", is_stopped=True, Template="b")
+    assert (problem, "no instance has tried them" in warnings, NO_ROUTE in warnings) == ("", True, True)
     assert answer([], "Update", is_stopped=True, Template="b", Size="5") == ("", "none")
 
 

@@ -1,4 +1,4 @@
-"""The client under test."""
+"""Fixtures of the etcd client's tests."""
 
 from __future__ import annotations
 

@@ -1,23 +1,31 @@
-"""What real etcd 3.4.23 and 3.5.1 answered: three members, and a learner n4 where it says so."""
+"""Recorded responses of etcd 3.4.23 and 3.5.1. The cluster has the voters n1 to n3, and in some the learner n4."""
 
 from __future__ import annotations
 
 CLUSTER_ID = 3771661650538074351
-N1, N2, N3, N4 = 6970995550812105625, 7184023966002173447, 4781286143158130959, 3287944233184415370
+N1 = 6970995550812105625
+N2 = 7184023966002173447
+N3 = 4781286143158130959
+N4 = 3287944233184415370
 
 VERSION_3_4 = '{"etcdserver":"3.4.23","etcdcluster":"3.4.0"}'
-VERSION_3_5 = '{"etcdserver":"3.5.1","etcdcluster":"3.5.0"}'
 
-HEADER_N1 = f'"header":{{"cluster_id":"{CLUSTER_ID}","member_id":"{N1}","raft_term":"2"}}'
-_N1 = f'{{"ID":"{N1}","name":"n1","peerURLs":["http://127.0.20.11:2380"],"clientURLs":["http://127.0.20.11:2379"]}}'
-_N2 = f'{{"ID":"{N2}","name":"n2","peerURLs":["http://127.0.20.12:2380"],"clientURLs":["http://127.0.20.12:2379"]}}'
-_N3 = f'{{"ID":"{N3}","name":"n3","peerURLs":["http://127.0.20.13:2380"],"clientURLs":["http://127.0.20.13:2379"]}}'
-_N4 = f'{{"ID":"{N4}","peerURLs":["http://127.0.20.14:2380"],"isLearner":true}}'
+_HEADER = f'"header":{{"cluster_id":"{CLUSTER_ID}","member_id":"{N1}","raft_term":"2"}}'
+_MEMBER_1 = (
+    f'{{"ID":"{N1}","name":"n1","peerURLs":["http://127.0.20.11:2380"],"clientURLs":["http://127.0.20.11:2379"]}}'
+)
+_MEMBER_2 = (
+    f'{{"ID":"{N2}","name":"n2","peerURLs":["http://127.0.20.12:2380"],"clientURLs":["http://127.0.20.12:2379"]}}'
+)
+_MEMBER_3 = (
+    f'{{"ID":"{N3}","name":"n3","peerURLs":["http://127.0.20.13:2380"],"clientURLs":["http://127.0.20.13:2379"]}}'
+)
+_MEMBER_4 = f'{{"ID":"{N4}","peerURLs":["http://127.0.20.14:2380"],"isLearner":true}}'
 
-MEMBERS = f'{{{HEADER_N1},"members":[{_N3},{_N1},{_N2}]}}'
-MEMBERS_WITH_UNSTARTED_LEARNER = f'{{{HEADER_N1},"members":[{_N4},{_N3},{_N1},{_N2}]}}'
-ADDED_LEARNER = f'{{{HEADER_N1},"member":{_N4},"members":[{_N4},{_N3},{_N1},{_N2}]}}'
-RANGE = f"{{{HEADER_N1}}}"
+MEMBERS = f'{{{_HEADER},"members":[{_MEMBER_3},{_MEMBER_1},{_MEMBER_2}]}}'
+MEMBERS_WITH_UNSTARTED_LEARNER = f'{{{_HEADER},"members":[{_MEMBER_4},{_MEMBER_3},{_MEMBER_1},{_MEMBER_2}]}}'
+ADDED_LEARNER = f'{{{_HEADER},"member":{_MEMBER_4},"members":[{_MEMBER_4},{_MEMBER_3},{_MEMBER_1},{_MEMBER_2}]}}'
+RANGE = f"{{{_HEADER}}}"
 STATUS = (
     f'{{"header":{{"cluster_id":"{CLUSTER_ID}","member_id":"{N1}","revision":"1","raft_term":"2"}},'
     f'"version":"3.5.1","dbSize":"20480","leader":"{N3}","raftIndex":"17","raftTerm":"2","raftAppliedIndex":"16",'

@@ -61,7 +61,7 @@ def test_the_version_is_cached_once_it_is_settled(client: EtcdClient) -> None:
         for _ in range(3):
             client.read(server.endpoint)
 
-    assert len(server.asked("/version")) == 1
+    assert len(server.bodies_sent_to("/version")) == 1
 
 
 def test_the_version_is_not_cached_during_an_upgrade(client: EtcdClient) -> None:
@@ -70,7 +70,7 @@ def test_the_version_is_not_cached_during_an_upgrade(client: EtcdClient) -> None
         for _ in range(2):
             client.read(server.endpoint)
 
-    assert len(server.asked("/version")) == 2
+    assert len(server.bodies_sent_to("/version")) == 2
 
 
 def test_connections_are_reused(client: EtcdClient) -> None:
@@ -90,8 +90,8 @@ def test_proxy_environment_variables_are_ignored(client: EtcdClient, monkeypatch
 def test_an_upgrade_in_place_is_noticed(client: EtcdClient) -> None:
     with serving(status=ok(r.STATUS), list=ok(r.MEMBERS)) as server:
         client.read(server.endpoint)
-        server.answers["/v3/maintenance/status"] = ok(r.STATUS.replace("3.5.1", "3.6.0"))
-        server.answers["/version"] = ok('{"etcdserver":"3.6.0","etcdcluster":"3.6.0"}')
+        server.responses["/v3/maintenance/status"] = ok(r.STATUS.replace("3.5.1", "3.6.0"))
+        server.responses["/version"] = ok('{"etcdserver":"3.6.0","etcdcluster":"3.6.0"}')
 
         first, second = client.read(server.endpoint), client.read(server.endpoint)
 
@@ -108,4 +108,4 @@ def test_a_closed_client_can_be_used_again(client: EtcdClient) -> None:
 
         assert client.read(server.endpoint).is_linearizable
         assert server.connections == 2
-        assert len(server.asked("/version")) == 2
+        assert len(server.bodies_sent_to("/version")) == 2

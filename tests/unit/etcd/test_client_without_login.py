@@ -16,7 +16,7 @@ from etcd_aws_cluster.etcd.protobuf import encode
 from etcd_aws_cluster.etcd.transport import Transport
 from tests.support.scripted_server import http, ok, serving_paths
 from tests.unit.etcd import recorded
-from tests.unit.etcd.logins import LOGIN, NO_LEADER, NO_NAME, TOKEN, USER, WRONG
+from tests.unit.etcd.logins import LOGIN, LOGIN_REQUIRED, NO_LEADER, TOKEN, USER, WRONG_PASSWORD
 
 ROOT_TLS = Mock(ssl.SSLContext)
 TIMED_OUT = http(503, recorded.refusal_3_5("etcdserver: request timed out", 14).encode())
@@ -27,7 +27,7 @@ def member(login, *, has_leader=False):
     return serving_paths(
         {
             "/version": ok('{"etcdserver":"3.5.1","etcdcluster":"3.5.0"}'),
-            "/v3/maintenance/status": NO_NAME,
+            "/v3/maintenance/status": LOGIN_REQUIRED,
             "/metrics": ok(f"etcd_server_has_leader {int(has_leader)}\n"),
             LOGIN: login,
         }
@@ -97,7 +97,7 @@ def test_a_member_that_only_names_a_leader_is_not_healthy(grpc_call, member_list
 def test_the_list_of_etcd_3_4_is_not_trusted_because_it_is_never_linearizable(grpc_call):
     grpc_call.side_effect = responses_with_a_leader()
     with member(TIMED_OUT) as server, client_with(lambda: ROOT_TLS) as etcd:
-        server.answers["/version"] = ok('{"etcdserver":"3.4.23","etcdcluster":"3.4.0"}')
+        server.responses["/version"] = ok('{"etcdserver":"3.4.23","etcdcluster":"3.4.0"}')
         assert not etcd.read(server.endpoint).is_linearizable
 
 
@@ -119,7 +119,7 @@ def test_a_watch_uses_the_certificate_after_a_slow_login(grpc_call):
 
 
 def test_a_wrong_password_is_reported():
-    with member(WRONG) as server, client_with(lambda: ROOT_TLS) as etcd:
+    with member(WRONG_PASSWORD) as server, client_with(lambda: ROOT_TLS) as etcd:
         status = etcd.read(server.endpoint)
 
     assert status.symptom is Symptom.LOGIN_REJECTED
@@ -131,13 +131,13 @@ def test_a_login_that_times_out_in_the_client_may_lack_a_quorum():
     assert not EtcdError("connection refused").may_lack_quorum
 
 
-@pytest.mark.parametrize("login", [TOKEN, WRONG], ids=["accepted", "rejected"])
+@pytest.mark.parametrize("login", [TOKEN, WRONG_PASSWORD], ids=["accepted", "rejected"])
 def test_no_certificate_is_requested_if_the_member_checks_the_password(login):
     signer = Mock()
     with member(login) as server, client_with(signer) as etcd:
         etcd.read(server.endpoint)
 
-    assert server.asked(LOGIN)
+    assert server.bodies_sent_to(LOGIN)
     signer.assert_not_called()
 
 
@@ -160,7 +160,7 @@ def test_a_member_that_has_a_leader_and_a_blocked_database_is_busy(grpc_call):
 @pytest.mark.parametrize("metrics", [ok("other_metric 0\n"), http(500, b"")], ids=["missing", "error"])
 def test_a_member_whose_leader_is_unknown_is_busy(metrics):
     with member(TIMED_OUT) as server, client_with(None) as etcd:
-        server.answers["/metrics"] = metrics
+        server.responses["/metrics"] = metrics
         assert etcd.read(server.endpoint).is_busy
 
 
@@ -191,7 +191,7 @@ def leader(*logins):
     return serving_paths(
         {
             "/version": ok('{"etcdserver":"3.5.1","etcdcluster":"3.5.0"}'),
-            TRANSFER: [*[NO_NAME] * len(logins), ok("{}")],
+            TRANSFER: [*[LOGIN_REQUIRED] * len(logins), ok("{}")],
             LOGIN: list(logins),
         }
     )
@@ -218,4 +218,4 @@ def test_if_the_signer_fails_a_transfer_repeats_the_login():
     with leader(TIMED_OUT, TOKEN) as server, client_with(Mock(side_effect=AwsError("throttled"))) as etcd:
         etcd.move_leadership(server.endpoint, MEMBER_ID)
 
-    assert server.asked(TRANSFER) == [{"targetID": str(MEMBER_ID)}] * 3
+    assert server.bodies_sent_to(TRANSFER) == [{"targetID": str(MEMBER_ID)}] * 3

@@ -16,7 +16,7 @@ from etcd_aws_cluster.runtime.members import best_member, read_members
 from tests.fakes.fake_clock import FakeClock
 from tests.support.scripted_server import ScriptedServer, http, ok, serving
 from tests.unit.etcd import recorded as r
-from tests.unit.etcd.logins import LOGIN, NO_LEADER, NO_NAME, TOKEN, USER, WRONG
+from tests.unit.etcd.logins import LOGIN, LOGIN_REQUIRED, NO_LEADER, TOKEN, USER, WRONG_PASSWORD
 
 PEER_URL = "http://127.0.20.14:2380"
 BAD_TOKEN = http(401, r.refusal_3_5("etcdserver: invalid auth token", 16).encode())
@@ -36,23 +36,23 @@ def add(client: EtcdClient, server: ScriptedServer) -> None:
     client.add_member(server.endpoint, PEER_URL, as_learner=True)
 
 
-@pytest.mark.parametrize("refusal", [NO_NAME, BAD_TOKEN, OLD_TOKEN])
+@pytest.mark.parametrize("refusal", [LOGIN_REQUIRED, BAD_TOKEN, OLD_TOKEN])
 def test_a_request_that_needs_a_login_is_repeated_with_the_token(refusal: bytes) -> None:
     with serving(add=[refusal, ADDED], login=TOKEN) as server, a_client(lambda: USER) as client:
         add(client, server)
 
-    assert server.asked(LOGIN) == [{"name": "root", "password": "pässword"}]
+    assert server.bodies_sent_to(LOGIN) == [{"name": "root", "password": "pässword"}]
     assert server.authorizations[-1] == "cuDmbbHGRVjgUCgZ.21"
-    assert server.asked("/v3/cluster/member/add") == [{"peerURLs": [PEER_URL], "isLearner": True}] * 2
+    assert server.bodies_sent_to("/v3/cluster/member/add") == [{"peerURLs": [PEER_URL], "isLearner": True}] * 2
 
 
 def test_the_token_is_reused_until_etcd_rejects_it() -> None:
-    answers = [NO_NAME, ADDED, ADDED, BAD_TOKEN, ADDED]
+    answers = [LOGIN_REQUIRED, ADDED, ADDED, BAD_TOKEN, ADDED]
     with serving(add=answers, login=TOKEN) as server, a_client(lambda: USER) as client:
         for _ in range(3):
             add(client, server)
 
-    assert len(server.asked(LOGIN)) == 2
+    assert len(server.bodies_sent_to(LOGIN)) == 2
 
 
 def test_the_client_logs_in_only_once_if_etcd_rejects_the_new_token() -> None:
@@ -63,53 +63,56 @@ def test_the_client_logs_in_only_once_if_etcd_rejects_the_new_token() -> None:
     ):
         add(client, server)
 
-    assert len(server.asked(LOGIN)) == 1
+    assert len(server.bodies_sent_to(LOGIN)) == 1
 
 
 def test_the_client_does_not_log_in_without_a_user() -> None:
     with (
-        serving(add=NO_NAME, login=TOKEN) as server,
+        serving(add=LOGIN_REQUIRED, login=TOKEN) as server,
         a_client(None) as client,
         pytest.raises(EtcdError, match="user name is empty"),
     ):
         add(client, server)
-    assert not server.asked(LOGIN)
+    assert not server.bodies_sent_to(LOGIN)
 
 
 def test_the_password_is_not_sent_to_an_etcd_without_users() -> None:
     with serving(add=ADDED, login=TOKEN) as server, a_client(lambda: USER) as client:
         add(client, server)
-    assert not server.asked(LOGIN)
+    assert not server.bodies_sent_to(LOGIN)
     assert server.authorizations == ["", ""]
 
 
 def test_a_wrong_password_is_tried_once_per_run_and_the_next_run_reloads_the_secret() -> None:
     users = [USER, USER, User("root", "new")]
-    with serving(add=[*[NO_NAME] * 4, ADDED], login=[WRONG, TOKEN]) as server:
+    with serving(add=[*[LOGIN_REQUIRED] * 4, ADDED], login=[WRONG_PASSWORD, TOKEN]) as server:
         client = a_client(lambda: users.pop(0))
         for _ in range(3):
             with pytest.raises(EtcdError, match=r"etcd rejected the user root.*invalid user ID or password") as error:
                 add(client, server)
         assert "pässword" not in str(error.value)
-        assert len(server.asked(LOGIN)) == 1
+        assert len(server.bodies_sent_to(LOGIN)) == 1
 
         client.close()
         add(client, server)
         client.close()
 
-    assert server.asked(LOGIN)[-1] == {"name": "root", "password": "new"}
+    assert server.bodies_sent_to(LOGIN)[-1] == {"name": "root", "password": "new"}
 
 
 def test_a_cached_password_that_is_out_of_date_fails_no_request() -> None:
     users = [USER, User("root", "new")]
-    with serving(add=[NO_NAME, ADDED], login=[WRONG, TOKEN]) as server, a_client(lambda: users.pop(0)) as client:
+    with (
+        serving(add=[LOGIN_REQUIRED, ADDED], login=[WRONG_PASSWORD, TOKEN]) as server,
+        a_client(lambda: users.pop(0)) as client,
+    ):
         add(client, server)
-    assert [each["password"] for each in server.asked(LOGIN)] == [USER.password, "new"]
+    assert [each["password"] for each in server.bodies_sent_to(LOGIN)] == [USER.password, "new"]
 
 
 def test_a_failed_login_is_retried_unless_the_user_was_rejected() -> None:
     with (
-        serving(add=[NO_NAME, NO_NAME, ADDED], login=[NO_LEADER, TOKEN]) as server,
+        serving(add=[LOGIN_REQUIRED, LOGIN_REQUIRED, ADDED], login=[NO_LEADER, TOKEN]) as server,
         a_client(lambda: USER) as client,
     ):
         with pytest.raises(EtcdError, match="no leader"):
@@ -118,9 +121,9 @@ def test_a_failed_login_is_retried_unless_the_user_was_rejected() -> None:
 
 
 def test_a_learner_accepts_no_login_and_gets_the_token_of_a_voter() -> None:
-    status = [NO_NAME, ok(r.STATUS_OF_LEARNER.replace("3.4.23", "3.5.1"))]
+    status = [LOGIN_REQUIRED, ok(r.STATUS_OF_LEARNER.replace("3.4.23", "3.5.1"))]
     with (
-        serving(add=[NO_NAME, ADDED], login=TOKEN) as voter,
+        serving(add=[LOGIN_REQUIRED, ADDED], login=TOKEN) as voter,
         serving(status=status, login=LEARNER) as learner,
         a_client(lambda: USER) as client,
     ):
@@ -133,8 +136,8 @@ def test_a_learner_accepts_no_login_and_gets_the_token_of_a_voter() -> None:
 
 def test_a_failed_login_at_a_learner_does_not_block_logins_at_voters() -> None:
     with (
-        serving(add=[NO_NAME, ADDED], login=TOKEN) as voter,
-        serving(status=NO_NAME, login=LEARNER) as learner,
+        serving(add=[LOGIN_REQUIRED, ADDED], login=TOKEN) as voter,
+        serving(status=LOGIN_REQUIRED, login=LEARNER) as learner,
         a_client(lambda: USER) as client,
     ):
         assert "is a learner, which accepts no login" in client.read(learner.endpoint).error
@@ -142,9 +145,9 @@ def test_a_failed_login_at_a_learner_does_not_block_logins_at_voters() -> None:
 
 
 def test_the_voters_token_is_renewed_if_a_learner_rejects_it() -> None:
-    status = [NO_NAME, BAD_TOKEN, BAD_TOKEN, NO_NAME, ok(r.STATUS_OF_LEARNER.replace("3.4.23", "3.5.1"))]
+    status = [LOGIN_REQUIRED, BAD_TOKEN, BAD_TOKEN, LOGIN_REQUIRED, ok(r.STATUS_OF_LEARNER.replace("3.4.23", "3.5.1"))]
     with (
-        serving(add=[NO_NAME, ADDED, NO_NAME, ADDED], login=[TOKEN, NEWER]) as voter,
+        serving(add=[LOGIN_REQUIRED, ADDED, LOGIN_REQUIRED, ADDED], login=[TOKEN, NEWER]) as voter,
         serving(status=status, login=LEARNER) as learner,
         a_client(lambda: USER) as client,
     ):
@@ -182,7 +185,7 @@ def test_an_unreadable_secret_is_reported_and_is_requested_once_per_run() -> Non
         asked.append(1)
         raise AwsError("GetSecretValue failed: AccessDeniedException")
 
-    with serving(status=NO_NAME) as server, a_client(source) as client:
+    with serving(status=LOGIN_REQUIRED) as server, a_client(source) as client:
         for _ in range(2):
             assert "the etcd user cannot be read: GetSecretValue failed" in client.read(server.endpoint).error
         assert client.lacks_credentials
@@ -194,7 +197,7 @@ def test_a_function_that_observes_once_requests_its_password_twice_and_names_the
     monkeypatch.setattr("etcd_aws_cluster.runtime.members.time", FakeClock())
     source = Mock(side_effect=AwsError("GetSecretValue failed: Rate exceeded"))
 
-    with serving(status=NO_NAME) as server, a_client(source) as client:
+    with serving(status=LOGIN_REQUIRED) as server, a_client(source) as client:
         statuses = read_members(client, [server.endpoint])
 
     assert source.call_count == 2
@@ -205,7 +208,7 @@ def test_a_function_that_observes_once_requests_its_password_twice_and_names_the
 @pytest.mark.parametrize("answer", [ok("{}"), ok("[]"), ok("rubbish")])
 def test_a_login_response_without_a_token_is_an_error(answer: bytes) -> None:
     with (
-        serving(add=NO_NAME, login=answer) as server,
+        serving(add=LOGIN_REQUIRED, login=answer) as server,
         a_client(lambda: USER) as client,
         pytest.raises(EtcdError, match="/auth/authenticate"),
     ):

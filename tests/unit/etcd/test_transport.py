@@ -15,11 +15,11 @@ from etcd_aws_cluster.core.facts.model import MemberId
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.transport import MAX_BODY_BYTES
 from etcd_aws_cluster.history.keys import Keys
-from tests.support.scripted_server import Behaviour, http, ok, serving, serving_paths
+from tests.support.scripted_server import ConnectionHandler, http, ok, serving, serving_paths
 from tests.unit.etcd import recorded as r
 
 
-def drip(start: bytes, piece: bytes) -> Behaviour:
+def drip(start: bytes, piece: bytes) -> ConnectionHandler:
     """Send ``start``, then pieces for ever, each well within the read timeout."""
 
     def behave(connection: socket.socket) -> None:
@@ -41,7 +41,7 @@ def stopped(connection: socket.socket) -> bool:
         return False
 
 
-def endless(start: bytes) -> Behaviour:
+def endless(start: bytes) -> ConnectionHandler:
     """Send as fast as the client reads."""
 
     def behave(connection: socket.socket) -> None:
@@ -52,7 +52,7 @@ def endless(start: bytes) -> Behaviour:
     return behave
 
 
-def reset_in(start: bytes) -> Behaviour:
+def reset_in(start: bytes) -> ConnectionHandler:
     """Send a part, then reset the connection."""
 
     def behave(connection: socket.socket) -> None:
@@ -78,7 +78,7 @@ HALF = http(200, r.STATUS.encode())[:-40]
 HEAD = b"HTTP/1.1 200 OK\r\n"
 
 # Each is within the read timeout at any moment, and would never end.
-SLOW: dict[str, Behaviour | bytes] = {
+SLOW: dict[str, ConnectionHandler | bytes] = {
     "body that drips": drip(HEAD + b"Content-Length: 100000\r\n\r\n", b" "),
     "chunks that drip": drip(HEAD + b"Transfer-Encoding: chunked\r\n\r\n", b"1\r\n \r\n"),
     "chunk length that drips": drip(HEAD + b"Transfer-Encoding: chunked\r\n\r\n", b"0"),
@@ -89,7 +89,7 @@ SLOW: dict[str, Behaviour | bytes] = {
     "body cut short": HALF,
     "silence": silent,
 }
-WRONG: dict[str, Behaviour | bytes] = {
+WRONG: dict[str, ConnectionHandler | bytes] = {
     "redirect": REDIRECT,
     "redirect with an endless body": endless(HEAD.replace(b"200 OK", b"302 Found") + b"Location: http://[\r\n\r\n"),
     "endless body": endless(HEAD + b"\r\n"),
@@ -111,7 +111,7 @@ WRONG: dict[str, Behaviour | bytes] = {
 }
 
 
-def answers(release: str, **changed: Behaviour | bytes) -> dict[str, Behaviour | bytes]:
+def answers(release: str, **changed: ConnectionHandler | bytes) -> dict[str, ConnectionHandler | bytes]:
     """Return the answers of an etcd of this release, some of them changed."""
     return {
         "version": ok(f'{{"etcdserver":"{release}","etcdcluster":"{release}"}}'),
@@ -131,7 +131,7 @@ def impatient_client() -> EtcdClient:
 
 
 @pytest.mark.parametrize("answer", SLOW.values(), ids=SLOW.keys())
-def test_a_slow_response_is_an_error(answer: Behaviour | bytes) -> None:
+def test_a_slow_response_is_an_error(answer: ConnectionHandler | bytes) -> None:
     with serving(**answers("3.5.1", list=answer, remove=answer)) as server:
         with impatient_client() as client:
             reading = client.read(server.endpoint)
@@ -156,7 +156,7 @@ def test_nothing_is_sent_to_a_server_that_is_still_sending_its_previous_response
 
 
 @pytest.mark.parametrize("answer", [silent, SLOW["headers that drip"]], ids=["silence", "drip"])
-def test_a_timeout_is_marked_because_the_change_may_still_happen(answer: Behaviour) -> None:
+def test_a_timeout_is_marked_because_the_change_may_still_happen(answer: ConnectionHandler) -> None:
     with serving(remove=answer) as server, impatient_client() as client, pytest.raises(EtcdError) as error:
         client.remove_member(server.endpoint, MemberId(12345))
 
@@ -176,7 +176,7 @@ def test_other_errors_are_not_marked_as_timeouts(client: EtcdClient) -> None:
 
 
 @pytest.mark.parametrize("answer", WRONG.values(), ids=WRONG.keys())
-def test_an_invalid_response_is_an_error(client: EtcdClient, answer: Behaviour | bytes) -> None:
+def test_an_invalid_response_is_an_error(client: EtcdClient, answer: ConnectionHandler | bytes) -> None:
     for place in ("version", "status", "list"):
         with serving(**answers("3.5.1", **{place: answer})) as server:
             reading = client.read(server.endpoint)
@@ -196,7 +196,7 @@ def test_nothing_is_sent_to_a_server_that_does_not_report_its_version(client: Et
     with serving(version=ok("hello"), remove=ok("{}")) as server, pytest.raises(EtcdError):
         client.remove_member(server.endpoint, MemberId(12345))
 
-    assert server.asked("/v3/cluster/member/remove") == []
+    assert server.bodies_sent_to("/v3/cluster/member/remove") == []
 
 
 def test_a_redirect_is_not_followed(client: EtcdClient) -> None:
@@ -248,7 +248,7 @@ def test_values_are_read_in_smaller_pages_if_a_response_is_too_long(client: Etcd
     too_long = ok('{"header"' + " " * 65 * MAX_BODY_BYTES)
     one_value = ok(json.dumps({"responses": [{"response_range": {"kvs": [{"key": "YQ==", "mod_revision": "1"}]}}]}))
     with serving() as server:
-        server.answers["/v3/kv/txn"] = [too_long, one_value, one_value]
+        server.responses["/v3/kv/txn"] = [too_long, one_value, one_value]
         values = list(Keys(client, server.endpoint).values([b"a", b"b"], revision=1))
-    assert [len(request["success"]) for request in server.asked("/v3/kv/txn")] == [2, 1, 1]
+    assert [len(request["success"]) for request in server.bodies_sent_to("/v3/kv/txn")] == [2, 1, 1]
     assert len(values) == 2

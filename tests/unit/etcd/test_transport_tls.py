@@ -91,7 +91,7 @@ def test_a_failed_handshake_is_reported_with_its_reason(
     pki: Pki, behave: Callable[[socket.socket], None], problem: str
 ) -> None:
     patience_s = 0.3 if behave is wait_for_the_client else 30.0
-    with listening(behave) as endpoint, a_client(pki.identity(), patience_s) as client:
+    with listening(behave) as endpoint, a_client(pki.controller_tls(), patience_s) as client:
         assert problem in client.read(endpoint).error
 
 
@@ -99,13 +99,16 @@ def test_system_cas_are_not_trusted_if_the_cluster_has_its_own(pki: Pki, monkeyp
     other = Pki(pki.directory / "other")
     monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(other.directory / "ca.pem"))
     monkeypatch.setenv("SSL_CERT_FILE", str(other.directory / "ca.pem"))
-    with listening(over_tls(server_context(other), VERSION)) as endpoint, a_client(pki.identity()) as client:
+    with listening(over_tls(server_context(other), VERSION)) as endpoint, a_client(pki.controller_tls()) as client:
         assert "SSLCertVerificationError" in client.read(endpoint).error
 
 
 def test_the_expiry_of_the_servers_certificate_is_reported(pki: Pki) -> None:
     status = http(500, b"{}")
-    with listening(over_tls(server_context(pki), VERSION, status)) as endpoint, a_client(pki.identity()) as client:
+    with (
+        listening(over_tls(server_context(pki), VERSION, status)) as endpoint,
+        a_client(pki.controller_tls()) as client,
+    ):
         reading = client.read(endpoint)
     assert reading.error != ""
     assert reading.certificate_ends_at is not None
@@ -117,7 +120,7 @@ def test_getting_a_certificate_does_not_count_against_the_timeout_for_etcd(pki: 
 
     def identity() -> ssl.SSLContext:
         threads.append(threading.current_thread())
-        return pki.identity()()
+        return pki.controller_tls()()
 
     with listening(over_tls(server_context(pki), VERSION)) as endpoint, a_client(identity) as client:
         client.versions(endpoint)

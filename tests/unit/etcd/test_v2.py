@@ -56,8 +56,8 @@ def test_etcd_2_without_a_leader_gets_no_quorum_read(client: EtcdClient) -> None
 
     assert "During election" in reading.error
     assert reading.unproven_members is not None
-    assert server.asked("/v2/keys/?quorum=true") == []
-    assert len(server.asked("/v2/members/leader")) == 1
+    assert server.bodies_sent_to("/v2/keys/?quorum=true") == []
+    assert len(server.bodies_sent_to("/v2/members/leader")) == 1
 
 
 def test_etcd_2_gets_time_for_the_election_after_its_leader_was_removed(client: EtcdClient, monkeypatch) -> None:
@@ -65,7 +65,7 @@ def test_etcd_2_gets_time_for_the_election_after_its_leader_was_removed(client: 
     electing = http(503, r.V2_DURING_ELECTION.encode())
     with serving(**v2(v2_self=of_removed_leader, v2_leader=[electing, electing, ok(r.V2_LEADER)])) as server:
         elected = client.read(server.endpoint)
-        server.answers["/v2/members/leader"] = electing
+        server.responses["/v2/members/leader"] = electing
         monkeypatch.setattr("etcd_aws_cluster.etcd.v2.ELECTION_WAIT_S", 0.1)
         never_elected = client.read(server.endpoint)
 
@@ -77,7 +77,7 @@ def test_etcd_2_is_identified_by_its_client_url_if_it_does_not_report_its_id(cli
     with serving(**v2(v2_self=ok(""))) as server:
         nobody = client.read(server.endpoint)
         listed = r.V2_MEMBERS.replace("http://127.0.20.11:2379", server.endpoint)
-        server.answers["/v2/members"] = http(200, listed.encode(), X_Etcd_Cluster_Id=r.V2_CLUSTER_ID)
+        server.responses["/v2/members"] = http(200, listed.encode(), X_Etcd_Cluster_Id=r.V2_CLUSTER_ID)
         n1 = client.read(server.endpoint)
 
     assert "0 members with the client URL" in nobody.error
@@ -110,7 +110,7 @@ def test_v2_adds_a_voter(client: EtcdClient) -> None:
     with serving(version=V2, v2_members=created) as server:
         client.add_member(server.endpoint, PEER_URL, as_learner=False)
 
-    assert server.asked("/v2/members") == [{"peerURLs": [PEER_URL]}]
+    assert server.bodies_sent_to("/v2/members") == [{"peerURLs": [PEER_URL]}]
 
 
 def test_v2_refuses_an_addition(client: EtcdClient) -> None:

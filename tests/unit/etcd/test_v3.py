@@ -21,8 +21,8 @@ def test_a_voter_of_3_5_is_read_with_a_linearizable_list(client: EtcdClient) -> 
     assert reading.members is not None
     assert [m.name for m in reading.members] == ["n3", "n1", "n2"]
     assert reading.members[1].peer_urls == ("http://127.0.20.11:2380",)
-    assert server.asked("/v3/cluster/member/list") == [{"linearizable": True}]
-    assert server.asked("/v3/kv/range") == []
+    assert server.bodies_sent_to("/v3/cluster/member/list") == [{"linearizable": True}]
+    assert server.bodies_sent_to("/v3/kv/range") == []
 
 
 def test_3_4_confirms_its_member_list_by_a_linearizable_read(client: EtcdClient) -> None:
@@ -76,7 +76,7 @@ def test_a_member_without_a_leader_gets_no_further_requests(client: EtcdClient) 
     assert reading.leader_id is None
     assert reading.members is None
     assert "no leader" in reading.error
-    assert server.asked("/v3/cluster/member/list") == []
+    assert server.bodies_sent_to("/v3/cluster/member/list") == []
 
 
 def test_3_3_without_a_quorum_shows_its_own_member_list(client: EtcdClient) -> None:

@@ -81,7 +81,7 @@ def test_a_member_is_added_as_a_learner_or_as_a_voter(client: EtcdClient, *, as_
         client.add_member(server.endpoint, PEER_URL, as_learner=as_learner)
 
     learner = {"isLearner": True} if as_learner else {}
-    assert server.asked("/v3/cluster/member/add") == [{"peerURLs": [PEER_URL], **learner}]
+    assert server.bodies_sent_to("/v3/cluster/member/add") == [{"peerURLs": [PEER_URL], **learner}]
 
 
 @pytest.mark.parametrize(
@@ -102,4 +102,4 @@ def test_a_transfer_names_its_target(client: EtcdClient) -> None:
     with serving(transfer=ok("{}")) as server:
         client.move_leadership(server.endpoint, ID)
 
-    assert server.asked("/v3/maintenance/transfer-leadership") == [{"targetID": "12345"}]
+    assert server.bodies_sent_to("/v3/maintenance/transfer-leadership") == [{"targetID": "12345"}]

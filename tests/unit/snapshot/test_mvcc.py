@@ -13,13 +13,18 @@ import pytest
 from etcd_aws_cluster.core.errors import SnapshotError
 from etcd_aws_cluster.snapshot import bolt
 from etcd_aws_cluster.snapshot.mvcc import Database, entries
-from tests.support.damaged_files import EVENTS, LAST, LINES, PAGE_BYTES, as_text, damage, read_segment
+from tests.support.damaged_files import EVENTS, LAST_REVISION, LINES, PAGE_BYTES, damage, json_lines, read_segment
 
 
 @pytest.fixture(scope="module")
 def pages():
     """A snapshot without its checksum."""
-    buckets = {b"key": entries(EVENTS, 1, LAST), b"meta": [(b"storageVersion", b"3.6.0")], b"lease": (), b"alarm": ()}
+    buckets = {
+        b"key": entries(EVENTS, 1, LAST_REVISION),
+        b"meta": [(b"storageVersion", b"3.6.0")],
+        b"lease": (),
+        b"alarm": (),
+    }
     buckets |= {b"auth": [(b"authEnabled", b"\1")], b"authUsers": [(b"root", b"\n\4root\x1a\4root")]}
     with tempfile.TemporaryFile() as file:
         bolt.write(file, buckets, PAGE_BYTES)
@@ -48,7 +53,7 @@ def use(pages):
 
 def test_intact_files_can_be_read(pages):
     assert use(pages) == (46, {"root": True}, "3.6.0")
-    assert len(read_segment(gzip.compress(as_text(LINES)))) == len(EVENTS)
+    assert len(read_segment(gzip.compress(json_lines(LINES)))) == len(EVENTS)
 
 
 @pytest.mark.parametrize("seed", range(5))

@@ -15,7 +15,7 @@ from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.leases import granted_ttls
 from etcd_aws_cluster.etcd.login import Login, User
-from tests.contract.backed_up import PATIENT, text
+from tests.contract.gateway import CALL_TIMEOUT, b64
 from tests.fakes.fake_buckets import FakeBuckets
 from tests.fakes.fake_clock import FakeClock
 from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
@@ -25,7 +25,9 @@ _lease_ids = itertools.count(1)
 
 
 def new_client():
-    return EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT, login=Login(lambda: User("root", "secret")))
+    return EtcdClient(
+        connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT, login=Login(lambda: User("root", "secret"))
+    )
 
 
 class Registry:
@@ -66,7 +68,7 @@ class Registry:
         return sorted(lease for _, lease in self.requests)
 
     def call(self, path, **body):
-        return self.etcd.call(self.endpoints[0], path, body, PATIENT)
+        return self.etcd.call(self.endpoints[0], path, body, CALL_TIMEOUT)
 
     def grant(self, count):
         """Grant leases, and return the TTL of each."""
@@ -77,7 +79,7 @@ class Registry:
 
     def write(self, leases):
         for lease in leases:
-            self.call("/kv/put", key=text(b"%d" % lease), lease=str(lease))
+            self.call("/kv/put", key=b64(b"%d" % lease), lease=str(lease))
 
     def run(self):
         """Run the continuous backup. Return the TTLs that this run has stored, or None if it has left a gap."""

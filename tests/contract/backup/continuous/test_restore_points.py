@@ -10,7 +10,8 @@ from etcd_aws_cluster.backup.continuous.restore_points import RestorePoints
 from etcd_aws_cluster.backup.continuous.verify import verify
 from etcd_aws_cluster.core.errors import EtcdError, SnapshotError
 from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId
-from tests.contract.backed_up import ALL, Cluster, text
+from tests.contract.backed_up import BackedUpMember
+from tests.contract.gateway import ALL_KEYS, b64
 from tests.support.real_etcd import V3, eventually
 
 pytestmark = pytest.mark.real_etcd
@@ -18,18 +19,18 @@ each_etcd = pytest.mark.parametrize("cluster", V3, indirect=True)
 
 
 @each_etcd
-def test_each_key_is_restored_with_its_value_revisions_version_and_lease(cluster: Cluster) -> None:
+def test_each_key_is_restored_with_its_value_revisions_version_and_lease(cluster: BackedUpMember) -> None:
     dice, leases = random.Random(1), [7, -7, 2**62]  # noqa: S311 - no secret
     cluster.call("/lease/grant", ID="7", TTL=700)
     cluster.change_at_random(dice, leases[:1])
     cluster.call("/kv/compaction", revision="20")
-    cluster.begin()
+    cluster.begin_backup()
     for lease in leases[1:]:
         cluster.call("/lease/grant", ID=str(lease), TTL=900)
     for _ in range(3):
         cluster.change_at_random(dice, leases)
         assert cluster.capture()
-    point, before = cluster.latest(), cluster.data()
+    point, before = cluster.latest_point(), cluster.data()
     cluster.snapshot()
     assert len(point.chain) == 3
     assert verify(cluster.backups, cluster.changes) == {"proven": 1, "doubts": 0}
@@ -42,14 +43,14 @@ def test_each_key_is_restored_with_its_value_revisions_version_and_lease(cluster
     # etcd can change each page of the file.
     cluster.call("/lease/revoke", ID="-7")
     assert len(cluster.data()) == 1 + sum(each.get("lease") != "-7" for each in before)
-    cluster.call("/kv/deleterange", **ALL)
+    cluster.call("/kv/deleterange", **ALL_KEYS)
     cluster.call("/kv/compaction", revision=str(cluster.put(b"last")), physical=True)
     assert len(cluster.data()) == 1
 
 
 @pytest.mark.parametrize("cluster", V3[1:], indirect=True)
-def test_users_and_passwords_are_restored_and_an_old_alarm_is_not(cluster: Cluster) -> None:
-    cluster.begin()
+def test_users_and_passwords_are_restored_and_an_old_alarm_is_not(cluster: BackedUpMember) -> None:
+    cluster.begin_backup()
     for name in ("root", "bob"):
         cluster.call("/auth/user/add", name=name, password="secret")
     cluster.call("/auth/user/grant", user="root", role="root")
@@ -61,7 +62,7 @@ def test_users_and_passwords_are_restored_and_an_old_alarm_is_not(cluster: Clust
     cluster.put(b"after the snapshot")
     assert cluster.capture()
 
-    cluster.restore(cluster.latest())
+    cluster.restore(cluster.latest_point())
 
     cluster.put(b"after the restore")
     assert len(cluster.data()) == 2
@@ -70,26 +71,26 @@ def test_users_and_passwords_are_restored_and_an_old_alarm_is_not(cluster: Clust
         cluster.call("/auth/authenticate", name="bob", password="wrong")
 
 
-def test_a_lock_has_the_same_holder_and_its_earlier_holder_has_no_lease(cluster: Cluster) -> None:
+def test_a_lock_has_the_same_holder_and_its_earlier_holder_has_no_lease(cluster: BackedUpMember) -> None:
     for lease in (1, 2, 3):
         cluster.call("/lease/grant", ID=str(lease), TTL=900)
-    cluster.call("/lock/lock", name=text(b"lock"), lease="1")
-    cluster.begin()
+    cluster.call("/lock/lock", name=b64(b"lock"), lease="1")
+    cluster.begin_backup()
     for lease in (3, 2):  # as etcd's clients queue up
         cluster.put(b"lock/%d" % lease, b"", lease)
     cluster.call("/lease/revoke", ID="1")
     assert cluster.capture()
 
-    cluster.restore(cluster.latest())
+    cluster.restore(cluster.latest_point())
 
-    assert cluster.call("/lock/lock", name=text(b"lock"), lease="3")["key"] == text(b"lock/3")
+    assert cluster.call("/lock/lock", name=b64(b"lock"), lease="3")["key"] == b64(b"lock/3")
     waiting, holding = cluster.data()
     assert int(holding["create_revision"]) < int(waiting["create_revision"])
     assert cluster.call("/lease/timetolive", ID="1")["TTL"] == "-1"
 
 
-def test_a_key_whose_lease_has_expired_is_restored_and_expires_again(cluster: Cluster) -> None:
-    cluster.begin()
+def test_a_key_whose_lease_has_expired_is_restored_and_expires_again(cluster: BackedUpMember) -> None:
+    cluster.begin_backup()
     cluster.call("/lease/grant", ID="1", TTL=900)
     revision = cluster.put(b"leader", lease=1)
     cluster.call("/lease/revoke", ID="1")
@@ -101,10 +102,10 @@ def test_a_key_whose_lease_has_expired_is_restored_and_expires_again(cluster: Cl
     eventually(lambda: cluster.data() == [])
 
 
-def test_any_revision_is_restored_also_of_a_cluster_that_was_restored_before(cluster: Cluster) -> None:
-    cluster.begin()
-    cluster.restore(cluster.latest(), "--bump-revision=1797488151007054", "--mark-compacted")
-    cluster.begin()
+def test_any_revision_is_restored_also_of_a_cluster_that_was_restored_before(cluster: BackedUpMember) -> None:
+    cluster.begin_backup()
+    cluster.restore(cluster.latest_point(), "--bump-revision=1797488151007054", "--mark-compacted")
+    cluster.begin_backup()
     revisions = [cluster.put(b"key", value) for value in (b"old", b"right", b"wrong")]
     assert cluster.capture()
     cluster.snapshot()
@@ -116,11 +117,13 @@ def test_any_revision_is_restored_also_of_a_cluster_that_was_restored_before(clu
 
     cluster.restore(cluster.points.of_revision(revisions[1]))
 
-    assert [each["value"] for each in cluster.data()] == [text(b"right")]
+    assert [each["value"] for each in cluster.data()] == [b64(b"right")]
 
 
 @pytest.mark.parametrize("key", ["manual.db", "replaced.db"])
-def test_a_revision_in_a_snapshots_history_is_restored_without_continuous_backup(cluster: Cluster, key: str) -> None:
+def test_a_revision_in_a_snapshots_history_is_restored_without_continuous_backup(
+    cluster: BackedUpMember, key: str
+) -> None:
     cluster.points = RestorePoints(cluster.backups, None)
     revisions = [cluster.put(b"key", value) for value in (b"dropped", b"old", b"right", b"wrong")]
     cluster.call("/kv/compaction", revision=str(revisions[1]), physical=True)
@@ -130,4 +133,4 @@ def test_a_revision_in_a_snapshots_history_is_restored_without_continuous_backup
 
     cluster.restore(cluster.points.of_revision(revisions[2]))
 
-    assert [each["value"] for each in cluster.data()] == [text(b"right")]
+    assert [each["value"] for each in cluster.data()] == [b64(b"right")]

@@ -8,19 +8,21 @@ import pytest
 
 from etcd_aws_cluster.backup.continuous.verify import verify
 from etcd_aws_cluster.buckets.changes import VERIFICATION
-from tests.contract.backed_up import Cluster
+from tests.contract.backed_up import BackedUpMember
 
 pytestmark = pytest.mark.real_etcd
 
 
-def failures(cluster: Cluster) -> list[str]:
+def failures(cluster: BackedUpMember) -> list[str]:
     return [each["reason"] for each in cluster.changes.read_state(VERIFICATION)["doubts"]]
 
 
-def test_nothing_is_stored_while_nothing_changes_and_verification_waits_for_the_last_changes(cluster: Cluster) -> None:
-    cluster.begin()
+def test_nothing_is_stored_while_nothing_changes_and_verification_waits_for_the_last_changes(
+    cluster: BackedUpMember,
+) -> None:
+    cluster.begin_backup()
     assert cluster.capture()
-    assert cluster.s3.list_objects_v2(Bucket=cluster.bucket, Prefix="changes/")["KeyCount"] == 1
+    assert cluster.s3.list_objects_v2(Bucket=cluster.change_bucket, Prefix="changes/")["KeyCount"] == 1
     cluster.put(b"key")
     cluster.snapshot()
     assert verify(cluster.backups, cluster.changes) == {"proven": 0, "doubts": 0}
@@ -44,12 +46,12 @@ def test_nothing_is_stored_while_nothing_changes_and_verification_waits_for_the_
     ],
     ids=["another value", "a revision is missing", "cut off"],
 )
-def test_verification_names_wrong_changes(cluster: Cluster, old: bytes, new: bytes, reason: str) -> None:
-    cluster.begin()
+def test_verification_names_wrong_changes(cluster: BackedUpMember, old: bytes, new: bytes, reason: str) -> None:
+    cluster.begin_backup()
     cluster.put(b"key", b"right")
     cluster.put(b"another")
     assert cluster.capture()
-    point = cluster.latest()
+    point = cluster.latest_point()
     cluster.replace_in(point.chain[0], old, new)
     cluster.snapshot()
 
@@ -59,45 +61,45 @@ def test_verification_names_wrong_changes(cluster: Cluster, old: bytes, new: byt
     assert point.chain[0].key in cluster.points.suspects(point)
 
 
-def test_a_deleted_object_ends_the_chain_and_is_noticed(cluster: Cluster) -> None:
-    cluster.begin()
+def test_a_deleted_object_ends_the_chain_and_is_noticed(cluster: BackedUpMember) -> None:
+    cluster.begin_backup()
     for _ in range(3):
         cluster.put(b"key")
         assert cluster.capture()
-    cluster.s3.delete_object(Bucket=cluster.bucket, Key=cluster.latest().chain[1].key)
-    assert (cluster.latest().revision, cluster.latest().has_gap) == (2, True)
+    cluster.s3.delete_object(Bucket=cluster.change_bucket, Key=cluster.latest_point().chain[1].key)
+    assert (cluster.latest_point().revision, cluster.latest_point().has_gap) == (2, True)
 
     assert not cluster.capture()
 
-    assert (cluster.latest().revision, cluster.latest().has_gap) == (4, False)
+    assert (cluster.latest_point().revision, cluster.latest_point().has_gap) == (4, False)
     assert verify(cluster.backups, cluster.changes)["doubts"] == 1
     assert failures(cluster)[0] == "the changes from revision 3 to 3 are missing"
 
 
 def test_a_failed_verification_is_remembered_until_the_difference_is_gone(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: BackedUpMember, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The snapshot may be the wrong side. Then each later one has the same wrong value, and agrees with it."""
 
     def write_and_verify(key: bytes) -> int:
         cluster.put(key)
         assert cluster.capture()
-        cluster.next_second()
+        cluster.wait_for_next_second()
         cluster.snapshot()
         return verify(cluster.backups, cluster.changes)["doubts"]
 
-    cluster.begin()
+    cluster.begin_backup()
     cluster.put(b"key", b"right")
     assert cluster.capture()
-    cluster.replace_in(cluster.latest().chain[0], b64encode(b"right"), b64encode(b"wrong"))
+    cluster.replace_in(cluster.latest_point().chain[0], b64encode(b"right"), b64encode(b"wrong"))
     assert write_and_verify(b"other") == 1
     monkeypatch.setattr("etcd_aws_cluster.backup.continuous.verify._ALARM_S", -60)
 
     assert write_and_verify(b"other") == 1
-    later = cluster.latest()
+    later = cluster.latest_point()
     assert cluster.points.suspects(later) == [later.base.name]
     assert "proven_until" not in cluster.changes.read_state(VERIFICATION)
 
     assert write_and_verify(b"key") == 0
-    assert not cluster.points.suspects(cluster.latest())
+    assert not cluster.points.suspects(cluster.latest_point())
     assert cluster.points.suspects(later)

@@ -12,14 +12,14 @@ from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from lab.etcdctl import Etcdctl
 from lab.kv import Kv
 from lab.paths import LabError
-from tests.support.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import REQUEST_TIMEOUTS_S, V3, RealEtcd, eventually, find_binary
 from tests.support.transfer_stack import TransferStack
 
 pytestmark = pytest.mark.real_etcd
 FENCE = write_fence(1_766_460_000).member_id
 
 
-class Host:
+class PlainEtcd:
     """Runs one plain etcd at a time."""
 
     def __init__(self, hosts):
@@ -32,7 +32,7 @@ class Host:
         self.etcdctl = Etcdctl(self.hosts.binary, [self.hosts.endpoint(self.name)])
 
     def alarm(self, **request):
-        with Kv(timeout_s=ANSWER_S) as kv:
+        with Kv(timeout_s=REQUEST_TIMEOUTS_S) as kv:
             return kv.post(self.hosts.endpoint(self.name), "/v3/maintenance/alarm", request).get("alarms", [])
 
     def raise_alarm(self, member_id, kind="CORRUPT"):
@@ -58,7 +58,7 @@ class Host:
 @pytest.fixture(params=V3)
 def host(request, tmp_path):
     with closing(RealEtcd(find_binary(request.param), tmp_path)) as hosts:
-        yield Host(hosts)
+        yield PlainEtcd(hosts)
 
 
 @pytest.fixture

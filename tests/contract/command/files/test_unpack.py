@@ -19,7 +19,7 @@ from etcd_aws_cluster.snapshot.mvcc import Database
 from lab.etcdctl import Etcdctl
 from lab.kv import Kv
 from tests.support.backup_files import gzipped, zipped
-from tests.support.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import REQUEST_TIMEOUTS_S, V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 PAGE = os.sysconf("SC_PAGE_SIZE")
@@ -121,7 +121,7 @@ def test_the_database_of_another_program_is_recognized_and_refused(imported, tmp
 
 
 def raise_alarm(member, member_id, kind):
-    with Kv(timeout_s=ANSWER_S) as kv:
+    with Kv(timeout_s=REQUEST_TIMEOUTS_S) as kv:
         request = {"action": "ACTIVATE", "memberID": str(member_id), "alarm": kind}
         kv.post(member.hosts.endpoint("old"), "/v3/maintenance/alarm", request)
 

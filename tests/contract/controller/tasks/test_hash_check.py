@@ -19,7 +19,7 @@ from etcd_aws_cluster.runtime.observe import with_hash
 from etcd_aws_cluster.runtime.process_memory import ProcessMemory
 from lab.kv import Kv
 from tests.builders import a_view
-from tests.support.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import REQUEST_TIMEOUTS_S, V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 
@@ -28,7 +28,7 @@ VALUE = "a value that a disk will change"
 
 
 @dataclass
-class Cluster:
+class HashCheckedCluster:
     """Three members which compare their data each second in place of each 10 minutes."""
 
     etcd: RealEtcd
@@ -38,7 +38,7 @@ class Cluster:
         return {name: self.client.read(self.etcd.endpoint(name)) for name in MEMBERS}
 
     def write_and_compact(self, value: str) -> None:
-        with Kv(timeout_s=ANSWER_S) as kv:
+        with Kv(timeout_s=REQUEST_TIMEOUTS_S) as kv:
             written = kv.put(self.etcd.endpoint("m1"), f"key of {value}", value)
             kv.post(self.etcd.endpoint("m1"), "/v3/kv/compaction", {"revision": written.revision})
 
@@ -46,7 +46,7 @@ class Cluster:
         """Write so much that a member which does not run misses more than the others keep in their logs."""
         there = self.etcd.endpoint(next(each for each in MEMBERS if each != name))
         eventually(lambda: self.client.read(there).is_linearizable)  # it has a leader
-        with Kv(timeout_s=ANSWER_S) as kv:
+        with Kv(timeout_s=REQUEST_TIMEOUTS_S) as kv:
             for _ in range(30):
                 kv.post(there, "/v3/kv/put", {"key": "a2V5", "value": "dmFsdWU="})
 
@@ -69,7 +69,7 @@ class Cluster:
 
 
 @pytest.fixture(params=[version for version in V3 if version != "3.4"])
-def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[HashCheckedCluster]:
     release = tuple(map(int, TESTED[request.param].split(".")))
     flags = {name: value.replace("10m", "1s") for name, value in with_hash_check({}, release).items()}
     # A member that misses more entries than this gets a copy of the leader's database.
@@ -83,7 +83,7 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
         etcd.form(MEMBERS)
         timeout = timedelta(seconds=30)
         with EtcdClient(connect_timeout=timeout, read_timeout=timeout) as client:
-            cluster = Cluster(etcd, client)
+            cluster = HashCheckedCluster(etcd, client)
             eventually(lambda: all(status.is_linearizable for status in cluster.read().values()))
             yield cluster
     finally:
@@ -91,7 +91,7 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
 
 
 @pytest.mark.parametrize("is_leader", [False, True], ids=["follower", "leader"])
-def test_a_changed_byte_in_a_database_file_raises_an_alarm(cluster: Cluster, *, is_leader: bool) -> None:
+def test_a_changed_byte_in_a_database_file_raises_an_alarm(cluster: HashCheckedCluster, *, is_leader: bool) -> None:
     memory = ProcessMemory()
     assert not cluster.compare(memory)
     cluster.write_and_compact(VALUE)
@@ -114,7 +114,7 @@ def test_a_changed_byte_in_a_database_file_raises_an_alarm(cluster: Cluster, *, 
     assert not corrupt_voter_ids(record, statuses), "without the earlier comparison two members may be copies"
 
 
-def test_members_with_the_same_data_raise_no_alarm_when_they_die_and_return(cluster: Cluster) -> None:
+def test_members_with_the_same_data_raise_no_alarm_when_they_die_and_return(cluster: HashCheckedCluster) -> None:
     for name in MEMBERS:
         checks = cluster.count_checks()
         cluster.write_and_compact("value")

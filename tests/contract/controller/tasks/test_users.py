@@ -33,7 +33,7 @@ from etcd_aws_cluster.snapshot.mvcc import Database
 from etcd_aws_cluster.status.function import has_authentication
 from tests.builders import a_member, a_record, a_view
 from tests.support.pki import Pki, credentials
-from tests.support.real_etcd import ANSWER_S, TIMEOUT, V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import REQUEST_TIMEOUTS_S, TIMEOUT, V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 each_etcd = pytest.mark.parametrize("cluster", V3[1:], indirect=True)
@@ -47,7 +47,7 @@ class Died(BaseException):
     """Lambda has ended the controller."""
 
 
-class Cluster:
+class MemberWithUsers:
     """One member, and a controller that is started anew for each run."""
 
     def __init__(self, hosts, pki):
@@ -55,7 +55,7 @@ class Cluster:
         self.passwords = {"etcd-aws": "of the functions", "bank": "of the bank"}
         self.telemetry, self.root_certificates, self.pause = Mock(), 0, Pause()
         login = Login(lambda: User("etcd-aws", self.passwords["etcd-aws"]))
-        self.etcd = EtcdClient(connect_timeout=TIMEOUT, read_timeout=TIMEOUT, tls=pki.identity(), login=login)
+        self.etcd = EtcdClient(connect_timeout=TIMEOUT, read_timeout=TIMEOUT, tls=pki.controller_tls(), login=login)
         eventually(lambda: self.etcd.read(self.endpoint).is_linearizable)
 
     def view(self):
@@ -136,7 +136,7 @@ def cluster(request, tmp_path, monkeypatch):
         RealEtcd(binary, tmp_path, ["--bcrypt-cost=4", "--backend-batch-limit=1"], tls=pki.member_flags)
     ) as hosts:
         hosts.form(["a"])
-        cluster = Cluster(hosts, pki)
+        cluster = MemberWithUsers(hosts, pki)
         with cluster.etcd:
             yield cluster
 
@@ -398,7 +398,7 @@ def test_a_revoked_client_keeps_its_open_watch_the_member_list_leases_and_metric
 
     certificate = cluster.pki.files("client", Subject("shop"))
     ca = cluster.pki.directory / "ca.pem"
-    metrics = requests.get(f"{cluster.endpoint}/metrics", cert=certificate, verify=str(ca), timeout=ANSWER_S)
+    metrics = requests.get(f"{cluster.endpoint}/metrics", cert=certificate, verify=str(ca), timeout=REQUEST_TIMEOUTS_S)
     assert "etcd_server_has_leader 1" in metrics.text
 
 
@@ -485,6 +485,6 @@ def test_the_warning_covers_releases_that_read_beyond_a_prefix_with_an_empty_ran
 @each_etcd
 def test_a_snapshot_comes_over_grpc_with_tls_and_a_token(cluster):
     cluster.run()
-    cluster.etcd._grpc_tls, cluster.etcd.stream = cluster.pki.identity().separate_context, None
+    cluster.etcd._grpc_tls, cluster.etcd.stream = cluster.pki.controller_tls().separate_context, None
     with cluster.etcd.snapshot(cluster.endpoint) as blobs:
         assert b"etcd-aws-password" in SnapshotFile(blobs).read()

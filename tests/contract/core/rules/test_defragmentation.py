@@ -22,7 +22,7 @@ from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.repair.function import RefusedError, Repair
 from etcd_aws_cluster.runtime.defragmentation import with_metrics, with_recounted_size
 from lab.kv import Kv
-from tests.support.real_etcd import ANSWER_S, V3, RealEtcd, eventually, find_binary
+from tests.support.real_etcd import REQUEST_TIMEOUTS_S, V3, RealEtcd, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 MIB = 1024**2
@@ -100,7 +100,7 @@ def start(request, tmp_path):
             hosts = stack.enter_context(closing(RealEtcd(find_binary(request.param), tmp_path, [flag])))
             etcd = stack.enter_context(EtcdClient(connect_timeout=PATIENT, read_timeout=PATIENT))
             hosts.form(["a"])
-            return Member(hosts, etcd, stack.enter_context(Kv(timeout_s=ANSWER_S)))
+            return Member(hosts, etcd, stack.enter_context(Kv(timeout_s=REQUEST_TIMEOUTS_S)))
 
         yield started
 

@@ -25,7 +25,7 @@ NEW = replace(OLD, launch_template="lt-1:2")
 
 
 @dataclass
-class Cluster:
+class GuardedGroup:
     """Three members in service, of what was deployed last."""
 
     group: FakeGroup = field(default_factory=lambda: FakeGroup(FakeClock(), desired=3))
@@ -65,15 +65,15 @@ class Cluster:
 
 
 @pytest.fixture
-def cluster() -> Cluster:
-    return Cluster()
+def cluster() -> GuardedGroup:
+    return GuardedGroup()
 
 
-def test_a_healthy_cluster_takes_a_new_launch_template_and_another_size(cluster: Cluster) -> None:
+def test_a_healthy_cluster_takes_a_new_launch_template_and_another_size(cluster: GuardedGroup) -> None:
     assert cluster.refuses(replace(NEW, size=5)) == ""
 
 
-def test_a_size_that_was_set_by_hand_has_to_be_deployed_first(cluster: Cluster) -> None:
+def test_a_size_that_was_set_by_hand_has_to_be_deployed_first(cluster: GuardedGroup) -> None:
     cluster.group.desired = 5
     cluster.settle()
     refusal = cluster.refuses(replace(NEW, size=5))
@@ -84,14 +84,14 @@ def test_a_size_that_was_set_by_hand_has_to_be_deployed_first(cluster: Cluster) 
     assert cluster.refuses(replace(NEW, size=5), resized) == ""
 
 
-def test_a_deployment_during_a_pause_is_refused(cluster: Cluster) -> None:
+def test_a_deployment_during_a_pause_is_refused(cluster: GuardedGroup) -> None:
     cluster.store.parameters.now = time.time()
     cluster.store.parameters["pause"] = '{"until": "2999-01-01T00:00:00+00:00", "reason": "disk test"}'
     assert "end the pause with `etcd-aws resume etcd`" in cluster.refuses(NEW)
     assert cluster.refuses(OLD, NEW) == "", "a rollback"
 
 
-def test_while_the_signer_is_broken_only_a_release_with_the_same_settings_is_accepted(cluster: Cluster) -> None:
+def test_while_the_signer_is_broken_only_a_release_with_the_same_settings_is_accepted(cluster: GuardedGroup) -> None:
     cluster.signer_error = "etcd-signer-etcd failed: Unable to import module"
     old, new = (replace(each, settings=SECURE) for each in (OLD, NEW))
     release = replace(new, code="another.zip")
@@ -102,22 +102,22 @@ def test_while_the_signer_is_broken_only_a_release_with_the_same_settings_is_acc
     assert "instance refresh is in progress" in cluster.refuses(release, old)
 
 
-def test_the_first_step_to_https_needs_no_signer(cluster: Cluster) -> None:
+def test_the_first_step_to_https_needs_no_signer(cluster: GuardedGroup) -> None:
     cluster.signer_error = "there is no such function"
     assert cluster.refuses(replace(NEW, settings=replace(PLAIN, tls_transition="true"))) == ""
 
 
-def test_a_release_that_changes_only_the_functions_is_accepted_whatever_the_members_run(cluster: Cluster) -> None:
+def test_a_release_that_changes_only_the_functions_is_accepted_whatever_the_members_run(cluster: GuardedGroup) -> None:
     deployed = replace(OLD, launch_template="lt-2:1")
     assert cluster.refuses(replace(deployed, code="another.zip"), deployed) == ""
 
 
-def test_a_second_instance_refresh_is_refused(cluster: Cluster) -> None:
+def test_a_second_instance_refresh_is_refused(cluster: GuardedGroup) -> None:
     cluster.group.api.start_instance_refresh(AutoScalingGroupName="etcd", Preferences={})
     assert "instance refresh is in progress" in cluster.refuses(NEW)
 
 
-def test_an_instance_with_an_outdated_launch_template_has_to_be_replaced_first(cluster: Cluster) -> None:
+def test_an_instance_with_an_outdated_launch_template_has_to_be_replaced_first(cluster: GuardedGroup) -> None:
     on_standby = cluster.group.in_service()[0]
     cluster.group.api.enter_standby(
         AutoScalingGroupName="etcd", InstanceIds=[on_standby], ShouldDecrementDesiredCapacity=False
@@ -126,13 +126,13 @@ def test_an_instance_with_an_outdated_launch_template_has_to_be_replaced_first(c
     assert on_standby in cluster.refuses(replace(OLD, launch_template="lt-3:1"), replace(OLD, launch_template="lt-2:1"))
 
 
-def test_an_unresponsive_member_is_named(cluster: Cluster) -> None:
+def test_an_unresponsive_member_is_named(cluster: GuardedGroup) -> None:
     silent = cluster.group.in_service()[1]
     cluster.silent = {f"http://{cluster.group.instances[silent].private_ip}:2379"}
     assert f"The member on {silent} does not respond: connection refused" in cluster.refuses(NEW)
 
 
-def test_each_refusal_after_maintenance_on_standby_names_the_next_command(cluster: Cluster) -> None:
+def test_each_refusal_after_maintenance_on_standby_names_the_next_command(cluster: GuardedGroup) -> None:
     one = cluster.group.in_service()[0]
     cluster.group.enter_standby(one, is_replaced=True)
     cluster.settle()
@@ -174,13 +174,13 @@ def test_all_members_are_queried_while_a_zone_is_disrupted() -> None:
     assert sorted(asked) == [f"http://10.0.0.{n}:2379" for n in (4, 5, 6)]
 
 
-def test_settings_are_checked_first_then_health_then_versions(cluster: Cluster) -> None:
+def test_settings_are_checked_first_then_health_then_versions(cluster: GuardedGroup) -> None:
     assert "etcd:tls_transition=true first" in cluster.refuses(replace(NEW, settings=SECURE))
     skips = replace(NEW, settings=replace(PLAIN, etcd_version="3.7.0"))
     assert "one minor version at a time" in cluster.refuses(skips)
 
 
-def test_restoring_lost_clusters_requires_volumes_that_are_deleted_on_termination(cluster: Cluster) -> None:
+def test_restoring_lost_clusters_requires_volumes_that_are_deleted_on_termination(cluster: GuardedGroup) -> None:
     keeps = replace(OLD, settings=replace(PLAIN, data_volume_on_termination="keep"))
     restores = replace(NEW, settings=replace(PLAIN, restore_lost_cluster="true"))
     assert "data_volume_on_termination=delete first" in cluster.refuses(restores, keeps)
@@ -188,7 +188,7 @@ def test_restoring_lost_clusters_requires_volumes_that_are_deleted_on_terminatio
     assert not cluster.refuses(restores)
 
 
-def test_a_rollback_is_always_allowed(cluster: Cluster) -> None:
+def test_a_rollback_is_always_allowed(cluster: GuardedGroup) -> None:
     cluster.group.desired = 5
     cluster.group.api.start_instance_refresh(AutoScalingGroupName="etcd", Preferences={})
     cluster.silent = {f"http://{each.private_ip}:2379" for each in cluster.group.instances.values()}
@@ -197,7 +197,7 @@ def test_a_rollback_is_always_allowed(cluster: Cluster) -> None:
 
 @pytest.mark.parametrize("version", [1, 2, 3])
 def test_a_rollback_is_allowed_whatever_version_aws_gives_a_template_that_was_changed_in_place(
-    cluster: Cluster, version: int
+    cluster: GuardedGroup, version: int
 ) -> None:
     cluster.silent = {f"http://{each.private_ip}:2379" for each in cluster.group.instances.values()}
     assert cluster.refuses(replace(OLD, launch_template=f"lt-1:{version}"), NEW) == ""
@@ -270,7 +270,7 @@ def test_any_etcd_can_be_deployed_while_the_group_is_empty_and_has_no_data() -> 
     assert list(problems(with_etcd("3.6.17"), with_etcd("3.7.3"), world.group, world.store, _never_asked)) == []
 
 
-def test_another_name_is_refused_because_the_old_cluster_would_be_deleted(cluster: Cluster) -> None:
+def test_another_name_is_refused_because_the_old_cluster_would_be_deleted(cluster: GuardedGroup) -> None:
     orders, users = replace(OLD, cluster="orders"), replace(NEW, cluster="users")
     assert cluster.refuses(orders, users) == "", "a rollback, which finds the group of the old name"
     cluster.delete()
@@ -278,7 +278,7 @@ def test_another_name_is_refused_because_the_old_cluster_would_be_deleted(cluste
     assert cluster.refuses(orders, orders) == ""
 
 
-def test_the_name_of_a_group_that_exists_is_refused_for_a_new_stack(cluster: Cluster) -> None:
+def test_the_name_of_a_group_that_exists_is_refused_for_a_new_stack(cluster: GuardedGroup) -> None:
     assert "There is an Auto Scaling group of this name already" in refuse_taken_name(cluster.group)
     cluster.delete()
     assert refuse_taken_name(cluster.group) is None

@@ -338,6 +338,9 @@ def test_the_size_of_a_snapshot_that_will_not_be_restored_does_not_count(deploye
     assert refusal(deployed, new(quota_mib="64")) == ACCEPTED
 
 
+# Authentication
+
+
 def test_authentication_is_enabled_only_when_etcd_has_each_clients_user(deployed):
     assert "would lose access: shop-role." in refusal(deployed, with_auth("true"), with_auth("false"))
 
