@@ -1,6 +1,8 @@
-"""Builds views, one fact for each argument, and shows decisions.
+"""Builds the views that the planner decides on, and describes its decisions.
 
 Instance ``n`` has the ID ``i-0n`` and the address 10.0.0.n. Its member has the ID 10n in hex.
+
+tests/promises uses this module in each release too, so the names that it uses must stay.
 """
 
 from __future__ import annotations
@@ -43,15 +45,17 @@ NOW = 1_000_000.0
 CLUSTER = ClusterId(0xC1)
 ARN = "arn:aws:autoscaling:eu-west-1:123456789012:autoScalingGroup:11112222-aaaa:autoScalingGroupName/etcd"
 POLICY = Policy()
-_LEAD = 10**16
-"""No observation raises it."""
+_REVISION_LEAD = 10**16
+"""High enough that no observation makes the planner raise it."""
 
 
 def iid(n: int) -> InstanceId:
+    """Return the ID of instance ``n``."""
     return InstanceId(f"i-0{n}")
 
 
 def mid(n: int) -> MemberId:
+    """Return the ID of instance ``n``'s member."""
     return MemberId(0x100 + n)
 
 
@@ -68,6 +72,7 @@ def an_instance(
     age_s: float = 1000,
     is_healthy: bool = True,
 ) -> Instance:
+    """Return instance ``n`` in a lifecycle state. With ``address=None``, EC2 shows no address for it."""
     return Instance(
         instance_id=iid(n),
         lifecycle=Lifecycle.parse(state),
@@ -80,11 +85,16 @@ def an_instance(
 
 
 def a_member(n: int, *, learner: bool = False, started: bool = True, name: str | None = None, at: int = 0) -> Member:
+    """Return member ``n``, as etcd lists it. With ``at``, it has the address of that instance instead of its own."""
+    if name is None:
+        name = iid(n) if started else ""
+    address = ip(at or n)
+
     return Member(
         member_id=mid(n),
-        name=(iid(n) if started else "") if name is None else name,
-        peer_urls=(f"http://{ip(at or n)}:2380",),
-        client_urls=(f"http://{ip(at or n)}:2379",) if started else (),
+        name=name,
+        peer_urls=(f"http://{address}:2380",),
+        client_urls=(f"http://{address}:2379",) if started else (),
         is_learner=learner,
     )
 
@@ -92,6 +102,7 @@ def a_member(n: int, *, learner: bool = False, started: bool = True, name: str |
 def a_recorded(
     member: Member, *, instance: int | None = None, incarnation: str = "g1", since_s: float = 10
 ) -> RecordedMember:
+    """Return the record's entry for a member that was added ``since_s`` ago."""
     n = member.member_id - 0x100 if instance is None else instance
     return RecordedMember(
         instance=iid(n),
@@ -117,7 +128,10 @@ def a_record(
     unresponsive: Mapping[int, float] | None = None,
     leaving: Mapping[int, float] | None = None,
 ) -> ClusterRecord:
-    """``unresponsive`` and ``leaving`` map an instance's number to the age of its timer in seconds."""
+    """Return a record that lists these members.
+
+    ``unresponsive`` and ``leaving`` map an instance's number to the age of its timer in seconds.
+    """
     return ClusterRecord(
         generation=generation,
         group_arn=arn,
@@ -125,14 +139,21 @@ def a_record(
         state=RecordState(state),
         cluster_id=None if state == "new" else CLUSTER,
         created_at=int(NOW - age_s),
-        revision_lead=_LEAD,
-        members=tuple(a_recorded(m, since_s=member_age_s) for m in members),
-        unresponsive_since={iid(n): int(NOW - s) for n, s in (unresponsive or {}).items()},
-        leaving_since={iid(n): int(NOW - s) for n, s in (leaving or {}).items()},
+        revision_lead=_REVISION_LEAD,
+        members=tuple(a_recorded(member, since_s=member_age_s) for member in members),
+        unresponsive_since=_timers(unresponsive or {}),
+        leaving_since=_timers(leaving or {}),
     )
 
 
-def a_cohort_record(ns: Iterable[int], *, generation: int = 1, age_s: float = 1, state: str = "new") -> ClusterRecord:
+def _timers(ages_s: Mapping[int, float]) -> dict[InstanceId, int]:
+    return {iid(n): int(NOW - age_s) for n, age_s in ages_s.items()}
+
+
+def a_cohort_record(
+    numbers: Iterable[int], *, generation: int = 1, age_s: float = 1, state: str = "new"
+) -> ClusterRecord:
+    """Return the record of a cluster that is to form from these instances. Its members have no IDs yet."""
     return ClusterRecord(
         generation=generation,
         group_arn=ARN,
@@ -140,7 +161,7 @@ def a_cohort_record(ns: Iterable[int], *, generation: int = 1, age_s: float = 1,
         state=RecordState(state),
         cluster_id=None,
         created_at=int(NOW - age_s),
-        revision_lead=_LEAD,
+        revision_lead=_REVISION_LEAD,
         members=tuple(
             RecordedMember(
                 instance=iid(n),
@@ -153,7 +174,7 @@ def a_cohort_record(ns: Iterable[int], *, generation: int = 1, age_s: float = 1,
                 incarnation=f"g{generation}",
                 since=int(NOW - age_s),
             )
-            for n in ns
+            for n in numbers
         ),
     )
 
@@ -161,26 +182,31 @@ def a_cohort_record(ns: Iterable[int], *, generation: int = 1, age_s: float = 1,
 def statuses_of(
     members: Iterable[Member], *, silent: Iterable[int] = (), leader: int | None = 1, cluster: int = CLUSTER
 ) -> tuple[MemberStatus, ...]:
-    """Return what the members answer; without a majority of the voters no read is linearizable."""
-    listed = tuple(members)
-    dead = {mid(n) for n in silent}
-    voters = [m for m in listed if not m.is_learner]
-    alive = [m for m in voters if m.member_id not in dead and m.is_started]
-    quorum = len(alive) > len(voters) // 2
-    return tuple(
-        MemberStatus(
-            endpoint=m.peer_urls[0].replace("2380", "2379"),
+    """Return each member's status. The members in ``silent`` are unresponsive, and so are those that have not started.
+
+    Without a responsive majority of the voters, there is no leader and no read is linearizable.
+    """
+    members = tuple(members)
+    silent_ids = {mid(n) for n in silent}
+    responsive = [member for member in members if member.is_started and member.member_id not in silent_ids]
+    voters = [member for member in members if not member.is_learner]
+    has_quorum = sum(voter in responsive for voter in voters) > len(voters) // 2
+
+    def status_of(member: Member) -> MemberStatus:
+        endpoint = member.peer_urls[0].replace("2380", "2379")
+        if member not in responsive:
+            return MemberStatus(endpoint=endpoint, error="no answer")
+        return MemberStatus(
+            endpoint=endpoint,
             cluster_id=ClusterId(cluster),
-            member_id=m.member_id,
-            leader_id=mid(leader) if leader and quorum else None,
+            member_id=member.member_id,
+            leader_id=mid(leader) if leader and has_quorum else None,
             raft_index=10,
-            is_learner=m.is_learner,
-            members=listed if quorum and not m.is_learner else None,
+            is_learner=member.is_learner,
+            members=members if has_quorum and not member.is_learner else None,
         )
-        if m.member_id not in dead and m.is_started
-        else MemberStatus(endpoint=m.peer_urls[0].replace("2380", "2379"), error="no answer")
-        for m in listed
-    )
+
+    return tuple(status_of(member) for member in members)
 
 
 def a_view(
@@ -205,10 +231,29 @@ def a_view(
     run_age_s: float = 60,
     arn: str = ARN,
 ) -> View:
-    """Return the view of a settled cluster of three. Each argument changes one fact."""
-    listed = tuple(a_member(n) for n in (1, 2, 3)) if members is None else tuple(members)
-    kept = None if no_record else (record or a_record(listed))
-    plain = kept.initial_cluster() if kept and initial_cluster == "" else initial_cluster
+    """Return the view of a settled cluster of three. Each argument changes one fact.
+
+    The record and the statuses follow from ``members``, unless they are given. Numbers stand for instances.
+
+    ``error`` is why the record is unusable. ``initial_cluster`` is the published plain member list, which matches the
+    record by default. ``elsewhere`` has the EC2 states of instances that are not in the group. ``silent`` names the
+    unresponsive members, and ``completed`` the lifecycle actions that this run has completed.
+    """
+    if instances is None:
+        instances = [an_instance(n) for n in (1, 2, 3)]
+    if members is None:
+        members = [a_member(n) for n in (1, 2, 3)]
+    members = tuple(members)
+    if statuses is None:
+        statuses = statuses_of(members, silent=silent, leader=leader)
+
+    if no_record:
+        record = None
+    elif record is None:
+        record = a_record(members)
+    if record and initial_cluster == "":
+        initial_cluster = record.initial_cluster()
+
     return View(
         observed_at=NOW,
         run_age_s=run_age_s,
@@ -216,17 +261,17 @@ def a_view(
             arn=arn,
             desired=desired,
             is_deleting=deleting,
-            instances=tuple(an_instance(n) for n in (1, 2, 3)) if instances is None else tuple(instances),
-            elsewhere={iid(n): Ec2State(s) for n, s in (elsewhere or {}).items()},
+            instances=tuple(instances),
+            elsewhere={iid(n): Ec2State(state) for n, state in (elsewhere or {}).items()},
         ),
         stored=Stored(
-            record=kept if not error else None,
+            record=None if error else record,
             error=error,
-            initial_cluster=plain or None,
+            initial_cluster=initial_cluster or None,
             has_stale_write=has_stale_write,
         ),
-        statuses=statuses_of(listed, silent=silent, leader=leader) if statuses is None else tuple(statuses),
-        completed=frozenset((iid(n), t) for n, t in completed),
+        statuses=tuple(statuses),
+        completed=frozenset((iid(n), transition) for n, transition in completed),
         abandoned=frozenset(iid(n) for n in abandoned),
         transfer_failed=transfer_failed,
         hosts_up=frozenset(iid(n) for n in hosts_up),
@@ -234,58 +279,71 @@ def a_view(
 
 
 SAVING = int(NOW) - 30
-"""The number of an attempt to save the data before a group is empty."""
-LAST = FinalSnapshot(attempt=SAVING, key="last.db", version="v1", revision=9)
+"""The number of an attempt to take a final snapshot, which is the time at which it began."""
+FINAL_SNAPSHOT = FinalSnapshot(attempt=SAVING, key="last.db", version="v1", revision=9)
 
 
 def saving(
     view: View,
     *,
     attempt: int = SAVING,
-    last: FinalSnapshot | None = LAST,
-    stopped: Iterable[int] = (1, 2, 3),
+    final_snapshot: FinalSnapshot | None = FINAL_SNAPSHOT,
+    fenced: Iterable[int] = (1, 2, 3),
     revision: int = 9,
     resize_request: Restore | None = None,
     discard_until: float = 0,
-    asked: bool = False,
+    is_requested: bool = False,
 ) -> View:
-    """The same view during a scale to zero. By default the final snapshot is already stored."""
-    members = {mid(n) for n in stopped}
-    alarms = frozenset({write_fence(SAVING)})
+    """Return the same view during an attempt to take a final snapshot. By default, the snapshot is already stored.
+
+    ``final_snapshot`` is the backup function's report, and ``fenced`` names the members that report the write fence.
+    ``is_requested`` means that this run has called the backup function.
+    """
     record = view.stored.record
-    return replace(
-        view,
-        stored=replace(
-            view.stored,
-            record=replace(record, snapshot_attempt=attempt) if record else None,
-            final_snapshot=last,
-            resize_request=resize_request,
-            discard_until=discard_until,
-        ),
-        statuses=tuple(
-            replace(s, revision=revision, alarms=alarms if s.member_id in members else frozenset())
-            for s in view.statuses
-        ),
-        requested_attempt=attempt if asked else 0,
+    if record:
+        record = replace(record, snapshot_attempt=attempt)
+    stored = replace(
+        view.stored,
+        record=record,
+        final_snapshot=final_snapshot,
+        resize_request=resize_request,
+        discard_until=discard_until,
     )
+
+    fenced_ids = {mid(n) for n in fenced}
+    statuses = []
+    for status in view.statuses:
+        alarms = {write_fence(SAVING)} if status.member_id in fenced_ids else set()
+        statuses.append(replace(status, revision=revision, alarms=frozenset(alarms)))
+
+    requested_attempt = attempt if is_requested else 0
+    return replace(view, stored=stored, statuses=tuple(statuses), requested_attempt=requested_attempt)
 
 
 def decide(view: View, policy: Policy = POLICY) -> str:
     """Plan, have the second check confirm an action, and return the whole decision in one line.
 
-    "(soon)" means that the run goes on and observes again.
+    "(soon)" means that the run continues and observes again.
     URLs are short: ``http://10.0.0.3:2380`` is ``peer-3``, and ``http://10.0.0.3:2379`` is ``client-3``.
     """
     decision = plan(view, policy)
     if isinstance(decision, Act):
         check(view, decision.action)
         check_against_diagram(view, decision.action)
-    what = _describe_action(decision.action) if isinstance(decision, Act) else type(decision).__name__
-    soon = " (soon)" if PollIntervals().after(view, policy, decision) else ""
-    text = f"{what}: {decision.reason.name} {decision.detail}".strip() + soon
-    for long, short in ((":2380", "peer"), (":2379", "client")):
-        text = re.sub(rf"http://10\.0\.0\.(\d+){long}", rf"{short}-\1", text)
-    return re.sub(r"arn:\S*:(\d{8})-aaaa\S*", r"group \1", text)
+        outcome = _describe_action(decision.action)
+    else:
+        outcome = type(decision).__name__
+
+    line = f"{outcome}: {decision.reason.name} {decision.detail}".strip()
+    if PollIntervals().after(view, policy, decision):
+        line += " (soon)"
+    return _shorten(line)
+
+
+def _shorten(line: str) -> str:
+    line = re.sub(r"http://10\.0\.0\.(\d+):2380", r"peer-\1", line)
+    line = re.sub(r"http://10\.0\.0\.(\d+):2379", r"client-\1", line)
+    return re.sub(r"arn:\S*:(\d{8})-aaaa\S*", r"group \1", line)
 
 
 def _describe_action(action: Action) -> str:
@@ -308,15 +366,26 @@ def _describe_value(value: object) -> str:
 
 
 def _describe_record(record: ClusterRecord) -> str:
-    members = (
-        f"{m.instance or 'unknown'}{' learner' * m.is_learner}{' unstarted' * (not m.is_started)}"
-        for m in record.members
-    )
-    timers = {"unresponsive": record.unresponsive_since, "leaving": record.leaving_since}
-    waits = (
-        f"{i} {what} for {NOW - since:.0f} s" for what, all_since in timers.items() for i, since in all_since.items()
-    )
-    attempts = {"saving": record.snapshot_attempt, "resuming": record.unfencing_attempt}
-    notes = [f"{what} {attempt - NOW:+.0f} s" for what, attempt in attempts.items() if attempt]
-    notes += [f"restores {record.next_snapshot.key} {record.next_snapshot.version}"] if record.next_snapshot else []
-    return "; ".join([f"{record.state.value}: {', '.join(members)}", *waits, *notes])
+    members = ", ".join(_describe_member(member) for member in record.members)
+    parts = [f"{record.state.value}: {members}"]
+
+    for state, timers in (("unresponsive", record.unresponsive_since), ("leaving", record.leaving_since)):
+        for instance_id, since in timers.items():
+            parts.append(f"{instance_id} {state} for {NOW - since:.0f} s")
+
+    if record.snapshot_attempt:
+        parts.append(f"saving {record.snapshot_attempt - NOW:+.0f} s")
+    if record.unfencing_attempt:
+        parts.append(f"resuming {record.unfencing_attempt - NOW:+.0f} s")
+    if record.next_snapshot:
+        parts.append(f"restores {record.next_snapshot.key} {record.next_snapshot.version}")
+    return "; ".join(parts)
+
+
+def _describe_member(member: RecordedMember) -> str:
+    words = [member.instance or "unknown"]
+    if member.is_learner:
+        words.append("learner")
+    if not member.is_started:
+        words.append("unstarted")
+    return " ".join(words)

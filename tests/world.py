@@ -1,8 +1,13 @@
 """Runs the shipped controller with fakes: an Auto Scaling group, hosts with agents and etcd, Parameter Store and time.
 
-world = World(desired=3)
-world.live(minutes=5)
-assert world.voters() == world.in_service()
+A test changes the world, lets time pass, and checks the result::
+
+    world = formed()
+    world.group.lose(world.leader())
+    world.live(minutes=5)
+    assert world.is_as_desired()
+
+tests/promises uses this module in each release too, so the names that it uses must stay.
 """
 
 from __future__ import annotations
@@ -39,7 +44,7 @@ from etcd_aws_cluster.core.metrics import CertificateEnds
 from etcd_aws_cluster.core.observation.view import View
 from etcd_aws_cluster.core.polling import PollIntervals
 from etcd_aws_cluster.core.rules.actions import Action
-from etcd_aws_cluster.core.stored.record import ClusterRecord, FinalSnapshot, RecordedMember
+from etcd_aws_cluster.core.stored.record import ClusterRecord, FinalSnapshot
 from etcd_aws_cluster.core.stored.stage import has_cluster, is_forming, is_retired, stage_of
 from etcd_aws_cluster.runtime.process_memory import ProcessMemory
 from etcd_aws_cluster.runtime.telemetry import Telemetry
@@ -59,20 +64,19 @@ T = TypeVar("T")
 
 
 class InlineExecutor(Executor):
-    """Does at once what it is given. These members answer at once: threads would only cost time and mix the order."""
+    """Runs each task in the calling thread. The fakes never block, so threads would only make the order random."""
 
     def __init__(self, max_workers: int) -> None:
         pass
 
     def submit(self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
-        """Return the answer."""
-        done = Future[T]()
-        done.set_result(fn(*args, **kwargs))
-        return done
+        future = Future[T]()
+        future.set_result(fn(*args, **kwargs))
+        return future
 
 
 class RecordingTelemetry(Telemetry):
-    """Remembers what is logged and measured."""
+    """Keeps the log entries and metrics in memory."""
 
     def __init__(self) -> None:
         self.decisions: list[str] = []
@@ -101,36 +105,40 @@ class RecordingTelemetry(Telemetry):
 
 
 class FakeBackups:
-    """The port SnapshotRequests: the shipped function, without S3.
+    """Implements the port SnapshotRequests with the shipped code for final snapshots, but without S3.
 
     Attributes:
-        failures: What becomes of the next snapshots: an error, or None for a request that gets lost.
-        stored: What was in etcd, by the version of the snapshot.
-        newest: When the last hourly snapshot was taken, and its version.
-        sides: The keys of the snapshots that the controller has requested, and the members' endpoints.
-        verification_failures: What the next verifications of stored snapshots raise.
+        failures: How the next snapshots fail: with this error, or with None if the request is lost.
+        stored: The data in each snapshot, by the snapshot's version.
+        newest: The time and the version of the newest hourly snapshot.
+        requested_snapshots: The S3 key and the member's endpoint of each snapshot that the controller has requested.
+        verification_failures: The errors that the next verifications raise.
         deleted: The versions that are no longer in the bucket.
+        on_stored: Is called with each snapshot that ``take`` has stored.
     """
 
     def __init__(self, store: FakeStore, etcd: FakeEtcd) -> None:
-        self._store, self._etcd = store, etcd
+        self._store = store
+        self._etcd = etcd
         self.newest: tuple[float, str] | None = None
         self.failures: list[Exception | None] = []
         self.stored: dict[str, frozenset[str]] = {}
         self.verification_failures: list[BaseException] = []
         self.deleted: set[str] = set()
-        self.sides: list[tuple[str, str]] = []
+        self.requested_snapshots: list[tuple[str, str]] = []
         self.on_stored: Callable[[Mapping[str, Any]], None] = lambda _: None
 
     def request_final(self) -> None:
-        """Take the snapshot at once."""
-        if self.failures[:1] == [None]:
+        """Take the final snapshot before returning, although the real function works in the background."""
+        is_request_lost = self.failures and self.failures[0] is None
+        if is_request_lost:
             del self.failures[0]
             return
-        # Lambda's repetition after a crash is not simulated, so the time does not matter.
-        report_final(self._store, self._find, lambda _, version: version not in self.deleted, now=0)
 
-    def _find(self, record: ClusterRecord, on_unverified: OnUnverified) -> FinalSnapshot:
+        # Lambda's retry after a crash is not simulated, so the time does not matter.
+        report_final(self._store, self._save, lambda _, version: version not in self.deleted, now=0)
+
+    def _save(self, record: ClusterRecord, on_unverified: OnUnverified) -> FinalSnapshot:
         saving = stage_of(record)
         if saving.purpose is Purpose.LOST_CLUSTER:
             if self.newest is None:
@@ -139,17 +147,19 @@ class FakeBackups:
             return FinalSnapshot(attempt=saving.attempt, key="hourly.db", version=version, taken_at=int(taken_at))
 
         storage = Storage(
-            take_unverified=lambda member, **_: self._take_side("replaced.db", member),
-            take_verified=lambda member, key: (self._take_side(key, member), ()),
+            take_unverified=lambda member, **_: self._take_requested("replaced.db", member),
+            take_verified=lambda member, key: (self._take_requested(key, member), ()),
             verify=self._verify,
         )
-        voters = {endpoint_of(m.peer_urls[0]): m.instance for m in record.members if not m.is_learner}
+        voters = {
+            endpoint_of(member.peer_urls[0]): member.instance for member in record.members if not member.is_learner
+        }
         return Saver(
             stage=saving, record=record, etcd=self._etcd, voters=voters, storage=storage, on_unverified=on_unverified
         ).save()
 
-    def _take_side(self, key: str, member: MemberStatus) -> Mapping[str, Any]:
-        self.sides.append((key, member.endpoint))
+    def _take_requested(self, key: str, member: MemberStatus) -> Mapping[str, Any]:
+        self.requested_snapshots.append((key, member.endpoint))
         return self.take(member, key)
 
     def _verify(self, _snapshot: Mapping[str, Any]) -> Sequence[str]:
@@ -158,19 +168,22 @@ class FakeBackups:
         return ()
 
     def take(self, member: MemberStatus, key: str = "last.db") -> dict[str, Any]:
-        """Store a snapshot of a member, unless that is to fail. Each has a time of its own."""
+        """Store a snapshot of a member, or raise the next of ``failures``. Each snapshot has a later time."""
         if self.failures and (error := self.failures.pop(0)):
             raise error
-        data = next(c.data for c in self._etcd.clusters if c.cluster_id == member.cluster_id)
-        snapshot = {"key": key, "version": self._keep(data), "time": as_time(10**9 + len(self.stored)), "bytes": 1}
+
+        data = next(cluster.data for cluster in self._etcd.clusters if cluster.cluster_id == member.cluster_id)
+        version = self._store_version(data)
+        snapshot = {"key": key, "version": version, "time": as_time(10**9 + len(self.stored)), "bytes": 1}
         self.on_stored(snapshot)
         return snapshot
 
     def take_hourly(self, now: float) -> None:
-        """Take a snapshot of the last cluster, as the schedule does."""
-        self.newest = now, self._keep(self._etcd.clusters[-1].data)
+        """Take a snapshot of the newest cluster, as the schedule does."""
+        version = self._store_version(self._etcd.clusters[-1].data)
+        self.newest = (now, version)
 
-    def _keep(self, data: frozenset[str]) -> str:
+    def _store_version(self, data: frozenset[str]) -> str:
         version = f"v{len(self.stored) + 1}"
         self.stored[version] = data
         return version
@@ -190,13 +203,13 @@ class Flapping(NamedTuple):
 
 
 class World:
-    """The fakes, and checks that must succeed at any time.
+    """A simulated stack. After each run of the controller, it checks the safety rules.
 
     Attributes:
-        written: What clients have written, and etcd has acknowledged.
+        written: The writes that etcd has acknowledged.
         boots: Whether a host boots and starts its agent. It does by default.
-        flapping: The members that keep crashing. Delete an entry to end that.
-        background_tasks: Those of the controller.
+        flapping: The members that keep crashing. Delete an entry to stop the crashes.
+        background_tasks: The controller's background tasks.
         certificates: When the controller's certificates expire.
     """
 
@@ -224,7 +237,7 @@ class World:
 
     def run(self, *, run_s: float = RUN_S) -> RunReport | None:
         """Run the controller once. Return None if AWS calls fail."""
-        end = self.clock.monotonic() + run_s
+        deadline = self.clock.monotonic() + run_s
         reconciler = Reconciler(
             members=self.etcd,
             group=self.group,
@@ -245,14 +258,14 @@ class World:
                 patch.object(reconcile, "ThreadPoolExecutor", InlineExecutor),
                 patch.object(ClusterRecord, "from_json", parse_record),
             ):
-                return reconciler.run(lambda: end - self.clock.monotonic())
+                return reconciler.run(lambda: deadline - self.clock.monotonic())
         except AwsError:
             return None
         finally:
             self.check_promises()
 
     def live(self, *, minutes: int) -> None:
-        """Let time pass, with one run of the controller each minute, and a compaction every other one."""
+        """Let time pass. The controller runs each minute, and etcd compacts its history every second minute."""
         for minute in range(minutes):
             self._let_aws_act()
             self.let_hosts_act()
@@ -263,13 +276,13 @@ class World:
             self.clock.advance(timedelta(seconds=60))
 
     def pause(self, *, minutes: int) -> None:
-        """Have an operator pause the controller from now on, as ``etcd-aws pause`` does; 0 minutes end a pause."""
+        """Pause the controller, as ``etcd-aws pause`` does. A pause of 0 minutes ends an earlier pause."""
         self.store.parameters.now = self.clock.now()
         until = datetime.fromtimestamp(self.clock.now() + minutes * 60, UTC)
         self.store.parameters["pause"] = json.dumps({"until": until.isoformat(), "reason": "disk test"})
 
     def stop_for_good(self, instance_id: InstanceId) -> None:
-        """End the etcd of an instance, which never starts again. EC2 finds nothing wrong with the instance."""
+        """Stop etcd on an instance, and never start it again. The instance still passes EC2's status checks."""
         self.boots[instance_id] = False
         self.etcd.stop(instance_id)
 
@@ -287,37 +300,47 @@ class World:
         HashCheck(self.etcd, self.process_memory).compare(view, metrics)
 
     def damage(self, instance_id: InstanceId, *, is_found: bool = True) -> None:
-        """Change a byte in the database of a member, which etcd finds at once or later."""
-        self.etcd.processes[instance_id].damage = 1 + max(p.damage for p in self.etcd.processes.values())
+        """Corrupt a member's database, in a way that differs from all other members' corruption.
+
+        Args:
+            is_found: Whether etcd detects the corruption at once. Otherwise, call ``find_damage`` later.
+        """
+        self.etcd.processes[instance_id].damage = 1 + max(process.damage for process in self.etcd.processes.values())
         if is_found:
             self.find_damage()
 
     def find_damage(self) -> None:
-        """Have etcd find that the data of its members differ."""
+        """Raise the alarm with which etcd reports that the members' data differ."""
         self.etcd.alarms.add(EtcdAlarm(MemberId(0), "CORRUPT"))
 
     def _let_aws_act(self) -> None:
         """Let AWS act, and make sure that no hook reaches its timeout (INV-8)."""
-        launching, leaving = self.group.held(Transition.LAUNCHING), self.group.held(Transition.TERMINATING)
+        launching = set(self.group.held(Transition.LAUNCHING))
+        leaving = set(self.group.held(Transition.TERMINATING))
         is_too_large = len(launching) + len(self.group.in_service()) > self.group.desired
+
         self.group.advance()
-        still = set(self.group.held(Transition.LAUNCHING)) | set(self.group.held(Transition.TERMINATING))
-        assert set(leaving) <= still, "INV-8: the hook of a leaving instance ran out"
-        ended = set(launching) & set(self.group.held(Transition.TERMINATING))
-        assert is_too_large or not ended, "INV-8: the hook of a launching instance ran out"
+
+        now_launching = set(self.group.held(Transition.LAUNCHING))
+        now_leaving = set(self.group.held(Transition.TERMINATING))
+        assert leaving <= now_launching | now_leaving, "INV-8: the hook of a leaving instance ran out"
+        abandoned = launching & now_leaving
+        assert is_too_large or not abandoned, "INV-8: the hook of a launching instance ran out"
 
     def let_hosts_act(self) -> None:
         """Let the agent and etcd on each host act."""
         record = self.store.record
         for instance in self.group.instances.values():
-            process = self.etcd.processes.get(instance.instance_id)
+            instance_id = instance.instance_id
+            process = self.etcd.processes.get(instance_id)
+            is_running = process and process.is_running
             if not instance.is_up:
-                if process and process.is_running:
-                    self.etcd.stop(instance.instance_id)
-            elif process and instance.instance_id in self.flapping:
-                self._let_flap(process, self.flapping[instance.instance_id])
-            elif self.boots.get(instance.instance_id, True) and not (process and process.is_running):
-                self.boot(instance.instance_id, record)
+                if is_running:
+                    self.etcd.stop(instance_id)
+            elif process and instance_id in self.flapping:
+                self._let_flap(process, self.flapping[instance_id])
+            elif self.boots.get(instance_id, True) and not is_running:
+                self.boot(instance_id, record)
 
     def _let_flap(self, process: FakeEtcdProcess, flapping: Flapping) -> None:
         started_at = flapping.last_start(self.clock.now())
@@ -329,28 +352,35 @@ class World:
 
     def boot(self, instance_id: InstanceId, record: ClusterRecord | None) -> None:
         """Start etcd on a host, if the record lists it."""
-        mine = _entry(record, instance_id)
-        if record is None or mine is None or is_retired(record):
+        if record is None:
             return
+        entry = next((member for member in record.members if member.instance == instance_id), None)
+        if entry is None or is_retired(record):
+            return
+
         if is_forming(record):
-            urls = {str(m.instance): m.peer_urls[0] for m in record.members}
-            self.etcd.start_new(instance_id, urls, token=record.token)
-            if record.next_snapshot:
-                self.etcd.cluster_of(instance_id).data |= self.backups.stored.get(
-                    record.next_snapshot.version, frozenset()
-                )
+            self._start_initial_member(instance_id, record)
         else:
-            self.etcd.start(instance_id, mine.peer_urls[0])
+            self.etcd.start(instance_id, entry.peer_urls[0])
+
+    def _start_initial_member(self, instance_id: InstanceId, record: ClusterRecord) -> None:
+        peer_urls = {str(member.instance): member.peer_urls[0] for member in record.members}
+        self.etcd.start_new(instance_id, peer_urls, token=record.token)
+
+        if record.next_snapshot:
+            restored_data = self.backups.stored.get(record.next_snapshot.version, frozenset())
+            self.etcd.cluster_of(instance_id).data |= restored_data
 
     def write(self) -> bool:
-        """Have a client write something, and return whether etcd has acknowledged it."""
-        text = f"{self.clock.now()}, {len(self.written)}"
-        is_written = self.etcd.write(text)
-        self.written |= {text} if is_written else set()
-        return is_written
+        """Have a client write a new value, and return whether etcd has acknowledged the write."""
+        value = f"{self.clock.now()}, {len(self.written)}"
+        is_acknowledged = self.etcd.write(value)
+        if is_acknowledged:
+            self.written.add(value)
+        return is_acknowledged
 
     def data(self) -> set[str]:
-        """Return what is in etcd."""
+        """Return the writes that the newest cluster has."""
         return set(self.etcd.clusters[-1].data)
 
     def cluster(self) -> RaftCluster:
@@ -360,7 +390,7 @@ class World:
 
     def voters(self) -> set[str]:
         """Return the names of the voters."""
-        return {v.name for v in self.cluster().voters}
+        return {voter.name for voter in self.cluster().voters}
 
     def leader(self) -> InstanceId:
         """Return the leader's instance."""
@@ -369,7 +399,7 @@ class World:
         return InstanceId(cluster.members[cluster.leader_id].name)
 
     def followers(self) -> list[InstanceId]:
-        """Return the instances of the other voters."""
+        """Return the instances of the voters that do not lead."""
         return sorted(InstanceId(voter.name) for voter in self.etcd.clusters[-1].voters if voter.name != self.leader())
 
     def endpoint(self, instance_id: InstanceId) -> str:
@@ -390,12 +420,14 @@ class World:
         return len(self.in_service()) == self.group.desired and self.voters() == self.in_service()
 
     def check_promises(self) -> None:
-        """Check the safety rules that can be seen from outside."""
+        """Check the safety rules that show in the state of etcd and of the group."""
         generations = len(self.store.claims)
         assert len(self.etcd.clusters) <= max(generations, 1), "INV-1: more clusters than generations"
+
         for cluster in self.etcd.clusters:
-            assert sum(m.is_learner for m in cluster.members.values()) <= 1, "INV-3"
+            assert sum(member.is_learner for member in cluster.members.values()) <= 1, "INV-3"
             assert cluster.voters, "INV-4"
+
         for instance_id, transition, result in self.group.completed:
             if transition is Transition.TERMINATING and result is Result.CONTINUE:
                 self._check_released(instance_id)
@@ -404,11 +436,19 @@ class World:
         record = self.store.record
         if not has_cluster(record):
             return
-        clusters = (c for c in self.etcd.clusters if c.cluster_id == record.cluster_id)
-        listed = {m.member_id: m for c in clusters for m in c.members.values()}
-        names = {m.name for m in listed.values()} | {m.instance for m in record.members if m.member_id in listed}
-        came_back = {*self.group.held(Transition.LAUNCHING), *self.group.in_service()}  # with a new root volume
-        assert instance_id not in names - came_back, f"INV-5: {instance_id} was terminated as a member"
+
+        members = {
+            member.member_id: member
+            for cluster in self.etcd.clusters
+            if cluster.cluster_id == record.cluster_id
+            for member in cluster.members.values()
+        }
+        member_instances = {member.name for member in members.values()}
+        member_instances |= {entry.instance for entry in record.members if entry.member_id in members}
+
+        # An instance that gets a new root volume passes the terminate hook, and then joins again.
+        staying = {*self.group.held(Transition.LAUNCHING), *self.group.in_service()}
+        assert instance_id not in member_instances - staying, f"INV-5: {instance_id} was terminated as a member"
 
 
 def _check_with_diagram(check: Callable[[View, Action], None], view: View, action: Action) -> None:
@@ -416,13 +456,9 @@ def _check_with_diagram(check: Callable[[View, Action], None], view: View, actio
     check_against_diagram(view, action)
 
 
-def _entry(record: ClusterRecord | None, instance_id: InstanceId) -> RecordedMember | None:
-    return next((m for m in record.members if m.instance == instance_id), None) if record else None
-
-
-def formed(desired: int = 3, **facts: Any) -> World:
-    """Return a world with a cluster of the desired size."""
-    world = World(desired=desired, **facts)
+def formed(desired: int = 3, **options: Any) -> World:
+    """Return a world in which a cluster of the desired size has formed."""
+    world = World(desired=desired, **options)
     world.live(minutes=3)
     assert world.is_as_desired()
     return world

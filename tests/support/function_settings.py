@@ -15,6 +15,6 @@ REQUIRED = {
 }
 
 
-def read(**more: object) -> FunctionSettings:
-    """The settings from JSON, with what must be there."""
-    return FunctionSettings.from_environment({"SETTINGS": json.dumps(REQUIRED | more)})
+def read(**changes: object) -> FunctionSettings:
+    """Return a function's settings, parsed from the required keys and these changes."""
+    return FunctionSettings.from_environment({"SETTINGS": json.dumps(REQUIRED | changes)})

@@ -1,4 +1,4 @@
-"""What an operator does to a ``World``: scale it, discard its data, and request a restore."""
+"""What an operator does to a ``World``, such as a stop or a restore, and the faults that can delay these operations."""
 
 from __future__ import annotations
 
@@ -16,50 +16,59 @@ from etcd_aws_cluster.core.rules.restoring import forming_generation
 from etcd_aws_cluster.core.stored.record import ClusterRecord
 from tests.world import World, formed
 
-_ids = itertools.count(1)
+_request_ids = itertools.count(1)
 
 
-def ask(world: World, text: str = '{"key": "hourly.db", "version": "v7"}') -> int:
-    """Write a request now, as ``etcd-aws restore`` does, and return its time."""
+def ask(world: World, request: str = '{"key": "hourly.db", "version": "v7"}') -> int:
+    """Write the request of a command that restores by resizing the group, and return its time."""
     world.store.parameters.now = world.clock.now()
-    world.store.parameters["restore"] = text
+    world.store.parameters["restore"] = request
     return int(world.clock.now())
 
 
 def with_data(size: int = 3, *, policy: Policy | None = None) -> World:
-    """Return a cluster to which a client writes all the time."""
+    """Return a world with a cluster to which a client writes whenever time passes."""
     world = formed(size, policy=policy)
     let_hosts_act = world.clock.on_advance
 
-    def act() -> None:
+    def act_and_write() -> None:
         let_hosts_act()
         world.write()
 
-    world.clock.on_advance = act
+    world.clock.on_advance = act_and_write
     assert world.write()
     return world
 
 
+def compared(size: int = 3) -> World:
+    """Return a world with a cluster whose members have compared their data."""
+    world = formed(size)
+    world.live(minutes=4)
+    assert world.store.record
+    assert len(world.store.record.matching_lineages) == size
+    return world
+
+
 def scale(world: World, desired: int, *, minutes: int = 5) -> None:
-    """Set the size, and let time pass."""
+    """Set the group's desired capacity, and let time pass."""
     world.group.desired = desired
     world.live(minutes=minutes)
 
 
 def running(world: World) -> int:
-    """Return how many hosts run."""
+    """Return how many instances are running."""
     return sum(instance.is_up for instance in world.group.instances.values())
 
 
 def discard(world: World, *, minutes: int = 30) -> None:
-    """Say that the data is not needed."""
+    """Allow the cluster to stop without a final snapshot during the next minutes."""
     until = datetime.fromtimestamp(world.clock.now(), UTC) + timedelta(minutes=minutes)
     world.store.parameters.now = world.clock.now()
     world.store.parameters["discard"] = f'{{"until": "{until.isoformat()}"}}'
 
 
 def has_all_data(world: World) -> bool:
-    """Whether the cluster has its size, everything that was ever acknowledged, and accepts writes."""
+    """Whether the cluster has its desired size, has every acknowledged write, and accepts writes."""
     is_complete = len(world.in_service()) == world.group.desired and world.data() == world.written
     return is_complete and world.write()
 
@@ -69,26 +78,29 @@ def stored_record(world):
 
 
 def prepare(world, version="backup", **changes):
-    """Return the request for the cluster as it is now, when the command asks its question."""
+    """Return the request that ``etcd-aws restore`` would ask the operator to confirm now."""
+    record = stored_record(world)
     request = RestoreRequest(
-        id=f"{next(_ids):x}",
+        id=f"{next(_request_ids):x}",
         key="manual.db",
         version=version,
         max_revision=5,
         group_arn=world.group.read(()).arn,
-        replaces_generation=stored_record(world).formed_generation,
-        forming_generation=forming_generation(stored_record(world), world.group.desired),
+        replaces_generation=record.formed_generation,
+        forming_generation=forming_generation(record, world.group.desired),
     )
     return replace(request, **changes)
 
 
 def submit(world, request):
+    """Write a restore request for the controller, and return it."""
     world.store.parameters.now = world.clock.now()
     world.store.parameters["restore-request"] = request.to_json()
     return request
 
 
 def request_restore(world, version="backup", **changes):
+    """Request a restore of this version of a snapshot, and return the request."""
     return submit(world, prepare(world, version, **changes))
 
 
@@ -107,6 +119,7 @@ def fail_backup_calls(world, *, count, code="ServiceException"):
 
 
 def keep_new_hosts_from_booting(world):
+    """Let no instance after the first three start etcd."""
     for number in range(4, 40):
         world.boots[f"i-{number:04}"] = False
 
@@ -135,7 +148,7 @@ def report_suspended_launches(world):
 
 
 def keep_shutting_down(world, instance_ids):
-    """Have these instances stay ``shutting-down`` once they are terminated. Clear the returned set to end that."""
+    """Have these instances stay ``shutting-down`` once they are terminated. Clear the returned set to free them."""
     stuck = set(instance_ids)
 
     def delay_s(instance):

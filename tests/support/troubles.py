@@ -1,7 +1,8 @@
-"""Makes the members of a ``World`` report trouble."""
+"""Faults for a ``World``: wrong statuses, launches that fail, and a full database."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import timedelta
@@ -18,13 +19,20 @@ REVISION = 100
 
 
 def endpoint(world: World, instance_id: InstanceId) -> str:
+    """Return the client URL of an instance. Unlike ``World.endpoint``, this works before etcd has started."""
     return f"http://{world.group.instances[instance_id].private_ip}:2379"
 
 
-def answer(world: World, instance_id: InstanceId, changed: Callable[[MemberStatus], MemberStatus]) -> None:
-    """Have one member answer something else than it would."""
-    read, there = world.etcd.read, endpoint(world, instance_id)
-    world.etcd.read = lambda endpoint: changed(read(endpoint)) if endpoint == there else read(endpoint)  # type: ignore[method-assign]
+def answer(world: World, instance_id: InstanceId, change: Callable[[MemberStatus], MemberStatus]) -> None:
+    """Pass each status of one member through ``change`` before the controller sees it."""
+    original_read = world.etcd.read
+    changed_endpoint = endpoint(world, instance_id)
+
+    def read_changed(endpoint: str) -> MemberStatus:
+        status = original_read(endpoint)
+        return change(status) if endpoint == changed_endpoint else status
+
+    world.etcd.read = read_changed
 
 
 def poll_every(monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
@@ -46,53 +54,73 @@ def refuse_launches(world, *, quota=0):
 
 
 class Full:
-    """A cluster with NOSPACE. As in a full etcd, freed pages count as used until they are recounted."""
+    """A cluster with the alarm NOSPACE. As in a full etcd, freed pages count as used until they are recounted.
+
+    Attributes:
+        percent: The size of each member's database file, in percent of the quota.
+        live_percent: The size that a defragmentation would leave, in percent of the quota.
+        memory: More fields of each member's metrics.
+        defragmented: The IDs of the members that were defragmented, in that order.
+        recounted: The endpoints of the members that have recounted their free pages since the last compaction.
+    """
 
     def __init__(self, percent=(100, 100, 100)):
-        self.world = world = formed()
-        self.percent = dict(zip(world.cluster().members, percent, strict=True))
-        self.live_percent, self.compactions, self.compact_revision = 100, 0, -1
+        self.world = formed()
+        self.percent = dict(zip(self.world.cluster().members, percent, strict=True))
+        self.live_percent = 100
+        self.compactions = 0
+        self.compact_revision = -1
         self.keys = 1_000_000
         self.memory = {}
-        self.defragmented, self.recounted = [], []
+        self.defragmented = []
+        self.recounted = []
+
+        etcd = self.world.etcd
         self.alarm = EtcdAlarm(next(iter(self.percent)), "NOSPACE")
-        world.etcd.alarms.add(self.alarm)
-        read, read_metrics = world.etcd.read, world.etcd.read_metrics
+        etcd.alarms.add(self.alarm)
 
-        def sized(endpoint):
-            status = read(endpoint)
-            file_percent = self.percent.get(status.member_id, 0)
-            used_percent = min(file_percent, self.live_percent) if endpoint in self.recounted else file_percent
-            size, used = (-(-world.etcd.quota_bytes * share // 100) for share in (file_percent, used_percent))
-            return replace(status, database_bytes=size or None, used_bytes=used or None, revision=REVISION)
+        self._original_read = etcd.read
+        self._original_read_metrics = etcd.read_metrics
+        etcd.read = self._read
+        etcd.read_metrics = self._read_metrics
+        etcd.defragment = self._defragment
+        etcd.recount_free_pages = self.recounted.append
 
-        def counted(endpoint):
-            counts = {"compactions": self.compactions, "compact_revision": self.compact_revision, "keys": self.keys}
-            return replace(read_metrics(endpoint), **counts, **self.memory)
-
-        def defragment(endpoint):
-            self.defragmented.append(member := read(endpoint).member_id)
-            assert member != world.cluster().leader_id
-            self.percent[member] = self.live_percent
-
-        world.etcd.read, world.etcd.read_metrics, world.etcd.defragment = sized, counted, defragment
-        world.etcd.recount_free_pages = self.recounted.append
-
-    def status(self):
-        world = self.world
-        return describe(observe(world.etcd, world.group, world.store, world.clock, world.policy), read())
-
-    def compact(self, leaving, revision=None):
+    def compact(self, live_percent, revision=None):
+        """Compact the history, so that the live data takes this percentage of the quota."""
         self.compactions += 1
         self.compact_revision = revision or self.compactions
-        self.live_percent = leaving
+        self.live_percent = live_percent
         self.recounted.clear()
 
+    def status(self):
+        """Return what the status function reports."""
+        world = self.world
+        view = observe(world.etcd, world.group, world.store, world.clock, world.policy)
+        return describe(view, read())
 
-def compared(size: int = 3) -> World:
-    """Return a cluster whose members have compared their data."""
-    world = formed(size)
-    world.live(minutes=4)
-    assert world.store.record
-    assert len(world.store.record.matching_lineages) == size
-    return world
+    def _read(self, endpoint):
+        status = self._original_read(endpoint)
+        file_percent = self.percent.get(status.member_id, 0)
+        used_percent = min(file_percent, self.live_percent) if endpoint in self.recounted else file_percent
+        return replace(
+            status, database_bytes=self._bytes(file_percent), used_bytes=self._bytes(used_percent), revision=REVISION
+        )
+
+    def _bytes(self, percent):
+        return math.ceil(self.world.etcd.quota_bytes * percent / 100) or None
+
+    def _read_metrics(self, endpoint):
+        return replace(
+            self._original_read_metrics(endpoint),
+            compactions=self.compactions,
+            compact_revision=self.compact_revision,
+            keys=self.keys,
+            **self.memory,
+        )
+
+    def _defragment(self, endpoint):
+        member_id = self._original_read(endpoint).member_id
+        self.defragmented.append(member_id)
+        assert member_id != self.world.cluster().leader_id
+        self.percent[member_id] = self.live_percent

@@ -14,30 +14,41 @@ from tests.support.function_settings import read
 from tests.world import POLL_INTERVALS, RUN_S, InlineExecutor, formed
 
 
-class Functions:
+class WiredFunctions:
     """The shipped controller and status function, connected to a world that has a cluster of three."""
 
     def __init__(self, monkeypatch):
-        self.world = world = formed()
-        self._settings = settings = read()
-        connections = Connections(world.group, world.store, world.etcd, None, None, (), Mock())
+        self.world = formed()
+        self._settings = read()
+
+        self._connect_to_world(monkeypatch)
+        monkeypatch.setattr(wiring, "PollIntervals", POLL_INTERVALS._replace)
+        monkeypatch.setattr("etcd_aws_cluster.controller.reconcile.ThreadPoolExecutor", InlineExecutor)
+        self._prepare_status_function(monkeypatch)
+
+        self.start_new_process()
+        self.live(minutes=1)
+
+    def _connect_to_world(self, monkeypatch):
+        world = self.world
         monkeypatch.setattr(FakeEtcd, "__enter__", lambda _: None, raising=False)
         monkeypatch.setattr(FakeEtcd, "__exit__", lambda *_: None, raising=False)
         monkeypatch.setattr(FakeEtcd, "lacks_credentials", False, raising=False)
         monkeypatch.setattr(world.telemetry, "publish", lambda: None)
+
+        connections = Connections(world.group, world.store, world.etcd, None, None, (), Mock())
         for module in (wiring, status_function):
             monkeypatch.setattr(module, "connect", lambda *_: connections)
             monkeypatch.setattr(module, "SystemClock", lambda: world.clock)
             monkeypatch.setattr(module, "Telemetry", lambda *_: world.telemetry)
-        monkeypatch.setattr(wiring, "PollIntervals", POLL_INTERVALS._replace)
-        monkeypatch.setattr("etcd_aws_cluster.controller.reconcile.ThreadPoolExecutor", InlineExecutor)
-        monkeypatch.setattr(status_function.FunctionSettings, "from_environment", lambda: settings)
+
+    def _prepare_status_function(self, monkeypatch):
+        """Give the function its settings, and leave out the facts that a world does not simulate."""
+        monkeypatch.setattr(status_function.FunctionSettings, "from_environment", lambda: self._settings)
         monkeypatch.setattr(status_function, "shared_session", MagicMock)
         monkeypatch.setattr(status_function, "has_authentication", lambda *_: False)
         monkeypatch.setattr(status_function, "oldest_image", lambda *_: None)
-        monkeypatch.setattr(world.group, "interventions", lambda: None)
-        self.start_new_process()
-        self.live(minutes=1)
+        monkeypatch.setattr(self.world.group, "interventions", lambda: None)
 
     def start_new_process(self):
         self._controller = wiring.build(self._settings, MagicMock())
@@ -54,13 +65,14 @@ class Functions:
     def run(self, run_s):
         clock = self.world.clock
         self.world.store.parameters.now = clock.now()
-        end = clock.monotonic() + run_s
-        reconcile(self._controller, lambda: end - clock.monotonic())
+        deadline = clock.monotonic() + run_s
+        reconcile(self._controller, lambda: deadline - clock.monotonic())
 
     def status(self):
         return status_function.handle({}, Mock())
 
 
 def deny(monkeypatch, client, method):
+    """Have each call of this method of an AWS client fail with AccessDenied."""
     error = ClientError({"Error": {"Code": "AccessDenied", "Message": "no boundary allows it"}}, method)
     monkeypatch.setattr(client, method, Mock(side_effect=error))

@@ -10,4 +10,5 @@ def terminated(instance_id: str) -> str:
 
 
 def batch(*bodies: str) -> object:
+    """Return the event with which Lambda delivers these messages."""
     return {"Records": [{"body": body} for body in bodies]}

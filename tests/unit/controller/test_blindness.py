@@ -12,7 +12,7 @@ from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.core.stored.stage import is_retired
 from tests.fakes.fake_ec2 import FakeInstance
 from tests.support.operations import request_restore, with_data
-from tests.support.wired_functions import Functions
+from tests.support.wired_functions import WiredFunctions
 from tests.unit.controller.outages import (
     break_service,
     gauges_of_next_run,
@@ -27,7 +27,7 @@ SERVICES = ["Auto Scaling", "EC2", "Parameter Store"]
 
 @pytest.fixture
 def functions(monkeypatch):
-    return Functions(monkeypatch)
+    return WiredFunctions(monkeypatch)
 
 
 def lose_quorum(world):

@@ -11,12 +11,12 @@ from etcd_aws.commands.status import show, show_status
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.errors import AwsError, EtcdError, InvariantViolationError
 from tests.fakes.fake_clock import FakeClock
-from tests.support.wired_functions import Functions, deny
+from tests.support.wired_functions import WiredFunctions, deny
 
 
 @pytest.fixture
 def functions(monkeypatch):
-    return Functions(monkeypatch)
+    return WiredFunctions(monkeypatch)
 
 
 def fail_to_replace_a_member(functions, monkeypatch):

@@ -7,7 +7,7 @@ import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.facts.policy import Policy
-from tests.support.wired_functions import Functions, deny
+from tests.support.wired_functions import WiredFunctions, deny
 from tests.unit.controller.outages import (
     break_service,
     gauges_of_next_run,
@@ -20,7 +20,7 @@ from tests.world import formed
 
 @pytest.fixture
 def functions(monkeypatch):
-    return Functions(monkeypatch)
+    return WiredFunctions(monkeypatch)
 
 
 # A start that does not finish

@@ -32,7 +32,7 @@ from etcd_aws_cluster.core.rules.actions import (
 from etcd_aws_cluster.core.stored.record import ClusterRecord, RecordState, Restore
 from tests.builders import (
     ARN,
-    LAST,
+    FINAL_SNAPSHOT,
     NOW,
     SAVING,
     a_cohort_record,
@@ -53,7 +53,7 @@ LEAVING = [an_instance(1), an_instance(2), an_instance(3, "Terminating:Wait")]
 NO_QUORUM = a_view(silent=[2, 3])
 UNSTARTED = a_member(4, started=False)
 GOING = a_view([an_instance(n, "Terminating:Wait") for n in (1, 2, 3)], desired=0)
-LAST_DATA = Restore(key=LAST.key, version=LAST.version, requested_at=SAVING)
+LAST_DATA = Restore(key=FINAL_SNAPSHOT.key, version=FINAL_SNAPSHOT.version, requested_at=SAVING)
 REQUEST = Restore(key="daily.db", version="v7", requested_at=SAVING + 1)
 WITH_DATA = replace(a_cohort_record([7], state="retired"), next_snapshot=LAST_DATA)
 POOLED = an_instance(4, "Warmed:Pending:Wait")
@@ -134,7 +134,7 @@ BROKEN: list[tuple[str, View, Action]] = [
     ),
     (
         "INV-9: .* not name the cluster's final snapshot",
-        saving(GOING, last=None),
+        saving(GOING, final_snapshot=None),
         PublishRecord(replace(a_record(THREE, state="retired"), next_snapshot=LAST_DATA)),
     ),
     (
@@ -149,7 +149,7 @@ BROKEN: list[tuple[str, View, Action]] = [
     ),
     (
         "INV-9: etcd may have accepted writes after its final snapshot",
-        saving(GOING, stopped=(1, 2)),
+        saving(GOING, fenced=(1, 2)),
         PublishRecord(replace(a_record(THREE, state="retired"), next_snapshot=LAST_DATA)),
     ),
     (
@@ -384,19 +384,23 @@ BROKEN: list[tuple[str, View, Action]] = [
         *replacing(requested(saving(a_view()), replace(BEGUN, phase=Phase.FAILED))),
     ),
     ("INV-12: .* not start from the requested", *replacing(requested(saving(a_view()), BEGUN), LAST_DATA)),
-    ("INV-12: the cluster has no final snapshot", *replacing(requested(saving(a_view(), last=None), BEGUN))),
+    ("INV-12: the cluster has no final snapshot", *replacing(requested(saving(a_view(), final_snapshot=None), BEGUN))),
     ("INV-12: the cluster has no final snapshot", *replacing(requested(saving(a_view(), attempt=SAVING + 1), BEGUN))),
     (
         "INV-12: the cluster has no final snapshot",
         *replacing(
-            requested(saving(NO_QUORUM, last=replace(LAST, key="")), BEGUN, accepted_loss=AcceptedLoss.UNREAD_MEMBERS)
+            requested(
+                saving(NO_QUORUM, final_snapshot=replace(FINAL_SNAPSHOT, key="")),
+                BEGUN,
+                accepted_loss=AcceptedLoss.UNREAD_MEMBERS,
+            )
         ),
     ),
     (
         "INV-12: the cluster has no final snapshot",
         *replacing(
             requested(
-                saving(a_view(), last=None),
+                saving(a_view(), final_snapshot=None),
                 BEGUN,
                 replaces_generation=0,
                 forming_generation=1,
@@ -404,7 +408,7 @@ BROKEN: list[tuple[str, View, Action]] = [
             )
         ),
     ),
-    ("INV-12: etcd may have accepted writes", *replacing(requested(saving(a_view(), stopped=[1, 2]), BEGUN))),
+    ("INV-12: etcd may have accepted writes", *replacing(requested(saving(a_view(), fenced=[1, 2]), BEGUN))),
     ("INV-12: etcd may have accepted writes", *replacing(requested(saving(a_view(), revision=10), BEGUN))),
     ("INV-12: the instance does not belong", requested(a_view(), BEGUN), TerminateInstance(iid(1))),
     ("INV-12: the instance does not belong", retired(None), TerminateInstance(iid(1))),
@@ -441,17 +445,17 @@ ALLOWED: list[tuple[str, View, Action]] = [
     ),
     (
         "a formed cluster is retired without a snapshot if nothing was ever written",
-        saving(GOING, last=None, revision=1),
+        saving(GOING, final_snapshot=None, revision=1),
         PublishRecord(a_record(THREE, state="retired")),
     ),
     (
         "a formed cluster is retired without a snapshot if its data is not needed",
-        saving(GOING, last=None, discard_until=NOW + 1),
+        saving(GOING, final_snapshot=None, discard_until=NOW + 1),
         PublishRecord(a_record(THREE, state="retired")),
     ),
     (
         "a formed cluster is retired without a final snapshot if an operator restores another one",
-        saving(GOING, last=None, resize_request=REQUEST),
+        saving(GOING, final_snapshot=None, resize_request=REQUEST),
         PublishRecord(replace(a_record(THREE, state="retired"), next_snapshot=REQUEST)),
     ),
     ("it is noted without a quorum that an instance is terminated", lost(ec2="terminated"), PublishRecord(NOTED)),
@@ -525,10 +529,10 @@ ALLOWED: list[tuple[str, View, Action]] = [
     ),
     ("a restore begins without a quorum", *beginning(requested(NO_QUORUM))),
     ("a restore retires a cluster after its fenced snapshot", *replacing(requested(saving(a_view()), BEGUN))),
-    ("a restore needs no fence without a quorum", *replacing(requested(saving(NO_QUORUM, stopped=[]), BEGUN))),
+    ("a restore needs no fence without a quorum", *replacing(requested(saving(NO_QUORUM, fenced=[]), BEGUN))),
     (
         "a restore needs no snapshot if the operator accepts that",
-        *replacing(requested(saving(a_view(), last=None), BEGUN, accepted_loss=AcceptedLoss.UNSAVED_DATA)),
+        *replacing(requested(saving(a_view(), final_snapshot=None), BEGUN, accepted_loss=AcceptedLoss.UNSAVED_DATA)),
     ),
     ("a restore terminates an old member", retired(REPLACING), TerminateInstance(iid(1))),
     ("a restore terminates a stray", retired(replace(REPLACING, strays=(iid(4),))), TerminateInstance(iid(4))),

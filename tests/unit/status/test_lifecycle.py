@@ -58,7 +58,12 @@ def test_the_status_reports_the_purpose_of_a_final_snapshot():
 
 @pytest.mark.parametrize(
     "view",
-    [STOPPING, saving(STOPPING, last=None), saving(STOPPING, last=FinalSnapshot(attempt=SAVING)), saving(STOPPING)],
+    [
+        STOPPING,
+        saving(STOPPING, final_snapshot=None),
+        saving(STOPPING, final_snapshot=FinalSnapshot(attempt=SAVING)),
+        saving(STOPPING),
+    ],
     ids=["begins", "requests", "waits", "saved"],
 )
 def test_a_stop_that_makes_progress_has_no_error(view):
@@ -67,5 +72,7 @@ def test_a_stop_that_makes_progress_has_no_error(view):
 
 @pytest.mark.parametrize("is_waiting_for_next_run", [False, True])
 def test_a_failed_final_snapshot_is_the_error_of_the_stop(is_waiting_for_next_run):
-    view = saving(STOPPING, last=FinalSnapshot(attempt=SAVING, error="S3 refuses"), asked=is_waiting_for_next_run)
+    view = saving(
+        STOPPING, final_snapshot=FinalSnapshot(attempt=SAVING, error="S3 refuses"), is_requested=is_waiting_for_next_run
+    )
     assert describe(view, read())["stop_error"].startswith("S3 refuses")

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from etcd_aws_cluster.core.facts.model import DataHash
 from etcd_aws_cluster.core.stored.record import MAX_BYTES
-from tests.support.troubles import compared
+from tests.support.operations import compared
 from tests.world import formed
 
 

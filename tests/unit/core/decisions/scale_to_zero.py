@@ -98,7 +98,9 @@ CASES = [
     (
         "a backup function that stays unresponsive is reported",
         saving(
-            a_view(terminating(1, 2, 3), desired=0, record=a_record(VOTERS, leaving={1: 960})), last=None, asked=True
+            a_view(terminating(1, 2, 3), desired=0, record=a_record(VOTERS, leaving={1: 960})),
+            final_snapshot=None,
+            is_requested=True,
         ),
         "Refuse: DATA_NOT_SAVED the snapshot is being taken. AWS delays the instances' termination until 1970-01-14 13:30 UTC (soon)",
     ),
@@ -109,12 +111,12 @@ CASES = [
     ),
     (
         "a snapshot does not count if a member accepts writes",
-        saving(STOPPING, stopped=(1, 3), asked=True),
+        saving(STOPPING, fenced=(1, 3), is_requested=True),
         f"Refuse: DATA_NOT_SAVED something was written after the snapshot. {HOOK_DEADLINE} (soon)",
     ),
     (
         "a snapshot does not count if a member has a later revision, regardless of its alarms",
-        saving(STOPPING, revision=10, asked=True),
+        saving(STOPPING, revision=10, is_requested=True),
         f"Refuse: DATA_NOT_SAVED something was written after the snapshot. {HOOK_DEADLINE} (soon)",
     ),
     (
@@ -139,7 +141,7 @@ CASES = [
     ),
     (
         "without a quorum the instances wait",
-        saving(a_view(terminating(1, 2, 3), desired=0, silent=[2, 3]), stopped=(1,)),
+        saving(a_view(terminating(1, 2, 3), desired=0, silent=[2, 3]), fenced=(1,)),
         "Refuse: QUORUM_LOST client-1: not a healthy voter; client-2: no answer; client-3: no answer (soon)",
     ),
     (
@@ -149,7 +151,7 @@ CASES = [
     ),
     (
         "an invalid request to restore does not release the instances",
-        saving(STOPPING, last=None, resize_request=replace(RESTORE_REQUEST, key="")),
+        saving(STOPPING, final_snapshot=None, resize_request=replace(RESTORE_REQUEST, key="")),
         f"RequestLastSnapshot({SAVING:x}): SAVING_DATA",
     ),
     (

@@ -8,12 +8,12 @@ from etcd_aws.client.health import health
 from etcd_aws.client.lost_quorum import remedy
 from etcd_aws.client.status import parse_status
 from etcd_aws_cluster.api.metrics import Metric
-from tests.support.wired_functions import Functions
+from tests.support.wired_functions import WiredFunctions
 
 
 @pytest.fixture
 def functions(monkeypatch):
-    functions = Functions(monkeypatch)
+    functions = WiredFunctions(monkeypatch)
     functions.world.etcd.stall(functions.world.cluster())
     functions.live(minutes=3)
     return functions

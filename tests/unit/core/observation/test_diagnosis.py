@@ -29,7 +29,7 @@ def test_only_a_quorum_read_proves_service_and_only_a_majority_that_is_out_prove
     for conditions in product(CONDITIONS, repeat=3):
         diagnosis = diagnose(view_of(*conditions))
 
-        states = [CONDITIONS[name][2] for name in conditions]
+        states = [CONDITIONS[name].diagnosis for name in conditions]
         serving = sum(name in SERVES_READS for name in conditions)
         out = sum(name in IS_OUT for name in conditions)
         assert [member.state for member in diagnosis.members] == states, conditions

@@ -14,7 +14,8 @@ from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.model import InstanceId
 from etcd_aws_cluster.core.stored.record import ClusterRecord, FinalSnapshot
 from tests.builders import decide
-from tests.support.troubles import compared, endpoint
+from tests.support.operations import compared
+from tests.support.troubles import endpoint
 from tests.unit.core.decisions.corruption import CASES
 from tests.world import World
 
@@ -48,7 +49,7 @@ def test_a_member_whose_data_differs_from_the_majority_is_replaced(size: int, *,
     assert damaged not in world.in_service()
     assert not damaged_members(world)
     assert world.write()
-    saved = dict(world.backups.sides)
+    saved = dict(world.backups.requested_snapshots)
     assert saved.keys() == {"manual.db", "replaced.db"}
     assert saved["replaced.db"] == there != saved["manual.db"]
 
@@ -60,7 +61,7 @@ def test_two_corrupt_members_of_five_leave_before_a_new_one_joins() -> None:
     world.live(minutes=10)
     assert world.is_as_desired()
     assert not damaged_members(world)
-    assert [key for key, _ in world.backups.sides] == ["replaced.db", "replaced.db", "manual.db"]
+    assert [key for key, _ in world.backups.requested_snapshots] == ["replaced.db", "replaced.db", "manual.db"]
 
 
 def test_a_corrupt_member_leaves_before_its_replacement_joins_in_a_group_that_launches_first() -> None:
@@ -81,7 +82,7 @@ def test_no_member_is_replaced_before_its_data_is_saved() -> None:
     world.live(minutes=3)
     assert world.voters() == before
     assert world.group.calls["mark_unhealthy"] == 0
-    assert "manual.db" not in dict(world.backups.sides), "each attempt stores the right data again"
+    assert "manual.db" not in dict(world.backups.requested_snapshots), "each attempt stores the right data again"
     world.live(minutes=10)
     assert world.is_as_desired()
     assert not damaged_members(world)
@@ -183,7 +184,7 @@ def test_a_snapshot_from_before_the_corruption_does_not_count_as_having_all_data
     world.live(minutes=8)
     assert world.is_as_desired()
     assert not damaged_members(world)
-    assert "replaced.db" in dict(world.backups.sides)
+    assert "replaced.db" in dict(world.backups.requested_snapshots)
 
 
 def test_a_learner_that_may_have_copied_wrong_data_is_replaced_before_etcd_accepts_writes() -> None:

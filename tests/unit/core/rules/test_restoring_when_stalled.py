@@ -89,7 +89,7 @@ def test_ending_a_quorum_without_a_fence_needs_consent(world):
 
 def test_a_write_after_the_unfenced_snapshot_is_saved_by_another_snapshot(world):
     def recover(_snapshot):
-        if len(world.backups.sides) == 1:
+        if len(world.backups.requested_snapshots) == 1:
             set_sync_time(world, FAST_SYNC_S)
             assert world.etcd.write("late")
 
@@ -100,7 +100,7 @@ def test_a_write_after_the_unfenced_snapshot_is_saved_by_another_snapshot(world)
 
 def test_a_fence_that_arrives_late_leads_to_a_fenced_snapshot(world):
     def recover(_snapshot):
-        if len(world.backups.sides) == 1:
+        if len(world.backups.requested_snapshots) == 1:
             set_sync_time(world, FAST_SYNC_S)
             world.etcd.alarms.add(write_fence(stored_record(world).snapshot_attempt))
 
