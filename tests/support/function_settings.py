@@ -6,7 +6,7 @@ import json
 
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 
-REQUIRED = {
+REQUIRED_SETTINGS = {
     "cluster_name": "etcd",
     "parameter_prefix": "/etcd-aws-cluster/etcd",
     "launch_hook_name": "etcd-launch",
@@ -15,6 +15,6 @@ REQUIRED = {
 }
 
 
-def read(**changes: object) -> FunctionSettings:
+def read_settings(**changes: object) -> FunctionSettings:
     """Return a function's settings, parsed from the required keys and these changes."""
-    return FunctionSettings.from_environment({"SETTINGS": json.dumps(REQUIRED | changes)})
+    return FunctionSettings.from_environment({"SETTINGS": json.dumps(REQUIRED_SETTINGS | changes)})

@@ -19,7 +19,7 @@ from tests.world import World, formed
 _request_ids = itertools.count(1)
 
 
-def ask(world: World, request: str = '{"key": "hourly.db", "version": "v7"}') -> int:
+def request_restore_by_resize(world: World, request: str = '{"key": "hourly.db", "version": "v7"}') -> int:
     """Write the request of a command that restores by resizing the group, and return its time."""
     world.store.parameters.now = world.clock.now()
     world.store.parameters["restore"] = request
@@ -40,7 +40,7 @@ def with_data(size: int = 3, *, policy: Policy | None = None) -> World:
     return world
 
 
-def compared(size: int = 3) -> World:
+def with_compared_data(size: int = 3) -> World:
     """Return a world with a cluster whose members have compared their data."""
     world = formed(size)
     world.live(minutes=4)
@@ -55,7 +55,7 @@ def scale(world: World, desired: int, *, minutes: int = 5) -> None:
     world.live(minutes=minutes)
 
 
-def running(world: World) -> int:
+def count_running(world: World) -> int:
     """Return how many instances are running."""
     return sum(instance.is_up for instance in world.group.instances.values())
 
@@ -77,7 +77,7 @@ def stored_record(world):
     return ClusterRecord.from_json(world.store.parameters["record"])
 
 
-def prepare(world, version="backup", **changes):
+def prepare_restore(world, version="backup", **changes):
     """Return the request that ``etcd-aws restore`` would ask the operator to confirm now."""
     record = stored_record(world)
     request = RestoreRequest(
@@ -92,7 +92,7 @@ def prepare(world, version="backup", **changes):
     return replace(request, **changes)
 
 
-def submit(world, request):
+def submit_restore(world, request):
     """Write a restore request for the controller, and return it."""
     world.store.parameters.now = world.clock.now()
     world.store.parameters["restore-request"] = request.to_json()
@@ -101,7 +101,7 @@ def submit(world, request):
 
 def request_restore(world, version="backup", **changes):
     """Request a restore of this version of a snapshot, and return the request."""
-    return submit(world, prepare(world, version, **changes))
+    return submit_restore(world, prepare_restore(world, version, **changes))
 
 
 def fail_backup_calls(world, *, count, code="ServiceException"):

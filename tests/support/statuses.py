@@ -12,7 +12,7 @@ from etcd_aws.commands.status import show, show_status
 from etcd_aws_cluster.core.facts.model import InstanceId, MemberStatus
 from etcd_aws_cluster.core.observation.view import View
 from etcd_aws_cluster.status.function import describe, observe
-from tests.support.function_settings import read
+from tests.support.function_settings import read_settings
 from tests.world import World
 
 BACKUP = {"time": "2023-11-14T21:04:00+00:00", "bytes": 312_000_000, "error": ""}
@@ -58,7 +58,7 @@ def observed(world: World) -> View:
 
 def status(world: World, **settings: object) -> dict[str, Any]:
     """Return the response of a status function that has these settings."""
-    return {**describe(observed(world), read(**settings)), "backup": BACKUP}
+    return {**describe(observed(world), read_settings(**settings)), "backup": BACKUP}
 
 
 def hang(world: World, *instance_ids: InstanceId) -> None:

@@ -12,7 +12,7 @@ import pytest
 from etcd_aws_cluster.core.facts.model import EtcdAlarm, InstanceId, MemberStatus
 from etcd_aws_cluster.status.function import describe, observe
 from lab.local_aws.autoscaling.ports import ApiError
-from tests.support.function_settings import read
+from tests.support.function_settings import read_settings
 from tests.world import POLL_INTERVALS, World, formed
 
 REVISION = 100
@@ -23,7 +23,7 @@ def endpoint(world: World, instance_id: InstanceId) -> str:
     return f"http://{world.group.instances[instance_id].private_ip}:2379"
 
 
-def answer(world: World, instance_id: InstanceId, change: Callable[[MemberStatus], MemberStatus]) -> None:
+def change_status(world: World, instance_id: InstanceId, change: Callable[[MemberStatus], MemberStatus]) -> None:
     """Pass each status of one member through ``change`` before the controller sees it."""
     original_read = world.etcd.read
     changed_endpoint = endpoint(world, instance_id)
@@ -53,7 +53,7 @@ def refuse_launches(world, *, quota=0):
     world.group.instances.launch = launch_within_quota
 
 
-class Full:
+class FullDatabase:
     """A cluster with the alarm NOSPACE. As in a full etcd, freed pages count as used until they are recounted.
 
     Attributes:
@@ -97,7 +97,7 @@ class Full:
         """Return what the status function reports."""
         world = self.world
         view = observe(world.etcd, world.group, world.store, world.clock, world.policy)
-        return describe(view, read())
+        return describe(view, read_settings())
 
     def _read(self, endpoint):
         status = self._original_read(endpoint)

@@ -10,7 +10,7 @@ from etcd_aws_cluster.controller.function import reconcile
 from etcd_aws_cluster.runtime.connect import Connections
 from etcd_aws_cluster.status import function as status_function
 from tests.fakes.fake_membership import FakeEtcd
-from tests.support.function_settings import read
+from tests.support.function_settings import read_settings
 from tests.world import POLL_INTERVALS, RUN_S, InlineExecutor, formed
 
 
@@ -19,7 +19,7 @@ class WiredFunctions:
 
     def __init__(self, monkeypatch):
         self.world = formed()
-        self._settings = read()
+        self._settings = read_settings()
 
         self._connect_to_world(monkeypatch)
         monkeypatch.setattr(wiring, "PollIntervals", POLL_INTERVALS._replace)

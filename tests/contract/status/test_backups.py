@@ -25,7 +25,7 @@ from tests.contract.gateway import CALL_TIMEOUT, b64
 from tests.fakes.fake_buckets import FakeBuckets
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_store import FakeStore
-from tests.support.function_settings import read
+from tests.support.function_settings import read_settings
 from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 from tests.support.statuses import oldest_status, printed
 
@@ -125,7 +125,7 @@ class Backups:
             return Database(file).revision
 
     def status(self):
-        settings = replace(read(), backup_bucket="snapshots", changes_bucket="changes", has_own_bucket=True)
+        settings = replace(read_settings(), backup_bucket="snapshots", changes_bucket="changes", has_own_bucket=True)
         backup, changes = report_backups(self._s3, self.store, self._record, settings, unchanged=(0, 0))
         self._capsys.readouterr()
         return printed(

@@ -9,7 +9,7 @@ import pytest
 from etcd_aws_cluster.backup.before_change import BeforeChange
 from etcd_aws_cluster.backup.inspection import Findings
 from etcd_aws_cluster.core.errors import EtcdError, RecordError
-from tests.support.function_settings import read
+from tests.support.function_settings import read_settings
 
 OLD, NEW = "3.5.29", "3.5.100"
 
@@ -56,7 +56,7 @@ class Deployment:
         event["ResourceProperties"] |= more[1]
         calls = {"versions": self._versions, "take": self._take, "inspect": self._inspect}
         calls["is_rolling_back"] = lambda: None  # the stack's status is unknown
-        BeforeChange(settings=read(**settings), is_older_template=str.__lt__, **calls).answer(event)
+        BeforeChange(settings=read_settings(**settings), is_older_template=str.__lt__, **calls).answer(event)
         return self._problems.pop()
 
 

@@ -36,7 +36,7 @@ from etcd_aws_cluster.runtime.settings import FunctionSettings
 from etcd_aws_cluster.status import function as status_function
 from etcd_aws_cluster.status.lifecycle import obstacle_to_final_snapshot
 from tests.fakes.fake_functions import BACKUP_RESPONSES, STATUS, FakeFunctions, key_names, lost_keys, restore_point
-from tests.support.operations import running, with_data
+from tests.support.operations import count_running, with_data
 
 CONTROLLER = "controller"
 """The name of the controller's function."""
@@ -324,7 +324,7 @@ class CommandHarness:
     # CloudFormation
 
     def describe_stacks(self, **_request):
-        if self.stack_status == "DELETE_IN_PROGRESS" and not running(self.world):
+        if self.stack_status == "DELETE_IN_PROGRESS" and not count_running(self.world):
             self.stack_status = "DELETE_COMPLETE"
         return {"Stacks": [{"StackId": "arn", "StackStatus": self.stack_status, "EnableTerminationProtection": False}]}
 

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from etcd_aws.client.pause import current_pause
-from tests.support.operations import has_all_data, running, scale
+from tests.support.operations import count_running, has_all_data, scale
 from tests.unit.command.command_harness import LOST_KEYS, SNAPSHOT_FILE
 
 
@@ -65,7 +65,7 @@ def is_restored_by_controller(cluster, output):
 
 def is_stopped(cluster, output):
     assert "is stopped" in output
-    assert running(cluster.world) == 0
+    assert count_running(cluster.world) == 0
     assert kinds_of_snapshots(cluster) == ["last.db"]
     assert cluster.data_of("v1") == cluster.world.written
 

@@ -21,7 +21,7 @@ from etcd_aws_cluster.controller.wiring import build
 from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.etcd.client import EtcdClient
 from tests.builders import a_view
-from tests.support.function_settings import REQUIRED, read
+from tests.support.function_settings import REQUIRED_SETTINGS, read_settings
 from tests.unit.controller.first_records import FORMED, RESTORING
 
 
@@ -58,7 +58,7 @@ def test_building_the_controller_creates_only_the_clients_that_it_needs(
 ) -> None:
     made_by, made = session
 
-    build(read(**more), made_by)
+    build(read_settings(**more), made_by)
 
     # secretsmanager only when a certificate is needed
     assert sorted(made) == sorted(["autoscaling", "ec2", "ssm", *clients])
@@ -70,7 +70,8 @@ import boto3.session, sys
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 from etcd_aws_cluster import handler
 from etcd_aws_cluster.controller import wiring
-wiring.build(FunctionSettings.from_environment({{"SETTINGS": {json.dumps(REQUIRED)!r}}}), boto3.session.Session())
+settings = FunctionSettings.from_environment({{"SETTINGS": {json.dumps(REQUIRED_SETTINGS)!r}}})
+wiring.build(settings, boto3.session.Session())
 print([name for name in sys.modules if name.startswith(("etcd_aws_cluster.certificates", "cryptography"))])
 """
     ran = subprocess.run(
@@ -93,14 +94,14 @@ def test_no_connection_to_etcd_outlives_a_run(
     refusal._content = b"{}"
     session[0].events.register("before-send", lambda **_: refusal)
     with pytest.raises(AwsError):
-        build(read(), session[0]).run(lambda: 0)
+        build(read_settings(), session[0]).run(lambda: 0)
     assert closed == ["etcd"]
 
 
 def test_the_controller_starts_an_hourly_backup_run_after_a_restore(monkeypatch):
     reconciler, session = Mock(), Mock(region_name="eu-west-1")
     monkeypatch.setattr("etcd_aws_cluster.controller.wiring.Reconciler", reconciler)
-    build(read(backup_function="etcd-backup-etcd"), session)
+    build(read_settings(backup_function="etcd-backup-etcd"), session)
     tasks = reconciler.call_args.kwargs["background_tasks"]
     (task,) = (each.run for each in tasks if each.name == "first snapshot")
 
@@ -116,5 +117,5 @@ def test_the_controller_starts_an_hourly_backup_run_after_a_restore(monkeypatch)
 def test_the_controller_reports_broken_hooks_of_any_group(monkeypatch, is_attached):
     reconciler = Mock()
     monkeypatch.setattr("etcd_aws_cluster.controller.wiring.Reconciler", reconciler)
-    build(read(group_is_attached=is_attached), Mock(region_name="eu-west-1"))
+    build(read_settings(group_is_attached=is_attached), Mock(region_name="eu-west-1"))
     assert report_broken_hooks in [task.run for task in reconciler.call_args.kwargs["background_tasks"]]

@@ -14,7 +14,7 @@ from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.deployment import preflight
 from etcd_aws_cluster.deployment.preflight import create_auto_scaling_role, has_hook
 from tests.support.aws_stubs import SESSION, asg, scripted
-from tests.support.function_settings import read
+from tests.support.function_settings import read_settings
 from tests.unit.deployment.findings import DENIED, NO_ROUTE, problems
 
 
@@ -116,7 +116,7 @@ def test_errors_about_a_group_that_does_not_exist_yet_do_not_fail_the_check(
 ) -> None:
     monkeypatch.setattr("etcd_aws_cluster.controller.preflight.connect", MagicMock())
     client = Mock(**{"complete_lifecycle_action.side_effect": error})
-    found = run_preflight(read(), Mock(**{"client.return_value": client}))
+    found = run_preflight(read_settings(), Mock(**{"client.return_value": client}))
     assert [each[: len(beginning)] for each in found] == [beginning] * bool(beginning)
 
 
@@ -128,7 +128,7 @@ def test_each_failed_call_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
         return iter([lambda: None, user])
 
     monkeypatch.setattr("etcd_aws_cluster.controller.preflight._calls", calls)
-    assert run_preflight(read(), SESSION) == ["arn: field password is missing or empty, expected a string"]
+    assert run_preflight(read_settings(), SESSION) == ["arn: field password is missing or empty, expected a string"]
 
 
 def test_a_cluster_that_has_a_controller_needs_no_preflight_check() -> None:

@@ -11,14 +11,14 @@ import pytest
 from etcd_aws_cluster.repair import function as repair_function
 from etcd_aws_cluster.runtime.connect import CLIENT_CONFIG, SystemClock
 from etcd_aws_cluster.status import function as status_function
-from tests.support.function_settings import read
+from tests.support.function_settings import read_settings
 from tests.support.lambda_harness import LambdaHarness
 
 
 def test_an_aws_call_that_hangs_ends_within_the_shutdown_margin() -> None:
     config: Any = CLIENT_CONFIG  # its options are attributes that the type does not have
     longest = config.retries["total_max_attempts"] * max(config.read_timeout, config.connect_timeout) + 1  # and a pause
-    assert longest < read().shutdown_margin.total_seconds()
+    assert longest < read_settings().shutdown_margin.total_seconds()
 
 
 def test_the_system_clock_does_not_run_backwards() -> None:

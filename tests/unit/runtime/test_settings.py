@@ -9,18 +9,18 @@ from etcd_aws_cluster.aws.route53 import Domain
 from etcd_aws_cluster.certificates import signer
 from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.runtime.settings import FunctionSettings
-from tests.support.function_settings import REQUIRED, read
+from tests.support.function_settings import REQUIRED_SETTINGS, read_settings
 
 
 def test_seconds_become_durations() -> None:
-    settings = read(shutdown_margin_s=5, policy={"gather_window_s": 1.5, "client_port": 4001})
+    settings = read_settings(shutdown_margin_s=5, policy={"gather_window_s": 1.5, "client_port": 4001})
     assert settings.shutdown_margin == timedelta(seconds=5)
     assert settings.policy == Policy(gather_window=timedelta(seconds=1.5), client_port=4001)
 
 
 def test_the_cluster_may_have_a_domain() -> None:
-    assert read(domain=None).domain is None
-    assert read(domain={"zone_id": "Z1", "name": "etcd.internal", "owner": "1"}).domain == Domain(
+    assert read_settings(domain=None).domain is None
+    assert read_settings(domain={"zone_id": "Z1", "name": "etcd.internal", "owner": "1"}).domain == Domain(
         "Z1", "etcd.internal", "1"
     )
 
@@ -29,12 +29,12 @@ def test_settings_of_a_later_release_are_ignored():
     """CloudFormation gives a function its new environment before its new code."""
     domain = {"zone_id": "Z1", "name": "etcd.internal", "owner": "1"}
     later = {"later": 1, "later_s": None, "policy": {"later_s": 5}, "domain": {**domain, "later": 1}}
-    assert read(**later) == read(domain=domain)
+    assert read_settings(**later) == read_settings(domain=domain)
 
 
 def test_new_settings_come_from_a_second_variable():
-    environment = {"SETTINGS": json.dumps(REQUIRED), "MORE_SETTINGS": '{"has_dashboard": false, "later": 1}'}
-    assert FunctionSettings.from_environment(environment) == read(has_dashboard=False)
+    environment = {"SETTINGS": json.dumps(REQUIRED_SETTINGS), "MORE_SETTINGS": '{"has_dashboard": false, "later": 1}'}
+    assert FunctionSettings.from_environment(environment) == read_settings(has_dashboard=False)
 
 
 def test_the_signer_ignores_settings_of_a_later_release(monkeypatch):

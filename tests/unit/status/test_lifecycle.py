@@ -10,7 +10,7 @@ from etcd_aws_cluster.core.stored import stage
 from etcd_aws_cluster.core.stored.record import FinalSnapshot, Restore, Stored
 from etcd_aws_cluster.status.function import describe
 from tests.builders import SAVING, a_cohort_record, a_member, a_record, a_view, an_instance, iid, saving
-from tests.support.function_settings import read
+from tests.support.function_settings import read_settings
 
 RUNNING = a_record([a_member(n) for n in (1, 2, 3)])
 SNAPSHOT = Restore(key="hourly.db", version="v1", requested_at=SAVING)
@@ -47,13 +47,13 @@ def empty_group(record, *, desired=3, error=""):
     ],
 )
 def test_the_status_reports_the_stage(view, expected):
-    assert describe(view, read())["stage"] == expected
+    assert describe(view, read_settings())["stage"] == expected
 
 
 def test_the_status_reports_the_purpose_of_a_final_snapshot():
     view = empty_group(stage.begin_saving(LOST, SAVING, Purpose.LOST_CLUSTER))
-    assert describe(view, read())["saving_for"] == "lost-cluster"
-    assert describe(a_view(), read())["saving_for"] is None
+    assert describe(view, read_settings())["saving_for"] == "lost-cluster"
+    assert describe(a_view(), read_settings())["saving_for"] is None
 
 
 @pytest.mark.parametrize(
@@ -67,7 +67,7 @@ def test_the_status_reports_the_purpose_of_a_final_snapshot():
     ids=["begins", "requests", "waits", "saved"],
 )
 def test_a_stop_that_makes_progress_has_no_error(view):
-    assert describe(view, read())["stop_error"] is None
+    assert describe(view, read_settings())["stop_error"] is None
 
 
 @pytest.mark.parametrize("is_waiting_for_next_run", [False, True])
@@ -75,4 +75,4 @@ def test_a_failed_final_snapshot_is_the_error_of_the_stop(is_waiting_for_next_ru
     view = saving(
         STOPPING, final_snapshot=FinalSnapshot(attempt=SAVING, error="S3 refuses"), is_requested=is_waiting_for_next_run
     )
-    assert describe(view, read())["stop_error"].startswith("S3 refuses")
+    assert describe(view, read_settings())["stop_error"].startswith("S3 refuses")

@@ -8,7 +8,7 @@ import pytest
 from etcd_aws.client.status import parse_status, state_of
 from etcd_aws_cluster.api.stage import StageName, StopObstacle
 from etcd_aws_cluster.status.function import describe
-from tests.support.function_settings import read
+from tests.support.function_settings import read_settings
 from tests.support.member_conditions import CONDITIONS, view_of
 from tests.support.operations import scale
 from tests.support.statuses import oldest_status
@@ -69,7 +69,7 @@ def test_the_codes_of_a_later_release_are_unknown_and_its_obstacle_still_counts(
 
 
 def test_the_diagnosis_that_is_derived_for_an_older_stack_is_the_one_that_the_function_makes():
-    settings = read()
+    settings = read_settings()
     for conditions in combinations_with_replacement(CONDITIONS, 3):
         response = describe(view_of(*conditions), settings)
         service = response.pop("service")

@@ -5,10 +5,10 @@ import pytest
 from etcd_aws.client.record import read_record
 from etcd_aws.client.status import parse_status
 from etcd_aws.client.stop_watch import STOPPED, StopWatch
-from tests.support.operations import ask, discard, scale
+from tests.support.operations import discard, request_restore_by_resize, scale
 
 
-@pytest.mark.parametrize("overtake", [discard, ask])
+@pytest.mark.parametrize("overtake", [discard, request_restore_by_resize])
 def test_stop_fails_if_its_final_snapshot_will_not_be_used(cluster, overtake):
     cluster.at_step(0, lambda: overtake(cluster.world))
     exit_code, output = cluster.run("stop etcd --yes")

@@ -9,7 +9,7 @@ import pytest
 from etcd_aws.__main__ import main
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_functions import STATUS
-from tests.support.operations import ask, discard, has_all_data, request_restore
+from tests.support.operations import discard, has_all_data, request_restore, request_restore_by_resize
 from tests.support.statuses import oldest_status, status
 from tests.world import formed
 
@@ -120,7 +120,7 @@ def test_a_command_that_would_interfere_with_a_restore_is_refused(cluster, line)
 
 
 def test_stop_is_refused_while_an_earlier_restore_request_could_still_apply(cluster):
-    ask(cluster.world)
+    request_restore_by_resize(cluster.world)
     assert cluster.run("stop etcd --yes")[0] == 2
     cluster.world.live(minutes=2)
     assert cluster.run("stop etcd --yes")[0] == 0

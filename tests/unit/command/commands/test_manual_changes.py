@@ -22,7 +22,7 @@ from tests.support.manual_changes import (
     delete_hooks,
     follow,
 )
-from tests.support.operations import has_all_data, request_restore, running, scale, with_data
+from tests.support.operations import count_running, has_all_data, request_restore, scale, with_data
 from tests.support.troubles import poll_every
 
 WITHOUT_LAUNCH_HOOK = {"launch hook deleted", "both hooks deleted"}
@@ -44,7 +44,7 @@ def refresh(cluster):
 def stop(cluster):
     exit_code, output = cluster.run("stop etcd --yes")
     if exit_code == 0:
-        assert running(cluster.world) == 0
+        assert count_running(cluster.world) == 0
         assert cluster.data_of(cluster.snapshots[-1]["version"]) == cluster.world.written
     return exit_code, output
 
@@ -139,7 +139,7 @@ def test_destroy_stops_the_cluster_unless_the_terminate_hook_is_missing(cluster,
 
     exit_code, output = cluster.run("destroy etcd --yes")
 
-    assert (exit_code, running(world)) == (0, 0), output
+    assert (exit_code, count_running(world)) == (0, 0), output
     (snapshot,) = re.findall(r"The data is in (\S+)", output)
     is_unfenced = change in WITHOUT_TERMINATE_HOOK
     assert ("Stopping the cluster" in output) != is_unfenced

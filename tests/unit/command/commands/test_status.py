@@ -28,7 +28,7 @@ from etcd_aws_cluster.status.function import (
 from lab.paths import ROOT
 from tests.fakes.fake_clock import FakeClock
 from tests.support.aws_stubs import SESSION
-from tests.support.function_settings import read
+from tests.support.function_settings import read_settings
 from tests.support.statuses import hang, observed, printed, status
 from tests.world import World, formed
 
@@ -171,8 +171,8 @@ def test_status_warns_if_scaling_to_0_would_lose_the_data(capsys: pytest.Capture
         ({"policy": {"has_backups": False}}, "no-backups"),
         ({"hosts_can_restore": False}, "hosts-cannot-restore"),
     ):
-        assert problem_of_size_zero(read(**settings)) == problem
-    assert problem_of_size_zero(read()) is None
+        assert problem_of_size_zero(read_settings(**settings)) == problem
+    assert problem_of_size_zero(read_settings()) is None
     shown = printed(capsys, status(formed()) | {"size_zero": "the cluster has no backups"})
     assert "Do not set the group's size to 0: the cluster has no backups" in shown
 
@@ -234,7 +234,7 @@ def test_a_disabled_controller_is_reported_with_its_remedy(capsys: pytest.Captur
     for minutes, is_off in ((4, False), (2, True)):
         world.clock.advance(timedelta(minutes=minutes))
         view, last_run = observed(world), world.store.last_run()
-        found = add_alarms(status(world), [*find_overdue(view, read(), last_run, None)])
+        found = add_alarms(status(world), [*find_overdue(view, read_settings(), last_run, None)])
         text = printed(capsys, found | {"last_run_at": "2023-11-14T22:00:00+00:00"})
         assert ("\n  First: Enable the controller: `etcd-aws enable etcd`." in text) is is_off
         assert ("The controller last ran at 2023-11-14 22:00 UTC" in text) is is_off
@@ -263,7 +263,7 @@ def test_a_backup_is_overdue_after_three_intervals_but_not_after_a_night(
     created_at = int(view.observed_at) - since_it_formed * 3600
     view = replace(view, stored=replace(view.stored, record=replace(record, created_at=created_at)))
     taken = datetime.fromtimestamp(view.observed_at - hours * 3600, UTC).isoformat() if hours else None
-    settings = read(backup_overdue_s=3 * 3600)
+    settings = read_settings(backup_overdue_s=3 * 3600)
     assert [*find_overdue(view, settings, None, {"time": taken, "unchanged_until": None, "error": ""})] == expected
     assert [*find_overdue(view, settings, None, {"time": None, "unchanged_until": None, "error": "AccessDenied"})] == []
 

@@ -13,9 +13,9 @@ from etcd_aws_cluster.status.function import add_alarms, describe
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_functions import STATUS
 from tests.support.aws_stubs import SESSION
-from tests.support.function_settings import read
+from tests.support.function_settings import read_settings
 from tests.support.statuses import hang, observed, status
-from tests.support.troubles import Full, endpoint
+from tests.support.troubles import FullDatabase, endpoint
 from tests.world import formed
 
 NO_LOGIN = "it knows no leader, and a login needs a quorum"
@@ -37,7 +37,7 @@ def with_unreadable_survivor():
     (survivor,) = view.answering()
     others = [member for member in view.statuses if member is not survivor]
     unreadable = MemberStatus(endpoint=survivor.endpoint, version="3.7.4", error=NO_LOGIN, reports_no_leader=True)
-    return describe(replace(view, statuses=(unreadable, *others)), read())
+    return describe(replace(view, statuses=(unreadable, *others)), read_settings())
 
 
 def test_a_member_that_accepts_no_login_is_reported_as_running(capsys):
@@ -151,7 +151,7 @@ def test_the_controller_logs_a_warning_in_each_run_without_a_quorum():
 
 
 def test_the_controller_logs_a_warning_while_the_database_is_full():
-    world = Full().world
+    world = FullDatabase().world
     world.run()
     assert world.telemetry.outages == ["the database is full (NoSpace)"]
 

@@ -14,7 +14,7 @@ from etcd_aws_cluster.core.access.tokens import password_clients
 from etcd_aws_cluster.status.function import describe, read_password_clients
 from tests.fakes.fake_functions import STATUS
 from tests.fakes.fake_store import Parameters
-from tests.support.function_settings import read
+from tests.support.function_settings import read_settings
 from tests.support.statuses import observed, oldest_status, printed, status
 from tests.world import formed
 
@@ -68,7 +68,7 @@ def test_an_earlier_stack_gets_a_notice_without_names():
 
 
 def test_the_status_function_distinguishes_unknown_clients_from_no_clients():
-    settings = replace(read(), own_user_secret="arn", clients="a")
+    settings = replace(read_settings(), own_user_secret="arn", clients="a")
     parameters = Parameters()
     assert read_password_clients(parameters, settings) is None
 
@@ -81,7 +81,7 @@ def test_the_status_function_distinguishes_unknown_clients_from_no_clients():
 def test_status_names_the_clients_for_a_day_after_a_restore_or_a_start(capsys, restored_at, age_s, is_shown):
     view = observed(formed())
     record = replace(view.stored.record, restored_at=restored_at, created_at=view.observed_at - age_s)
-    described = describe(replace(view, stored=replace(view.stored, record=record)), read())
+    described = describe(replace(view, stored=replace(view.stored, record=record)), read_settings())
 
     assert (NOTICE in printed(capsys, described | WITH_PATRONI)) is is_shown
 

@@ -6,12 +6,12 @@ from dataclasses import replace
 
 from etcd_aws_cluster.core.facts.model import DataHash
 from etcd_aws_cluster.core.stored.record import MAX_BYTES
-from tests.support.operations import compared
+from tests.support.operations import with_compared_data
 from tests.world import formed
 
 
 def test_members_compare_their_data_once_and_not_in_each_run() -> None:
-    world = compared()
+    world = with_compared_data()
     hash_data, asked = world.etcd.hash_data, []
 
     def counting(endpoint: str, revision: int = 0) -> DataHash:

@@ -13,7 +13,7 @@ from etcd_aws_cluster.controller.wiring import build
 from etcd_aws_cluster.core.stored.record import Pause
 from tests.builders import NOW, SAVING, a_cohort_record, a_member, a_record, a_view
 from tests.fakes.fake_store import FakeStore
-from tests.support.function_settings import read
+from tests.support.function_settings import read_settings
 from tests.world import POLL_INTERVALS, World
 
 MEMBERS = [a_member(n) for n in (1, 2, 3)]
@@ -157,7 +157,7 @@ def test_the_deployed_controller_reports_on_users_and_dns_after_both_tasks_and_w
     reconciler, write_setup = Mock(), Mock()
     monkeypatch.setattr("etcd_aws_cluster.controller.wiring.Reconciler", reconciler)
     monkeypatch.setattr("etcd_aws_cluster.aws.parameter_store.SsmRecordStore.write_setup", write_setup)
-    settings = read(
+    settings = read_settings(
         own_user_secret="secret", auth=True, domain={"zone_id": "Z1", "name": "etcd.internal", "owner": "1"}
     )
     build(settings, Mock(region_name="eu-west-1"))

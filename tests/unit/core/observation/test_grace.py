@@ -16,7 +16,7 @@ from etcd_aws_cluster.core.facts.model import InstanceId, MemberStatus
 from etcd_aws_cluster.core.observation.grace import is_grace_over
 from etcd_aws_cluster.status.function import observe
 from tests.fakes.fake_ec2 import FakeInstance
-from tests.support.troubles import answer, endpoint
+from tests.support.troubles import change_status, endpoint
 from tests.world import World, formed
 
 GRACE_S = 120
@@ -145,7 +145,9 @@ def test_if_one_observation_fills_a_run_the_second_run_after_an_outage_replaces_
 
 def test_a_busy_member_is_not_replaced_because_of_a_status_check(world: World, host: FakeInstance) -> None:
     host.system_status = "impaired"
-    answer(world, host.instance_id, lambda s: MemberStatus(endpoint=s.endpoint, version=s.version, error="no answer"))
+    change_status(
+        world, host.instance_id, lambda s: MemberStatus(endpoint=s.endpoint, version=s.version, error="no answer")
+    )
     assert seconds_until_replaced(world) == math.inf
 
 
@@ -200,7 +202,7 @@ def test_a_voter_that_is_slow_only_when_runs_begin_is_not_replaced() -> None:
         is_slow = world.clock.monotonic() - began[0] < 4
         return MemberStatus(endpoint=reading.endpoint, error="no answer within 2 s") if is_slow else reading
 
-    answer(world, slow, answers)
+    change_status(world, slow, answers)
     for _ in range(10):
         began[0] = world.clock.monotonic()
         world.live(minutes=1)
@@ -213,7 +215,9 @@ def test_a_member_that_is_defragmented_has_a_longer_grace_period(minutes: int, *
     """Its etcd only answers requests for its version."""
     world = formed()
     busy = world.group.in_service()[0]
-    answer(world, busy, lambda r: MemberStatus(endpoint=r.endpoint, version=r.version, error="no answer within 2 s"))
+    change_status(
+        world, busy, lambda r: MemberStatus(endpoint=r.endpoint, version=r.version, error="no answer within 2 s")
+    )
     world.live(minutes=minutes)
     assert (busy not in world.in_service()) is is_replaced
 
@@ -222,7 +226,9 @@ def test_a_member_that_is_cut_off_and_accepts_no_login_has_the_usual_grace_perio
     """It reports no status either, but its metrics say that it knows no leader."""
     world = formed()
     cut_off = world.group.in_service()[0]
-    answer(world, cut_off, lambda r: MemberStatus(endpoint=r.endpoint, version=r.version, reports_no_leader=True))
+    change_status(
+        world, cut_off, lambda r: MemberStatus(endpoint=r.endpoint, version=r.version, reports_no_leader=True)
+    )
     world.live(minutes=4)
     assert cut_off not in world.in_service()
 

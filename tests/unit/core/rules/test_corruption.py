@@ -14,7 +14,7 @@ from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.model import InstanceId
 from etcd_aws_cluster.core.stored.record import ClusterRecord, FinalSnapshot
 from tests.builders import decide
-from tests.support.operations import compared
+from tests.support.operations import with_compared_data
 from tests.support.troubles import endpoint
 from tests.unit.core.decisions.corruption import CASES
 from tests.world import World
@@ -38,7 +38,7 @@ def test_the_planner_makes_the_expected_decision(case):
 @pytest.mark.parametrize("is_leader", [False, True], ids=["follower", "leader"])
 @pytest.mark.parametrize("size", [3, 5])
 def test_a_member_whose_data_differs_from_the_majority_is_replaced(size: int, *, is_leader: bool) -> None:
-    world = compared(size)
+    world = with_compared_data(size)
     damaged = voter(world, leads=is_leader)
     there = endpoint(world, damaged)
     world.damage(damaged)
@@ -55,7 +55,7 @@ def test_a_member_whose_data_differs_from_the_majority_is_replaced(size: int, *,
 
 
 def test_two_corrupt_members_of_five_leave_before_a_new_one_joins() -> None:
-    world = compared(5)
+    world = with_compared_data(5)
     for damaged in world.group.in_service()[:2]:
         world.damage(damaged)
     world.live(minutes=10)
@@ -65,7 +65,7 @@ def test_two_corrupt_members_of_five_leave_before_a_new_one_joins() -> None:
 
 
 def test_a_corrupt_member_leaves_before_its_replacement_joins_in_a_group_that_launches_first() -> None:
-    world = compared()
+    world = with_compared_data()
     policy = {"MinHealthyPercentage": 100, "MaxHealthyPercentage": 134}
     world.group.api.update_auto_scaling_group(AutoScalingGroupName=world.group.name, InstanceMaintenancePolicy=policy)
     world.damage(voter(world, leads=True))
@@ -75,7 +75,7 @@ def test_a_corrupt_member_leaves_before_its_replacement_joins_in_a_group_that_la
 
 
 def test_no_member_is_replaced_before_its_data_is_saved() -> None:
-    world = compared()
+    world = with_compared_data()
     before = world.voters()
     world.backups.failures = [EtcdError("no snapshot")] * 4
     world.damage(voter(world, leads=False))
@@ -91,7 +91,7 @@ def test_no_member_is_replaced_before_its_data_is_saved() -> None:
 @pytest.mark.parametrize("how", ["joins", "falls behind", "restarts"])
 def test_an_operator_decides_if_the_corruption_may_have_spread(how: str) -> None:
     """Two members have the wrong data, and one the right data, so the majority is wrong."""
-    world = compared()
+    world = with_compared_data()
     leader, follower = voter(world, leads=True), voter(world, leads=False)
     world.damage(leader, is_found=False)
     if how == "joins":
@@ -118,7 +118,7 @@ def test_an_operator_decides_if_the_corruption_may_have_spread(how: str) -> None
 
 
 def test_an_hourly_snapshot_has_the_right_data_or_is_kept_apart_from_the_good_ones() -> None:
-    world = compared()
+    world = with_compared_data()
     damaged, record = voter(world, leads=False), world.store.record
     assert record
     everywhere = {endpoint(world, i) for i in world.group.in_service()}
@@ -135,7 +135,7 @@ def test_an_hourly_snapshot_has_the_right_data_or_is_kept_apart_from_the_good_on
 
 def test_no_member_joins_or_is_replaced_while_the_members_data_differ() -> None:
     """A new member would copy the data of the leader, which may be the wrong one."""
-    world = compared()
+    world = with_compared_data()
     leader = voter(world, leads=True)
     unresponsive, leaving = (i for i in world.group.in_service() if i != leader)
     before = world.voters()
@@ -152,7 +152,7 @@ def test_no_member_joins_or_is_replaced_while_the_members_data_differ() -> None:
 
 @pytest.mark.parametrize("is_leader", [False, True], ids=["follower", "leader"])
 def test_a_cluster_heals_when_an_operator_terminates_the_instance_with_the_wrong_data(*, is_leader: bool) -> None:
-    world = compared()
+    world = with_compared_data()
     world.policy = replace(world.policy, has_backups=False)
     damaged = voter(world, leads=is_leader)
     world.damage(damaged)
@@ -167,7 +167,7 @@ def test_a_cluster_heals_when_an_operator_terminates_the_instance_with_the_wrong
 
 
 def test_a_false_alarm_ends_when_all_members_have_the_same_data() -> None:
-    world = compared()
+    world = with_compared_data()
     world.find_damage()
     world.live(minutes=1)
     assert world.write()
@@ -175,7 +175,7 @@ def test_a_false_alarm_ends_when_all_members_have_the_same_data() -> None:
 
 def test_a_snapshot_from_before_the_corruption_does_not_count_as_having_all_data() -> None:
     """Such as that of a group whose size was 0 for a moment."""
-    world = compared()
+    world = with_compared_data()
     record, attempt = world.store.record, int(world.clock.now())
     assert record
     world.store.write(replace(record, snapshot_attempt=attempt))
@@ -189,7 +189,7 @@ def test_a_snapshot_from_before_the_corruption_does_not_count_as_having_all_data
 
 def test_a_learner_that_may_have_copied_wrong_data_is_replaced_before_etcd_accepts_writes() -> None:
     """Etcd compares the data of voters only. As a voter it would serve them, and as the leader pass them on."""
-    world = compared()
+    world = with_compared_data()
     leader = voter(world, leads=True)
     world.damage(leader, is_found=False)
     world.group.desired = 4

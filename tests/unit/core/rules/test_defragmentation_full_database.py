@@ -7,14 +7,14 @@ import pytest
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId, MemberStatus
 from etcd_aws_cluster.core.rules.defragmentation import disarm_no_space
-from tests.support.troubles import REVISION, Full, endpoint
+from tests.support.troubles import REVISION, FullDatabase, endpoint
 from tests.world import formed
 
 GIB = 1024**3
 
 
 def test_each_member_is_defragmented_once_for_each_compaction_until_there_is_room():
-    full = Full()
+    full = FullDatabase()
     for compactions, leaving in enumerate((89, 80), start=1):
         full.compact(leaving)
         full.world.live(minutes=5)
@@ -29,7 +29,7 @@ def test_each_member_is_defragmented_once_for_each_compaction_until_there_is_roo
 
 
 def test_a_full_member_is_not_defragmented_before_a_compaction_has_freed_something():
-    full = Full()
+    full = FullDatabase()
     full.live_percent = 85  # bbolt leaves some pages free
     full.recounted += [endpoint(full.world, instance) for instance in full.world.group.in_service()]
     full.world.live(minutes=3)
@@ -39,14 +39,14 @@ def test_a_full_member_is_not_defragmented_before_a_compaction_has_freed_somethi
 
 
 def test_the_last_possible_compaction_is_worth_an_attempt_even_if_it_has_freed_no_page():
-    full = Full()
+    full = FullDatabase()
     full.compact(100, revision=REVISION)
     full.world.live(minutes=5)
     assert sorted(full.defragmented) == sorted(full.percent)
 
 
 def test_a_compaction_before_the_alarm_counts_even_if_the_members_have_restarted_since():
-    full = Full()
+    full = FullDatabase()
     full.compact(10)
     full.compactions = 0
     full.world.live(minutes=1)
@@ -54,7 +54,7 @@ def test_a_compaction_before_the_alarm_counts_even_if_the_members_have_restarted
 
 
 def test_only_the_controller_triggers_a_recount_and_never_during_a_pause():
-    full = Full()
+    full = FullDatabase()
     full.compact(95)
 
     full.status()
@@ -69,7 +69,7 @@ def test_only_the_controller_triggers_a_recount_and_never_during_a_pause():
 
 
 def test_a_member_that_fails_right_after_its_recount_is_not_defragmented_unchecked():
-    full = Full()
+    full = FullDatabase()
     full.keys = 8_000
     full.compact(70)
     read, just_recounted = full.world.etcd.read, set()
@@ -87,7 +87,7 @@ def test_a_member_that_fails_right_after_its_recount_is_not_defragmented_uncheck
 
 
 def test_nothing_is_defragmented_while_a_compaction_is_running():
-    full = Full()
+    full = FullDatabase()
     full.compact(5, revision=REVISION)
     full.world.etcd.recount_free_pages = unanswered
     full.world.live(minutes=1)
@@ -95,7 +95,7 @@ def test_nothing_is_defragmented_while_a_compaction_is_running():
 
 
 def test_one_member_without_room_keeps_the_alarm_and_is_the_only_one_defragmented():
-    full = Full(percent=(10, 10, 100))
+    full = FullDatabase(percent=(10, 10, 100))
     full.compact(85)
     full.world.live(minutes=3)
     assert full.defragmented == [list(full.percent)[2]]
@@ -103,7 +103,7 @@ def test_one_member_without_room_keeps_the_alarm_and_is_the_only_one_defragmente
 
 
 def test_an_unresponsive_member_is_not_assumed_to_have_room():
-    full = Full(percent=(10, 10, 10))
+    full = FullDatabase(percent=(10, 10, 10))
     full.world.etcd.hang(endpoint(full.world, full.world.group.in_service()[2]))
     full.world.live(minutes=1)
     assert full.world.etcd.alarms == {full.alarm}
@@ -111,7 +111,7 @@ def test_an_unresponsive_member_is_not_assumed_to_have_room():
 
 @pytest.mark.parametrize("percent", [10, 100])
 def test_nothing_happens_during_a_pause(percent):
-    full = Full(percent=(percent,) * 3)
+    full = FullDatabase(percent=(percent,) * 3)
     full.compact(5)
     full.world.pause(minutes=60)
     full.world.live(minutes=3)
@@ -119,7 +119,7 @@ def test_nothing_happens_during_a_pause(percent):
 
 
 def test_only_nospace_is_disarmed():
-    full = Full(percent=(10, 10, 10))
+    full = FullDatabase(percent=(10, 10, 10))
     corrupt = EtcdAlarm(MemberId(full.alarm.member_id), "CORRUPT")
     full.world.etcd.alarms.add(corrupt)
     full.world.etcd.hash_data = unanswered

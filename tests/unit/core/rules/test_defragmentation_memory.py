@@ -10,7 +10,7 @@ import pytest
 from etcd_aws_cluster.core.errors import AwsError
 from tests.builders import decide
 from tests.support.statuses import printed
-from tests.support.troubles import REVISION, Full
+from tests.support.troubles import REVISION, FullDatabase
 from tests.unit.core.decisions.defragmentation_memory import CASES
 
 GIB = 1024**3
@@ -28,7 +28,7 @@ def test_the_planner_makes_the_expected_decision(case):
     ids=["large values", "large values but little live data", "small values"],
 )
 def test_a_full_member_is_defragmented_only_if_that_fits_into_memory(keys, live_percent, recovers):
-    full = Full()
+    full = FullDatabase()
     full.keys = keys
     full.compact(live_percent)
     full.world.live(minutes=3)
@@ -38,7 +38,7 @@ def test_a_full_member_is_defragmented_only_if_that_fits_into_memory(keys, live_
 
 
 def test_the_status_reports_why_nothing_is_defragmented_and_the_remedy(capsys):
-    full = Full()
+    full = FullDatabase()
     full.keys = 8_000
     full.compact(70)
     full.world.live(minutes=1)
@@ -50,7 +50,7 @@ def test_the_status_reports_why_nothing_is_defragmented_and_the_remedy(capsys):
 
 
 def test_an_idle_member_needs_memory_for_its_heap_to_grow_again():
-    full = Full()
+    full = FullDatabase()
     full.keys = 8_000
     full.memory = {"memory_bytes": 1.1 * GIB, "heap_goal_bytes": 2 * GIB}
     full.compact(25)
@@ -62,7 +62,7 @@ def test_an_idle_member_needs_memory_for_its_heap_to_grow_again():
 
 
 def test_without_the_hosts_memory_a_full_member_is_defragmented():
-    full = Full()
+    full = FullDatabase()
     full.keys = 8_000
     full.compact(70)
     full.world.group.memory_of = Mock(side_effect=AwsError("DescribeInstanceTypes: AccessDenied"))
@@ -71,7 +71,7 @@ def test_without_the_hosts_memory_a_full_member_is_defragmented():
 
 
 def test_a_full_member_that_cannot_recount_is_not_refused_for_the_size_that_it_reports():
-    full = Full()
+    full = FullDatabase()
     full.keys = 8_000
     full.world.etcd.version = "3.4.38"
     full.world.live(minutes=1)

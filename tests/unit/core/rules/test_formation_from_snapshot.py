@@ -6,7 +6,7 @@ import json
 
 from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId
 from etcd_aws_cluster.core.stored.record import RecordState
-from tests.support.operations import ask
+from tests.support.operations import request_restore_by_resize
 from tests.world import World, formed
 
 
@@ -21,7 +21,7 @@ def replace_all(world: World) -> None:
 
 def test_the_next_cluster_starts_with_the_requested_snapshot() -> None:
     world = formed()
-    at = ask(world)
+    at = request_restore_by_resize(world)
     replace_all(world)
 
     claim, record = world.store.claims[2], world.store.record
@@ -37,7 +37,7 @@ def test_the_next_cluster_starts_with_the_requested_snapshot() -> None:
 
 def test_a_request_is_carried_out_once() -> None:
     world = formed()
-    ask(world)
+    request_restore_by_resize(world)
     replace_all(world)
     replace_all(world)
 
@@ -48,7 +48,7 @@ def test_a_request_is_carried_out_once() -> None:
 
 def test_a_running_cluster_ignores_a_restore_request() -> None:
     world = formed()
-    ask(world)
+    request_restore_by_resize(world)
     world.group.lose(world.group.in_service()[0])
     world.live(minutes=10)
 
@@ -65,7 +65,7 @@ def test_a_request_that_is_old_or_unreadable_forms_no_empty_cluster() -> None:
         world = formed()
         world.group.desired = 0
         world.live(minutes=5)
-        ask(world, text)
+        request_restore_by_resize(world, text)
         world.live(minutes=minutes)
         world.group.desired = 3
         world.live(minutes=5)
@@ -84,7 +84,7 @@ def test_a_corruption_alarm_from_the_restored_snapshot_does_not_block_writes() -
     world.live(minutes=1)
     assert world.etcd.alarms, "the alarm must stay while the members' data differ"
 
-    ask(world)
+    request_restore_by_resize(world)
     replace_all(world)
     assert not world.etcd.alarms
     assert len(world.in_service()) == 3

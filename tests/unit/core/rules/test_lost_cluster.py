@@ -12,7 +12,7 @@ from etcd_aws_cluster.core.facts.model import InstanceId
 from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.core.rules.lost_cluster import recover_lost_cluster
 from tests.support.lost_views import LOST_BESIDE_ANOTHER, lost
-from tests.support.operations import ask, discard, running, with_data
+from tests.support.operations import count_running, discard, request_restore_by_resize, with_data
 from tests.world import World
 
 RECOVERING = Policy(oldest_recovery=timedelta(minutes=75))
@@ -159,7 +159,7 @@ def test_a_recovered_cluster_can_scale_to_zero_and_back() -> None:
     for desired in (0, 3):
         world.group.desired = desired
         world.live(minutes=5)
-        assert running(world) == desired
+        assert count_running(world) == desired
         assert world.telemetry.gauges[Metric.QUORUM_LOST] == 0
     assert has_come_back(world)
 
@@ -173,7 +173,7 @@ def test_a_pause_a_restore_or_a_discard_prevents_the_automatic_recovery() -> Non
     world.live(minutes=40)
     assert has_come_back(world), "it must recover although EC2 has forgotten the instances"
 
-    for at_work in (ask, discard):
+    for at_work in (request_restore_by_resize, discard):
         world = backed_up()
         lose_all(world)
         at_work(world)

@@ -10,7 +10,7 @@ import pytest
 from etcd_aws_cluster.core.facts.model import Result, Transition
 from tests.builders import decide
 from tests.fakes.fake_membership import FakeEtcd
-from tests.support.troubles import answer, endpoint
+from tests.support.troubles import change_status, endpoint
 from tests.unit.core.decisions.membership import CASES, HTTPS, HTTPS_CASES
 from tests.world import World, formed
 
@@ -71,7 +71,9 @@ def test_an_instance_that_starts_its_own_cluster_is_replaced() -> None:
     url = f"http://{world.group.instances[new_instance].private_ip}:2380"
     stranger = FakeEtcd()
     stranger.form({"default": url}, token="another")
-    answer(world, new_instance, lambda r: stranger.read(r.endpoint) if world.group.instances[new_instance].is_up else r)
+    change_status(
+        world, new_instance, lambda r: stranger.read(r.endpoint) if world.group.instances[new_instance].is_up else r
+    )
     world.live(minutes=4)
     assert (new_instance, Transition.LAUNCHING, Result.ABANDON) in world.group.completed
     assert world.is_as_desired()

@@ -13,7 +13,7 @@ from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.core.stored.record import ClusterRecord
 from tests.fakes.fake_group import FakeGroup
 from tests.support.statuses import printed, status
-from tests.support.troubles import answer, poll_every
+from tests.support.troubles import change_status, poll_every
 from tests.unit.core.restarting_voters import replaced, restart
 from tests.world import formed
 
@@ -104,7 +104,7 @@ def test_a_cluster_that_tolerates_no_failure_keeps_its_members(size: int) -> Non
 def test_nobody_is_replaced_for_restarts_while_another_voter_is_unhealthy() -> None:
     world = formed(5)
     member, other, *_ = world.followers()
-    answer(world, other, lambda found: replace(found, members=None, error="timeout"))
+    change_status(world, other, lambda found: replace(found, members=None, error="timeout"))
     restart(world, member, times=6)
     assert member not in replaced(world)
 

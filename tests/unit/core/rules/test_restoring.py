@@ -13,17 +13,17 @@ from etcd_aws_cluster.core.facts.model import Transition
 from etcd_aws_cluster.core.stored.record import ClusterRecord, RecordState
 from etcd_aws_cluster.core.stored.stage import is_forming
 from tests.support.operations import (
-    ask,
+    count_running,
     discard,
     fail_backup_calls,
     has_all_data,
     keep_new_hosts_from_booting,
-    prepare,
+    prepare_restore,
     request_restore,
-    running,
+    request_restore_by_resize,
     scale,
     stored_record,
-    submit,
+    submit_restore,
     with_data,
 )
 from tests.support.troubles import poll_every
@@ -262,7 +262,7 @@ def test_a_member_outside_the_group_fails_the_restore_before_anything_is_termina
     request_restore(world, accepted_loss=AcceptedLoss.UNSAVED_DATA)
     world.run()
     assert "is not in the group" in progress(world).detail
-    assert running(world) == 3
+    assert count_running(world) == 3
     assert world.write()
 
 
@@ -315,7 +315,7 @@ def test_unreachable_members_are_terminated_only_with_consent(world, accepted_lo
     assert "could not be read" in progress(world).detail
     if accepted_loss is AcceptedLoss.LATER_WRITES:
         assert progress(world).needs is AcceptedLoss.UNREAD_MEMBERS
-        assert running(world) == 3
+        assert count_running(world) == 3
     else:
         assert is_restored(world, request)
 
@@ -401,11 +401,11 @@ def test_a_cluster_whose_instances_are_all_terminated_needs_no_snapshot(world):
 
 
 def test_a_request_for_a_cluster_that_another_restore_has_replaced_is_void(world):
-    waiting_at_the_question = prepare(world, "other")
+    waiting_at_the_question = prepare_restore(world, "other")
     first = request_restore(world)
     world.live(minutes=3)
 
-    submit(world, waiting_at_the_question)
+    submit_restore(world, waiting_at_the_question)
     world.live(minutes=1)
     scale(world, 0, minutes=1)
     scale(world, 3, minutes=2)
@@ -415,7 +415,7 @@ def test_a_request_for_a_cluster_that_another_restore_has_replaced_is_void(world
 
 
 def test_a_request_is_void_if_a_cluster_has_formed_and_ended_before_the_current_attempt(world):
-    waiting_at_the_question = prepare(world)
+    waiting_at_the_question = prepare_restore(world)
     scale(world, 0)
     scale(world, 3)
     scale(world, 0)
@@ -423,20 +423,20 @@ def test_a_request_is_void_if_a_cluster_has_formed_and_ended_before_the_current_
     scale(world, 3, minutes=2)
     assert is_forming(stored_record(world))
 
-    submit(world, waiting_at_the_question)
+    submit_restore(world, waiting_at_the_question)
     world.live(minutes=1)
     assert progress(world) is None
 
 
 @pytest.mark.usefixtures("_rare_polls")
 def test_attempts_that_never_formed_do_not_make_a_request_void(world):
-    waiting_at_the_question = prepare(world)
+    waiting_at_the_question = prepare_restore(world)
     scale(world, 0)
     keep_new_hosts_from_booting(world)
     scale(world, 3, minutes=35)
     assert stored_record(world).generation > 2
 
-    submit(world, waiting_at_the_question)
+    submit_restore(world, waiting_at_the_question)
     world.run()
     world.boots.clear()
     world.live(minutes=5)
@@ -483,7 +483,7 @@ def test_a_request_of_0_6_0_does_not_cover_the_cluster_that_was_forming(world):
 
 def test_a_request_does_not_cover_a_cluster_after_the_one_that_was_forming(world):
     first = restore_until_forming(world)
-    delayed = prepare(world, "other")
+    delayed = prepare_restore(world, "other")
     world.boots.clear()
     world.live(minutes=2)
     scale(world, 0, minutes=1)
@@ -491,7 +491,7 @@ def test_a_request_does_not_cover_a_cluster_after_the_one_that_was_forming(world
     scale(world, 3, minutes=2)
     assert is_forming(stored_record(world))
 
-    submit(world, delayed)
+    submit_restore(world, delayed)
     world.live(minutes=1)
     world.boots.clear()
     world.live(minutes=3)
@@ -502,10 +502,10 @@ def test_a_request_does_not_cover_a_cluster_after_the_one_that_was_forming(world
 
 def test_a_request_for_a_stopped_cluster_does_not_cover_the_cluster_of_a_later_start(world):
     scale(world, 0)
-    delayed = prepare(world)
+    delayed = prepare_restore(world)
     scale(world, 3)
 
-    submit(world, delayed)
+    submit_restore(world, delayed)
     world.live(minutes=2)
 
     assert progress(world) is None
@@ -547,7 +547,7 @@ def test_a_request_terminates_no_instance_that_the_record_does_not_describe(worl
     world.store.write(replace(world.store.record, state=RecordState.RETIRED))
     request_restore(world, accepted_loss=AcceptedLoss.UNSAVED_DATA)
     world.live(minutes=2)
-    assert running(world) == 3
+    assert count_running(world) == 3
 
 
 # Other operations meanwhile
@@ -612,7 +612,7 @@ def test_a_stop_during_a_restore_keeps_the_restored_data_for_the_next_start(worl
     request = request_restore(world)
     world.run()
     scale(world, 0, minutes=30)
-    assert running(world) == 0
+    assert count_running(world) == 0
     assert Metric.RESTORE_STUCK not in world.telemetry.gauges
 
     scale(world, 3)
@@ -655,7 +655,7 @@ def test_a_restore_survives_failed_calls(world, call, after_applying):
 
 
 def test_a_request_of_an_earlier_command_that_left_the_cluster_running_does_not_count_at_a_later_stop(world):
-    ask(world, '{"key": "manual.db", "version": "backup"}')
+    request_restore_by_resize(world, '{"key": "manual.db", "version": "backup"}')
     world.live(minutes=2)
     scale(world, 0)
     scale(world, 3)
@@ -667,7 +667,7 @@ def test_an_ignored_request_of_an_earlier_command_stays_ignored_in_the_next_gene
     world.pause(minutes=3)
     request = request_restore(world)
     world.clock.sleep(2)
-    ask(world, '{"key": "manual.db", "version": "other"}')
+    request_restore_by_resize(world, '{"key": "manual.db", "version": "other"}')
     keep_new_hosts_from_booting(world)
     world.live(minutes=45)
     assert stored_record(world).generation > 2
@@ -680,7 +680,7 @@ def test_an_ignored_request_of_an_earlier_command_stays_ignored_in_the_next_gene
 def test_a_restore_is_not_done_any_more_once_an_earlier_command_has_replaced_its_data(world):
     request_restore(world)
     world.live(minutes=5)
-    ask(world, '{"key": "manual.db", "version": "other"}')
+    request_restore_by_resize(world, '{"key": "manual.db", "version": "other"}')
     scale(world, 0)
     scale(world, 3)
     assert world.data() >= OTHER_BACKUP
@@ -693,7 +693,7 @@ def test_a_request_that_is_written_again_after_it_has_begun_is_carried_out_once(
     world.run(run_s=12)
     assert progress(world).phase is Phase.SAVING
 
-    submit(world, request)
+    submit_restore(world, request)
     world.live(minutes=6)
 
     assert is_restored(world, request)

@@ -15,7 +15,15 @@ from etcd_aws_cluster.core.facts.model import InstanceId, Transition
 from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.core.stored.record import ClusterRecord, RecordState
 from tests.builders import decide
-from tests.support.operations import ask, discard, fail_backup_calls, has_all_data, running, scale, with_data
+from tests.support.operations import (
+    count_running,
+    discard,
+    fail_backup_calls,
+    has_all_data,
+    request_restore_by_resize,
+    scale,
+    with_data,
+)
 from tests.unit.core.decisions.scale_to_zero import CASES
 from tests.world import World, formed
 
@@ -35,7 +43,7 @@ def test_a_cluster_keeps_its_data_across_scaling_to_zero() -> None:
     world = with_data()
     for night in range(3):
         scale(world, 0)
-        assert running(world) == 0
+        assert count_running(world) == 0
         scale(world, 3)
         assert has_all_data(world)
         assert len(world.etcd.clusters) == night + 2
@@ -46,13 +54,13 @@ def test_no_instance_terminates_before_the_snapshot_is_stored() -> None:
     world.backups.failures = [None, EtcdError("the first one is cut off"), RuntimeError("S3 refuses")]
     for _ in range(3):
         scale(world, 0, minutes=1)
-        assert running(world) == 3
+        assert count_running(world) == 3
     assert (
         "DATA_NOT_SAVED RuntimeError: S3 refuses. AWS delays the instances' termination until 20"
         in world.telemetry.decisions[-1]
     )
     scale(world, 0)
-    assert running(world) == 0
+    assert count_running(world) == 0
     scale(world, 3)
     assert has_all_data(world)
 
@@ -78,14 +86,14 @@ def test_a_backup_function_that_cannot_be_called_is_reported() -> None:
     request = world.backups.request_final
     world.backups.request_final = refuse  # type: ignore[method-assign]
     scale(world, 0)
-    assert running(world) == 3
+    assert count_running(world) == 3
     assert (
         "DATA_NOT_SAVED Invoke failed: AccessDenied. AWS delays the instances' termination until 20"
         in world.telemetry.decisions[-1]
     )
     world.backups.request_final = request  # type: ignore[method-assign]
     scale(world, 0)
-    assert running(world) == 0
+    assert count_running(world) == 0
 
 
 def test_a_request_that_arrives_twice_takes_one_snapshot() -> None:
@@ -140,14 +148,14 @@ def test_the_final_snapshot_is_restored_even_after_a_year() -> None:
 
 def test_a_restore_request_counts_only_if_it_is_newer_than_the_final_snapshot() -> None:
     world = with_data()
-    ask(world, '{"key": "hourly.db", "version": "old"}')
+    request_restore_by_resize(world, '{"key": "hourly.db", "version": "old"}')
     world.live(minutes=90)
     scale(world, 0)
     scale(world, 3)
     assert has_all_data(world)
 
     scale(world, 0)
-    ask(world, '{"key": "manual.db", "version": "v1"}')
+    request_restore_by_resize(world, '{"key": "manual.db", "version": "v1"}')
     scale(world, 3)
     assert world.data() >= world.backups.stored["v1"]
     assert world.data() < world.written
@@ -156,9 +164,9 @@ def test_a_restore_request_counts_only_if_it_is_newer_than_the_final_snapshot() 
 def test_a_restore_request_lets_instances_terminate_without_a_snapshot_and_then_never_expires() -> None:
     world = with_data()
     world.backups.failures = [RuntimeError("S3 refuses")] * 99
-    ask(world)
+    request_restore_by_resize(world)
     scale(world, 0)
-    assert running(world) == 0
+    assert count_running(world) == 0
     world.clock.advance(timedelta(hours=9))
     scale(world, 3)
     restored = world.store.claims[2].next_snapshot
@@ -171,11 +179,11 @@ def test_after_a_discard_the_instances_terminate_and_the_next_cluster_starts_emp
     for host in world.group.in_service()[1:]:  # without a quorum too
         world.etcd.hang(world.policy.client_url(world.group.instances[host].private_ip or ""))
     scale(world, 0)
-    assert running(world) == 3
+    assert count_running(world) == 3
     assert "QUORUM_LOST" in world.telemetry.decisions[-1]
     discard(world)
     scale(world, 0)
-    assert running(world) == 0
+    assert count_running(world) == 0
     scale(world, 3)
     assert len(world.in_service()) == 3
     assert not world.data() & world.written or world.data() < world.written
@@ -212,7 +220,7 @@ def test_a_cluster_whose_record_was_deleted_does_not_stop_without_a_snapshot(*, 
     for process in hosts:
         process.is_unreachable = False
     scale(world, 0)
-    assert running(world) == 3
+    assert count_running(world) == 3
     assert "FOREIGN_CLUSTER" in world.telemetry.decisions[-1]
 
 
@@ -229,7 +237,7 @@ def test_saved_data_can_be_discarded_too() -> None:
 def test_a_group_without_backups_keeps_its_hosts_unless_nothing_was_ever_written() -> None:
     world = with_data(policy=Policy(has_backups=False))
     scale(world, 0)
-    assert running(world) == 3
+    assert count_running(world) == 3
     assert "backups are disabled" in world.telemetry.decisions[-1]
     assert world.write(), "writes must not be stopped if no snapshot can be taken"
     scale(world, 3, minutes=10)
@@ -237,14 +245,14 @@ def test_a_group_without_backups_keeps_its_hosts_unless_nothing_was_ever_written
 
     world = formed(policy=Policy(has_backups=False))
     scale(world, 0)
-    assert running(world) == 0
+    assert count_running(world) == 0
 
 
 def test_a_cluster_without_writes_does_not_wait_for_a_snapshot_that_cannot_be_taken() -> None:
     world = formed()
     world.backups.failures = [RuntimeError("S3 refuses")] * 99
     scale(world, 0)
-    assert running(world) == 0
+    assert count_running(world) == 0
 
 
 def test_no_instance_terminates_during_a_pause_and_etcd_accepts_writes() -> None:
@@ -255,10 +263,10 @@ def test_no_instance_terminates_during_a_pause_and_etcd_accepts_writes() -> None
     until = datetime.fromtimestamp(world.clock.now(), UTC) + timedelta(minutes=30)
     world.store.parameters["pause"] = f'{{"until": "{until.isoformat()}", "reason": "disk test"}}'
     world.live(minutes=20)
-    assert running(world) == 3
+    assert count_running(world) == 3
     assert world.write()
     world.live(minutes=20)
-    assert running(world) == 0
+    assert count_running(world) == 0
     scale(world, 3)
     assert has_all_data(world)
 

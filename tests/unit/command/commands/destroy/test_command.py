@@ -7,7 +7,7 @@ import pytest
 from etcd_aws.commands.destroy.command import DestroyCommand
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.snapshots import seconds_of
-from tests.support.operations import has_all_data, running, scale
+from tests.support.operations import count_running, has_all_data, scale
 
 COPY_ROLE = {"LogicalResourceId": "BackupsBucketCopyRole1234"}
 
@@ -62,7 +62,7 @@ def test_destroy_waits_a_limited_time_for_the_copy(cluster, monkeypatch, capsys,
     command.run()
 
     assert ("may lack the final snapshot" in capsys.readouterr().out) != arrives
-    assert running(cluster.world) == 0
+    assert count_running(cluster.world) == 0
     delete.assert_called_once()
 
 

@@ -7,7 +7,7 @@ from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.restore import RestoreRequest
 from etcd_aws_cluster.core.errors import AwsError
-from tests.support.operations import has_all_data, prepare
+from tests.support.operations import has_all_data, prepare_restore
 from tests.unit.command.command_harness import CommandHarness
 
 
@@ -55,7 +55,7 @@ def test_a_cluster_that_recovers_is_not_restored_even_with_force(cluster, step):
 
 
 def test_a_request_of_an_earlier_command_does_not_claim_a_lost_quorum(cluster):
-    document = json.loads(prepare(cluster.world).to_json())
+    document = json.loads(prepare_restore(cluster.world).to_json())
     del document["saw"]
     assert RestoreRequest.from_json(json.dumps(document), 0).saw_quorum
 

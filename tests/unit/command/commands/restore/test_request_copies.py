@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from etcd_aws_cluster.api.restore import Phase
-from tests.support.operations import ask, has_all_data, request_restore, scale, stored_record
+from tests.support.operations import has_all_data, request_restore, request_restore_by_resize, scale, stored_record
 from tests.unit.command.command_harness import CommandHarness
 
 
@@ -107,7 +107,7 @@ def assert_a_copy_does_not_change_the_next_start(world):
 
 def test_a_copy_of_a_request_that_names_a_final_snapshot_is_void(cluster):
     world = cluster.world
-    ask(world, request_of_release_0_4_0(cluster))
+    request_restore_by_resize(world, request_of_release_0_4_0(cluster))
     scale(world, 0, minutes=2)
     scale(world, 1, minutes=2)
     assert world.store.claims[2].next_snapshot.key == "hourly.db"
