@@ -25,11 +25,11 @@ def commits() -> dict[str, str]:
 
 def check_out(version: str, folder: Path) -> None:
     """Write the files of a release into a new folder, or skip the calling test if the git history is missing."""
-    _skip_without_history()
+    skip_without_history()
     write_sources(version, folder)
 
 
-def _skip_without_history() -> None:
+def skip_without_history() -> None:
     """Skip the calling test in a download or a shallow clone. With the history, a missing commit is an error."""
     oldest_commit = next(iter(commits().values()))
     if not shutil.which("git") or _git("cat-file", "-e", oldest_commit).returncode:
