@@ -111,7 +111,7 @@ etcd-releases: dev ## add etcd's new releases to the list, and test the newest
 	python -m tools.etcd_releases
 	python -m tools.settings_table
 	@$(MAKE) --no-print-directory etcds
-	pytest tests/unit/project/test_releases.py tests/infra/settings tests/contract tests/end_to_end/test_change.py tests/end_to_end/test_versions.py
+	pytest tests/unit/project/test_releases.py tests/unit/core/facts/test_releases.py tests/infra/settings tests/contract tests/end_to_end/test_change.py tests/end_to_end/test_versions.py
 
 acceptance: install ## four hours, about a dollar: try everything in your AWS account (docs/contributing/acceptance.md)
 	python -m acceptance $(ARGS)

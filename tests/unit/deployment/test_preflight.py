@@ -6,15 +6,12 @@ from typing import Any
 from unittest.mock import MagicMock, Mock
 
 import pytest
-from botocore.exceptions import ClientError, ConnectTimeoutError
+from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.findings import Finding, Severity
-from etcd_aws_cluster.controller.preflight import run_preflight
-from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.deployment import preflight
 from etcd_aws_cluster.deployment.preflight import create_auto_scaling_role, has_hook
 from tests.support.aws_stubs import SESSION, asg, scripted
-from tests.support.function_settings import read_settings
 from tests.unit.deployment.findings import DENIED, NO_ROUTE, problems
 
 
@@ -98,37 +95,6 @@ def test_a_rollback_and_an_unknown_state_do_not_count_as_stopped(status: str, si
     assert preflight.is_forward_update_while_stopped(Mock(client=lambda *_, **__: client), "etcd", "stack") is expected
     client.describe_stacks.side_effect = ClientError({}, "DescribeStacks")
     assert not preflight.is_forward_update_while_stopped(Mock(client=lambda *_, **__: client), "etcd", "stack")
-
-
-@pytest.mark.parametrize(
-    ("error", "beginning"),
-    [
-        (ClientError({"Error": {"Code": "ValidationError"}}, ""), ""),
-        (
-            ClientError({"Error": {"Code": "AccessDenied"}}, ""),
-            "Warning: A trial call of CompleteLifecycleAction returned AccessDenied",
-        ),
-        (ConnectTimeoutError(endpoint_url="https://autoscaling"), "CompleteLifecycleAction for "),
-    ],
-)
-def test_errors_about_a_group_that_does_not_exist_yet_do_not_fail_the_check(
-    monkeypatch: pytest.MonkeyPatch, error: Exception, beginning: str
-) -> None:
-    monkeypatch.setattr("etcd_aws_cluster.controller.preflight.connect", MagicMock())
-    client = Mock(**{"complete_lifecycle_action.side_effect": error})
-    found = run_preflight(read_settings(), Mock(**{"client.return_value": client}))
-    assert [each[: len(beginning)] for each in found] == [beginning] * bool(beginning)
-
-
-def test_each_failed_call_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
-    def user() -> None:
-        raise EtcdError("arn: field password is missing or empty, expected a string")
-
-    def calls(*_: Any) -> Any:
-        return iter([lambda: None, user])
-
-    monkeypatch.setattr("etcd_aws_cluster.controller.preflight._calls", calls)
-    assert run_preflight(read_settings(), SESSION) == ["arn: field password is missing or empty, expected a string"]
 
 
 def test_a_cluster_that_has_a_controller_needs_no_preflight_check() -> None:

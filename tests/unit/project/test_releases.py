@@ -10,9 +10,6 @@ import pytest
 from etcd_aws_cdk.settings import known_releases as releases
 from etcd_aws_cdk.settings.etcd_flags import flag_problems, with_hash_check
 from etcd_aws_cluster.core.facts.releases import (
-    SAFE_SINCE,
-    can_corrupt_data,
-    defragmentation_warning,
     remembers_checksums,
 )
 
@@ -49,13 +46,6 @@ def test_a_release_is_described_with_its_age_and_the_end_of_the_list(version, de
     assert described == f"{description} Releases after 2027-02-02 are not listed."
 
 
-@pytest.mark.parametrize(("affected", "fixed"), [("3.5.36", "3.5.37"), ("3.6.17", "3.6.18"), ("3.7.4", "3.7.5")])
-def test_a_release_that_does_not_sync_a_defragmentation_gets_a_warning_but_is_not_refused(affected, fixed):
-    assert f"fixed in {fixed}" in defragmentation_warning(affected)
-    assert defragmentation_warning(fixed) is None
-    assert not can_corrupt_data(affected)
-
-
 @pytest.mark.parametrize(("minor", "newest"), [("3.4", "3.4.45"), ("2.3", "2.3.8"), ("3", ""), ("3.99", ""), ("", "")])
 def test_the_newest_release_of_a_minor_version_without_checksums(minor: str, newest: str) -> None:
     assert releases.newest(minor) == newest
@@ -76,9 +66,3 @@ def test_etcd_3_6_never_gets_a_flag_under_both_its_old_and_its_new_name() -> Non
     assert with_hash_check(old, (3, 6, 17)) == {**old, "feature-gates": "CompactHashCheck=true"}
     (problem,) = flag_problems({**old, "compact-hash-check-time": "3m"}, (3, 6))
     assert problem.startswith("--compact-hash-check-time without --experimental-")
-
-
-def test_the_first_safe_patch_release_is_safe_and_the_one_before_is_not() -> None:
-    for minor, patch in SAFE_SINCE.items():
-        name = ".".join(map(str, minor))
-        assert (can_corrupt_data(f"{name}.{patch - 1}"), can_corrupt_data(f"{name}.{patch}")) == (True, False)

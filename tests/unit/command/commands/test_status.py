@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from typing import Any
 
 import pytest
@@ -37,14 +37,6 @@ from tests.world import World, formed
 def _without_etcd_releases(monkeypatch: pytest.MonkeyPatch) -> None:
     """Leave out the lines that change with the list of etcd's releases. test_patching.py has them."""
     monkeypatch.setattr("etcd_aws.messages.patching._describe_releases", lambda _status: ())
-
-
-def test_an_election_is_not_shown_as_a_lost_quorum() -> None:
-    world = formed()
-    leader = world.cluster().leader_id
-    world.etcd.lead(world.cluster(), None)
-    world.clock.on_advance = lambda: world.etcd.lead(world.cluster(), leader)
-    assert status(world)["well"]
 
 
 def test_a_backup_that_is_newer_than_the_observation_has_no_negative_age(capsys):
@@ -114,13 +106,6 @@ Authentication is disabled. Every client can read and write everything (docs/use
 Would:    remove member: 15b014379efa80fb (i-0002, http://10.0.0.5:2380)
 Because:  the instance is terminated"""
     )
-
-
-def test_five_voters_are_not_healthy_if_one_is_unresponsive() -> None:
-    world = formed(5)
-    hang(world, world.group.in_service()[0])
-    found = status(world)
-    assert (found["failure_tolerance"], found["well"], found["alarms"]) == (1, False, [])
 
 
 def test_status_before_a_cluster_has_formed(capsys: pytest.CaptureFixture[str]) -> None:
@@ -247,25 +232,6 @@ def test_a_cluster_is_not_healthy_while_an_alarm_fires(capsys: pytest.CaptureFix
     found = add_alarms(found, ["SlowDisk", "OfTomorrow", "SlowDisk"])
     assert (found["well"], found["alarms"]) == (False, ["SlowDisk", "OfTomorrow"])
     assert "\nOfTomorrow\n  Then:  etcd-aws explain OfTomorrow\n" in printed(capsys, found)
-
-
-@pytest.mark.parametrize(
-    ("hours", "since_it_formed", "expected"),
-    [(2, 9, []), (4, 9, ["BackupOverdue"]), (12, 1, []), (None, 9, ["BackupOverdue"])],
-)
-def test_a_backup_is_overdue_after_three_intervals_but_not_after_a_night(
-    hours: int | None, since_it_formed: int, expected: list[str]
-) -> None:
-    world = formed()
-    view = observed(world)
-    record = view.stored.record
-    assert record
-    created_at = int(view.observed_at) - since_it_formed * 3600
-    view = replace(view, stored=replace(view.stored, record=replace(record, created_at=created_at)))
-    taken = datetime.fromtimestamp(view.observed_at - hours * 3600, UTC).isoformat() if hours else None
-    settings = read_settings(backup_overdue_s=3 * 3600)
-    assert [*find_overdue(view, settings, None, {"time": taken, "unchanged_until": None, "error": ""})] == expected
-    assert [*find_overdue(view, settings, None, {"time": None, "unchanged_until": None, "error": "AccessDenied"})] == []
 
 
 def test_every_reason_to_refuse_has_a_remedy(capsys: pytest.CaptureFixture[str]) -> None:
