@@ -11,6 +11,8 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from etcd_aws_cluster.api.payloads import Snapshot
 from etcd_aws_cluster.backup.continuous import capture
 from etcd_aws_cluster.backup.continuous.restore_points import RestorePoint, RestorePoints
@@ -24,7 +26,10 @@ from etcd_aws_cluster.etcd.login import Login, User
 from lab import Lab
 from tests.contract.etcd_tools import etcdutl, snapshot_status
 from tests.contract.gateway import ALL_KEYS, CALL_TIMEOUT, b64
-from tests.support.real_etcd import RealEtcd, eventually, find_binary
+from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
+
+each_etcd = pytest.mark.parametrize("cluster", V3, indirect=True)
+"""Runs a test with a ``cluster`` of each version."""
 
 _VALUE_SIZES = (0, 10, 127, 128, 5000)
 """From 128 bytes, Protocol Buffers need a second byte for a length."""

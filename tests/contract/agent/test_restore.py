@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Iterator
-from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -17,19 +15,7 @@ from etcd_aws_agent.settings import Settings
 from etcd_aws_cluster.etcd.client import EtcdClient
 from tests.contract.etcd_tools import etcdctl, save_snapshot, snapshot_status
 from tests.contract.gateway import CALL_TIMEOUT
-from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
-
-
-@pytest.fixture(params=V3)
-def etcd(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[RealEtcd]:
-    """One member with 100 keys."""
-    with closing(RealEtcd(find_binary(request.param), tmp_path)) as hosts:
-        hosts.form(["a"])
-        with EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT) as client:
-            eventually(lambda: client.read(hosts.endpoint("a")).is_linearizable)
-        lines = "".join(f"put key{number} {'x' * 1000}\n" for number in range(100))
-        etcdctl(hosts, "txn", stdin=f"\n{lines}\n\n")
-        yield hosts
+from tests.support.real_etcd import RealEtcd, eventually
 
 
 def test_members_that_restore_a_snapshot_form_a_cluster_at_a_higher_revision(

@@ -17,11 +17,10 @@ from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from etcd_aws_cluster.etcd.login import User
 from etcd_aws_cluster.snapshot.mvcc import Database, Size
-from tests.contract.backed_up import backed_up
+from tests.contract.backed_up import backed_up, each_etcd
 from tests.support.real_etcd import V3, find_binary
 
 pytestmark = pytest.mark.real_etcd
-each_etcd = pytest.mark.parametrize("cluster", V3, indirect=True)
 
 
 @pytest.fixture

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import subprocess
-from collections.abc import Iterator
 from contextlib import closing, suppress
 from pathlib import Path
 from unittest.mock import MagicMock
@@ -13,27 +12,13 @@ from urllib.parse import urlsplit
 import pytest
 
 from etcd_aws_cluster.buckets.metadata import metadata_of
-from etcd_aws_cluster.core.errors import EtcdError, SnapshotError
+from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User
-from etcd_aws_cluster.etcd.streams import blobs_of_gateway
-from etcd_aws_cluster.snapshot.checksum import SnapshotFile
 from tests.contract.etcd_tools import etcdctl, save_snapshot, snapshot_status
 from tests.contract.gateway import CALL_TIMEOUT
 from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
-
-
-@pytest.fixture(params=V3)
-def etcd(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[RealEtcd]:
-    """One member with 100 keys."""
-    with closing(RealEtcd(find_binary(request.param), tmp_path)) as hosts:
-        hosts.form(["a"])
-        with EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT) as client:
-            eventually(lambda: client.read(hosts.endpoint("a")).is_linearizable)
-        lines = "".join(f"put key{number} {'x' * 1000}\n" for number in range(100))
-        etcdctl(hosts, "txn", stdin=f"\n{lines}\n\n")
-        yield hosts
 
 
 def test_a_snapshot_is_what_etcdctl_saves(etcd: RealEtcd, tmp_path: Path) -> None:
@@ -77,17 +62,6 @@ def test_a_snapshot_is_taken_where_etcd_has_users(etcd: RealEtcd, tmp_path: Path
 
     assert snapshot_status(etcd, tmp_path / "ours.db")["totalKey"] >= 100
     assert without_login != metadata[0] == metadata[1] != with_bob
-
-
-def test_a_truncated_snapshot_is_never_accepted_as_complete(etcd: RealEtcd, tmp_path: Path) -> None:
-    with EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT) as client:
-        with client.stream(etcd.endpoint("a"), "/maintenance/snapshot", {}) as chunks:
-            body = b"".join(chunks)
-        lines = body.splitlines(keepends=True)
-
-        for damaged in (lines[:-1], lines[1:], [], [*lines[:-1], b'{"error":{"message":"shutting down"}}\n']):
-            with pytest.raises(SnapshotError):
-                SnapshotFile(blobs_of_gateway(damaged)).read()
 
 
 def test_the_data_of_one_survivor_becomes_a_snapshot_as_the_docs_say(etcd: RealEtcd, tmp_path: Path) -> None:

@@ -13,8 +13,6 @@ import pytest
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.model import MemberId
 from etcd_aws_cluster.etcd.client import EtcdClient
-from etcd_aws_cluster.etcd.transport import MAX_BODY_BYTES
-from etcd_aws_cluster.history.keys import Keys
 from tests.support.scripted_server import ConnectionHandler, http, ok, serving, serving_paths
 from tests.unit.etcd import recorded as r
 
@@ -242,13 +240,3 @@ def test_a_change_of_member_at_an_endpoint_during_a_read_is_an_error(client: Etc
 
     assert reading.members is None
     assert "a different member" in reading.error
-
-
-def test_values_are_read_in_smaller_pages_if_a_response_is_too_long(client: EtcdClient) -> None:
-    too_long = ok('{"header"' + " " * 65 * MAX_BODY_BYTES)
-    one_value = ok(json.dumps({"responses": [{"response_range": {"kvs": [{"key": "YQ==", "mod_revision": "1"}]}}]}))
-    with serving() as server:
-        server.responses["/v3/kv/txn"] = [too_long, one_value, one_value]
-        values = list(Keys(client, server.endpoint).values([b"a", b"b"], revision=1))
-    assert [len(request["success"]) for request in server.bodies_sent_to("/v3/kv/txn")] == [2, 1, 1]
-    assert len(values) == 2

@@ -8,11 +8,11 @@ import pytest
 
 from etcd_aws_cluster.backup.continuous import capture, limits
 from etcd_aws_cluster.core.errors import EtcdError
+from tests.contract.backed_up import each_etcd
 from tests.contract.gateway import ALL_KEYS, b64
-from tests.support.real_etcd import V3, eventually
+from tests.support.real_etcd import eventually
 
 pytestmark = pytest.mark.real_etcd
-each_etcd = pytest.mark.parametrize("cluster", V3, indirect=True)
 
 
 @each_etcd

@@ -10,12 +10,11 @@ from etcd_aws_cluster.backup.continuous.restore_points import RestorePoints
 from etcd_aws_cluster.backup.continuous.verify import verify
 from etcd_aws_cluster.core.errors import EtcdError, SnapshotError
 from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId
-from tests.contract.backed_up import BackedUpMember
+from tests.contract.backed_up import BackedUpMember, each_etcd
 from tests.contract.gateway import ALL_KEYS, b64
 from tests.support.real_etcd import V3, eventually
 
 pytestmark = pytest.mark.real_etcd
-each_etcd = pytest.mark.parametrize("cluster", V3, indirect=True)
 
 
 @each_etcd
