@@ -1,6 +1,8 @@
 """The README's commands, typed into a fresh clone by somebody who has signed in with ``aws login``.
 
 From the deployment that succeeds onwards, AWS has its bad habits.
+
+Also tests etcd_aws/clock.py.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 The advice comes from the templates, the tables of alarms, reasons and remedies, and the strings in the status's code.
 So new advice is checked without a change here.
+
+Also tests lambda_src/etcd_aws_cluster/api/alarms.py, lambda_src/etcd_aws_cluster/api/reasons.py and
+lambda_src/etcd_aws_cluster/core/observation/remedies.py.
 """
 
 import ast

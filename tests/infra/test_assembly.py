@@ -1,4 +1,7 @@
-"""The whole template: determinism, cdk-nag, cfn-lint, handlers and physical names."""
+"""The whole template: determinism, cdk-nag, cfn-lint, handlers and physical names.
+
+Also tests infra/etcd_aws_cdk/support/nag.py.
+"""
 
 import importlib
 import inspect

@@ -1,4 +1,7 @@
-"""``etcd-aws init`` in an account that has a stack already. It reads real templates, and its steps are followed."""
+"""``etcd-aws init`` in an account that has a stack already. It reads real templates, and its steps are followed.
+
+Also tests etcd_aws/commands/init/existing_stack.py.
+"""
 
 import json
 from copy import deepcopy

@@ -1,4 +1,7 @@
-"""What each role may do, and what it must not."""
+"""What each role may do, and what it must not.
+
+Also tests infra/etcd_aws_cdk/parts/repair.py.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The plain template, without its files."""
+"""The plain template, without its files.
+
+Also tests etcd_aws/commands/template/synth.py and infra/etcd_aws_cdk/support/resource_counts.py.
+"""
 
 import json
 import re

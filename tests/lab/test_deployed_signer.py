@@ -1,4 +1,7 @@
-"""The signer gives each caller only its own certificate. The local STS checks the signatures."""
+"""The signer gives each caller only its own certificate. The local STS checks the signatures.
+
+Also tests lambda_src/etcd_aws_cluster/certificates/member_role.py.
+"""
 
 from __future__ import annotations
 

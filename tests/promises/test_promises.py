@@ -1,4 +1,7 @@
-"""An upgrade takes nothing from users: the current code keeps what releases promised."""
+"""An upgrade takes nothing from users: the current code keeps what releases promised.
+
+Also tests lambda_src/etcd_aws_cluster/api/version.py.
+"""
 
 from __future__ import annotations
 

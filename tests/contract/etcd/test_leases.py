@@ -1,4 +1,7 @@
-"""Reading the TTLs of many leases from real etcd."""
+"""Reading the TTLs of many leases from real etcd.
+
+Also tests lambda_src/etcd_aws_cluster/etcd/grpc.py and lambda_src/etcd_aws_cluster/etcd/protobuf.py.
+"""
 
 from contextlib import closing
 from unittest.mock import Mock

@@ -1,4 +1,7 @@
-"""Reading the history of real etcd with a watch."""
+"""Reading the history of real etcd with a watch.
+
+Also tests lambda_src/etcd_aws_cluster/etcd/watch_messages.py.
+"""
 
 from __future__ import annotations
 

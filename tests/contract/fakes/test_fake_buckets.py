@@ -1,4 +1,7 @@
-"""The lab's S3 and ``FakeBuckets`` give the backup function and the transfers the same results."""
+"""The lab's S3 and ``FakeBuckets`` give the backup function and the transfers the same results.
+
+Also tests lambda_src/etcd_aws_cluster/buckets/snapshots.py.
+"""
 
 import io
 

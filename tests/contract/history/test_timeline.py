@@ -1,4 +1,7 @@
-"""The search through the backups of real etcd, across stops, starts and restores."""
+"""The search through the backups of real etcd, across stops, starts and restores.
+
+Also tests lambda_src/etcd_aws_cluster/history/snapshot_history.py.
+"""
 
 import time
 

@@ -1,4 +1,7 @@
-"""The settings that the report proposes for an existing group."""
+"""The settings that the report proposes for an existing group.
+
+Also tests infra/etcd_aws_cdk/support/subnets.py.
+"""
 
 from typing import Any
 

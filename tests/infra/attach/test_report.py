@@ -1,4 +1,7 @@
-"""The report of ``etcd-aws check-group``."""
+"""The report of ``etcd-aws check-group``.
+
+Also tests etcd_aws/commands/check_group.py and infra/etcd_aws_cdk/attach/__main__.py.
+"""
 
 import textwrap
 

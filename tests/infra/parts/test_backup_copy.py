@@ -1,4 +1,7 @@
-"""The replication of snapshots to another bucket."""
+"""The replication of snapshots to another bucket.
+
+Also tests etcd_aws/commands/copy_template.py.
+"""
 
 import pytest
 

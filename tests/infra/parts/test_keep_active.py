@@ -1,4 +1,7 @@
-"""The daily invocation that keeps the functions in the VPC ready."""
+"""The daily invocation that keeps the functions in the VPC ready.
+
+Also tests lambda_src/etcd_aws_cluster/runtime/keep_active.py.
+"""
 
 import importlib
 import json

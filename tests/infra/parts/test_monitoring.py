@@ -1,4 +1,7 @@
-"""The alarms: their conditions, whom they notify, and their sections in the runbook."""
+"""The alarms: their conditions, whom they notify, and their sections in the runbook.
+
+Also tests lambda_src/etcd_aws_cluster/api/metrics.py.
+"""
 
 import re
 from typing import Any

@@ -1,4 +1,7 @@
-"""More than one cluster in an app: who gets which settings, what is refused, and that nothing of two is the same."""
+"""More than one cluster in an app: who gets which settings, what is refused, and that nothing of two is the same.
+
+Also tests lambda_src/etcd_aws_cluster/api/names.py.
+"""
 
 import itertools
 import json

@@ -1,4 +1,7 @@
-"""The values that each setting accepts, and the files that are generated from the declarations."""
+"""The values that each setting accepts, and the files that are generated from the declarations.
+
+Also tests infra/etcd_aws_cdk/arguments_generated.py.
+"""
 
 import pytest
 

@@ -1,4 +1,7 @@
-"""How the keys of CDK context are read, and how problems are reported."""
+"""How the keys of CDK context are read, and how problems are reported.
+
+Also tests infra/etcd_aws_cdk/settings/deprecated.py.
+"""
 
 import pytest
 

@@ -1,4 +1,7 @@
-"""Encryption with the customer's KMS key."""
+"""Encryption with the customer's KMS key.
+
+Also tests infra/etcd_aws_cdk/parts/key_check.py.
+"""
 
 import json
 import re

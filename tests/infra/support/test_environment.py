@@ -1,4 +1,7 @@
-"""What the stack tells the functions, and what the functions of this and of earlier releases can read."""
+"""What the stack tells the functions, and what the functions of this and of earlier releases can read.
+
+Also tests infra/etcd_aws_cdk/settings/markers.py.
+"""
 
 import json
 from datetime import timedelta

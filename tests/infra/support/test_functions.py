@@ -1,4 +1,7 @@
-"""Roles have their policies before functions and instances use them."""
+"""Roles have their policies before functions and instances use them.
+
+Also tests lambda_src/etcd_aws_cluster/api/handlers.py.
+"""
 
 import pytest
 

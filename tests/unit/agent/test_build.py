@@ -1,4 +1,7 @@
-"""The agent's file, started as on a host: with the host's Python and nothing installed."""
+"""The agent's file, started as on a host: with the host's Python and nothing installed.
+
+Also tests bootstrap_agent/bundle_main.py.
+"""
 
 from __future__ import annotations
 

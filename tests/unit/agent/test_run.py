@@ -1,4 +1,7 @@
-"""The whole agent, with real files and an AWS on loopback."""
+"""The whole agent, with real files and an AWS on loopback.
+
+Also tests bootstrap_agent/etcd_aws_agent/errors.py.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""What the operator is told about a snapshot that exceeds the backup function's limits."""
+"""What the operator is told about a snapshot that exceeds the backup function's limits.
+
+Also tests etcd_aws/messages/backup_limits.py.
+"""
 
 from unittest.mock import Mock
 

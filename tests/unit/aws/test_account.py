@@ -1,4 +1,7 @@
-"""What the preflight check finds in an account: it refuses only what cannot work, and warns of the rest."""
+"""What the preflight check finds in an account: it refuses only what cannot work, and warns of the rest.
+
+Also tests lambda_src/etcd_aws_cluster/aws/routes.py.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The calls to Auto Scaling and EC2, and how their responses are interpreted."""
+"""The calls to Auto Scaling and EC2, and how their responses are interpreted.
+
+Also tests lambda_src/etcd_aws_cluster/aws/errors.py.
+"""
 
 from __future__ import annotations
 

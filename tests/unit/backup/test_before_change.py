@@ -1,4 +1,7 @@
-"""An upgrade of etcd needs a snapshot. Nothing else that CloudFormation does may fail for want of one."""
+"""An upgrade of etcd needs a snapshot. Nothing else that CloudFormation does may fail for want of one.
+
+Also tests lambda_src/etcd_aws_cluster/runtime/rollback.py.
+"""
 
 from __future__ import annotations
 

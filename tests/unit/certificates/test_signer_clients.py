@@ -1,4 +1,7 @@
-"""What a client loses at the signer when its declaration changes. tests/lab/test_deployed_signer.py has real STS."""
+"""What a client loses at the signer when its declaration changes. tests/lab/test_deployed_signer.py has real STS.
+
+Also tests lambda_src/etcd_aws_cluster/aws/clients.py.
+"""
 
 import pytest
 from urllib3.exceptions import ProtocolError

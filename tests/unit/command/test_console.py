@@ -1,4 +1,7 @@
-"""Control characters never reach the terminal."""
+"""Control characters never reach the terminal.
+
+Also tests infra/etcd_aws_cdk/settings/text.py.
+"""
 
 import subprocess
 

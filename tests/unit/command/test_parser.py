@@ -1,4 +1,7 @@
-"""The command line: help, options and suggestions."""
+"""The command line: help, options and suggestions.
+
+Also tests etcd_aws/subcommand.py.
+"""
 
 from __future__ import annotations
 

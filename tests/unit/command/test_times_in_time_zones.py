@@ -1,4 +1,7 @@
-"""The command and the settings read time zones alike, and schedules stay where release 0.4.0 has put them."""
+"""The command and the settings read time zones alike, and schedules stay where release 0.4.0 has put them.
+
+Also tests infra/etcd_aws_cdk/settings/time_zones.py.
+"""
 
 import functools
 import itertools

@@ -1,4 +1,7 @@
-"""Whichever call to AWS fails, loses its response or is late, a command's claim is true, and nothing is done twice."""
+"""Whichever call to AWS fails, loses its response or is late, a command's claim is true, and nothing is done twice.
+
+Also tests etcd_aws/commands/certificate.py and etcd_aws/commands/discard.py.
+"""
 
 import re
 from unittest.mock import Mock

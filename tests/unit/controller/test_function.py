@@ -1,4 +1,7 @@
-"""The function from its event to its log and its metrics; behind it the real controller on fakes."""
+"""The function from its event to its log and its metrics; behind it the real controller on fakes.
+
+Also tests lambda_src/etcd_aws_cluster/core/errors.py.
+"""
 
 from __future__ import annotations
 

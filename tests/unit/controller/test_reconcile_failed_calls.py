@@ -1,4 +1,7 @@
-"""A run retries failed AWS calls."""
+"""A run retries failed AWS calls.
+
+Also tests lambda_src/etcd_aws_cluster/runtime/observe.py.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""What happens to a cluster over many runs of the shipped controller, with fakes."""
+"""What happens to a cluster over many runs of the shipped controller, with fakes.
+
+Also tests lambda_src/etcd_aws_cluster/core/ports.py.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The failures that only several runs together can see: a stuck start, and a majority that keeps restarting."""
+"""The failures that only several runs together can see: a stuck start, and a majority that keeps restarting.
+
+Also tests lambda_src/etcd_aws_cluster/runtime/process_memory.py.
+"""
 
 from datetime import timedelta
 from unittest.mock import Mock

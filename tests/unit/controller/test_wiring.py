@@ -1,4 +1,7 @@
-"""How the controller is put together."""
+"""How the controller is put together.
+
+Also tests lambda_src/etcd_aws_cluster/aws/backup_function.py and lambda_src/etcd_aws_cluster/handler.py.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The second check stops actions that break a safety rule."""
+"""The second check stops actions that break a safety rule.
+
+Also tests lambda_src/etcd_aws_cluster/core/rules/actions.py.
+"""
 
 from __future__ import annotations
 

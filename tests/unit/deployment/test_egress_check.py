@@ -1,4 +1,7 @@
-"""The egress check, which refuses only what would stop the instances."""
+"""The egress check, which refuses only what would stop the instances.
+
+Also tests lambda_src/etcd_aws_cluster/deployment/way_out.py.
+"""
 
 from __future__ import annotations
 

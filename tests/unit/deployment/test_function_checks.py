@@ -1,4 +1,7 @@
-"""How a deployment invokes the cluster's functions, and which of their problems it retries."""
+"""How a deployment invokes the cluster's functions, and which of their problems it retries.
+
+Also tests lambda_src/etcd_aws_cluster/api/findings.py.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""What a first deployment finds out before instances launch. The lab's deployments run it for real."""
+"""What a first deployment finds out before instances launch. The lab's deployments run it for real.
+
+Also tests lambda_src/etcd_aws_cluster/deployment/rehearsal.py.
+"""
 
 from __future__ import annotations
 

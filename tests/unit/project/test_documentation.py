@@ -1,4 +1,7 @@
-"""The manual: its links, the files that it names, the paths that lead to it, and its generated tables."""
+"""The manual: its links, the files that it names, the paths that lead to it, and its generated tables.
+
+Also tests infra/etcd_aws_cdk/outputs.py.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The list of etcd's releases, and what both the command and the controller know about them."""
+"""The list of etcd's releases, and what both the command and the controller know about them.
+
+Also tests infra/etcd_aws_cdk/settings/etcd_versions.py.
+"""
 
 from __future__ import annotations
 

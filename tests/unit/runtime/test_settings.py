@@ -1,4 +1,7 @@
-"""The function's settings."""
+"""The function's settings.
+
+Also tests lambda_src/etcd_aws_cluster/api/settings.py and lambda_src/etcd_aws_cluster/core/facts/policy.py.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""What the status function reports. tests/unit/command/commands/test_status.py shows how the command prints it."""
+"""What the status function reports. tests/unit/command/commands/test_status.py shows how the command prints it.
+
+Also tests lambda_src/etcd_aws_cluster/runtime/members.py.
+"""
 
 from __future__ import annotations
 

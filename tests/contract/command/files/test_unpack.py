@@ -1,4 +1,7 @@
-"""Converts real etcd's backup and database files to snapshots, and checks that their alarms are reported."""
+"""Converts real etcd's backup and database files to snapshots, and checks that their alarms are reported.
+
+Also tests lambda_src/etcd_aws_cluster/snapshot/bolt_meta.py.
+"""
 
 import os
 import shutil

@@ -1,4 +1,7 @@
-"""The controller's task that manages etcd's users and roles, with real etcd and mutual TLS."""
+"""The controller's task that manages etcd's users and roles, with real etcd and mutual TLS.
+
+Also tests lambda_src/etcd_aws_cluster/etcd/users.py.
+"""
 
 import itertools
 import subprocess

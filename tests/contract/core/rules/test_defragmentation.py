@@ -1,6 +1,8 @@
 """The decision to defragment, with real etcd under a real limit on its memory.
 
 The limit is RLIMIT_DATA, which needs no root. Like a host without swap, it limits the heap but not the mapped database.
+
+Also tests lambda_src/etcd_aws_cluster/runtime/defragmentation.py.
 """
 
 import base64

@@ -1,4 +1,7 @@
-"""The client of the backup function. A verification that crashes does not make a disaster worse."""
+"""The client of the backup function. A verification that crashes does not make a disaster worse.
+
+Also tests lambda_src/etcd_aws_cluster/api/payloads.py.
+"""
 
 from types import SimpleNamespace
 

@@ -1,4 +1,7 @@
-"""``connect`` with the profiles that people have. botocore resolves them, against a server on the loopback address."""
+"""``connect`` with the profiles that people have. botocore resolves them, against a server on the loopback address.
+
+Also tests etcd_aws/client/tunnel.py.
+"""
 
 import json
 import os

@@ -1,4 +1,7 @@
-"""What ``etcd-aws status`` and the CDK app say about a deployment that has failed."""
+"""What ``etcd-aws status`` and the CDK app say about a deployment that has failed.
+
+Also tests infra/etcd_aws_cdk/support/failed_creation.py.
+"""
 
 from datetime import datetime
 

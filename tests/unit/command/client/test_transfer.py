@@ -1,4 +1,7 @@
-"""Which requests a transfer sends to S3, and what it reports when S3 or the disk refuses."""
+"""Which requests a transfer sends to S3, and what it reports when S3 or the disk refuses.
+
+Also tests etcd_aws/progress_bar.py.
+"""
 
 import errno
 import os

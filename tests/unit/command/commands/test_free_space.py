@@ -1,4 +1,7 @@
-"""What ``etcd-aws free-space`` reports, and which pauses it ends. The rest is tested in the lab and with real etcd."""
+"""What ``etcd-aws free-space`` reports, and which pauses it ends. The rest is tested in the lab and with real etcd.
+
+Also tests etcd_aws/client/repair.py.
+"""
 
 from __future__ import annotations
 

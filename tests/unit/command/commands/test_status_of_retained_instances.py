@@ -1,4 +1,7 @@
-"""``status`` prints one loop for the retained instances that hold nothing, and keeps its warning for all others."""
+"""``status`` prints one loop for the retained instances that hold nothing, and keeps its warning for all others.
+
+Also tests lambda_src/etcd_aws_cluster/status/retained.py.
+"""
 
 import os
 import re

@@ -1,4 +1,7 @@
-"""What ``restore --from`` accepts and refuses. tests/contract/command/files/test_unpack.py has files of real etcd."""
+"""What ``restore --from`` accepts and refuses. tests/contract/command/files/test_unpack.py has files of real etcd.
+
+Also tests etcd_aws/files/file_types.py.
+"""
 
 import bz2
 import errno

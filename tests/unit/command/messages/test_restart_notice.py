@@ -1,4 +1,7 @@
-"""Which clients the commands name after a restore or a start."""
+"""Which clients the commands name after a restore or a start.
+
+Also tests lambda_src/etcd_aws_cluster/core/access/tokens.py.
+"""
 
 import json
 from dataclasses import replace

@@ -1,4 +1,7 @@
-"""Latency, load and memory, from what etcd counts."""
+"""Latency, load and memory, from what etcd counts.
+
+Also tests lambda_src/etcd_aws_cluster/controller/tasks/member_metrics.py.
+"""
 
 from __future__ import annotations
 

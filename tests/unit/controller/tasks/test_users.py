@@ -1,6 +1,8 @@
 """The controller's task for users: what a client loses when its declaration changes, and what the task remembers.
 
 tests/contract/controller/tasks/test_users.py shows what real etcd then allows.
+
+Also tests lambda_src/etcd_aws_cluster/api/clients.py and lambda_src/etcd_aws_cluster/core/access/users.py.
 """
 
 import copy

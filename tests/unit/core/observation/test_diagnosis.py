@@ -1,4 +1,8 @@
-"""The diagnosis of each member, and of every combination of three members."""
+"""The diagnosis of each member, and of every combination of three members.
+
+Also tests lambda_src/etcd_aws_cluster/api/diagnosis.py, lambda_src/etcd_aws_cluster/api/symptoms.py,
+lambda_src/etcd_aws_cluster/core/facts/etcd_alarms.py and lambda_src/etcd_aws_cluster/core/observation/majorities.py.
+"""
 
 from dataclasses import replace
 from itertools import product

@@ -1,6 +1,8 @@
 """How soon a dead host is replaced, in simulated time, and which hosts must not count as dead.
 
 Auto Scaling's own health check does not act during ``seconds_until_replaced``, so only the controller can.
+
+Also tests lambda_src/etcd_aws_cluster/runtime/recovery.py.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""A voter that takes part in the cluster but fails its clients, and similar symptoms that must cost no voter."""
+"""A voter that takes part in the cluster but fails its clients, and similar symptoms that must cost no voter.
+
+Also tests lambda_src/etcd_aws_cluster/status/failing.py.
+"""
 
 from dataclasses import replace
 from datetime import timedelta

@@ -1,4 +1,7 @@
-"""The controller cures a slow leader and a cut link by moving the leadership, in simulated time."""
+"""The controller cures a slow leader and a cut link by moving the leadership, in simulated time.
+
+Also tests etcd_aws/messages/leader_moves.py.
+"""
 
 from dataclasses import replace
 

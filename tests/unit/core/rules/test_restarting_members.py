@@ -1,4 +1,7 @@
-"""A member that responds between its crashes, and restarts that must replace nobody."""
+"""A member that responds between its crashes, and restarts that must replace nobody.
+
+Also tests lambda_src/etcd_aws_cluster/status/restarts.py.
+"""
 
 from __future__ import annotations
 

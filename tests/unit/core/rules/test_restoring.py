@@ -1,4 +1,7 @@
-"""The controller carries out an operator's request to restore a snapshot."""
+"""The controller carries out an operator's request to restore a snapshot.
+
+Also tests lambda_src/etcd_aws_cluster/api/restore.py.
+"""
 
 import json
 from dataclasses import replace

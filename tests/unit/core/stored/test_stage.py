@@ -1,4 +1,7 @@
-"""The stages of a cluster: the diagram is true, and only one module works them out."""
+"""The stages of a cluster: the diagram is true, and only one module works them out.
+
+Also tests lambda_src/etcd_aws_cluster/api/stage.py.
+"""
 
 import ast
 import inspect

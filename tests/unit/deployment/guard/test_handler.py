@@ -2,6 +2,8 @@
 
 The other files in this folder test the details of each rule. tests/infra/setting_changes.py has a change of each
 setting, with the stack's real templates.
+
+Also tests lambda_src/etcd_aws_cluster/deployment/guard/properties.py.
 """
 
 import io

@@ -1,4 +1,7 @@
-"""The response that the guard sends to CloudFormation, over real HTTP."""
+"""The response that the guard sends to CloudFormation, over real HTTP.
+
+Also tests lambda_src/etcd_aws_cluster/aws/custom_resource.py.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
 """What ``etcd-aws restore`` checks, asks and says, with a stack of 0.4.0, which it restores by resizing the group.
 
 test_command.py has the shipped controller, and tests/end_to_end/test_backups.py a real cluster.
+
+Also tests lambda_src/etcd_aws_cluster/api/loss.py.
 """
 
 import pytest

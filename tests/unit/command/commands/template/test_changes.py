@@ -1,4 +1,7 @@
-"""What ``etcd-aws template`` says about an update, and which updates it refuses."""
+"""What ``etcd-aws template`` says about an update, and which updates it refuses.
+
+Also tests etcd_aws/commands/template/content.py.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Whichever call of ``etcd-aws template`` fails, the command does not blame the user, and creates nothing twice."""
+"""Whichever call of ``etcd-aws template`` fails, the command does not blame the user, and creates nothing twice.
+
+Also tests etcd_aws/commands/template/command.py.
+"""
 
 import json
 import math
