@@ -20,8 +20,8 @@ from lab.deployment import aws_environment
 from lab.environment import isolated
 from lab.lab import Lab
 from lab.paths import DEFAULT_DIRECTORY, LabError
+from lab.progress_log import ProgressLog
 from lab.setup import remove_old_builds
-from lab.timeline import Timeline
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -85,16 +85,16 @@ def up(lab: Lab, options: argparse.Namespace) -> None:
 
 
 def _deploy(lab: Lab, context: dict[str, str]) -> None:
-    timeline = Timeline(_TIME_WIDTH)
-    timeline.say("starting the local AWS")
+    progress = ProgressLog(_TIME_WIDTH)
+    progress.say("starting the local AWS")
     lab.start()
-    timeline.say(f"the local AWS is listening at {lab.state.aws_endpoint}")
+    progress.say(f"the local AWS is listening at {lab.state.aws_endpoint}")
 
-    lab.deploy(context, timeline.say, cdk_cli=True)
-    timeline.say("the stack is deployed; its instances form a cluster")
+    lab.deploy(context, progress.say, cdk_cli=True)
+    progress.say("the stack is deployed; its instances form a cluster")
 
     lab.wait_in_service(lab.group()["DesiredCapacity"], _TIMEOUT_S)
-    timeline.say("all instances are InService\n")
+    progress.say("all instances are InService\n")
 
 
 def _parse_context(arguments: Sequence[str]) -> dict[str, str]:
@@ -129,7 +129,7 @@ def kill(lab: Lab, options: argparse.Namespace) -> None:
     instance_id = _select_instance(lab, options.instance)
     follower = _GroupFollower(lab)
     lab.kill(instance_id)
-    follower.timeline.say(f"cut the power of {instance_id}")
+    follower.progress.say(f"cut the power of {instance_id}")
 
     size = lab.group()["DesiredCapacity"]
     follower.follow_until(lambda: instance_id not in lab.instances() and _is_settled(lab, size), "the group to heal")
@@ -156,11 +156,11 @@ def refresh(lab: Lab, _options: argparse.Namespace) -> None:
 
     follower = _GroupFollower(lab)
     refresh_id = lab.refresh()
-    follower.timeline.say(f"instance refresh {refresh_id} begins")
+    follower.progress.say(f"instance refresh {refresh_id} begins")
     follower.follow_until(has_ended, "the instance refresh to end")
 
     final_status, percentage = lab.refresh_status()
-    follower.timeline.say(f"instance refresh: {final_status} ({percentage} %)")
+    follower.progress.say(f"instance refresh: {final_status} ({percentage} %)")
 
 
 def scale(lab: Lab, options: argparse.Namespace) -> None:
@@ -223,7 +223,7 @@ class _GroupFollower:
     """Prints the lifecycle transitions that happen after it was created."""
 
     def __init__(self, lab: Lab) -> None:
-        self.timeline = Timeline(_TIME_WIDTH)
+        self.progress = ProgressLog(_TIME_WIDTH)
         self._lab = lab
         self._last_sequence_number = lab.newest_transition()
 
@@ -243,7 +243,7 @@ class _GroupFollower:
         for transition in self._lab.transitions(after=self._last_sequence_number):
             self._last_sequence_number = transition["seq"]
             if transition["kind"] == "lifecycle":
-                self.timeline.say(f"{transition['instance']}  {transition['to']}", at=transition["at"])
+                self.progress.say(f"{transition['instance']}  {transition['to']}", at=transition["at"])
 
 
 def _is_settled(lab: Lab, size: int) -> bool:

@@ -19,7 +19,7 @@ from etcd_aws_cluster.core.facts.releases import permissions_problem
 from lab.clients import Clients
 from lab.lab import Lab
 from lab.paths import CACHE, LabError
-from lab.timeline import Timeline
+from lab.progress_log import ProgressLog
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
@@ -85,7 +85,7 @@ class Demo:
 
     def deploy(self) -> None:
         """Deploy the stack with the recommended settings."""
-        timeline = _begin_step("cdk deploy into the local AWS (real CLI, real stack)")
+        progress = _begin_step("cdk deploy into the local AWS (real CLI, real stack)")
         settings = {
             **as_context(),
             "etcd:cluster_name": "orders",
@@ -96,24 +96,24 @@ class Demo:
             del settings["etcd:auth"]
 
         self._lab.deploy(settings, cdk_cli=True)
-        timeline.say("deployed")
+        progress.say("deployed")
 
     def form_cluster(self) -> None:
         """Show how the first three instances formed a cluster."""
-        timeline = _begin_step("Three instances form a cluster", began_at=self._first_launch_time())
+        progress = _begin_step("Three instances form a cluster", began_at=self._first_launch_time())
         self._lab.wait_in_service(3, _TIMEOUT_S)
-        self._print_transitions(timeline, after=0)
+        self._print_transitions(progress, after=0)
         self._expect_voters(3)
 
     def add_proxy(self) -> None:
         """Add a proxy host in another group, which finds the cluster by its Name tag."""
-        timeline = _begin_step("A proxy host of another group follows (PROXY_ASG, ASG_BY_TAG)")
+        progress = _begin_step("A proxy host of another group follows (PROXY_ASG, ASG_BY_TAG)")
         self._lab.add_proxy_group(_PROXY_GROUP, by_tag=True)
         self._lab.wait_in_service(1, _TIMEOUT_S, _PROXY_GROUP)
 
         (proxy,) = self._lab.instances(_PROXY_GROUP)
         self._lab.wait_for(lambda: self._lab.peers_file(proxy), _TIMEOUT_S, "the proxy's peers file")
-        timeline.say(f"{proxy} wrote its file")
+        progress.say(f"{proxy} wrote its file")
         _print_indented(self._lab.peers_file(proxy))
 
     def lose_a_host(self) -> None:
@@ -127,13 +127,13 @@ class Demo:
 
     def show_member_list(self) -> None:
         """Show the member list in Parameter Store, and the peers file of the newest instance."""
-        timeline = _begin_step("The member list in Parameter Store, and on the new host")
+        progress = _begin_step("The member list in Parameter Store, and on the new host")
         parameter = Parameter.INITIAL_CLUSTER.of(self._lab.state.cluster)
-        timeline.say(parameter)
+        progress.say(parameter)
         _print_indented(self._lab.ssm.get_parameter(Name=parameter)["Parameter"]["Value"])
 
         launches = [transition for transition in self._lab.transitions() if transition.get("to") == "Pending:Wait"]
-        self._print_peers_file(timeline, launches[-1]["instance"])
+        self._print_peers_file(progress, launches[-1]["instance"])
 
     def refresh(self) -> None:
         """Replace every instance."""
@@ -161,10 +161,10 @@ class Demo:
 
     def check_writes(self, clients: Clients) -> None:
         """Read every acknowledged write back."""
-        timeline = _begin_step("Every acknowledged write is there")
+        progress = _begin_step("Every acknowledged write is there")
         summary = _verify_writes(clients)
         history = clients.history
-        timeline.say(f"{summary}, {history.failures} tries repeated, longest gap {history.longest_gap_s():.2f} s")
+        progress.say(f"{summary}, {history.failures} tries repeated, longest gap {history.longest_gap_s():.2f} s")
 
     def show_status(self) -> None:
         """Show what an operator sees."""
@@ -173,28 +173,28 @@ class Demo:
 
     def stop_and_start(self, clients: Clients) -> None:
         """Scale the group to zero, as outside working hours, and start the cluster again with its data."""
-        timeline = _begin_step("Stop and start: the group's size is 0, then 3 again")
+        progress = _begin_step("Stop and start: the group's size is 0, then 3 again")
         self._lab.scale(0)
         self._lab.wait_for(lambda: not self._lab.instances(), _TIMEOUT_S, "all instances to terminate")
-        timeline.say("no instance is left; the data is in a snapshot")
+        progress.say("no instance is left; the data is in a snapshot")
 
         self.scale(3)
-        timeline.say(_verify_writes(clients))
+        progress.say(_verify_writes(clients))
 
     def lose_all_hosts(self, clients: Clients) -> None:
         """Take a snapshot, lose all hosts at once, and restore the data with one command."""
-        timeline = _begin_step("All hosts die just after a backup, and `etcd-aws restore orders` restores it")
+        progress = _begin_step("All hosts die just after a backup, and `etcd-aws restore orders` restores it")
         self._lab.etcd_aws("backup")
-        timeline.say("took a snapshot. Later writes would be lost, but the clients have stopped")
+        progress.say("took a snapshot. Later writes would be lost, but the clients have stopped")
 
         for instance_id in self._lab.instances():
             self._lab.kill(instance_id)
         _print_indented(self._lab.etcd_aws("restore", "--yes", "--force"))
-        timeline.say(_verify_writes(clients))
+        progress.say(_verify_writes(clients))
 
     def check_proxy(self) -> None:
         """Wait until the proxy's peers file lists the current members."""
-        timeline = _begin_step("The proxy has followed along")
+        progress = _begin_step("The proxy has followed along")
         record = self._lab.record() or {}
         peer_urls = {url for member in record["members"] for url in member["peer_urls"]}
         (proxy,) = self._lab.instances(_PROXY_GROUP)
@@ -204,19 +204,19 @@ class Demo:
             return all(url in peers_file for url in peer_urls)
 
         self._lab.wait_for(lists_all_members, _TIMEOUT_S, "the proxy to catch up")
-        self._print_peers_file(timeline, proxy)
+        self._print_peers_file(progress, proxy)
 
     # -- private ------------------------------------------------------------------------------------------------------
 
     def _under_writes(self, clients: Clients, title: str, step: Callable[[], None]) -> None:
         """Run a step while the clients write. Show what the instances did, and for how long writes stalled."""
         last_transition = self._lab.newest_transition()
-        timeline = _begin_step(f"{title}, under writes")
+        progress = _begin_step(f"{title}, under writes")
         step()
 
-        self._print_transitions(timeline, after=last_transition)
-        longest_gap_s = clients.history.longest_gap_s(since=timeline.began_at)
-        timeline.say(f"longest time without an acknowledged write: {longest_gap_s:.2f} s")
+        self._print_transitions(progress, after=last_transition)
+        longest_gap_s = clients.history.longest_gap_s(since=progress.began_at)
+        progress.say(f"longest time without an acknowledged write: {longest_gap_s:.2f} s")
 
     def _healthy_status(self) -> str:
         """Run ``etcd-aws status`` until it reports a healthy cluster. On a busy machine, a member can be slow."""
@@ -228,7 +228,7 @@ class Demo:
                 if time.monotonic() > deadline:
                     raise
 
-    def _print_transitions(self, timeline: Timeline, *, after: int) -> None:
+    def _print_transitions(self, progress: ProgressLog, *, after: int) -> None:
         """Print the main transitions of the cluster's instances after this sequence number."""
         for transition in self._lab.transitions(after=after):
             if transition.get("group") == _PROXY_GROUP:
@@ -236,13 +236,13 @@ class Demo:
 
             kind = transition["kind"]
             if kind == "lifecycle" and transition["to"] in _SHOWN_LIFECYCLE_STATES:
-                timeline.say(f"{transition['instance']} is {transition['to']}", at=transition["at"])
+                progress.say(f"{transition['instance']} is {transition['to']}", at=transition["at"])
             elif kind == "host" and transition["to"] in _SHOWN_HOST_EVENTS:
                 event = _SHOWN_HOST_EVENTS[transition["to"]]
-                timeline.say(f"{transition['instance']}   {event}", at=transition["at"])
+                progress.say(f"{transition['instance']}   {event}", at=transition["at"])
 
-    def _print_peers_file(self, timeline: Timeline, instance_id: str) -> None:
-        timeline.say(f"/etc/sysconfig/etcd-peers of {instance_id}")
+    def _print_peers_file(self, progress: ProgressLog, instance_id: str) -> None:
+        progress.say(f"/etc/sysconfig/etcd-peers of {instance_id}")
         _print_indented(self._lab.peers_file(instance_id))
 
     def _first_launch_time(self) -> float | None:
@@ -257,9 +257,9 @@ class Demo:
             raise LabError(f"expected {count} voters, the instances {instances}, without {without}; found {voters}")
 
 
-def _begin_step(title: str, *, began_at: float | None = None) -> Timeline:
+def _begin_step(title: str, *, began_at: float | None = None) -> ProgressLog:
     print(f"\n== {title}")
-    return Timeline(_TIME_WIDTH, began_at)
+    return ProgressLog(_TIME_WIDTH, began_at)
 
 
 def _verify_writes(clients: Clients) -> str:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import time
 
 
-class Timeline:
-    """Prints messages, each with the seconds since the timeline began.
+class ProgressLog:
+    """Prints messages, each with the seconds since the operation began.
 
     Args:
         time_width: The width of the column with the seconds.
