@@ -23,7 +23,7 @@ SECURE_SWITCHING = replace(SWITCHING, etcd_client_scheme="https", etcd_peer_sche
 SECURE = replace(SECURE_SWITCHING, tls_transition="false")
 
 
-def runs(release: str, cluster: str = "") -> Versions:
+def versions_of(release: str, cluster: str = "") -> Versions:
     """Return the versions that a member reports. The cluster's version defaults to the release's minor version."""
     return Versions(server=_minor_version(release), cluster=_minor_version(cluster or release), text=release)
 

@@ -8,7 +8,7 @@ import pytest
 
 from etcd_aws_cluster.deployment.guard.rules import GuardedSettings, connection_problems, version_problems
 from etcd_aws_cluster.etcd.wire import Versions, parse_versions
-from tests.support.guarded_settings import PLAIN, SECURE, SECURE_SWITCHING, SWITCHING, runs
+from tests.support.guarded_settings import PLAIN, SECURE, SECURE_SWITCHING, SWITCHING, versions_of
 
 TRUSTS_BOTH = replace(SECURE, ca_trusted="1,2")
 SECOND_SIGNS = replace(TRUSTS_BOTH, ca_signing="2")
@@ -32,7 +32,7 @@ def problems(wanted: str, *members: Versions) -> str:
     ],
 )
 def test_any_patch_release_and_the_next_minor_version_may_be_deployed(running: str, wanted: str) -> None:
-    assert problems(wanted, *[runs(running)] * 3) == ""
+    assert problems(wanted, *[versions_of(running)] * 3) == ""
 
 
 @pytest.mark.parametrize(
@@ -58,19 +58,19 @@ def test_a_skipped_minor_version_a_downgrade_and_an_old_patch_release_are_refuse
     running: list[str], wanted: str, instead: str
 ) -> None:
     lowest = min(running, key=lambda text: text.split("."))
-    assert instead in problems(wanted, *[runs(text, ".".join(lowest.split(".")[:2])) for text in running])
+    assert instead in problems(wanted, *[versions_of(text, ".".join(lowest.split(".")[:2])) for text in running])
 
 
 @pytest.mark.parametrize("wanted", ["3.5.35", "3.6.16", "3.6.17", "3.7.3"])
 def test_no_instance_is_replaced_while_etcds_downgrade_is_enabled_because_none_could_join(wanted: str) -> None:
-    assert "`etcdctl downgrade cancel`" in problems(wanted, *[runs("3.6.16", "3.5")] * 3)
+    assert "`etcdctl downgrade cancel`" in problems(wanted, *[versions_of("3.6.16", "3.5")] * 3)
 
 
 @pytest.mark.parametrize("cluster_version", ["not_decided", "3.0.0"])
 @pytest.mark.parametrize("wanted", ["3.4.30", "3.5.35", "3.6.0", "3.7.0"])
 def test_a_cluster_that_has_not_decided_on_its_version_is_judged_by_its_members(cluster_version, wanted) -> None:
     undecided = parse_versions({"etcdserver": "3.5.30", "etcdcluster": cluster_version})
-    assert problems(wanted, *[undecided] * 3) == problems(wanted, *[runs("3.5.30")] * 3)
+    assert problems(wanted, *[undecided] * 3) == problems(wanted, *[versions_of("3.5.30")] * 3)
 
 
 @pytest.mark.parametrize(
