@@ -116,7 +116,8 @@ class AcceptanceSteps(ClusterDriver):
         yield f"the group has version {template['Version']} of {template['LaunchTemplateName']}, {comparison}"
         self._wait_until_healthy(SIZE)
 
-        new_refreshes = self._group.refreshes()[:-old_refresh_count]  # the rollback may start a second one
+        refreshes = self._group.refreshes()  # the newest first
+        new_refreshes = refreshes[: len(refreshes) - old_refresh_count]  # the rollback may start a second one
         for refresh in new_refreshes:
             duration = refresh["EndTime"] - refresh["StartTime"]
             yield f"an instance refresh was {refresh['Status']} after {duration.total_seconds():.0f} s"
