@@ -109,9 +109,16 @@ def test_a_new_cluster_is_told_to_have_the_newest_etcd() -> None:
 
 
 def test_every_program_that_a_page_names_exists() -> None:
-    names = {name for page in PAGES for name in re.findall(r"`([\w/]+\.py)`", page.read_text(encoding="utf-8"))}
+    paths = {name for page in PAGES for name in re.findall(r"`([\w/]+\.py)`", page.read_text(encoding="utf-8"))}
+    names = {path for path in paths if not re.search(r"(?<![a-z])name(_subject)?\.py$", path)}  # without placeholders
     folders = ("", "tests/**", "lambda_src/etcd_aws_cluster", "infra/etcd_aws_cdk", "examples/**")
     assert names
     assert [
         name for name in names if not any(any(ROOT.glob(f"{folder}/{name}".strip("/"))) for folder in folders)
     ] == []
+
+
+def test_each_test_that_contributors_are_told_to_imitate_exists():
+    examples = re.findall(r"`(test_\w+)` in `([\w/]+\.py)`", (ROOT / "CONTRIBUTING.md").read_text("utf-8"))
+    assert examples
+    assert [name for name, path in examples if f"def {name}(" not in (ROOT / "tests" / path).read_text("utf-8")] == []
