@@ -11,6 +11,7 @@ from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.facts.model import InstanceId
 from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.core.rules.lost_cluster import recover_lost_cluster
+from tests.builders import decide
 from tests.support.lost_views import LOST_BESIDE_ANOTHER, lost
 from tests.support.operations import count_running, discard, request_restore_by_resize, with_data
 from tests.world import World
@@ -93,6 +94,12 @@ def test_an_instance_that_ec2_forgot_before_its_termination_was_recorded_may_hav
     world.group.instances.forgotten = {first}
     world.live(minutes=30)
     assert is_refused(world)
+
+
+def test_only_an_instance_that_ec2_reports_as_terminated_is_noted_as_terminated() -> None:
+    """The first instance has left the group, and the record notes the termination of the other two."""
+    assert "INSTANCE_TERMINATED" in decide(lost(2, 3, ec2="terminated"), RECOVERING)
+    assert "QUORUM_LOST" in decide(lost(2, 3, ec2="absent"), RECOVERING)
 
 
 def stop(world: World, instance_id: InstanceId) -> None:
