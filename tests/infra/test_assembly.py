@@ -1,6 +1,6 @@
 """The whole template: determinism, cdk-nag, cfn-lint, handlers and physical names.
 
-Also tests infra/etcd_aws_cdk/support/nag.py.
+Also tests infra/etcd_aws_cdk/support/nag.py and lambda_src/etcd_aws_cluster/deployment/way_out.py.
 """
 
 import importlib

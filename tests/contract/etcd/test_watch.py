@@ -1,6 +1,6 @@
 """Reading the history of real etcd with a watch.
 
-Also tests lambda_src/etcd_aws_cluster/etcd/watch_messages.py.
+Also tests lambda_src/etcd_aws_cluster/etcd/watch_messages.py and lambda_src/etcd_aws_cluster/etcd/grpc.py.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The known etcd releases and their checksums."""
+"""The known etcd releases and their checksums.
+
+Also tests infra/etcd_aws_cdk/settings/etcd_versions.py.
+"""
 
 import pytest
 

@@ -1,4 +1,7 @@
-"""The table in docs/contributing/agent.md, row by row."""
+"""The table in docs/contributing/agent.md, row by row.
+
+Also tests bootstrap_agent/etcd_aws_agent/errors.py.
+"""
 
 from __future__ import annotations
 

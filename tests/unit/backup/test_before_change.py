@@ -1,7 +1,4 @@
-"""An upgrade of etcd needs a snapshot. Nothing else that CloudFormation does may fail for want of one.
-
-Also tests lambda_src/etcd_aws_cluster/runtime/rollback.py.
-"""
+"""An upgrade of etcd needs a snapshot. Nothing else that CloudFormation does may fail for want of one."""
 
 from __future__ import annotations
 

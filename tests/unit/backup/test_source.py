@@ -1,4 +1,7 @@
-"""Which member a snapshot is taken of."""
+"""Which member a snapshot is taken of.
+
+Also tests lambda_src/etcd_aws_cluster/runtime/members.py.
+"""
 
 from __future__ import annotations
 

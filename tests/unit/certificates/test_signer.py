@@ -1,4 +1,4 @@
-"""The rules by which the signer reads a proof. ``tests/lab/test_signer.py`` has the attacks on it.
+"""The rules by which the signer reads a proof. tests/lab/test_deployed_signer.py has the attacks on it.
 
 Also tests lambda_src/etcd_aws_cluster/core/access/trust.py.
 """

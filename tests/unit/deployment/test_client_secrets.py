@@ -1,4 +1,7 @@
-"""When a deployment fails because the clients' secrets cannot be filled."""
+"""When a deployment fails because the clients' secrets cannot be filled.
+
+Also tests lambda_src/etcd_aws_cluster/deployment/rehearsal.py.
+"""
 
 from __future__ import annotations
 

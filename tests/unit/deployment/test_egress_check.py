@@ -1,7 +1,4 @@
-"""The egress check, which refuses only what would stop the instances.
-
-Also tests lambda_src/etcd_aws_cluster/deployment/way_out.py.
-"""
+"""The egress check, which refuses only what would stop the instances."""
 
 from __future__ import annotations
 

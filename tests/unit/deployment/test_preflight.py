@@ -1,7 +1,4 @@
-"""What a first deployment finds out before instances launch. The lab's deployments run it for real.
-
-Also tests lambda_src/etcd_aws_cluster/deployment/rehearsal.py.
-"""
+"""What a first deployment finds out before instances launch. The lab's deployments run it for real."""
 
 from __future__ import annotations
 

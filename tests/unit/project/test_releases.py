@@ -1,7 +1,4 @@
-"""The list of etcd's releases, and what both the command and the controller know about them.
-
-Also tests infra/etcd_aws_cdk/settings/etcd_versions.py.
-"""
+"""The list of etcd's releases, and what both the command and the controller know about them."""
 
 from __future__ import annotations
 

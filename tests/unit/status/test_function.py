@@ -1,7 +1,4 @@
-"""What the status function reports. tests/unit/command/commands/test_status.py shows how the command prints it.
-
-Also tests lambda_src/etcd_aws_cluster/runtime/members.py.
-"""
+"""What the status function reports. tests/unit/command/commands/test_status.py shows how the command prints it."""
 
 from __future__ import annotations
 

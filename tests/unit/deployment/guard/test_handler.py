@@ -3,7 +3,8 @@
 The other files in this folder test the details of each rule. tests/infra/setting_changes.py has a change of each
 setting, with the stack's real templates.
 
-Also tests lambda_src/etcd_aws_cluster/deployment/guard/properties.py.
+Also tests lambda_src/etcd_aws_cluster/deployment/guard/properties.py and
+lambda_src/etcd_aws_cluster/runtime/rollback.py.
 """
 
 import io
