@@ -1,6 +1,8 @@
 """No alarm fires for a healthy cluster, and each one fires for its fault and clears afterwards.
 
 A new alarm needs one entry in ``FAULTS``.
+
+Also tests lambda_src/etcd_aws_cluster/api/alarms.py.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """The backup function through its handler: each event reaches its rule, with the facts of the cluster and the bucket.
 
 The other files in this folder test the details of each rule.
+
+Also tests lambda_src/etcd_aws_cluster/backup/listing.py.
 """
 
 import json

@@ -1,4 +1,7 @@
-"""``etcd-aws backup``, and ``--list`` in a bucket that clusters share. test_transfer_choice.py has ``--out``."""
+"""``etcd-aws backup``, and ``--list`` in a bucket that clusters share. test_transfer_choice.py has ``--out``.
+
+Also tests lambda_src/etcd_aws_cluster/backup/listing.py.
+"""
 
 import json
 from argparse import Namespace
