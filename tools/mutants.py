@@ -60,8 +60,10 @@ AREAS: Final = {
             "backup",
             "buckets/test_chain.py",
             "buckets/test_metadata.py",
+            "command/client/test_backups.py",
             "core/rules/test_scale_to_zero.py",
             "core/rules/test_corruption.py",
+            "status/test_backups.py",
         ],
     ),
     "backup-handler": Area(["etcd_aws_cluster/backup/function.py"], ["backup"]),
@@ -83,7 +85,10 @@ AREAS: Final = {
         ["etcd_aws_cluster/core/access/users.py", "etcd_aws_cluster/controller/tasks/users.py"],
         ["controller/tasks/test_users.py"],
     ),
-    "repair": Area(["etcd_aws_cluster/history/*.py", "etcd_aws_cluster/repair/*.py"], ["history", "repair"]),
+    "repair": Area(
+        ["etcd_aws_cluster/history/*.py", "etcd_aws_cluster/repair/*.py"],
+        ["api/test_key_names.py", "command/commands/test_repair_record.py", "history", "repair"],
+    ),
     "transfer": Area(
         ["etcd_aws/client/transfer.py"],
         [
@@ -106,6 +111,7 @@ AREAS: Final = {
         [
             "command/client/test_group.py",
             "command/client/test_ready.py",
+            "command/client/test_restore_requester.py",
             "command/client/test_stop_watch.py",
             "command/commands/destroy",
             "command/commands/restore",
@@ -128,7 +134,7 @@ _SETTINGS: Final = {
     "disable_mutation_types": ["string.lower", "string.upper"],
     # Each mutant starts pytest again. tests/conftest.py and the other plugins would take longer than most tests.
     "pytest_add_cli_args": [
-        "--noconftest",
+        "--confcutdir=tests/unit",
         "--disable-plugin-autoload",
         "-ppytest_socket",
         "-ppytest_timeout",
