@@ -162,12 +162,13 @@ def prepare(area: Area, folder: Path) -> None:
     for name in ("docs", "tests", "pyproject.toml"):
         (folder / name).symlink_to(ROOT / name)
 
-    for pattern in area.sources:
-        for path in (folder / "src").glob(pattern):
-            path.write_text(expose_handler(path.read_text(encoding="utf-8")), encoding="utf-8")
+    # mutmut gets the files' names, because in its own patterns ** does not match the files of the top folder.
+    sources = sorted(path for pattern in area.sources for path in (folder / "src").glob(pattern))
+    for path in sources:
+        path.write_text(expose_handler(path.read_text(encoding="utf-8")), encoding="utf-8")
 
     settings = _SETTINGS | {
-        "only_mutate": [f"src/{pattern}" for pattern in area.sources],
+        "only_mutate": [str(path.relative_to(folder)) for path in sources],
         "pytest_add_cli_args_test_selection": [f"tests/unit/{path}" for path in area.tests],
     }
     if area.test_filter:

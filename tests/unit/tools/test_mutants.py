@@ -1,0 +1,18 @@
+"""The configuration that ``make mutants`` gives to mutmut."""
+
+from configparser import ConfigParser
+from fnmatch import fnmatch
+
+import pytest
+
+from tools.mutants import AREAS, prepare
+
+
+@pytest.mark.parametrize("file", ["planner.py", "rules/membership.py"])
+def test_the_core_is_mutated_in_its_top_folder_and_below(file, tmp_path):
+    prepare(AREAS["core"], tmp_path / "core")
+
+    config = ConfigParser()
+    config.read(tmp_path / "core" / "setup.cfg")
+    patterns = config["mutmut"]["only_mutate"].splitlines()
+    assert any(fnmatch(f"src/etcd_aws_cluster/core/{file}", pattern) for pattern in patterns)  # as mutmut matches
