@@ -145,7 +145,7 @@ def test_prometheus_gets_etcds_metrics_with_a_clients_certificate(secured: Secur
 
 
 def test_a_client_without_a_certificate_is_refused(secured: Secured) -> None:
-    assert "SSL" in refused(secured, secured.pki.stranger)
+    assert "SSL" in refused(secured, secured.pki.anonymous_context)
 
 
 def test_a_certificate_of_another_ca_is_refused(secured: Secured, tmp_path: Path) -> None:
