@@ -13,6 +13,7 @@ from typing import Final
 
 from lab.paths import CACHE, LabError
 from lab.processes import one_at_a_time
+from tools import conda_forge
 from tools.etcd import go_program, run_tool, unpack_debian
 
 SOURCES: Final = Path(__file__).parent
@@ -64,7 +65,9 @@ def install(say: Callable[[str], None]) -> Programs:
             try:
                 installer(folder)
             except subprocess.CalledProcessError as error:
-                raise LabError(f"Cannot install {title}:\n{(error.stderr or error.stdout).strip()[-2000:]}") from error
+                # micromamba's output is not captured, so the user has already seen it.
+                output = error.stderr or error.stdout or str(error)
+                raise LabError(f"Cannot install {title}:\n{output.strip()[-2000:]}") from error
             except FileNotFoundError as error:
                 raise LabError(f"Cannot install {title}: {error.filename} is missing. Install it first.") from error
             stamp.write_text(digest, "ascii")
@@ -72,14 +75,9 @@ def install(say: Callable[[str], None]) -> Programs:
 
 
 def _install_conda(folder: Path) -> None:
-    micromamba = shutil.which("micromamba")
-    if micromamba is None:
+    if not shutil.which("micromamba"):
         raise LabError("micromamba is not on the PATH. Install it: kube-apiserver and CoreDNS come from conda-forge.")
-    # micromamba registers each environment in the user's home.
-    home = _FOLDER / "mamba"
-    home.mkdir(exist_ok=True)
-    create = ["create", "--yes", "--quiet", "--prefix", str(folder), "--override-channels", "--channel", "conda-forge"]
-    run_tool(_FOLDER, "env", f"HOME={home}", f"MAMBA_ROOT_PREFIX={home}", micromamba, *create, *_CONDA_PACKAGES)
+    conda_forge.install(folder, *_CONDA_PACKAGES)
 
 
 def _install_patroni(folder: Path) -> None:
