@@ -2,14 +2,13 @@
 
 import json
 import re
-import subprocess
 import tomllib
 
 import pytest
 
 from etcd_aws.__main__ import main
 from lab.paths import ROOT
-from tests.support.releases import commits, skip_without_history
+from tests.support.releases import commits, git, skip_without_history
 
 MOVED = tomllib.loads((ROOT / "docs" / "moved.toml").read_text("utf-8"))
 SHIPPED = ("lambda_src", "infra", "etcd_aws", "bootstrap_agent", "app.py")
@@ -26,8 +25,9 @@ def explain(capsys, topic):
 
 
 def git_grep(pattern, commit, *paths):
-    command = ["git", "-c", f"safe.directory={ROOT}", "grep", "-EIo", pattern, commit, "--", *paths]
-    return subprocess.check_output(command, cwd=ROOT, text=True).splitlines()
+    search = git("grep", "-EIo", pattern, commit, "--", *paths)
+    search.check_returncode()
+    return search.stdout.decode().splitlines()
 
 
 def test_each_reference_in_the_code_of_a_release_is_found(capsys):

@@ -32,7 +32,7 @@ def check_out(version: str, folder: Path) -> None:
 def skip_without_history() -> None:
     """Skip the calling test in a download or a shallow clone. With the history, a missing commit is an error."""
     oldest_commit = next(iter(commits().values()))
-    if not shutil.which("git") or _git("cat-file", "-e", oldest_commit).returncode:
+    if not shutil.which("git") or git("cat-file", "-e", oldest_commit).returncode:
         pytest.skip(NO_HISTORY)
 
 
@@ -49,7 +49,7 @@ def write_sources(version: str, folder: Path) -> None:
         SystemExit: This clone does not have the commit.
     """
     commit = commits().get(version, version)
-    archive = _git("archive", commit)
+    archive = git("archive", commit)
     if archive.returncode:
         raise SystemExit(
             f"this clone does not have the released commit {commit}: {archive.stderr.decode().strip()}. "
@@ -59,6 +59,7 @@ def write_sources(version: str, folder: Path) -> None:
     subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
 
 
-def _git(*arguments: str) -> subprocess.CompletedProcess[bytes]:
+def git(*arguments: str) -> subprocess.CompletedProcess[bytes]:
+    """Run git in this clone, even if another user owns it. The caller checks the exit code."""
     command = ["git", "-c", f"safe.directory={ROOT}", *arguments]
     return subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
