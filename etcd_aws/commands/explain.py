@@ -68,19 +68,24 @@ def _find(topic: str, pages: list[str]) -> tuple[str, str]:
     sections = _moved_topics() | index
     if name in sections:
         return sections[name]
-    normalized_name = _normalize(name)
     sections_by_normalized_name = {_normalize(known_name): section for known_name, section in sections.items()}
-    if normalized_name in sections_by_normalized_name:
-        return sections_by_normalized_name[normalized_name]
+    if _normalize(name) in sections_by_normalized_name:
+        return sections_by_normalized_name[_normalize(name)]
 
-    # Suggest the sections of top-level pages whose heading begins with the name, or else the most similar topic.
-    suggestions = [link for link in index if f"#{name.lower()}-" in link and "/" not in link]
-    if not suggestions:
-        topics_by_normalized_name = {_normalize(known_name): known_name for known_name in index}
-        close_matches = difflib.get_close_matches(normalized_name[:_MAX_COMPARED_CHARS], topics_by_normalized_name, n=1)
-        suggestions = [topics_by_normalized_name[match] for match in close_matches]
+    suggestions = _suggest(name, [*index])
     hint = f"Did you mean {' or '.join(suggestions)}?" if suggestions else "etcd-aws explain lists all topics"
     raise CommandError(f"there is no alarm, reason or page {topic!r}. {hint}")
+
+
+def _suggest(name: str, topics: list[str]) -> list[str]:
+    """Return the sections of top-level pages whose heading begins with the name, or else the most similar topic."""
+    links = [link for link in topics if f"#{name.lower()}-" in link and "/" not in link]
+    if links:
+        return links
+
+    candidates = {_normalize(topic): topic for topic in topics}
+    close_matches = difflib.get_close_matches(_normalize(name)[:_MAX_COMPARED_CHARS], candidates, n=1)
+    return [candidates[match] for match in close_matches]
 
 
 def _index(pages: list[str]) -> dict[str, tuple[str, str]]:
