@@ -42,13 +42,18 @@ class Rules(NamedTuple):
     @classmethod
     def of(cls, version: str) -> Rules:
         """Return the rules of a release."""
-        release = tuple(map(int, version.split(".")))
+        release = parse_release(version)
         return cls(
             is_strict=release >= (3, 0),
             has_learners=release >= (3, 4),
             notices_hung=release < (3, 5),
             adds_beside_unconnected=release >= (3, 5, 30),
         )
+
+
+def parse_release(version: str) -> tuple[int, ...]:
+    """Return a version as numbers. As a string, 3.10 would sort before 3.5."""
+    return tuple(map(int, version.split(".")))
 
 
 class Voters(NamedTuple):
