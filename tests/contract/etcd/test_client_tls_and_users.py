@@ -16,6 +16,7 @@ import pytest
 
 from etcd_aws_cluster.certificates.ca import Subject, member
 from etcd_aws_cluster.core.errors import EtcdError
+from etcd_aws_cluster.core.facts.model import Member
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.etcd.transport import Transport
@@ -222,37 +223,40 @@ def test_with_the_right_password_everything_works(with_users: Secured) -> None:
         ours.remove_member(with_users.endpoint, added.member_id)
 
 
-def test_a_learner_is_read_and_promoted_although_it_accepts_no_login(with_users: Secured) -> None:
-    joiner = new_host_name()
+@pytest.fixture
+def learner(with_users: Secured) -> Iterator[Member]:
+    """A learner that has joined the cluster with authentication. It is removed after the test."""
+    name = new_host_name()
+    with client(with_users.pki.controller_tls(), user=ROOT) as api:
+        cluster = ContractCluster(EtcdWorld(api, with_users.etcd), ["tls-1"])
+        cluster.add(name)
+        cluster.start(name)
+        added = cluster.member(name)
+        yield added
+        when_accepted(lambda: api.remove_member(cluster.endpoint, added.member_id))
+    with_users.etcd.kill(name)
+
+
+def test_a_learner_is_read_and_promoted_although_it_accepts_no_login(with_users: Secured, learner: Member) -> None:
+    endpoint = with_users.etcd.endpoint(learner.name)
     with client(with_users.pki.controller_tls(), user=ROOT) as ours:
-        cluster = ContractCluster(EtcdWorld(ours, with_users.etcd), ["tls-1"])
-        cluster.add(joiner)
-        cluster.start(joiner)
-        learner = eventually(lambda: r if not (r := cluster.read(joiner)).error else None)
-        member = cluster.member(joiner)
-        when_accepted(lambda: ours.promote_member(cluster.endpoint, member.member_id))
-        eventually(lambda: cluster.read(joiner).is_linearizable)
-        when_accepted(lambda: ours.remove_member(cluster.endpoint, member.member_id))
-    with_users.etcd.kill(joiner)
-    assert learner is not None
-    assert (learner.is_learner, learner.member_id) == (True, member.member_id)
+        assert not ours.read(with_users.endpoint).error  # this logs in at the voter
+        eventually(lambda: not ours.read(endpoint).error)
+        status = ours.read(endpoint)
+        assert (status.is_learner, status.member_id) == (True, learner.member_id)
+
+        when_accepted(lambda: ours.promote_member(with_users.endpoint, learner.member_id))
+        eventually(lambda: ours.read(endpoint).is_linearizable)
 
 
-def test_a_learner_is_read_by_a_client_that_has_not_logged_in_yet(with_users: Secured) -> None:
-    joiner = new_host_name()
-    with client(with_users.pki.controller_tls(), user=ROOT) as earlier:
-        cluster = ContractCluster(EtcdWorld(earlier, with_users.etcd), ["tls-1"])
-        cluster.add(joiner)
-        cluster.start(joiner)
-        member = cluster.member(joiner)
+def test_a_learner_is_read_by_a_client_that_has_not_logged_in_yet(with_users: Secured, learner: Member) -> None:
+    endpoints = [with_users.etcd.endpoint(learner.name), with_users.endpoint]
     with client(with_users.pki.controller_tls(), user=ROOT) as ours:
 
-        def problems() -> list[str]:
-            return [ours.read(with_users.etcd.endpoint(each)).error for each in (joiner, "tls-1")]
+        def errors() -> list[str]:
+            return [ours.read(endpoint).error for endpoint in endpoints]
 
-        eventually(lambda: not any(problems()))
-        when_accepted(lambda: ours.remove_member(with_users.endpoint, member.member_id))
-    with_users.etcd.kill(joiner)
+        eventually(lambda: not any(errors()))
 
 
 @pytest.mark.parametrize("user", [None, User("root", "wrong"), User("nobody", "x")], ids=["none", "wrong", "unknown"])
