@@ -282,7 +282,8 @@ def _describe(
 
     keys = inspection.get("keys")
     count = "an unknown number of" if keys is None else f"{keys:,}"
-    yield f"  Content:  {count} keys, {decimal(snapshot.bytes)}"
+    noun = "key" if keys == 1 else "keys"
+    yield f"  Content:  {count} {noun}, {decimal(snapshot.bytes)}"
     if "users" in inspection:
         for line in _describe_users(inspection["users"]):
             yield f"  Users:    {line}"

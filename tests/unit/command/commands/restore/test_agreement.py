@@ -31,6 +31,12 @@ def test_the_snapshot_is_described_before_the_prompt(stack, monkeypatch):
     assert "will be lost. Writes after 02:59:30 UTC may be missing too." in said
 
 
+def test_a_single_key_is_described_in_the_singular(stack):
+    stack.inspection_by_version["backup"] = {"keys": 1}
+    stack.restore()
+    assert "Content:  1 key, 2.0 MB" in "\n".join(stack.messages)
+
+
 def test_the_prompt_names_a_foreign_origin(stack, monkeypatch):
     stack.restore_point["origin"], questions = "the cluster '1/eu-west-1/users'", []
     monkeypatch.setattr("builtins.input", lambda question: questions.append(question) or "orders")
