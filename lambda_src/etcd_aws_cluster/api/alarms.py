@@ -152,7 +152,8 @@ ALARMS: Mapping[str, Alarm] = {
         # The controller and AWS get 15 minutes to replace a failed member.
         Condition(Metric.QUORUM_AT_RISK, for_min=20, needed_min=15, unless=Metric.QUORUM_LOST),
         "if one more voter fails, etcd accepts no writes.",
-        "Terminate nothing, and start no instance refresh. Fix what keeps the controller from replacing the voter.",
+        "Terminate nothing, and start no instance refresh. Repair the unhealthy voter, or fix what keeps the "
+        "controller from replacing it.",
         "all voters are healthy. The alarm stays on for a few more minutes",
         in_status=2,
         is_urgent=True,

@@ -54,7 +54,7 @@ def test_a_voter_that_the_other_members_hear_is_kept(capsys: pytest.CaptureFixtu
     output = printed(capsys, status(world))
     assert f"{member} (CONTROLLER_CUT_OFF)\n  First: Terminate nothing." in output
     assert "QuorumAtRisk: " in output
-    assert "replacing the voter" not in output
+    assert "what keeps the controller from replacing" not in output
 
 
 def test_a_voter_that_nobody_hears_any_more_is_replaced() -> None:

@@ -9,7 +9,7 @@ from tests.world import World, formed
 
 GROUP = {"suspended": [], "protected": [], "is_deleting": False, "launch_error": "", "refresh": None}
 NO_CAPACITY = GROUP | {"launch_error": "No capacity."}
-REPAIR = "Fix what keeps the controller from replacing the voter"
+REPAIR = "what keeps the controller from replacing"
 
 
 @pytest.fixture(autouse=True)
