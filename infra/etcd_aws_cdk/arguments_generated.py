@@ -97,7 +97,7 @@ class Arguments(TypedDict, total=False):
     """
 
     session_manager: bool | str
-    """Allow logins with AWS Systems Manager Session Manager. Anyone who may start a session is root on the instance.
+    """Allow logins with AWS Systems Manager Session Manager. Anyone who may open a shell is root on the instance.
 
     Default: false. Expected: true or false.
     """
@@ -145,7 +145,7 @@ class Arguments(TypedDict, total=False):
     """
 
     etcd_version: str
-    """etcd release to install. A minor version means its newest release.
+    """etcd release to install. A minor version means the newest one listed.
 
     Default: 3.5. Expected: one of 2.3, 3.4, 3.5, 3.6, 3.7, or a release such as 3.7.4.
     """
@@ -298,7 +298,7 @@ class Arguments(TypedDict, total=False):
     """
 
     subnet_ids: str | Sequence[str]
-    """Subnets of the existing VPC. Empty: all private subnets with `egress=nat`, otherwise all isolated subnets.
+    """Subnets of the existing VPC. Empty: all private subnets, or all isolated ones if `egress` is `endpoints`.
 
     Expected: subnet ids such as subnet-0123456789abcdef0,subnet-0fedcba9876543210, or empty.
     """
@@ -371,7 +371,7 @@ class Arguments(TypedDict, total=False):
     """
 
     backup_bucket: str | IBucket
-    """Bucket of an earlier cluster of this name, whose snapshots can then be restored. Empty: create one.
+    """Existing bucket, such as an earlier cluster's. Empty: create one.
 
     Expected: the name of an S3 bucket, or empty.
     """
@@ -395,7 +395,7 @@ class Arguments(TypedDict, total=False):
     """
 
     kms_key: str | IKey
-    """Your KMS key for volumes, backups and more. It cannot change.
+    """Your KMS key for volumes, backups and more. Fixed once set.
 
     Expected: the ARN of a KMS key, or empty.
     """
@@ -437,7 +437,7 @@ class Arguments(TypedDict, total=False):
     """
 
     unresponsive_grace_s: int | str
-    """Seconds before an unresponsive member is replaced. There is no wait if EC2 reports a failed host.
+    """Seconds before an unresponsive member is replaced. At most 5 if EC2 reports a failed host.
 
     Default: 120. Expected: a whole number from 1 to 7200.
     """
@@ -509,7 +509,7 @@ class Arguments(TypedDict, total=False):
     """
 
     image_alarm_days: int | str
-    """Image age at which the alarm Outdated fires if a newer image exists. 0: never.
+    """Image age at which Outdated fires. The newest image gets at least 120 days. 0: never.
 
     Default: 60. Expected: a whole number from 0 to 3650.
     """

@@ -204,7 +204,7 @@ class MemberSettings(_Group):
     volume_kms_key: Annotated[str, MayBeConstruct("IKey", "key_arn")] = _string("", _KMS_KEY, "the ARN of a KMS key")
     """KMS key for all volumes. Empty: `kms_key`, or [your account's default key](capacity.md#where-the-data-is)."""
     session_manager: bool = False
-    """Allow logins with AWS Systems Manager Session Manager. Anyone who may start a session is root on the instance."""
+    """Allow logins with AWS Systems Manager Session Manager. Anyone who may open a shell is root on the instance."""
     member_logs: bool = False
     """Send [etcd's log](monitoring.md#etcds-log) to CloudWatch Logs. Not for `flatcar`."""
     imds_hop_limit: int = Field(1, ge=1, le=64)
@@ -230,7 +230,7 @@ class EtcdSettings(_Group):
         f"one of {', '.join(TESTED)}, or a release such as {TESTED['3.7']}",
         validate_default=True,  # the default is a minor version, which needs its release too
     )
-    """etcd release to install. A minor version means [its newest release](patching.md#which-releases-it-knows)."""
+    """etcd release to install. A minor version means [the newest one listed](patching.md#which-releases-it-knows)."""
     etcd_sha256: Annotated[str, NotForAttached()] = _string("", "|[0-9a-f]{64}", "64 lower-case hexadecimal digits")
     """SHA-256 of the archive, for a release that [is not in the list](patching.md#which-releases-it-knows)."""
     # The URL goes into a shell script, so the pattern excludes quotes, spaces and most shell metacharacters.
@@ -322,7 +322,7 @@ class NetworkSettings(_Group):
     subnet_ids: Annotated[str, LowerCase()] = _string(
         "", f"|{_SUBNET}(,{_SUBNET})*", "subnet ids such as subnet-0123456789abcdef0,subnet-0fedcba9876543210"
     )
-    """Subnets of the existing VPC. Empty: all private subnets with `egress=nat`, otherwise all isolated subnets."""
+    """Subnets of the existing VPC. Empty: all private subnets, or all isolated ones if `egress` is `endpoints`."""
     vpc_cidr: Annotated[str, AfterValidator(_validate_cidr), OnlyForNewVpc()] = Field(
         "10.0.0.0/16", title="an IPv4 network address with prefix /16 to /24, such as 10.0.0.0/16"
     )
@@ -371,7 +371,7 @@ class BackupSettings(_Group):
     backup_bucket: Annotated[str, NeedsBackups(), _TO_BUCKET_NAME, MayBeConstruct("IBucket", "bucket_name")] = _string(
         "", _BUCKET, "the name of an S3 bucket"
     )
-    """Bucket of an earlier cluster of this name, whose snapshots can then be restored. Empty: create one."""
+    """[Existing bucket](backups.md#use-an-existing-bucket), such as an earlier cluster's. Empty: create one."""
     backup_operator_role: Annotated[str, NeedsBackups(), Role(), MayBeConstruct("IRole", "role_name")] = _string(
         "", "|[A-Za-z0-9_+=,.@/-]{1,512}", "the name or ARN of an IAM role of this account"
     )
@@ -391,7 +391,7 @@ class ProtectionSettings(_Group):
         Guarded(),
         NotForAttached("the stack cannot stop a later change of the KMS key, which would make snapshots unreadable"),
     ] = _string("", _KMS_KEY, "the ARN of a KMS key")
-    """[Your KMS key](security.md#encrypt-with-your-own-kms-key) for volumes, backups and more. It cannot change."""
+    """[Your KMS key](security.md#encrypt-with-your-own-kms-key) for volumes, backups and more. Fixed once set."""
     deletion_protection: bool = False
     """Enable CloudFormation's termination protection, so that the stack cannot be deleted."""
     tags: Annotated[str, BeforeValidator(_to_tag_list)] = _string(
@@ -412,7 +412,7 @@ class TimingSettings(_Group):
     replacement_wait_s: int = Field(600, ge=1, le=7200)
     """Seconds that a leaving voter waits for its replacement. It stays longer if the cluster is below its size."""
     unresponsive_grace_s: int = Field(120, ge=1, le=7200)
-    """Seconds before an unresponsive member is replaced. There is no wait if EC2 reports a failed host."""
+    """Seconds before an unresponsive member is replaced. At most 5 if EC2 reports a failed host."""
     ec2_events: bool = True
     """Run the controller when EC2 terminates any instance in the region. Disable it if thousands terminate at once."""
     # https://docs.aws.amazon.com/autoscaling/ec2/userguide/lifecycle-hooks.html
@@ -444,7 +444,7 @@ class MonitoringSettings(_Group):
     )
     """E-mail addresses that get the alarms. AWS asks each recipient to confirm the subscription."""
     image_alarm_days: Annotated[int, NotForAttached()] = Field(60, ge=0, le=3650)
-    """Image age at which the alarm [Outdated](runbook.md#outdated) fires if a newer image exists. 0: never."""
+    """Image age at which [Outdated](runbook.md#outdated) fires. The newest image gets at least 120 days. 0: never."""
     etcd_alarm_days: Annotated[int, NotForAttached()] = Field(0, ge=0, le=3650)
     """Age of the etcd release at which the alarm [EtcdOutdated](runbook.md#etcdoutdated) fires. 0: never."""
     alarm_topic_arn: Annotated[str, MayBeConstruct("ITopic", "topic_arn"), NeedsMonitoring()] = _string(
