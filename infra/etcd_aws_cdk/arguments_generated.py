@@ -39,7 +39,7 @@ class Arguments(TypedDict, total=False):
     """
 
     preflight: bool | str
-    """Run the preflight check. Disable it if it wrongly refuses a deployment.
+    """Run the preflight check.
 
     Default: true. Expected: true or false.
     """

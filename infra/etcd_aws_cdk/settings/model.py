@@ -167,7 +167,7 @@ class ClusterSettings(_Group):
     )
     """When the cluster runs. At other times it has no instances, and [its data is kept](stop-and-start.md)."""
     preflight: bool = True
-    """Run the [preflight check](deploy.md#the-preflight-check). Disable it if it wrongly refuses a deployment."""
+    """Run the [preflight check](deploy.md#the-preflight-check)."""
 
 
 class MemberSettings(_Group):
