@@ -395,7 +395,7 @@ class Arguments(TypedDict, total=False):
     """
 
     kms_key: str | IKey
-    """Your KMS key for volumes, backups and more. Fixed once set.
+    """Your KMS key for data at rest. Once set, it cannot change.
 
     Expected: the ARN of a KMS key, or empty.
     """

@@ -391,7 +391,7 @@ class ProtectionSettings(_Group):
         Guarded(),
         NotForAttached("the stack cannot stop a later change of the KMS key, which would make snapshots unreadable"),
     ] = _string("", _KMS_KEY, "the ARN of a KMS key")
-    """[Your KMS key](security.md#encrypt-with-your-own-kms-key) for volumes, backups and more. Fixed once set."""
+    """[Your KMS key](security.md#encrypt-with-your-own-kms-key) for data at rest. Once set, it cannot change."""
     deletion_protection: bool = False
     """Enable CloudFormation's termination protection, so that the stack cannot be deleted."""
     tags: Annotated[str, BeforeValidator(_to_tag_list)] = _string(
