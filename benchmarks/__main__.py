@@ -87,8 +87,8 @@ def _arguments() -> argparse.Namespace:
 
 def cold_starts(results: Results, stacks: Mapping[str, Deployed]) -> None:
     """Measure with cold functions. The last step leaves a warm signer for each of three hosts."""
-    time.sleep(_SETTLE_S)
     for name, stack in stacks.items():
+        time.sleep(_SETTLE_S)  # for each stack, because the previous one is still busy with its new cluster
         results.add("cold: a run with nothing to do, ms", name, stack.idle_run(cold=True) * 1000)
         results.add("cold: replace a dead follower, s", name, stack.replace(leader=False, cold=True))
         results.add("cold: agent at a first boot, s", name, stack.first_boot_s)
