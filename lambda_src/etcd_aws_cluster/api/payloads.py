@@ -339,7 +339,7 @@ class WindowReport(TypedDict):
 
     Attributes:
         result: The outcome of the last window: ``updated``, ``updating``, ``failed`` or ``unchanged``.
-        reason: Why the update failed, or why the result is unknown.
+        reason: Why the update failed, why there was none, or why the result is unknown.
     """
 
     next_at: str

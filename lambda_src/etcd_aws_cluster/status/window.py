@@ -70,6 +70,8 @@ def outcome(events: Iterable[Mapping[str, Any]], *, until: float) -> tuple[str, 
         status = event["ResourceStatus"]
         is_stack_event = event["LogicalResourceId"] == event["StackName"]
 
+        if is_stack_event and status == "CREATE_IN_PROGRESS":
+            return "unchanged", "It did not exist yet."
         if is_stack_event and status == "UPDATE_IN_PROGRESS":
             if event["Timestamp"].timestamp() > until:
                 break
