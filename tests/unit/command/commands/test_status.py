@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
 import re
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from botocore.stub import Stubber
@@ -267,6 +269,22 @@ def test_a_call_that_fails_does_not_end_the_watch(capsys: pytest.CaptureFixture[
 
     assert watch(answer, FakeClock()) == found
     assert "This status is out of date: throttled" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("terminal", ["xterm", "dumb"])
+def test_a_narrow_terminal_shows_the_whole_id_of_each_instance(terminal, capsys, monkeypatch):
+    monkeypatch.setenv("TTY_COMPATIBLE", "1")  # rich then takes the captured output for a terminal
+    monkeypatch.setenv("TERM", terminal)
+    monkeypatch.setenv("COLUMNS", "80")
+    instance_id = "i-0123456789abcdef0"
+    response = json.loads(json.dumps(status(formed())).replace("i-0001", instance_id))
+
+    output = printed(capsys, response)
+    assert instance_id in output
+    assert "…" not in output
+
+    watch(Mock(side_effect=[parse_status(response), KeyboardInterrupt()]), FakeClock())
+    assert instance_id in capsys.readouterr().out
 
 
 def test_the_versions_of_the_stack_and_of_the_command_are_shown(capsys):
