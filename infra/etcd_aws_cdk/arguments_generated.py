@@ -509,7 +509,7 @@ class Arguments(TypedDict, total=False):
     """
 
     image_alarm_days: int | str
-    """Image age at which Outdated fires. The newest image gets at least 120 days. 0: never.
+    """Image age at which Outdated fires. If no image is newer, not before 120 days. 0: never.
 
     Default: 60. Expected: a whole number from 0 to 3650.
     """

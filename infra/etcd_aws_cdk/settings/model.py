@@ -444,7 +444,7 @@ class MonitoringSettings(_Group):
     )
     """E-mail addresses that get the alarms. AWS asks each recipient to confirm the subscription."""
     image_alarm_days: Annotated[int, NotForAttached()] = Field(60, ge=0, le=3650)
-    """Image age at which [Outdated](runbook.md#outdated) fires. The newest image gets at least 120 days. 0: never."""
+    """Image age at which [Outdated](runbook.md#outdated) fires. If no image is newer, not before 120 days. 0: never."""
     etcd_alarm_days: Annotated[int, NotForAttached()] = Field(0, ge=0, le=3650)
     """Age of the etcd release at which the alarm [EtcdOutdated](runbook.md#etcdoutdated) fires. 0: never."""
     alarm_topic_arn: Annotated[str, MayBeConstruct("ITopic", "topic_arn"), NeedsMonitoring()] = _string(
