@@ -142,7 +142,6 @@ def show_status(status: Status) -> Group:
     """Return what ``etcd-aws status`` prints."""
     status = parse_status(_escaped(status.response))
     table = Table(*_COLUMNS, box=None, pad_edge=False, header_style="bold")
-    table.columns[0].no_wrap = True  # --watch fits the table to the terminal, and the runbook needs the instance's ID
     for instance, member in _rows(status):
         has_failed = member is not None and not member["healthy"] and not is_booting(status, member)
         table.add_row(*_cells(status, instance, member), style="red" if has_failed else "")

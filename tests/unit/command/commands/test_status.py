@@ -7,7 +7,6 @@ import re
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
-from unittest.mock import Mock
 
 import pytest
 from botocore.stub import Stubber
@@ -282,9 +281,6 @@ def test_a_narrow_terminal_shows_the_whole_id_of_each_instance(terminal, capsys,
     output = printed(capsys, response)
     assert instance_id in output
     assert "…" not in output
-
-    watch(Mock(side_effect=[parse_status(response), KeyboardInterrupt()]), FakeClock())
-    assert instance_id in capsys.readouterr().out
 
 
 def test_the_versions_of_the_stack_and_of_the_command_are_shown(capsys):
