@@ -61,6 +61,8 @@ def _events_since(cloudformation: CloudFormationClient, stack: str, since: float
 def outcome(events: Iterable[Mapping[str, Any]], *, until: float) -> tuple[str, str]:
     """Return the result of the last stack update that began no later than ``until``, and its first error.
 
+    Without such an update, the second value says if the stack was created only after the window had begun.
+
     Args:
         events: The stack's events, oldest first.
     """
@@ -71,8 +73,8 @@ def outcome(events: Iterable[Mapping[str, Any]], *, until: float) -> tuple[str, 
         is_stack_event = event["LogicalResourceId"] == event["StackName"]
 
         if is_stack_event and status == "CREATE_IN_PROGRESS":
-            return "unchanged", "It did not exist yet."
-        if is_stack_event and status == "UPDATE_IN_PROGRESS":
+            reason = "It did not exist yet."
+        elif is_stack_event and status == "UPDATE_IN_PROGRESS":
             if event["Timestamp"].timestamp() > until:
                 break
             result = "updating"

@@ -29,8 +29,9 @@ def test_the_result_comes_from_the_update_that_began_in_the_window():
 def test_a_window_before_the_stack_was_created_is_reported_as_such():
     created = ("stack CREATE_IN_PROGRESS", "Group CREATE_IN_PROGRESS", "stack CREATE_COMPLETE")
     updated = ("stack UPDATE_IN_PROGRESS", "Group CREATE_IN_PROGRESS", "stack UPDATE_COMPLETE")
-    assert outcome(events(*created, *updated), until=9) == ("unchanged", "It did not exist yet.")
-    assert outcome(events(*updated), until=9) == ("updated", "")
+    assert outcome(events(*created), until=9) == ("unchanged", "It did not exist yet.")
+    assert outcome(events(*created, *updated), until=1) == ("unchanged", "It did not exist yet.")
+    assert outcome(events(*created, *updated), until=9) == ("updated", "")
 
 
 @pytest.mark.parametrize(
