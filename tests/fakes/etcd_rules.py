@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from etcd_aws_cluster.core.facts.releases import parse_release
+
 UNHEALTHY_CLUSTER = "etcdserver: unhealthy cluster"
 NOT_ENOUGH_STARTED = "etcdserver: re-configuration failed due to not enough started members"
 PEER_URL_TAKEN = "etcdserver: Peer URLs already exists"
@@ -44,16 +46,11 @@ class Rules(NamedTuple):
         """Return the rules of a release."""
         release = parse_release(version)
         return cls(
-            is_strict=release >= (3, 0),
-            has_learners=release >= (3, 4),
-            notices_hung=release < (3, 5),
-            adds_beside_unconnected=release >= (3, 5, 30),
+            is_strict=release.minor >= (3, 0),
+            has_learners=release.minor >= (3, 4),
+            notices_hung=release.minor < (3, 5),
+            adds_beside_unconnected=release >= parse_release("3.5.30"),
         )
-
-
-def parse_release(version: str) -> tuple[int, ...]:
-    """Return a version as numbers. As a string, 3.10 would sort before 3.5."""
-    return tuple(map(int, version.split(".")))
 
 
 class Voters(NamedTuple):

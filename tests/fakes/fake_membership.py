@@ -19,6 +19,7 @@ from etcd_aws_cluster.api.metrics import SLOW_SYNC_S
 from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.model import DataHash, EtcdAlarm, Member, MemberId, MemberMetrics, MemberStatus
+from etcd_aws_cluster.core.facts.releases import parse_release
 from etcd_aws_cluster.core.ports import Clock
 from etcd_aws_cluster.etcd.v3 import NO_LEADER
 from etcd_aws_cluster.etcd.wire import with_error
@@ -32,7 +33,7 @@ from tests.fakes.etcd_hosts import (
     endpoint_of,
     id_of,
 )
-from tests.fakes.etcd_rules import Rules, Voters, parse_release, refuses_addition, refuses_promotion, refuses_removal
+from tests.fakes.etcd_rules import Rules, Voters, refuses_addition, refuses_promotion, refuses_removal
 
 HEALTH_INTERVAL_S = 5.0
 """How long a peer must have been connected before etcd counts it for a membership change."""
@@ -160,7 +161,7 @@ class FakeEtcd(EtcdHosts):
 
         def apply() -> bool:
             member = cluster.members.get(member_id)
-            is_before_3_6 = parse_release(self.version) < (3, 6)
+            is_before_3_6 = parse_release(self.version).minor < (3, 6)
             if member_id in cluster.removed and process.member_id != cluster.leader_id and is_before_3_6:
                 # A follower keeps asking the leader, because it does not recognize the error for a removed id.
                 raise EtcdError(f"{member_id:x} was removed")
@@ -230,7 +231,7 @@ class FakeEtcd(EtcdHosts):
 
     def hash_data(self, endpoint: str, revision: int = 0) -> DataHash:
         process, cluster = self._reach_voter(endpoint)
-        if self._is_v2 or parse_release(self.version) < (3, 5):
+        if self._is_v2 or parse_release(self.version).minor < (3, 5):
             raise EtcdError(f"etcd {self.version} has no such call")
         if revision:
             assert process.compacted, "it would have to read its whole database"
