@@ -9,7 +9,8 @@ from tests.world import World, formed
 
 GROUP = {"suspended": [], "protected": [], "is_deleting": False, "launch_error": "", "refresh": None}
 NO_CAPACITY = GROUP | {"launch_error": "No capacity."}
-REPAIR = "what keeps the controller from replacing"
+REPAIR = "Repair the unhealthy voter, or fix what keeps the controller from replacing it"
+FIX_LAUNCHES = "Fix what keeps the controller from replacing the voter"
 
 
 @pytest.fixture(autouse=True)
@@ -48,6 +49,7 @@ def test_a_member_that_was_promoted_a_moment_ago_is_joining(capsys):
     assert output.startswith("etcd is adding members   3 of 4 voters healthy")
     assert "joining voter" in output
     assert REPAIR not in output
+    assert FIX_LAUNCHES not in output
 
 
 def test_the_hosts_of_a_new_cluster_are_joining(capsys):
@@ -78,7 +80,8 @@ def test_growth_does_not_hide_a_problem(capsys, problem):
     output = printed(capsys, status(growing(1, 3)) | problem)
 
     assert output.startswith("etcd is DEGRADED")
-    assert REPAIR in output
+    first_step = FIX_LAUNCHES if problem.get("group") == NO_CAPACITY else REPAIR
+    assert first_step in output
 
 
 def test_growth_does_not_hide_a_failed_voter(capsys):
