@@ -225,16 +225,14 @@ def test_with_the_right_password_everything_works(with_users: Secured) -> None:
 
 @pytest.fixture
 def learner(with_users: Secured) -> Iterator[Member]:
-    """A learner that has joined the cluster with authentication. It is removed after the test."""
+    """A learner that has joined the cluster with authentication. It is removed if the test has left it."""
     name = new_host_name()
     with client(with_users.pki.controller_tls(), user=ROOT) as api:
         cluster = ContractCluster(EtcdWorld(api, with_users.etcd), ["tls-1"])
         cluster.add(name)
         cluster.start(name)
-        added = cluster.member(name)
-        yield added
-        when_accepted(lambda: api.remove_member(cluster.endpoint, added.member_id))
-    with_users.etcd.kill(name)
+        yield cluster.member(name)
+        cluster.remove_added_members()
 
 
 def test_a_learner_is_read_and_promoted_although_it_accepts_no_login(with_users: Secured, learner: Member) -> None:
@@ -247,6 +245,7 @@ def test_a_learner_is_read_and_promoted_although_it_accepts_no_login(with_users:
 
         when_accepted(lambda: ours.promote_member(with_users.endpoint, learner.member_id))
         eventually(lambda: ours.read(endpoint).is_linearizable)
+        when_accepted(lambda: ours.remove_member(with_users.endpoint, learner.member_id))
 
 
 def test_a_learner_is_read_by_a_client_that_has_not_logged_in_yet(with_users: Secured, learner: Member) -> None:
@@ -257,6 +256,7 @@ def test_a_learner_is_read_by_a_client_that_has_not_logged_in_yet(with_users: Se
             return [ours.read(endpoint).error for endpoint in endpoints]
 
         eventually(lambda: not any(errors()))
+        when_accepted(lambda: ours.remove_member(with_users.endpoint, learner.member_id))
 
 
 @pytest.mark.parametrize("user", [None, User("root", "wrong"), User("nobody", "x")], ids=["none", "wrong", "unknown"])
