@@ -1,4 +1,9 @@
-"""``etcd-aws status`` and ``etcd-aws plan``: from the shipped observer and planner to what an operator reads."""
+"""``etcd-aws status`` and ``etcd-aws plan``: from the shipped observer and planner to what an operator reads.
+
+Also tests etcd_aws/messages/backups.py, etcd_aws/messages/controller.py, etcd_aws/messages/database.py,
+etcd_aws/messages/headline.py, etcd_aws/messages/interventions.py, etcd_aws/messages/member_table.py,
+etcd_aws/messages/outage.py, etcd_aws/messages/restores.py and etcd_aws/messages/risks.py.
+"""
 
 from __future__ import annotations
 

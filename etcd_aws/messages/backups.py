@@ -1,0 +1,81 @@
+"""The status's lines about snapshots and the continuous backup."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from rich.filesize import decimal
+from rich.text import Text
+
+from ..client.status import Status
+from ..times import between, to_minute
+
+_MAX_FAILED_OBJECTS = 5
+
+
+def describe_last_backup(status: Status) -> Iterator[Text]:
+    """Yield the time and the size of the newest snapshot."""
+    backup = status.backup
+    if not backup:
+        return
+
+    if backup["error"]:
+        yield Text(f"Last backup: unknown. {backup['error']}", style="yellow")
+    elif backup["time"]:
+        # A backup can finish after the members were observed.
+        age = between(min(backup["time"], status.observed_at), status.observed_at)
+        line = f"Last backup: {to_minute(backup['time'])}, {decimal(backup['bytes'] or 0)}, {age} ago"
+        if unchanged_until := backup["unchanged_until"]:
+            line += f". It was still up to date at {to_minute(unchanged_until)}"
+        yield Text(line)
+    else:
+        yield Text("Last backup: none yet")
+
+
+def describe_continuous_backup(status: Status) -> Iterator[Text]:
+    """Yield the state of the continuous backup, and the last three verifications that failed."""
+    changes = status.continuous_backup
+    if not changes:
+        return
+    if changes["error"]:
+        yield Text(f"Continuous backup: unknown. {changes['error']}", style="yellow")
+        return
+
+    gap_after = changes.get("gap_after")
+    none_stored = "none since the last snapshot" if gap_after else "none yet"
+    stored = to_minute(changes["stored_at"]) if changes["stored_at"] else none_stored
+    verified = to_minute(changes["proven_until"]) if changes["proven_until"] else "none yet"
+    yield Text(f"Continuous backup: last changes stored: {stored}. Last snapshot verified: {verified}")
+    if gap_after:
+        gap = f"The continuous backup has a gap: changes after {to_minute(gap_after)} cannot be restored"
+        yield Text(gap, style="yellow")
+        yield Text(f"  To make later changes restorable, take a snapshot: etcd-aws backup {status.cluster}")
+
+    failed_verifications = changes["doubts"]
+    for failure in failed_verifications[-3:]:
+        objects = list(failure["objects"])  # the affected backups in S3
+        if failure.get("persists"):
+            objects.append("and all later snapshots")
+        # Shorten a long list to its first two and its last two entries.
+        if len(objects) > _MAX_FAILED_OBJECTS:
+            objects = [*objects[:2], f"{len(objects) - 4} more: see -o json", *objects[-2:]]
+
+        heading = f"Verification failed at {to_minute(failure['found_at'])}: {failure['reason']}"
+        yield Text("\n  ".join([heading, *objects]), style="yellow")
+
+
+def describe_restore_range(status: Status) -> Iterator[Text]:
+    """Yield the oldest and the newest time to which the cluster can be restored."""
+    backup = status.backup
+    if not backup:
+        return
+    oldest = backup["oldest"]
+    if not oldest:
+        return
+
+    # If nothing was written after the last snapshot, that snapshot also has the data of the time "unchanged_until".
+    covered_times = [backup["time"], backup["unchanged_until"]]
+    if continuous_backup := status.continuous_backup:
+        covered_times.append(continuous_backup.get("gap_after") or continuous_backup["stored_at"])
+    newest = max(filter(None, covered_times))
+    yield Text(f"Restore points: from {to_minute(oldest)} to {to_minute(newest)}")

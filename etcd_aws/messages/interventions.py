@@ -1,0 +1,49 @@
+"""The status's lines about manual changes to the Auto Scaling group, and about its operations."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from rich.text import Text
+
+from ..client.group import termination_blockers
+from ..client.progress import waiting_refresh_hint
+from ..client.status import Status
+from ..times import to_minute
+from .failed_launches import describe_failed_launch
+
+
+def describe_interventions(status: Status) -> Iterator[Text]:
+    """Yield manual changes to the group with the commands that undo them, and the group's current operations."""
+    group = status.group
+    if group is None:
+        return
+
+    # Some operators keep scale-in protection on permanently, so report it only if an instance may need replacing.
+    protected = () if status.is_healthy else group["protected"]
+    # termination_blockers expects a group in the format of Auto Scaling's API.
+    api_group = {
+        "AutoScalingGroupName": status.cluster,
+        "Instances": [
+            {
+                "InstanceId": instance["id"],
+                "LifecycleState": instance["lifecycle"],
+                "ProtectedFromScaleIn": instance["id"] in protected,
+            }
+            for instance in status.instances
+        ],
+    }
+    for blocker in termination_blockers(api_group, empty_instances=status.empty_retained_instances):
+        yield Text(f"By hand: {blocker}", style="yellow")
+
+    yield from describe_failed_launch(status)
+    if refresh := group["refresh"]:
+        since = f" since {to_minute(refresh['since'])}" if refresh["since"] else ""
+        reason = f". {refresh['reason']}" if refresh["reason"] else ""
+        yield Text(f"Instance refresh: {refresh['status']}{since}, {refresh['percent']} %{reason}")
+    if hint := waiting_refresh_hint(status):
+        yield Text(f"  {hint}")
+    if group["is_deleting"]:
+        yield Text(
+            f"The group is being deleted. If that takes more than half an hour: etcd-aws destroy {status.cluster}"
+        )

@@ -1,0 +1,101 @@
+"""The status's lines about what is wrong now: the alarms with their remedies, and what is down."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from rich.text import Text
+
+from etcd_aws_cluster.api.alarms import ALARMS
+
+from ..client import lost_quorum
+from ..client.health import (
+    SAVE_BY_HAND,
+    are_unhealthy_voters_out_of_reach,
+    health,
+    is_unreadable,
+    lacks_healthy_majority,
+    may_have_unconfirmed_quorum,
+    unhealthy_members,
+)
+from ..client.status import DecisionKind, Status
+from ..times import between, to_minute
+from .controller import first_step_for
+from .failed_launches import FIX_LAUNCHES_FIRST, has_failed_launch
+from .joining import is_adding_members, is_booting
+from .member_warnings import describe_remedies
+
+_MAKE_VOTER_REACHABLE = (
+    "Terminate nothing. The voter still takes part in the cluster, so make it reachable before you deploy or refresh."
+)
+
+
+def describe_alarms(status: Status) -> Iterator[Text]:
+    """Yield each alarm with its remedy."""
+    may_be_unavailable = lacks_healthy_majority(status) and health(status) != "stopped"
+    known_alarms = [ALARMS[name] for name in status.alarms if name in ALARMS]
+    is_data_at_risk = may_be_unavailable or any(alarm.is_data_at_risk for alarm in known_alarms)
+
+    for name in sorted(status.alarms, key=_alarm_rank):
+        if name == "ChangesRefused" and status.plan.decision is DecisionKind.REFUSE:
+            continue  # the line "Refusing changes" further down is more specific
+        if name == "QuorumAtRisk" and may_be_unavailable:
+            continue  # the quorum is already lost
+        if name == "QuorumAtRisk" and is_adding_members(status):
+            continue  # the headline says what is tolerated so far, and there is nothing to repair
+
+        command = f"etcd-aws explain {name}"
+        if advice := ALARMS.get(name):
+            # Some notices begin with "Data is safe", which an outage or another alarm can make untrue.
+            notice = advice.notice_without_reassurance if is_data_at_risk else advice.notice
+            style = "yellow" if advice.is_advisory else "red"
+            yield Text(f"{name}: {notice}", style=style)
+            first_step = first_step_for(name, status)
+            if name == "QuorumLost":
+                first_step, command = lost_quorum.remedy(status)
+            elif name == "QuorumAtRisk" and are_unhealthy_voters_out_of_reach(status):
+                first_step = _MAKE_VOTER_REACHABLE
+            elif name == "QuorumAtRisk" and has_failed_launch(status):
+                first_step = FIX_LAUNCHES_FIRST
+            yield Text(f"  First: {first_step}", style="bold")
+        else:  # an alarm of a stack that is newer than this command
+            yield Text(name, style="red")
+        yield Text(f"  Then:  {command}")
+
+
+def _alarm_rank(name: str) -> int:
+    """Return an alarm's position in the status. ControllerNotRunning is first, since all self-healing depends on it."""
+    order = ["ControllerNotRunning", *ALARMS]
+    return order.index(name) if name in order else len(order)
+
+
+def describe_outage(status: Status) -> Iterator[Text]:
+    """Yield what is down: the controller, members, or the access to CloudWatch's alarms."""
+    last_run_at = status.last_run_at
+    if last_run_at and not status.is_controller_running:
+        age = between(last_run_at, status.observed_at)
+        yield Text(f"The controller last ran at {to_minute(last_run_at)}, {age} ago", style="red")
+    if error := status.last_run_error:
+        yield Text(f"The controller's last run ended with an error: {error}", style="red")
+
+    members = status.members or ()
+    for names, cause in unhealthy_members(member for member in members if not is_booting(status, member)):
+        yield Text(f"{names} unhealthy: {cause}", style="red")
+    yield from describe_remedies(status)
+    is_only_unconfirmed = may_have_unconfirmed_quorum(status) and all(member["running"] for member in members)
+    # On an unreadable member, etcd responds but does not report its status.
+    if lacks_healthy_majority(status) and not is_only_unconfirmed and any(map(is_unreadable, members)):
+        yield Text(
+            "Do not terminate a member that is still running: it may hold writes that no backup has.", style="bold"
+        )
+        yield Text(f"  {SAVE_BY_HAND}")
+
+    if status.alarms_error:
+        yield Text(f"CloudWatch's alarms: unknown. {status.alarms_error}", style="yellow")
+
+
+def describe_etcd_alarms(status: Status) -> Iterator[Text]:
+    """Yield the alarms that etcd itself has raised."""
+    for alarm in status.etcd_alarms:
+        raised_for = f", raised for member {alarm['member']}" if alarm["member"] else ""
+        yield Text(f"Alarm of etcd: {alarm['kind']}{raised_for}", style="red")
