@@ -109,7 +109,9 @@ class FakeBackups:
 
     Attributes:
         failures: How the next snapshots fail: with this error, or with None if the request is lost.
-        stored: The data in each snapshot, by the snapshot's version.
+        versioning: The bucket's versioning as S3 reports it: "Enabled", "Suspended", or None if it was never enabled.
+            Unless it is enabled, a new snapshot gets the version "null", and overwrites that version of its key.
+        stored: The data in each snapshot, by the snapshot's version, or by ``KEY@null``. Overwritten data is gone.
         newest: The time and the version of the newest hourly snapshot.
         requested_snapshots: The S3 key and the member's endpoint of each snapshot that the controller has requested.
         verification_failures: The errors that the next verifications raise.
@@ -122,7 +124,9 @@ class FakeBackups:
         self._etcd = etcd
         self.newest: tuple[float, str] | None = None
         self.failures: list[Exception | None] = []
+        self.versioning: str | None = "Enabled"
         self.stored: dict[str, frozenset[str]] = {}
+        self._overwrites = 0
         self.verification_failures: list[BaseException] = []
         self.deleted: set[str] = set()
         self.requested_snapshots: list[tuple[str, str]] = []
@@ -173,20 +177,35 @@ class FakeBackups:
             raise error
 
         data = next(cluster.data for cluster in self._etcd.clusters if cluster.cluster_id == member.cluster_id)
-        version = self._store_version(data)
-        snapshot = {"key": key, "version": version, "time": as_time(10**9 + len(self.stored)), "bytes": 1}
+        version = self.put(key, data)
+        snapshot = {"key": key, "version": version, "time": as_time(10**9 + self._count_uploads()), "bytes": 1}
         self.on_stored(snapshot)
         return snapshot
 
     def take_hourly(self, now: float) -> None:
         """Take a snapshot of the newest cluster, as the schedule does."""
-        version = self._store_version(self._etcd.clusters[-1].data)
+        version = self.put("hourly.db", self._etcd.clusters[-1].data)
         self.newest = (now, version)
 
-    def _store_version(self, data: frozenset[str]) -> str:
-        version = f"v{len(self.stored) + 1}"
-        self.stored[version] = data
+    def put(self, key: str, data: frozenset[str]) -> str:
+        """Store data under a key, and return its version."""
+        version = f"v{self._count_uploads() + 1}" if self.versioning == "Enabled" else "null"
+        address = self._address(key, version)
+        if address in self.stored:
+            self._overwrites += 1
+        self.stored[address] = data
         return version
+
+    def get(self, key: str, version: str) -> frozenset[str]:
+        """Return the data that a download of this version yields now; none if the version does not exist."""
+        return self.stored.get(self._address(key, version), frozenset())
+
+    def _count_uploads(self) -> int:
+        return len(self.stored) + self._overwrites
+
+    @staticmethod
+    def _address(key: str, version: str) -> str:
+        return f"{key}@null" if version == "null" else version
 
 
 class Flapping(NamedTuple):
@@ -368,7 +387,7 @@ class World:
         self.etcd.start_new(instance_id, peer_urls, token=record.token)
 
         if record.next_snapshot:
-            restored_data = self.backups.stored.get(record.next_snapshot.version, frozenset())
+            restored_data = self.backups.get(record.next_snapshot.key, record.next_snapshot.version)
             self.etcd.cluster_of(instance_id).data |= restored_data
 
     def write(self) -> bool:

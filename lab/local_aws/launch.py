@@ -88,6 +88,7 @@ def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement f
         images,
         network_types,
         new_account,
+        null_versions,
         parameter_events,
         principals,
         ranges,
@@ -136,6 +137,7 @@ def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement f
     cloudformation.install(simulator, protocol)
     network_types.install()
     ranges.install()
+    null_versions.install()
     replication.install()
     new_account.install()
     downloads.install()

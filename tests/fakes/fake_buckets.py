@@ -1,11 +1,11 @@
-"""Versioned S3 buckets in memory, with the calls of boto3 that the backup function and the transfers make.
+"""S3 buckets in memory, with the calls of boto3 that the backup function and the transfers make.
 
 tests/contract/fakes/test_fake_buckets.py makes the same calls on the lab's S3.
 """
 
 import hashlib
 import io
-from collections import defaultdict
+from collections import Counter, defaultdict
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -37,16 +37,31 @@ class FakeBuckets:
 
     Attributes:
         objects: The versions in each bucket, the oldest first.
+        versioning: The status of each bucket's versioning: by default "Enabled", or "Suspended", or None if the bucket
+            has never had versioning.
     """
 
     def __init__(self, clock):
         self._clock = clock
         self.objects: dict[str, list[StoredObject]] = defaultdict(list)
+        self.versioning: dict[str, str | None] = defaultdict(lambda: "Enabled")
+        self._uploads = Counter[str]()
+
+    def create_bucket(self, **request):
+        self.versioning[request["Bucket"]] = None
+
+    def put_bucket_versioning(self, **request):
+        self.versioning[request["Bucket"]] = request["VersioningConfiguration"]["Status"]
 
     def add(self, bucket, key, content, metadata, tagging=""):
-        """Store a new version of an object."""
+        """Store a new version of an object. Unless versioning is enabled, it overwrites the version "null"."""
         stored_at = datetime.fromtimestamp(int(self._clock.now()), UTC)
-        version = f"v{len(self.objects[bucket]) + 1}"
+        self._uploads[bucket] += 1
+        if self.versioning[bucket] == "Enabled":
+            version = f"v{self._uploads[bucket]}"
+        else:
+            version = "null"
+            self.objects[bucket][:] = [old for old in self.objects[bucket] if (old.key, old.version) != (key, version)]
         stored = StoredObject(key, version, stored_at, content, dict(metadata), tagging)
         self.objects[bucket].append(stored)
         return stored
@@ -89,14 +104,16 @@ class FakeBuckets:
 
     def head_object(self, **request):
         stored = self._find(request, "HeadObject", "404")
-        return {
-            "VersionId": stored.version,
+        head = {
             "LastModified": stored.stored_at,
             "ContentLength": len(stored.content),
             "ETag": stored.etag,
             "Metadata": stored.metadata,
             "ReplicationStatus": stored.replication_status,
         }
+        if self.versioning[request["Bucket"]]:
+            head["VersionId"] = stored.version
+        return head
 
     def list_object_versions(self, **request):
         versions = [

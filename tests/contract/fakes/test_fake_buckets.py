@@ -93,3 +93,50 @@ def test_a_copy_has_the_chosen_version_and_new_metadata(s3, tmp_path):
     assert s3.get_object(**copy, Range="bytes=1-99")["Body"].read() == b"ld"
     with pytest.raises(ClientError, match="InvalidRange"):
         s3.get_object(**source, Range="bytes=0-99")
+
+
+def set_versioning(s3, bucket, status):
+    s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": status})
+
+
+def contents_by_version(s3, bucket):
+    versions = s3.list_object_versions(Bucket=bucket)["Versions"]
+    return {
+        version["VersionId"]: s3.get_object(Bucket=bucket, Key="key", VersionId=version["VersionId"])["Body"].read()
+        for version in versions
+        if version["Key"] == "key"
+    }
+
+
+def test_a_bucket_that_has_never_had_versioning_reports_no_version_but_accepts_null(s3):
+    target = {"Bucket": "never-versioned", "Key": "key"}
+    s3.create_bucket(Bucket="never-versioned")
+    for content in (b"overwritten", b"kept"):
+        s3.put_object(**target, Body=content)
+
+    assert "VersionId" not in s3.head_object(**target)
+    assert "VersionId" not in s3.head_object(**target, VersionId="null")
+    assert contents_by_version(s3, "never-versioned") == {"null": b"kept"}
+    s3.copy(target | {"VersionId": "null"}, "never-versioned", "copy", ExtraArgs={})
+    assert s3.head_object(Bucket="never-versioned", Key="copy")["ContentLength"] == len(b"kept")
+
+    set_versioning(s3, "never-versioned", "Enabled")
+    assert s3.head_object(**target)["VersionId"] == "null"
+
+
+def test_a_suspended_bucket_overwrites_only_the_null_version_until_versioning_is_enabled(s3):
+    target = {"Bucket": "suspended", "Key": "key"}
+    s3.create_bucket(Bucket="suspended")
+    set_versioning(s3, "suspended", "Enabled")
+    s3.put_object(**target, Body=b"before")
+    before = s3.head_object(**target)["VersionId"]
+
+    set_versioning(s3, "suspended", "Suspended")
+    for content in (b"overwritten", b"kept"):
+        s3.put_object(**target, Body=content)
+    assert s3.head_object(**target)["VersionId"] == "null"
+
+    set_versioning(s3, "suspended", "Enabled")
+    s3.put_object(**target, Body=b"after")
+    after = s3.head_object(**target)["VersionId"]
+    assert contents_by_version(s3, "suspended") == {before: b"before", "null": b"kept", after: b"after"}

@@ -3,7 +3,6 @@
 Time passes only while the command sleeps. Then AWS, the hosts and the controller each take a step.
 """
 
-import hashlib
 import io
 import itertools
 import json
@@ -37,11 +36,11 @@ from etcd_aws_cluster.status import function as status_function
 from etcd_aws_cluster.status.lifecycle import obstacle_to_final_snapshot
 from tests.fakes.fake_functions import BACKUP_RESPONSES, STATUS, FakeFunctions, key_names, lost_keys, restore_point
 from tests.support.operations import count_running, with_data
+from tests.support.transfer_stack import snapshot_of
 
 CONTROLLER = "controller"
 """The name of the controller's function."""
-_DATABASE = bytes(4096)
-SNAPSHOT_FILE = _DATABASE + hashlib.sha256(_DATABASE).digest()
+SNAPSHOT_FILE = snapshot_of("etcd")
 """The content of each download."""
 LOST_KEYS = ["/app/1", "/app/2"]
 """The keys that ``restore-keys`` finds."""
@@ -110,6 +109,7 @@ class CommandHarness:
         self.record_writes = []
         self.tunnels = []
         self._objects = {}
+        self._exported_data = frozenset()
 
         self._patch(monkeypatch)
 
@@ -165,15 +165,21 @@ class CommandHarness:
     def back_up(self, key="hourly.db"):
         """Store a snapshot of the running cluster. Return its name and its data."""
         snapshot = self._store_snapshot(key)
-        return f"{key}@{snapshot['version']}", self.data_of(snapshot["version"])
+        suffix = snapshot["time"] if snapshot["version"] == "null" else snapshot["version"]
+        return f"{key}@{suffix}", self.world.backups.get(key, snapshot["version"])
 
     def data_of(self, name):
         """Return the data of a snapshot, given its version, ``KIND@VERSION`` or ``KIND@TIME``."""
         version_or_time = name.rpartition("@")[2]
         for snapshot in self.snapshots:
             if snapshot["time"] == version_or_time:
-                return self.world.backups.stored[snapshot["version"]]
-        return self.world.backups.stored[version_or_time]
+                return self.world.backups.get(snapshot["key"], snapshot["version"])
+        return self.world.backups.stored[name if version_or_time == "null" else version_or_time]
+
+    def set_versioning(self, status):
+        """Set the bucket's versioning: "Enabled", "Suspended", or None for a bucket that has never had versioning."""
+        assert status or not self.world.backups.stored, "a bucket that has had versioning can only suspend it"
+        self.world.backups.versioning = status
 
     def lose_instances(self, count):
         """Terminate instances without warning, as a hardware failure does."""
@@ -256,6 +262,8 @@ class CommandHarness:
         return [self.world.etcd.read(endpoint) for endpoint in voters], voters
 
     def _add_to_listing(self, snapshot):
+        overwritten = (snapshot["key"], "null") if snapshot["version"] == "null" else None
+        self.snapshots[:] = [listed for listed in self.snapshots if (listed["key"], listed["version"]) != overwritten]
         self.snapshots.append({name: snapshot[name] for name in ("time", "key", "version", "bytes")})
 
     def _list_with_origins(self, _call):
@@ -399,8 +407,13 @@ class CommandHarness:
 
     # S3
 
-    def download_file(self, _bucket, _key, path, **_options):
+    def download_file(self, _bucket, key, path, *, ExtraArgs, **_options):  # noqa: N803 - boto3's
+        self._exported_data = self.world.backups.get(key, ExtraArgs["VersionId"])
         Path(path).write_bytes(SNAPSHOT_FILE)
+
+    def upload_fileobj(self, _file, _bucket, key, *, ExtraArgs, **_options):  # noqa: N803 - boto3's
+        """All files have the same bytes, so an upload gets the data of the last download."""
+        self._put_object(key, self._exported_data, ExtraArgs["Metadata"])
 
     def head_object(self, *, Key, VersionId=None, **_request):  # noqa: N803 - boto3's
         if VersionId:
@@ -410,15 +423,19 @@ class CommandHarness:
         return self._objects[Key]
 
     def copy(self, source, _bucket, key, *, ExtraArgs, **_options):  # noqa: N803 - boto3's
-        """A copy keeps the version of its source, by which the hosts find its data."""
-        version = source.get("VersionId") or self._objects[source["Key"]]["VersionId"]
+        version = source.get("VersionId") or self._objects[source["Key"]].get("VersionId", "null")
+        self._put_object(key, self.world.backups.get(source["Key"], version), ExtraArgs["Metadata"])
+
+    def _put_object(self, key, data, metadata):
+        version = self.world.backups.put(key, data)
         self._objects[key] = {
-            "VersionId": version,
             "ETag": version,
-            "Metadata": ExtraArgs["Metadata"],
+            "Metadata": metadata,
             "ContentLength": 1,
             "LastModified": datetime.fromtimestamp(self.clock.now(), UTC),
         }
+        if self.world.backups.versioning:
+            self._objects[key]["VersionId"] = version
 
 
 def _without_prefix(parameter_name):
