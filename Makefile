@@ -102,7 +102,7 @@ repeat: dev ## find tests that fail by chance: make repeat N=10, or with RUN="py
 	python -m tools.repeat $(or $(N),10) $(or $(RUN),make --keep-going test verify)
 
 etcds: dev
-	python -m tools.etcd --exact 2.3 3.4 3.5 3.6 3.7
+	python -m tools.etcd --exact --all
 
 function-python: dev
 	python -m tools.function_python
@@ -124,7 +124,8 @@ terraform: dev ## apply docs/template.md to the lab with OpenTofu; needs microma
 
 # In a mount namespace of its own: what is mounted there ends with it.
 hosts: dev .cache/rootfs ## boot whole instances in a plain Debian; needs root and apt
-	python -m tools.etcd --exact 2.3 3.5 3.7
+	python -m tools.etcd --exact 2.3 3.5
+	python -m tools.etcd --exact
 	unshare --mount pytest -r s tests/images
 
 .PHONY: clients

@@ -11,7 +11,7 @@ import sys
 import time
 from typing import TYPE_CHECKING, Final
 
-from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
+from etcd_aws_cdk.settings.etcd_versions import LISTED_MINORS, RECOMMENDED
 from etcd_aws_cdk.settings.known_releases import newest
 from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cluster.api.parameters import Parameter
@@ -35,9 +35,7 @@ _SHOWN_HOST_EVENTS: Final = {"etcd-started": "etcd started", "etcd-ended": "etcd
 def main() -> int:
     """Run the demo, and return the exit code."""
     parser = argparse.ArgumentParser(prog="lab.demo", description="Show a cluster's life.")
-    parser.add_argument(
-        "etcd", nargs="?", default=RECOMMENDED, choices=["3.5", "3.6", "3.7"], help="etcd's minor version"
-    )
+    parser.add_argument("etcd", nargs="?", default=RECOMMENDED, choices=LISTED_MINORS, help="etcd's minor version")
     options = parser.parse_args()
 
     began_at = time.monotonic()

@@ -196,10 +196,12 @@ def _last_line(error: Exception) -> str:
 def main() -> None:
     """Print the folders."""
     parser = argparse.ArgumentParser(prog="python -m tools.etcd", description=__doc__)
-    parser.add_argument("minor", nargs="*", help=f"any of {', '.join(TESTED)}; default: {RECOMMENDED}")
+    parser.add_argument("minor", nargs="*", help=f"a release, or any of {', '.join(TESTED)}; default: {RECOMMENDED}")
+    parser.add_argument("--all", action="store_true", help="each minor version that is tested")
     parser.add_argument("--exact", action="store_true", help="accept no other patch release")
     options = parser.parse_args()
-    for minor in options.minor or [RECOMMENDED]:
+    default = list(TESTED) if options.all else [RECOMMENDED]
+    for minor in options.minor or default:
         print(etcd(minor, exact=options.exact))
 
 

@@ -137,6 +137,8 @@ def _type(name: str, field: FieldInfo) -> str:
         return "Literal[" + ", ".join(f'"{each}"' for each in get_args(kind)) + "] | str"
     if name == "clients":
         return "Sequence[Mapping[str, object]] | str"
+    if name == "etcd_sha256":
+        return "Mapping[str, str] | str"
     if kind is str:
         is_list = any(re.search(r"\([, ]", getattr(each, "pattern", None) or "") for each in field.metadata)
         return "str | Sequence[str]" if is_list else "str"

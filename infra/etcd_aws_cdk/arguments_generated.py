@@ -150,10 +150,10 @@ class Arguments(TypedDict, total=False):
     Default: 3.5. Expected: one of 2.3, 3.4, 3.5, 3.6, 3.7, or a release such as 3.7.4.
     """
 
-    etcd_sha256: str
-    """SHA-256 of the archive, for a release that is not in the list.
+    etcd_sha256: Mapping[str, str] | str
+    """SHA-256 checksums for a release that is not in the list, or for your own build.
 
-    Expected: 64 lower-case hexadecimal digits, or empty.
+    Expected: a JSON object of checksums by archive name, or one checksum of 64 hexadecimal digits, or empty.
     """
 
     etcd_url: str

@@ -8,9 +8,10 @@ from constructs import Construct
 
 from etcd_aws_cluster.core.facts.releases import can_corrupt_data, defragmentation_warning
 
+from .parts.image import processor_names
 from .parts.network import has_environment
 from .settings.etcd_versions import DEFAULT, RECOMMENDED
-from .settings.known_releases import describe_age
+from .settings.known_releases import SHA256SUMS, archive_name, describe_age, known_sha256
 from .settings.model import KEY_PREFIX, Settings, SettingsError, problem
 from .settings.sizing import continuous_backup_warning, log_warning, retention_warning, volume_warning
 
@@ -48,7 +49,23 @@ def check_cluster(cluster: Construct, settings: Settings, *, has_own_stack: bool
                 f"{KEY_PREFIX}{key}: got a role of account {min(other_accounts)}, expected a role of account {account}"
             )
 
+    _require_members_checksum(settings)
     _add_warnings(cluster, settings)
+
+
+def _require_members_checksum(settings: Settings) -> None:
+    """Refuse checksums by name that lack the members' archive. Only CDK knows an instance type's processor."""
+    if not settings.checksums_by_archive:
+        return
+
+    version = settings.etcd_version
+    processor, _ = processor_names(settings)
+    if processor not in known_sha256(version, settings.checksums_by_archive):
+        expectation = (
+            f"an entry for {archive_name(version, processor)} too, which {settings.instance_type} needs. "
+            f"Copy its checksum from {SHA256SUMS.format(version)}"
+        )
+        raise SettingsError(problem("etcd_sha256", settings.etcd_sha256, expectation))
 
 
 def _add_warnings(cluster: Construct, settings: Settings) -> None:
@@ -88,8 +105,19 @@ def _add_warnings(cluster: Construct, settings: Settings) -> None:
         # Stacks with such a quota are already deployed, so a CDK warning would fail their `cdk deploy --strict`.
         annotations.add_info_v2("etcd-aws-cluster:continuous_backup", f"Warning: {large_database}")
 
+    if settings.bypassed_releases:
+        annotations.add_warning_v2("etcd-aws-cluster:etcd_downgrade", _downgrade_warning(settings))
     if not settings.attach:  # the stack does not know which release an attached group runs
         _report_release(annotations, settings.etcd_version)
+
+
+def _downgrade_warning(settings: Settings) -> str:
+    pinned = settings.bypassed_releases[-1]
+    return (
+        f"{KEY_PREFIX}etcd_version selects etcd {settings.etcd_version}, because a minor version means the newest "
+        f"release in this project's list. But {KEY_PREFIX}etcd_sha256 names {pinned}. If the cluster runs {pinned}, "
+        f"this deployment downgrades it. Set {KEY_PREFIX}etcd_version to {pinned}, or delete the entries of {pinned}."
+    )
 
 
 def _report_release(annotations: Annotations, version: str) -> None:

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from etcd_aws_cdk.settings.etcd_versions import TESTED
+from etcd_aws_cdk.settings.etcd_versions import LISTED_MINORS, TESTED
 from lab.etcds import ANY_RELEASE, Etcds
 from lab.hosts.host import Site
 from lab.paths import etcd_version
@@ -31,7 +31,7 @@ def test_a_host_runs_the_release_that_its_user_data_names_and_never_another_one(
 
 
 @pytest.mark.real_etcd
-@pytest.mark.parametrize("minor", ["3.5", "3.6", "3.7"])
+@pytest.mark.parametrize("minor", LISTED_MINORS)
 def test_the_setting_chooses_the_release(minor, tmp_path):
     etcds = Etcds(tmp_path)
     etcds.fetch({"etcd:etcd_version": minor})

@@ -65,24 +65,25 @@ def disk_for_snapshots(settings: Settings) -> Size:
 def restore_test_archive(settings: Settings) -> tuple[str, str]:
     """Return the URL and SHA-256 of the etcd archive for the restore test. Both are empty if no archive is suitable."""
     # An attached group may run any etcd, and a custom archive may exist only for the instances' processor.
-    # A URL without its own checksum is not a custom archive, but a mirror of the official one.
-    has_custom_archive = settings.etcd_sha256 and "etcd_url" in settings.model_fields_set
+    # A URL without a single checksum of its own is not a custom archive, but a mirror of the official ones.
+    has_custom_archive = settings.single_checksum and "etcd_url" in settings.model_fields_set
     if settings.attach or has_custom_archive:
         return "", ""
 
     version = settings.etcd_version
-    if not known_sha256(version):  # another patch release of the same minor version can restore the same snapshots
+    processor = {"arm64": "arm64", "x86_64": "amd64"}[settings.function_architecture]
+    if processor not in known_sha256(version, settings.checksums_by_archive):
+        # Another patch release of the same minor version can restore the same snapshots.
         minor_version = version.rpartition(".")[0]
         version = newest(minor_version)
 
-    processor = {"arm64": "arm64", "x86_64": "amd64"}[settings.function_architecture]
     url = etcd_url(settings.model_copy(update={"etcd_version": version}), processor)
-    checksum = known_sha256(version).get(processor, "")
-    # The user's checksum is for the members' archive, so it applies only if the test uses the same archive.
-    if settings.etcd_sha256:
+    checksum = known_sha256(version, settings.checksums_by_archive).get(processor, "")
+    # A single checksum is for the members' archive, so it applies only if the test uses the same archive.
+    if settings.single_checksum:
         members_url, _ = etcd_archive(settings)
         if url == members_url:
-            checksum = settings.etcd_sha256
+            checksum = settings.single_checksum
     return (url, checksum) if checksum else ("", "")
 
 

@@ -10,6 +10,9 @@ LIST = Path(__file__).with_name("etcd_releases.sha256")
 DATES = Path(__file__).with_name("etcd_releases.dates")
 """The day of each release. It may include releases whose checksums are not in ``LIST``."""
 SHA256SUMS = "https://github.com/etcd-io/etcd/releases/download/v{0}/SHA256SUMS"
+ARCHITECTURES = ("amd64", "arm64")
+ARCHIVE = re.compile(r"etcd-v([0-9]{1,4}\.[0-9]{1,4}\.[0-9]{1,4})-linux-(?:amd64|arm64)\.tar\.gz")
+"""The name of an archive that instances or functions can run. The group is its release."""
 
 # These minor versions get no more releases, and the list has no checksums for them.
 _FINAL_RELEASES = {"2.3": "2.3.8", "3.4": "3.4.45"}
@@ -20,12 +23,26 @@ def release(version: str) -> tuple[int, ...]:
     return tuple(map(int, version.split(".")))
 
 
-def known_sha256(version: str) -> Mapping[str, str]:
-    """Return the SHA-256 of a release's archive for each architecture (amd64, arm64). Empty if unknown."""
-    checksums = _checksums_by_archive()
+def is_exact(typed_version: object) -> bool:
+    """Whether a valid value of ``etcd_version`` names a patch release, and not only a minor version."""
+    return re.search(r"[0-9]\.[0-9]+\.[0-9]", str(typed_version)) is not None
+
+
+def archive_name(version: str, architecture: str) -> str:
+    """Return the file name of a release's archive for an architecture (amd64, arm64)."""
+    return f"etcd-v{version}-linux-{architecture}.tar.gz"
+
+
+def known_sha256(version: str, added: Mapping[str, str] | None = None) -> Mapping[str, str]:
+    """Return the SHA-256 of a release's archive for each architecture (amd64, arm64). Empty if unknown.
+
+    Args:
+        added: More checksums by archive name, for archives that the list lacks.
+    """
+    checksums = {**(added or {}), **listed_checksums()}
     by_architecture = {}
-    for architecture in ("amd64", "arm64"):
-        archive = f"etcd-v{version}-linux-{architecture}.tar.gz"
+    for architecture in ARCHITECTURES:
+        archive = archive_name(version, architecture)
         if archive in checksums:
             by_architecture[architecture] = checksums[archive]
     return by_architecture
@@ -34,7 +51,7 @@ def known_sha256(version: str) -> Mapping[str, str]:
 def newest(minor: str) -> str:
     """Return the release that a minor version such as 3.6 stands for: the newest with checksums. Empty if none."""
     pattern = rf"etcd-v({re.escape(minor)}\.\d+)-linux-amd64\.tar\.gz"
-    matches = (re.fullmatch(pattern, archive) for archive in _checksums_by_archive())
+    matches = (re.fullmatch(pattern, archive) for archive in listed_checksums())
     versions = [match[1] for match in matches if match]
     if not versions:  # the list of checksums omits minor versions that get no more releases
         return _FINAL_RELEASES.get(minor, "")
@@ -71,6 +88,7 @@ def describe_age(version: str, today: date) -> str:
     return " ".join(sentences)
 
 
-def _checksums_by_archive() -> Mapping[str, str]:
+def listed_checksums() -> Mapping[str, str]:
+    """Return the list's checksums by archive name."""
     lines = (line.split() for line in LIST.read_text(encoding="ascii").splitlines())
     return {archive: checksum for checksum, archive in lines}

@@ -16,8 +16,9 @@ from pydantic.fields import FieldInfo
 from etcd_aws_cluster.api.clients import CERTIFICATE_HOURS, MAX_CERTIFICATE_HOURS, Client
 from etcd_aws_cluster.api.names import domain
 
+from . import checksums
 from .clients import ETCD_USER, EXAMPLE, read_clients
-from .etcd_versions import DEFAULT, TESTED
+from .etcd_versions import DEFAULT, RECOMMENDED, TESTED
 from .hours import Hours, Window
 from .known_releases import newest
 from .markers import (
@@ -227,12 +228,14 @@ class EtcdSettings(_Group):
     etcd_version: Annotated[str, BeforeValidator(_to_release), NotForAttached()] = _string(
         DEFAULT,
         r"[0-9]{1,4}\.[0-9]{1,4}\.[0-9]{1,4}",
-        f"one of {', '.join(TESTED)}, or a release such as {TESTED['3.7']}",
+        f"one of {', '.join(TESTED)}, or a release such as {TESTED[RECOMMENDED]}",
         validate_default=True,  # the default is a minor version, which needs its release too
     )
     """etcd release to install. A minor version means [the newest one listed](patching.md#which-releases-it-knows)."""
-    etcd_sha256: Annotated[str, NotForAttached()] = _string("", "|[0-9a-f]{64}", "64 lower-case hexadecimal digits")
-    """SHA-256 of the archive, for a release that [is not in the list](patching.md#which-releases-it-knows)."""
+    etcd_sha256: Annotated[str, BeforeValidator(checksums.normalize_checksums), NotForAttached()] = _string(
+        "", checksums.PATTERN, "a JSON object of checksums by archive name, or one checksum of 64 hexadecimal digits"
+    )
+    """SHA-256 checksums for a release that [is not in the list](patching.md#pin-a-release), or for your own build."""
     # The URL goes into a shell script, so the pattern excludes quotes, spaces and most shell metacharacters.
     # In S3 keys, it also excludes characters that need encoding.
     etcd_url: Annotated[str, NotForAttached()] = _string(
@@ -488,6 +491,22 @@ class Settings(
 
     _role_accounts: dict[str, set[str]] = PrivateAttr(default_factory=dict)
     _null_tags: list[str] = PrivateAttr(default_factory=list)
+    _bypassed_releases: list[str] = PrivateAttr(default_factory=list)
+
+    @property
+    def bypassed_releases(self) -> list[str]:
+        """The releases in ``etcd_sha256`` that are newer than the patch release that a minor version has selected."""
+        return self._bypassed_releases
+
+    @property
+    def checksums_by_archive(self) -> Mapping[str, str]:
+        """The entries of ``etcd_sha256``, which add to the project's list."""
+        return checksums.by_archive(self.etcd_sha256)
+
+    @property
+    def single_checksum(self) -> str | None:
+        """``etcd_sha256``, if it is one checksum. It is for the members' archive, and overrides the project's list."""
+        return self.etcd_sha256 if self.etcd_sha256 and not self.checksums_by_archive else None
 
     @property
     def null_tags(self) -> list[str]:

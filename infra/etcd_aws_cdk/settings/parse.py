@@ -7,9 +7,11 @@ from typing import Any
 from pydantic import ValidationError
 
 from . import deprecated
+from .checksums import ChecksumError, newer_patches
 from .clients import ClientError
 from .forms import ROLE_ARN, normalize
 from .hours import HoursError
+from .known_releases import is_exact
 from .lookalikes import closest_setting, lookalikes
 from .markers import Role
 from .model import KEY_PREFIX, Settings, SettingsError, expected, marked, parse_json_object, problem
@@ -46,6 +48,12 @@ def parse_settings(context: Mapping[str, Any]) -> Settings:
     if problems:
         raise SettingsError("\n".join(problems))
 
+    _note_how_values_were_typed(settings, raw_values, values)
+    return settings
+
+
+def _note_how_values_were_typed(settings: Settings, raw_values: Mapping[str, Any], values: Mapping[str, Any]) -> None:
+    """Keep the facts that validation has dropped, and that the checks of the stack need."""
     # normalize() has reduced role ARNs to names. Keep their account IDs, so that the stack can refuse other accounts.
     for key in marked(Role):
         accounts = set(ROLE_ARN.findall(str(raw_values.get(key))))
@@ -55,7 +63,9 @@ def parse_settings(context: Mapping[str, Any]) -> Settings:
     tags = parse_json_object(values.get("tags"))
     if isinstance(tags, Mapping):
         settings.null_tags.extend(key.strip() for key, value in tags.items() if value is None)
-    return settings
+
+    if not is_exact(values.get("etcd_version")):  # the default is a minor version too
+        settings.bypassed_releases.extend(newer_patches(settings.checksums_by_archive, settings.etcd_version))
 
 
 def _validation_problems(error: ValidationError, raw_values: Mapping[str, Any]) -> Iterator[str]:
@@ -68,7 +78,7 @@ def _validation_problems(error: ValidationError, raw_values: Mapping[str, Any]) 
     for key, cause in causes.items():
         if isinstance(cause, ClientError):  # an invalid entry of etcd:clients; the error has the value and the remedy
             yield f"{KEY_PREFIX}{key}: {cause}"
-        elif isinstance(cause, HoursError):  # an invalid schedule; the error says what was expected
+        elif isinstance(cause, HoursError | ChecksumError):  # the error says what was expected
             yield problem(key, raw_values[key], str(cause))
         else:
             yield problem(key, raw_values[key], expected(Settings.model_fields[key]))

@@ -7,13 +7,14 @@ from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from etcd_aws_cluster.api.names import domain
-from etcd_aws_cluster.core.facts.releases import LOSE_WRITES, RESTORABLE_SINCE, SERVES_BOTH_SINCE, permissions_problem
+from etcd_aws_cluster.core.facts.releases import LOSE_WRITES, SERVES_BOTH_SINCE, permissions_problem, restores_safely
 
+from .checksums import example_entries
 from .etcd_flags import flag_problems
 from .etcd_versions import TESTED
 from .flag_values import value_problems
 from .hours import Hours, Window
-from .known_releases import SHA256SUMS, known_sha256, release
+from .known_releases import SHA256SUMS, known_sha256, listed_checksums, release
 from .markers import NeedsBackups, NeedsMonitoring, NotForAttached, OnlyForNewVpc
 from .model import (
     ENDPOINTS,
@@ -142,6 +143,7 @@ def _conflicts(settings: Settings) -> Iterator[Conflict]:
     yield from _dns_conflicts(settings)
     yield from _port_conflicts(settings)
     yield from _release_conflicts(settings)
+    yield from _checksum_conflicts(settings)
     yield from _flag_conflicts(settings)
     yield from _operating_system_conflicts(settings)
     yield from _data_volume_conflicts(settings)
@@ -286,11 +288,11 @@ def _release_conflicts(settings: Settings) -> Iterator[Conflict]:
         yield Conflict(
             "etcd_version", "3.5.3 or newer, because a crash of this release can lose writes (etcd-io/etcd#13766)"
         )
-    elif not settings.etcd_sha256 and not known_sha256(version):
+    elif not settings.single_checksum and not known_sha256(version, settings.checksums_by_archive):
         yield Conflict(
             "etcd_sha256",
-            f"the SHA-256 of etcd {version}'s archive. It is in {SHA256SUMS.format(version)}, in the line of "
-            f"etcd-v{version}-linux-arm64.tar.gz, or -amd64 for x86_64",
+            f"the checksums of etcd {version}, which is not in this project's list: {example_entries(version)}. "
+            f"Copy them from {SHA256SUMS.format(version)}",
         )
 
     major, minor, patch = release(version)
@@ -302,6 +304,18 @@ def _release_conflicts(settings: Settings) -> Iterator[Conflict]:
             f"false, because etcd {version} cannot serve http and https on the same port (etcd-io/etcd#15495). "
             "That needs etcd 3.4.25, 3.5.8 or newer",
         )
+
+
+def _checksum_conflicts(settings: Settings) -> Iterator[Conflict]:
+    """Entries by name add to the list. One that contradicts the list is a mistake, or the archive has been replaced."""
+    listed = listed_checksums()
+    for archive, checksum in settings.checksums_by_archive.items():
+        if listed.get(archive, checksum) != checksum:
+            yield Conflict(
+                "etcd_sha256",
+                f"{listed[archive]} for {archive}, as in this project's list, in place of {checksum}. "
+                "Delete that entry. For your own build, set a single checksum",
+            )
 
 
 def _is_tested(version: str) -> bool:
@@ -411,12 +425,8 @@ def _backup_conflicts(settings: Settings) -> Iterator[Conflict]:
         yield Conflict("restore_lost_cluster", f"false, because {reason}")
 
     version = settings.etcd_version
-    major, minor, patch = release(version)
     is_already_refused = version in LOSE_WRITES or not _is_tested(version)  # by _release_conflicts
-    # A minor version that is not listed has no safe release. Its default, 1000, is higher than any real patch number.
-    first_safe_patch = RESTORABLE_SINCE.get((major, minor), 1000)
-    restores_safely = patch >= first_safe_patch
-    if not restores_safely and not is_already_refused:
+    if not restores_safely(version) and not is_already_refused:
         yield Conflict(
             "backup_interval_min",
             (

@@ -99,7 +99,7 @@ def etcd_url(settings: Settings, architecture: str) -> str:
 
 def etcd_sha256(settings: Settings, architecture: str) -> str:
     """Return the SHA-256 of etcd's archive for a CPU architecture (amd64, arm64)."""
-    return settings.etcd_sha256 or known_sha256(settings.etcd_version)[architecture]
+    return settings.single_checksum or known_sha256(settings.etcd_version, settings.checksums_by_archive)[architecture]
 
 
 def host_files(settings: Settings, *, architecture: str) -> tuple[HostFile, ...]:

@@ -9,6 +9,7 @@ import pytest
 from aws_cdk import assertions
 
 from etcd_aws_cdk.parts.backup import restore_test_archive
+from etcd_aws_cdk.settings.etcd_versions import LISTED_MINORS
 from etcd_aws_cdk.settings.known_releases import known_sha256, newest
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cluster.api.handlers import Handler
@@ -95,7 +96,7 @@ def test_a_custom_etcd_archive_need_not_exist_for_the_functions_processor() -> N
     assert restore_test_archive(Settings(etcd_sha256="0" * 64, etcd_url="s3://ours/etcd-{version}.tar.gz")) == ("", "")
 
 
-@pytest.mark.parametrize("minor", ["3.5", "3.6", "3.7"])
+@pytest.mark.parametrize("minor", LISTED_MINORS)
 def test_the_restore_test_of_an_unknown_release_uses_the_newest_known_patch_release(minor: str) -> None:
     url, checksum = restore_test_archive(Settings(etcd_version=f"{minor}.999", etcd_sha256="0" * 64))
     assert url.endswith(f"/v{newest(minor)}/etcd-v{newest(minor)}-linux-arm64.tar.gz")

@@ -27,8 +27,8 @@ MIN_PATCH: Mapping[Minor, tuple[int, str]] = {
 }
 """For each minor version, the first patch release that can safely upgrade to the next minor version, with a link."""
 
-RESTORABLE_SINCE: Mapping[Minor, int] = {(3, 4): 27, (3, 5): 10, (3, 6): 0, (3, 7): 0}
-"""The first patch release that can bump the revision when it restores a snapshot."""
+RESTORABLE_SINCE: Mapping[Minor, int] = {(3, 4): 27, (3, 5): 10}
+"""The first patch release that can bump the revision when it restores a snapshot. Earlier minor versions cannot."""
 
 SERVES_BOTH_SINCE: Mapping[Minor, int] = {(3, 4): 25, (3, 5): 8}
 """The first patch release that serves http and https on one port: https://github.com/etcd-io/etcd/issues/15495."""
@@ -142,6 +142,12 @@ def can_recount_free_pages(version: str) -> bool:
     """Whether an empty commit makes etcd recount the free pages of its database. Before 3.5, it skips such commits."""
     minor = minor_of(version)
     return minor is not None and minor >= (3, 5)
+
+
+def restores_safely(version: str) -> bool:
+    """Whether a release can restore a snapshot without letting revisions go backward (see ``RESTORABLE_SINCE``)."""
+    minor, patch = parse_release(version)
+    return minor >= min(RESTORABLE_SINCE) and patch >= RESTORABLE_SINCE.get(minor, 0)
 
 
 def permissions_problem(version: str) -> str | None:
