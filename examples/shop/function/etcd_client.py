@@ -4,9 +4,13 @@ import json
 import logging
 import math
 import random
+import socket
+import threading
 import time
+import uuid
 from collections.abc import Callable, Iterator
-from typing import Any, TypeVar
+from contextlib import suppress
+from typing import Any, TypeAlias, TypeVar
 from urllib.parse import urlsplit
 
 import boto3
@@ -15,13 +19,16 @@ import pyetcd
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
-Client = pyetcd.MultiEndpointEtcd3Client
+Client: TypeAlias = pyetcd.MultiEndpointEtcd3Client
 Result = TypeVar("Result")
 
 _ERRORS = (pyetcd.Etcd3Exception, grpc.RpcError, BotoCoreError, ClientError, ConnectionError)
 # A lease has expired, a revision is compacted, or the database is full. Another attempt would not help.
 _PERMANENT = (grpc.StatusCode.NOT_FOUND, grpc.StatusCode.OUT_OF_RANGE, grpc.StatusCode.RESOURCE_EXHAUSTED)
+# These share their status code with errors of authentication, which another attempt can resolve.
+_INVALID = ("request is too large", "too many operations", "duplicate key", "key is not provided")
 _OPTIONS = [
+    ("grpc.max_receive_message_length", -1),  # by default, a response is limited to 4 MiB
     ("grpc.keepalive_time_ms", 10_000),  # a host that loses power closes no connections
     ("grpc.keepalive_timeout_ms", 3_000),
     ("grpc.http2.max_pings_without_data", 0),
@@ -33,13 +40,13 @@ logging.getLogger("botocore.parsers").setLevel(logging.INFO)  # at DEBUG, it wou
 
 
 class Etcd:
-    """A connection to etcd, which opens on first use. Give each thread its own."""
+    """Connects to etcd on first use. Threads can share it, because each gets its own connection."""
 
     def __init__(self, secret_name: str) -> None:
         self._secret_name = secret_name
         config = Config(connect_timeout=2, read_timeout=5, retries={"total_max_attempts": 1})
         self._secrets = boto3.Session().client("secretsmanager", config=config)
-        self._client: Client | None = None
+        self._per_thread = threading.local()
 
     def run(self, operation: Callable[[Client], Result], retry_for_s: float = 60) -> Result:
         """Call ``operation``, and retry it after errors. A failed write may have taken effect, so it may run twice."""
@@ -47,8 +54,9 @@ class Etcd:
         pause_s = 0.2
         while True:
             try:
-                self._client = self._client or self._connect()
-                return operation(self._client)
+                if not hasattr(self._per_thread, "client"):
+                    self._per_thread.client = self._connect()
+                return operation(self._per_thread.client)
             except _ERRORS as error:
                 if _is_permanent(error):
                     raise
@@ -59,11 +67,50 @@ class Etcd:
             time.sleep(random.uniform(pause_s / 2, pause_s))  # noqa: S311
             pause_s = min(2 * pause_s, 5)
 
+    def register(self, key: str, value: str, ttl_s: int = 30) -> "Lease":
+        """Write a key, and keep it alive until the ``with`` block ends. Wait for as long as etcd is unavailable."""
+        return self._acquire(key, value, ttl_s, math.inf, overwrite=True)
+
+    def hold_lock(self, key: str, wait_s: float = 60, ttl_s: int = 30) -> "Lease":
+        """Hold a lock until the ``with`` block ends. Raise TimeoutError if it is still taken after ``wait_s``."""
+        return self._acquire(key, f"{socket.gethostname()} {uuid.uuid4()}", ttl_s, wait_s, overwrite=False)
+
     def close(self) -> None:
-        """Close the connection."""
-        if self._client:
-            self._client.close()
-            self._client = None
+        """Close the calling thread's connection."""
+        if hasattr(self._per_thread, "client"):
+            self._per_thread.client.close()
+            del self._per_thread.client
+
+    def _acquire(self, key: str, value: str, ttl_s: int, wait_s: float, *, overwrite: bool) -> "Lease":
+        def attempt(client: Client) -> Lease | None:
+            holder, current = client.get(key)
+            # A lock that has our own value comes from an attempt whose response was lost.
+            if not overwrite and holder not in (None, value.encode()):
+                return None
+
+            expires_at = time.monotonic() + ttl_s
+            is_written, responses = client.transaction(
+                compare=[client.transactions.mod(key) == (current.mod_revision if current else 0)],
+                success=[client.transactions.put(key, value, client.lease(ttl_s)), client.transactions.get(key)],
+                failure=[],
+            )
+            if not is_written:
+                return None
+            _, [(_, written)] = responses
+            return Lease(self, key, written.lease_id, written.create_revision, ttl_s=ttl_s, expires_at=expires_at)
+
+        deadline = time.monotonic() + wait_s
+        while True:
+            try:
+                lease = self.run(attempt, retry_for_s=max(deadline - time.monotonic(), 10))
+                if lease and not lease.is_lost():
+                    return lease
+            except grpc.RpcError as error:
+                if error.code() != grpc.StatusCode.NOT_FOUND:  # the new lease expired while this process was frozen
+                    raise
+            if time.monotonic() >= deadline:
+                raise TimeoutError(f"Could not get the lock {key} within {wait_s:g} s")
+            time.sleep(random.uniform(0.1, 0.5))  # noqa: S311
 
     def _connect(self) -> Client:
         secret = json.loads(self._secrets.get_secret_value(SecretId=self._secret_name)["SecretString"])
@@ -80,17 +127,59 @@ class Etcd:
         return client
 
 
+class Lease:
+    """Renews the lease of a key in a thread. With ``guard`` in ``compare``, a transaction requires the lock."""
+
+    def __init__(self, etcd: Etcd, key: str, lease_id: int, revision: int, *, ttl_s: int, expires_at: float) -> None:
+        self.id = lease_id
+        self.guard = pyetcd.Transactions().create(key) == revision
+        self._etcd = etcd
+        self._key = key
+        self._expires_at = expires_at
+        self._ended = threading.Event()
+        threading.Thread(target=self._keep_alive, args=[ttl_s / 3], daemon=True).start()
+
+    def __enter__(self) -> "Lease":  # noqa: PYI034 - Python 3.10 has no Self
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._ended.set()
+        with suppress(*_ERRORS):  # the lease has expired, or it will
+            self._etcd.run(lambda client: client.revoke_lease(self.id), retry_for_s=5)
+
+    def is_lost(self) -> bool:
+        """Return whether the key is gone, or may be. A lost lease stays lost."""
+        if time.monotonic() >= self._expires_at:  # the thread may be waiting for etcd, or have been frozen
+            self._ended.set()
+        return self._ended.is_set()
+
+    def _keep_alive(self, interval_s: float) -> None:
+        while not self._ended.wait(interval_s) and not self.is_lost():
+            with suppress(*_ERRORS):  # is_lost() reports the expiry
+                self._etcd.run(self._renew, retry_for_s=self._expires_at - time.monotonic())
+        self._etcd.close()
+
+    def _renew(self, client: Client) -> None:
+        requested_at = time.monotonic()
+        [renewal] = client.refresh_lease(self.id)  # a generator, which sends nothing until it is read
+        _, current = client.get(self._key)  # a lease outlives a key that is deleted or overwritten
+        if renewal.TTL > 0 and current and current.lease_id == self.id:
+            self._expires_at = requested_at + renewal.TTL
+        else:
+            self._ended.set()
+
+
 def follow(secret_name: str, prefix: str) -> Iterator[dict[bytes, bytes]]:
     """Yield all keys below a prefix with their values: at once, after each change, and after each reconnection."""
 
-    def read_and_watch(client: Client) -> tuple[dict[bytes, bytes], Iterator[Any]]:
+    def read_and_watch(client: Client) -> tuple[dict[bytes, bytes], Iterator[Any], Callable[[], None]]:
         current = client.get_prefix_response(prefix)
-        responses, _ = client.watch_prefix_response(prefix, start_revision=current.header.revision + 1)
-        return {entry.key: entry.value for entry in current.kvs}, responses
+        responses, cancel = client.watch_prefix_response(prefix, start_revision=current.header.revision + 1)
+        return {entry.key: entry.value for entry in current.kvs}, responses, cancel
 
     etcd = Etcd(secret_name)
     while True:
-        values, responses = etcd.run(read_and_watch, retry_for_s=math.inf)
+        values, responses, cancel = etcd.run(read_and_watch, retry_for_s=math.inf)
         try:
             yield dict(values)
             for response in responses:
@@ -103,12 +192,13 @@ def follow(secret_name: str, prefix: str) -> Iterator[dict[bytes, bytes]]:
         except _ERRORS as error:
             logger.warning("Reading %s again after %s", prefix, _describe(error))
         finally:
+            cancel()
             etcd.close()
 
 
 def _is_permanent(error: Exception) -> bool:
     if isinstance(error, grpc.RpcError):
-        return error.code() in _PERMANENT
+        return error.code() in _PERMANENT or any(text in error.details() for text in _INVALID)
     return isinstance(error, pyetcd.exceptions.RevisionCompactedError)
 
 

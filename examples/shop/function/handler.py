@@ -21,7 +21,7 @@ def handle(_event: object, _context: object) -> dict[str, object]:
         )
     )
 
-    # etcd deletes this key after 30 seconds, unless you keep calling client.refresh_lease(lease.id).
+    # etcd deletes this key after 30 seconds. service.py keeps a key for as long as its process runs.
     etcd.run(lambda client: client.put("/shop/cashier", "present", lease=client.lease(30)))
 
     change = etcd.run(lambda client: next_value(client, "/shop/state", written.header.revision))
@@ -32,6 +32,6 @@ def next_value(client: Client, key: str, revision: int) -> bytes:
     """Watch a key, and return its first value after a revision."""
     events, cancel = client.watch(key, start_revision=revision + 1)
     try:
-        return next(events).value
+        return bytes(next(events).value)
     finally:
         cancel()
