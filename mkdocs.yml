@@ -41,6 +41,7 @@ nav:
   - Connect:
       - connect.md
       - clients.md
+      - client-recipes.md
       - users.md
       - tls.md
   - Protect data:

@@ -1,4 +1,4 @@
-"""Prints a section of the manual, which is installed with the command."""
+"""Prints a section of the manual, or a file of the Python client. Both are installed with the command."""
 
 from __future__ import annotations
 
@@ -19,6 +19,8 @@ from ..subcommand import OUTPUT, command, option
 
 _PACKAGE = Path(__file__).parents[1]
 _MANUAL = _PACKAGE / "docs" if (_PACKAGE / "docs").is_dir() else _PACKAGE.with_name("docs")  # installed, or a clone
+_CLIENT_FOLDER = "examples/shop/function"
+_CLIENT_FILES = ("etcd_client.py", "requirements.txt", "handler.py", "service.py")
 _MAX_COMPARED_CHARS = 100
 _RUNBOOK = "runbook.md"
 
@@ -38,7 +40,13 @@ def explain(_session: Session, options: Namespace) -> None:
         _list_topics(pages, is_json=is_json)
         return
 
-    page, anchor = _find(" ".join(options.topic).strip(), pages)
+    topic = " ".join(options.topic).strip()
+    client_file = _find_client_file(topic)
+    if client_file:
+        _print_client_file(client_file, is_json=is_json)
+        return
+
+    page, anchor = _find(topic, pages)
     section = _sections(page)[anchor]
     if is_json:
         say(json.dumps({"page": f"docs/{page}", "anchor": anchor, "text": section}))
@@ -50,11 +58,29 @@ def explain(_session: Session, options: Namespace) -> None:
 
 def _list_topics(pages: list[str], *, is_json: bool) -> None:
     top_level_pages = [page for page in pages if "/" not in page]
-    topics = {"alarms": [*ALARMS], "reasons": [*REASONS], "pages": top_level_pages}
+    topics = {"alarms": [*ALARMS], "reasons": [*REASONS], "pages": top_level_pages, "files": [*_CLIENT_FILES]}
     if is_json:
         say(json.dumps(topics))
     else:
         say("\n\n".join(f"{kind.title()}: {', '.join(names)}" for kind, names in topics.items()))
+
+
+def _find_client_file(topic: str) -> str | None:
+    """Return the name of the Python client's file that a topic names, with or without its folder."""
+    for name in _CLIENT_FILES:
+        if _normalize(topic) in {_normalize(name), _normalize(f"{_CLIENT_FOLDER}/{name}")}:
+            return name
+    return None
+
+
+def _print_client_file(name: str, *, is_json: bool) -> None:
+    """Print nothing but the file, because users redirect the output into their application."""
+    path = f"{_CLIENT_FOLDER}/{name}"
+    text = (_MANUAL.parent / path).read_text(encoding="utf-8")
+    if is_json:
+        say(json.dumps({"page": path, "anchor": "", "text": text}))
+    else:
+        say(text.removesuffix("\n"))
 
 
 def _find(topic: str, pages: list[str]) -> tuple[str, str]:
@@ -72,7 +98,7 @@ def _find(topic: str, pages: list[str]) -> tuple[str, str]:
     if _normalize(name) in sections_by_normalized_name:
         return sections_by_normalized_name[_normalize(name)]
 
-    suggestions = _suggest(name, [*index])
+    suggestions = _suggest(name, [*index, *_CLIENT_FILES])
     hint = f"Did you mean {' or '.join(suggestions)}?" if suggestions else "etcd-aws explain lists all topics"
     raise CommandError(f"there is no alarm, reason or page {topic!r}. {hint}")
 

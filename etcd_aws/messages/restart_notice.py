@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ..client.status import Status
 
-_MANUAL = "docs/clients.md#clients-with-a-password"
+_MANUAL = "docs/client-recipes.md#clients-with-a-password"
 
 
 def restart_notice(status: Status) -> str | None:

@@ -224,7 +224,7 @@ class Arguments(TypedDict, total=False):
     """
 
     client_certificate_hours: int | str
-    """Hours for which a client's certificate is valid. Some clients read it only once.
+    """Hours that a client certificate is valid. Some clients read it only once.
 
     Default: 24. Expected: a whole number from 1 to 8760.
     """

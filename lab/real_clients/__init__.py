@@ -1,1 +1,1 @@
-"""Real applications as clients of a lab, configured from the recipes in docs/clients.md."""
+"""Real applications as clients of a lab, configured from the recipes in docs/client-recipes.md."""

@@ -185,7 +185,7 @@ def _restore(clients: RunningClients) -> Callable[[], None]:
 
 
 def _restart_named_clients(clients: RunningClients, primary: Node) -> None:
-    """Follow "Clients with a password" in docs/clients.md."""
+    """Follow "Clients with a password" in docs/client-recipes.md."""
     named = clients.named_for_restart()
     if clients.credentials["lua"].user in named:
         clients.lua.restart()

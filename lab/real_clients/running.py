@@ -44,7 +44,7 @@ _USERS: Final = {
 
 
 def deploy(lab: Lab, settings: Mapping[str, str], more_clients: Sequence[dict[str, Any]] = ()) -> None:
-    """Deploy the example's two stacks with the production settings and the clients of docs/clients.md, and wait.
+    """Deploy the example's two stacks with the production settings and the clients of docs/client-recipes.md, and wait.
 
     Args:
         settings: are added to those.

@@ -49,6 +49,9 @@ def test_the_command_needs_no_cdk() -> None:
     assert not list(PLACE.glob("lib/*/site-packages/aws_cdk"))
     assert "etcd-aws-cluster[template]" in template_without_settings()
 
+    client = subprocess.check_output((PLACE / "bin" / "etcd-aws", "explain", "etcd_client.py"), cwd=PLACE)
+    assert client == (ROOT / "examples/shop/function/etcd_client.py").read_bytes()
+
 
 @pytest.fixture(scope="module")
 def _template_extra() -> None:

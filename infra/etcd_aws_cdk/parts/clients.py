@@ -258,7 +258,7 @@ class Clients(Construct):
         return (
             f"the user {client.user} logs in with a password. With {' and '.join(causes)}, the cluster is "
             "started or restored automatically, and the client can then hang until you restart it. Use a "
-            "certificate if the client speaks gRPC (docs/clients.md#clients-with-a-password)."
+            "certificate if the client speaks gRPC (docs/client-recipes.md#clients-with-a-password)."
         )
 
     def _problems(self, client: Client, role_account: str) -> Iterator[str]:

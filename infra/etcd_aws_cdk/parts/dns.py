@@ -1,4 +1,4 @@
-"""The cluster's DNS name: its hosted zone, and who may write to it (docs/clients.md#dns-names)."""
+"""The cluster's DNS name: its hosted zone, and who may write to it (docs/client-recipes.md#dns-names)."""
 
 from collections.abc import Sequence
 from typing import cast

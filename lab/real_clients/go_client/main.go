@@ -2,7 +2,7 @@
 // watch reports the write, and prints "ok" or the error.
 //
 // The argument selects how it finds members: "name" never reads the member list, "sync-once" reads it at the start as
-// Vault does, and "recipe" follows docs/clients.md. "lock" follows the recipe too, and holds a lock instead of writing.
+// Vault does, and "recipe" follows docs/client-recipes.md. "lock" follows the recipe too, and holds a lock instead of writing.
 // The certificate files are in the working directory.
 package main
 

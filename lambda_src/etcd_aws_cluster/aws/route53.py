@@ -1,4 +1,4 @@
-"""Keeps the cluster's DNS records in Route 53 up to date (docs/clients.md#dns-names).
+"""Keeps the cluster's DNS records in Route 53 up to date (docs/client-recipes.md#dns-names).
 
 All records are at or below the name ``<cluster>.<zone>``. etcd's clients find the members by the SRV records:
 https://etcd.io/docs/v3.5/op-guide/clustering/#dns-discovery

@@ -64,7 +64,8 @@ _HAND_MADE_FUNCTIONS_USER = (
     "(docs/restore.md#restore-a-snapshot-that-has-other-users)"
 )
 _LONG_REVISIONS = (
-    "The restored cluster's revisions will have 16 digits, which Lua clients cannot handle (docs/clients.md#revisions)."
+    "The restored cluster's revisions will have 16 digits, which Lua clients cannot handle "
+    "(docs/client-recipes.md#revisions)."
 )
 
 

@@ -1,4 +1,4 @@
-"""The measurements of make clients, and the recipes that it reads from docs/clients.md."""
+"""The measurements of make clients, and the recipes that it reads from the manual."""
 
 from __future__ import annotations
 

@@ -49,14 +49,7 @@ def python_blocks(page):
     return [textwrap.dedent(block) for block in re.findall(r"```python\n(.*?) *```", page, re.DOTALL)]
 
 
-def test_the_page_about_clients_has_the_whole_python_client():
-    page = (ROOT / "docs/clients.md").read_text("utf-8")
-
-    assert SOURCES["shop/function/etcd_client.py"] in python_blocks(page)
-    assert (EXAMPLES / "shop/function/requirements.txt").read_text("utf-8") in page
-
-
-@pytest.mark.parametrize("name", ["README.md", "docs/clients.md"])
+@pytest.mark.parametrize("name", ["README.md", "docs/clients.md", "docs/client-recipes.md"])
 def test_the_python_of_a_page_is_that_of_the_examples(name):
     blocks = python_blocks((ROOT / name).read_text("utf-8"))
     examples = [re.sub(r"(?m)^ +", "", source) for source in SOURCES.values()]

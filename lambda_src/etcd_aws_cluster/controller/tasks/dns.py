@@ -1,4 +1,4 @@
-"""Keeps the cluster's DNS records up to date (docs/clients.md#dns-names)."""
+"""Keeps the cluster's DNS records up to date (docs/client-recipes.md#dns-names)."""
 
 from __future__ import annotations
 
