@@ -9,8 +9,9 @@ from ..api.alarms import TOLERATED_BLINDNESS_MIN
 from ..api.metrics import START_KEY
 from ..api.symptoms import Symptom
 from ..core.errors import AwsError
+from ..core.facts.etcd_alarms import is_write_fence
 from ..core.observation.diagnosis import diagnose
-from ..core.observation.view import View
+from ..core.observation.view import View, alarms_of
 from ..core.ports import InstanceGroup, RecordStore
 from ..core.stored.stage import Forming, Replacing, has_cluster, is_recovering, stage_of
 from ..runtime.process_memory import ProcessMemory
@@ -34,10 +35,15 @@ def is_tolerated(view: View, memory: ProcessMemory, store: RecordStore, group: I
 
 
 def _needs_nobody(view: View, memory: ProcessMemory, store: RecordStore, group: InstanceGroup) -> bool:
-    """Whether the cluster has a quorum, or is stopped."""
-    if has_cluster(view.stored.record):
-        return diagnose(view).is_quorum_confirmed
-    return not _is_starting(view, memory, store) and group.is_scaled_to_zero()
+    """Whether the cluster serves its clients, or is not meant to."""
+    if not has_cluster(view.stored.record):
+        return not _is_starting(view, memory, store) and group.is_scaled_to_zero()
+    if not diagnose(view).is_quorum_confirmed:
+        return False
+
+    # Only the controller disarms a write fence, and it cannot do so now. During a stop, no client expects to write.
+    is_fenced = any(map(is_write_fence, alarms_of(view.statuses)))
+    return not is_fenced or group.is_scaled_to_zero()
 
 
 def _is_starting(view: View, memory: ProcessMemory, store: RecordStore) -> bool:

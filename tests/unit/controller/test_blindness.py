@@ -125,6 +125,68 @@ def test_a_new_process_continues_the_count_of_blind_minutes(functions, monkeypat
         assert (Metric.TOLERATED_BLIND_RUNS in functions.world.telemetry.gauges) == is_tolerated
 
 
+def test_a_new_process_withholds_no_page_without_the_time_of_the_last_run(functions, monkeypatch):
+    world = functions.world
+    break_service(world, monkeypatch, "Auto Scaling")
+    del world.store.parameters["last-run"]
+    functions.start_new_process()
+
+    functions.live(minutes=1)
+
+    assert not world.telemetry.gauges[Metric.QUORUM_LOST]
+    assert Metric.TOLERATED_BLIND_RUNS not in world.telemetry.gauges
+
+
+def begin_stop(world):
+    world.group.desired = 0
+    world.group.advance()
+
+
+def arm_fence(world, begin):
+    """Begin a restore or a stop. The backup function blocks writes after the controller's run has ended."""
+    begin(world)
+    world.backups.failures = [None]
+    world.run(run_s=13)
+    world.backups.request_final()
+    assert not world.write()
+
+
+@pytest.mark.parametrize("service", SERVICES)
+def test_the_write_fence_of_a_restore_withholds_no_page(monkeypatch, service):
+    world = with_data()
+    arm_fence(world, request_restore)
+    break_service(world, monkeypatch, service)
+
+    gauges = gauges_of_next_run(world)
+
+    assert not gauges[Metric.QUORUM_LOST]
+    assert Metric.TOLERATED_BLIND_RUNS not in gauges
+
+
+def test_a_restore_that_has_not_blocked_writes_withholds_the_page(monkeypatch):
+    world = with_data()
+    request_restore(world)
+    world.backups.failures = [None]
+    world.run(run_s=13)
+    assert world.store.record.restore_progress.is_running
+    break_service(world, monkeypatch, "Auto Scaling")
+
+    assert Metric.TOLERATED_BLIND_RUNS in gauges_of_next_run(world)
+    assert world.write()
+
+
+@pytest.mark.parametrize("service", ["EC2", "Parameter Store"])
+def test_the_write_fence_of_a_stop_withholds_the_page_until_the_stop_is_cancelled(monkeypatch, service):
+    world = with_data()
+    arm_fence(world, begin_stop)
+    break_service(world, monkeypatch, service)
+    assert Metric.TOLERATED_BLIND_RUNS in gauges_of_next_run(world)
+
+    world.group.desired = 3
+
+    assert Metric.TOLERATED_BLIND_RUNS not in gauges_of_next_run(world)
+
+
 @pytest.mark.parametrize("service", SERVICES)
 def test_a_stopped_cluster_withholds_the_page_until_it_is_started(monkeypatch, service):
     world = stopped_cluster()
