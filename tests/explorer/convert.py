@@ -155,7 +155,7 @@ def record_of(head: Head, nodes: tuple[Node, ...], names: Names) -> ClusterRecor
         revision_lead=10**16,  # no observation raises it. tests/unit/core/stored/test_revisions.py covers it
         next_snapshot=request_of(head.restores),
         restored_at=moment_of(head.restored),
-        snapshot_attempt=moment_of(head.saving),
+        snapshot_attempt=moment_of(head.saving),  # no stopping_since: it only turns a refusal into a wait
         unfencing_attempt=moment_of(head.resuming),
         recovered_at=moment_of(head.recovered),
         restore_progress=_progress_of(head.restoring, [names.instance(i) for i, e, _ in entries if e.is_stray]),

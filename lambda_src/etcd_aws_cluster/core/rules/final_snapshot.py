@@ -67,7 +67,8 @@ def must_keep_requesting(view: View) -> bool:
 
 
 def _begin_attempt(view: View, current: ClusterRecord, purpose: Purpose, *, detail: str) -> Act:
-    begun = begin_saving(current, next_attempt(view), purpose)
+    stopping_since = view.stored.record.stopping_since if view.stored.record else 0
+    begun = begin_saving(current, next_attempt(view), purpose, stopping_since=stopping_since)
     return Act(action=actions.PublishRecord(begun), reason=_REASONS[purpose], detail=detail)
 
 

@@ -126,12 +126,15 @@ def _save_data(view: View, policy: Policy, record: ClusterRecord, membership: Me
 
 def _wait_for_snapshot(view: View, policy: Policy, record: ClusterRecord, error: str | None) -> Wait | Refuse:
     """Wait for the final snapshot, or refuse if it has failed or is overdue. Report when the hooks time out."""
-    waiting_since = min(record.leaving_since.values(), default=current_attempt(record))
-    hook_deadline = datetime.fromtimestamp(waiting_since, UTC) + policy.longest_hook
+    first_leaving_since = min(record.leaving_since.values(), default=current_attempt(record))
+    hook_deadline = datetime.fromtimestamp(first_leaving_since, UTC) + policy.longest_hook
     situation = error or "the snapshot is being taken"
     detail = f"{situation}. AWS delays the instances' termination until {hook_deadline:%Y-%m-%d %H:%M} UTC"
 
-    if error or view.seconds_since(waiting_since) >= SNAPSHOT_TIMEOUT.total_seconds():
+    # A held voter has been leaving since long before the stop, so its timer is only the fallback. The current attempt
+    # would not do: a snapshot that keeps failing after some minutes would never be overdue.
+    stopping_since = record.stopping_since or first_leaving_since
+    if error or view.seconds_since(stopping_since) >= SNAPSHOT_TIMEOUT.total_seconds():
         return Refuse(reason=Reason.DATA_NOT_SAVED, detail=detail)
     return Wait(reason=Reason.SAVING_DATA, detail=detail)
 

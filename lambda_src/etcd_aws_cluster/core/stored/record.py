@@ -209,6 +209,8 @@ class ClusterRecord:
             time at which it began, in epoch seconds.
         snapshot_purpose: The purpose of that attempt; None if a release up to 0.5.0 has written the record, or if the
             record had no room for it. It is not compared, so it never causes a write.
+        stopping_since: The first attempt of the stop that ``snapshot_attempt`` belongs to. It is 0 for another purpose,
+            if a release up to 0.7.0 has written the record, or if the record had no room for it. It is not compared.
         unfencing_attempt: The attempt whose write fence is about to be disarmed; 0 if there is none.
         storage_version: The minor version of etcd that the members' data needs, such as 3.7. In a new or retired record
             it is the previous cluster's version; empty if it is unknown.
@@ -242,6 +244,7 @@ class ClusterRecord:
     restored_at: int = 0
     snapshot_attempt: int = 0
     snapshot_purpose: Purpose | None = field(default=None, compare=False)
+    stopping_since: int = field(default=0, compare=False)
     unfencing_attempt: int = 0
     storage_version: str = ""
     recovered_at: int = 0
@@ -334,7 +337,8 @@ class ClusterRecord:
         """Return the record as JSON.
 
         If it is too long, optional parts are dropped in turn: the detail of the restore progress, ``faults``,
-        ``starts``, ``matching_lineages``, and then ``snapshot_purpose``, ``leader_moves`` and the pre-release's key.
+        ``starts``, ``matching_lineages``, and then ``snapshot_purpose``, ``stopping_since``, ``leader_moves`` and the
+        pre-release's key.
 
         Raises:
             RecordError: The record is still too long for a standard parameter.
@@ -384,6 +388,8 @@ class ClusterRecord:
             member["life"] = member["incarnation"]  # agents of the pre-release know this value only as "life"
         if self.snapshot_purpose:
             document["saving_for"] = self.snapshot_purpose
+        if self.stopping_since:
+            document["stopping_since"] = self.stopping_since
         if self.leader_moves:
             document["leader_moves"] = [asdict(move) for move in self.leader_moves]
         if lineages := self.matching_lineages:
@@ -507,6 +513,7 @@ class ClusterRecord:
             restored_at=int(raw.get("restored_at", 0)),
             snapshot_attempt=int(raw.get("saving", 0)),
             snapshot_purpose=_parse_purpose(raw.get("saving_for")),
+            stopping_since=int(raw.get("stopping_since", 0)),
             unfencing_attempt=int(raw.get("resuming", 0)),
             recovered_at=int(raw.get("recovered_at", 0)),
             revision_lead=_optional_int(raw.get("revision_lead")),

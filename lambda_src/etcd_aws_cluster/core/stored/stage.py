@@ -235,23 +235,28 @@ def mark_running(record: ClusterRecord, cluster_id: ClusterId) -> ClusterRecord:
         progress = replace(progress, phase=Phase.DONE, generation=record.generation)
 
     return replace(
-        record,
+        _without_attempt(record),
         state=RecordState.EXISTING,
         cluster_id=cluster_id,
         next_snapshot=None,
         restored_at=restored_at,
         restore_progress=progress,
         last_formed=0,
-        snapshot_attempt=0,
-        snapshot_purpose=None,
         unfencing_attempt=0,
         terminated_since=MappingProxyType({}),
     )
 
 
-def begin_saving(record: ClusterRecord, attempt: int, purpose: Purpose) -> ClusterRecord:
-    """Begin an attempt at a final snapshot, in place of any earlier attempt."""
-    return replace(record, snapshot_attempt=attempt, snapshot_purpose=purpose)
+def begin_saving(record: ClusterRecord, attempt: int, purpose: Purpose, *, stopping_since: int = 0) -> ClusterRecord:
+    """Begin an attempt at a final snapshot, in place of any earlier attempt.
+
+    Args:
+        stopping_since: The first attempt of the stop that this attempt continues; 0 if it continues none.
+    """
+    saving = replace(_without_attempt(record), snapshot_attempt=attempt, snapshot_purpose=purpose)
+    if purpose is Purpose.STOP:
+        return replace(saving, stopping_since=stopping_since or attempt)
+    return saving
 
 
 def begin_restore(record: ClusterRecord, attempt: int, *, request_id: str, requested_at: int) -> ClusterRecord:
@@ -262,9 +267,7 @@ def begin_restore(record: ClusterRecord, attempt: int, *, request_id: str, reque
 
 def fail_restore(record: ClusterRecord, progress: RestoreProgress) -> ClusterRecord:
     """End a restore and its attempt at the final snapshot. The old cluster continues."""
-    return replace(
-        record, restore_progress=replace(progress, phase=Phase.FAILED), snapshot_attempt=0, snapshot_purpose=None
-    )
+    return replace(_without_attempt(record), restore_progress=replace(progress, phase=Phase.FAILED))
 
 
 def announce_resume(record: ClusterRecord, attempt: int) -> ClusterRecord:
@@ -282,18 +285,16 @@ def note_terminations(record: ClusterRecord, terminated_since: Mapping[InstanceI
     only one timer per member is sure to fit into the record.
     """
     earliest_times = {**terminated_since, **record.terminated_since}
-    return replace(record.without_timers(), terminated_since=earliest_times, snapshot_attempt=0, snapshot_purpose=None)
+    return replace(_without_attempt(record).without_timers(), terminated_since=earliest_times)
 
 
 def retire(record: ClusterRecord, next_snapshot: Restore | None) -> ClusterRecord:
     """End the generation for good. The next one starts from ``next_snapshot``, or else empty."""
     return replace(
-        record.without_timers(),
+        _without_attempt(record).without_timers(),
         state=RecordState.RETIRED,
         next_snapshot=next_snapshot,
         restore_progress=failed_if_superseded(record.restore_progress, next_snapshot),
-        snapshot_attempt=0,
-        snapshot_purpose=None,
         unfencing_attempt=0,
     )
 
@@ -306,6 +307,10 @@ def recover(record: ClusterRecord, newest_snapshot: Restore) -> ClusterRecord:
 def begin_replacing(record: ClusterRecord, progress: RestoreProgress, snapshot: Restore) -> ClusterRecord:
     """Retire the generation for an operator's restore of ``snapshot``. This is the point of no return."""
     return retire(replace(record, restore_progress=replace(progress, phase=Phase.REPLACING)), snapshot)
+
+
+def _without_attempt(record: ClusterRecord) -> ClusterRecord:
+    return replace(record, snapshot_attempt=0, snapshot_purpose=None, stopping_since=0)
 
 
 # What carries a restore from one generation to the next

@@ -85,6 +85,7 @@ def test_the_diagram_names_each_transition_of_the_code():
     functions = inspect.getmembers(stage, inspect.isfunction)
     transitions = {name for name, function in functions if function.__annotations__.get("return") is ClusterRecord}
     transitions.remove("as_successor_of")  # it only corrects the result of ``form``
+    transitions.remove("_without_attempt")  # a part of several transitions
     assert {arrow.transition for arrow in arrows()} == transitions == TRANSITIONS.keys()
 
 
@@ -110,20 +111,27 @@ def test_an_unknown_purpose_does_not_make_the_record_invalid(purpose):
     assert stage.stage_of(record) == stage.Saving(SAVING, Purpose.RESTORE)
 
 
-def test_the_purpose_ends_with_its_attempt():
+def test_the_purpose_and_the_timer_of_a_stop_end_with_the_attempt():
     ended = [
         stage.mark_running(STOPPING, CLUSTER),
-        stage.fail_restore(begin_restore(RUNNING), PROGRESS),
+        stage.fail_restore(begin_restore(STOPPING), PROGRESS),
         stage.note_terminations(STOPPING, ALL_TERMINATED),
         stage.retire(STOPPING, None),
     ]
     for record in ended:
-        assert "saving_for" not in json.loads(record.to_json())
+        assert not {"saving_for", "stopping_since"} & json.loads(record.to_json()).keys()
 
 
-def test_the_purpose_is_left_out_of_a_full_record():
+@pytest.mark.parametrize("purpose", Purpose)
+def test_only_a_stop_keeps_the_time_of_its_first_attempt(purpose):
+    repeated = stage.begin_saving(STOPPING, SAVING + 60, purpose, stopping_since=SAVING)
+    expected = SAVING if purpose is Purpose.STOP else 0
+    assert ClusterRecord.from_json(repeated.to_json()).stopping_since == expected
+
+
+def test_the_purpose_and_the_timer_of_a_stop_are_left_out_of_a_full_record():
     without_purpose = json.loads(STOPPING.to_json())
-    del without_purpose["saving_for"]
+    del without_purpose["saving_for"], without_purpose["stopping_since"]
     for member in without_purpose["members"]:
         del member["life"]
     spare_bytes = MAX_BYTES - len(json.dumps(without_purpose, separators=(",", ":")))
