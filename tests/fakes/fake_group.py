@@ -71,12 +71,13 @@ class FakeGroup(AutoScalingInstanceGroup):
 
     @property
     def desired(self) -> int:
-        """The desired capacity."""
+        """The desired capacity. Setting it lowers a minimum that is in the way, as a scheduled action does."""
         return self._group.desired
 
     @desired.setter
     def desired(self, desired: int) -> None:
-        self.api.set_desired_capacity(AutoScalingGroupName=self.name, DesiredCapacity=desired)
+        minimum = min(self._group.min_size, desired)
+        self.api.update_auto_scaling_group(AutoScalingGroupName=self.name, MinSize=minimum, DesiredCapacity=desired)
 
     @property
     def retains_abandoned(self) -> bool:
@@ -121,6 +122,10 @@ class FakeGroup(AutoScalingInstanceGroup):
         self.api.set_instance_protection(
             AutoScalingGroupName=self.name, InstanceIds=[instance_id], ProtectedFromScaleIn=True
         )
+
+    def suspend_launches(self) -> None:
+        """Suspend the process Launch. The group still terminates instances."""
+        self.api.suspend_processes(AutoScalingGroupName=self.name, ScalingProcesses=["Launch"])
 
     def launch_before_terminating(self) -> None:
         """Let the group terminate an unhealthy instance only when its replacement is in service."""

@@ -182,3 +182,17 @@ def test_an_invalid_request_gets_the_error_message_of_aws(
     simulated.create_in_service(size=3, MinSize=3, MaxSize=3, hooks=HOOKS, InstanceLifecyclePolicy=RETAIN)
     with pytest.raises(ApiError, match=words):
         simulated.call(operation, **request_)
+
+
+def test_while_launch_is_suspended_an_unhealthy_instance_is_terminated_and_not_replaced(simulated):
+    simulated.create_in_service(size=3)
+    simulated.call("SuspendProcesses", ScalingProcesses=["Launch"])
+    unhealthy, *others = simulated.states()
+
+    simulated.call("SetInstanceHealth", None, InstanceId=unhealthy, HealthStatus="Unhealthy")
+    simulated.pass_time(60)
+    assert list(simulated.states()) == others
+
+    simulated.call("ResumeProcesses", ScalingProcesses=["Launch"])
+    simulated.pass_time(60)
+    assert list(simulated.states().values()) == ["InService"] * 3

@@ -34,14 +34,19 @@ class Capacity:
         self._pace = pace
 
     def balance(self, group: Group, now: float) -> None:
-        """Replace, launch and terminate what is due now."""
+        """Replace, launch and terminate what is due now.
+
+        While Launch is suspended, unhealthy instances are still terminated, but a refresh and rebalancing wait:
+        https://docs.aws.amazon.com/autoscaling/ec2/userguide/understand-how-suspending-processes-affects-other-processes.html
+        """
         if group.deleting:
             return
         if "ReplaceUnhealthy" not in group.suspended:
             self._replace_unhealthy(group, now)
         if group.refresh:
             self._refresh(group, group.refresh, now)
-        self._rebalance(group, now)
+        if group.may_launch:
+            self._rebalance(group, now)
         target = group.desired + surge(group) + group.is_rebalancing
         counted = [i for i in group.counted if i.health == "Healthy" or not group.replaces_before_terminating]
         for _ in range(target - len(counted)):
@@ -79,6 +84,8 @@ class Capacity:
             )
 
     def _add(self, group: Group, now: float) -> bool:
+        if not group.may_launch:
+            return False
         cause = "increasing the capacity to the desired capacity"
         resting = [i for i in group.warm if i.state in RESTING_IN_POOL]
         if resting:
@@ -110,7 +117,7 @@ class Capacity:
         prepared = group.max_size if pool.max_prepared is None else pool.max_prepared
         size = 0 if pool.deleting else max(pool.min_size, prepared - group.desired, 0)
         for _ in range(size - len(group.warm)):
-            if not self._launch(group, now, group.warm, "filling the warm pool", pool=True):
+            if not group.may_launch or not self._launch(group, now, group.warm, "filling the warm pool", pool=True):
                 break
         for instance in group.warm[size:]:
             self._lifecycle.terminate(group, instance, now, "shrinking the warm pool")
@@ -138,6 +145,8 @@ class Capacity:
         if now - refresh.moved_at >= _STUCK_S:
             refresh.reason = "Instances that were launched do not go into service."
             _end(refresh, "Failed", now)
+            return
+        if not group.may_launch:
             return
         ready = [i for i in group.serving if i.instance_id in refresh.old or i in new_and_ready]
         floor = group.desired if refresh.launches_first else group.desired - batch(group, refresh)

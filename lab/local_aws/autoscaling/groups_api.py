@@ -11,7 +11,7 @@ from .ports import ApiError
 if TYPE_CHECKING:
     from .machine import AutoScaling
 
-_HEALTH: Final = frozenset({"HealthCheck", "ReplaceUnhealthy"})
+_SUSPENDABLE: Final = frozenset({"HealthCheck", "Launch", "ReplaceUnhealthy"})
 _DEFAULTS: Final[dict[str, Any]] = {
     "DefaultCooldown": 300,
     "HealthCheckType": "EC2",
@@ -106,10 +106,10 @@ def set_desired_capacity(scaling: AutoScaling, request: dict[str, Any]) -> dict[
 
 
 def suspend_processes(scaling: AutoScaling, request: dict[str, Any]) -> dict[str, Any]:
-    """SuspendProcesses: only health checks and what they lead to."""
+    """SuspendProcesses: only launches, health checks and what they lead to."""
     names = set(request.get("ScalingProcesses", []))
-    if not names or names - _HEALTH:
-        raise ApiError("ValidationError", f"The lab can suspend {' and '.join(sorted(_HEALTH))}, not {sorted(names)}")
+    if not names or names - _SUSPENDABLE:
+        raise ApiError("ValidationError", f"The lab can suspend {', '.join(sorted(_SUSPENDABLE))}, not {sorted(names)}")
     scaling.group(request["AutoScalingGroupName"]).suspended |= names
     return {}
 

@@ -257,6 +257,11 @@ class Group:
         return next((r for r in self.refreshes if r.active), None)
 
     @property
+    def may_launch(self) -> bool:
+        """Whether the process Launch is active."""
+        return "Launch" not in self.suspended
+
+    @property
     def retains(self) -> bool:
         """Whether an abandoned termination leaves the instance running (InstanceLifecyclePolicy)."""
         triggers = (self.settings.get("InstanceLifecyclePolicy") or {}).get("RetentionTriggers") or {}

@@ -325,9 +325,9 @@ class CommandHarness:
         return {"AutoScalingGroups": [group | {"Tags": self.group_tags}]}
 
     def update_auto_scaling_group(self, **request):
+        self.world.group.api.update_auto_scaling_group(**request)
         if "DesiredCapacity" in request:
             self.resizes.append(request["DesiredCapacity"])
-            self.world.group.desired = request["DesiredCapacity"]
 
     # CloudFormation
 
