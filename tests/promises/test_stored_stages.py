@@ -86,6 +86,7 @@ def test_the_release_reads_all_but_the_new_keys(today, release, lifecycle, name)
     for text in today[lifecycle][name]:
         expected = json.loads(text)
         expected.pop("saving_for", None)
+        expected.pop("stopping_since", None)
         expected.pop("starts", None)
         expected.get("clocks", {}).pop("lingering", None)
         expected.pop("variants", None)
