@@ -179,12 +179,13 @@ class Plan(TypedDict):
 
 
 class InstanceRow(TypedDict):
-    """An instance of the group."""
+    """An instance of the group. ``lifecycle`` is its state in Auto Scaling, and ``state`` its state in EC2."""
 
     id: str | None
     zone: str | None
     address: str | None
     lifecycle: str | None
+    state: NotRequired[str]
 
 
 class MemberRow(TypedDict):
@@ -249,7 +250,7 @@ class PauseReport(TypedDict):
 
 
 class RefreshReport(TypedDict):
-    """An instance refresh that is in progress."""
+    """An instance refresh. ``since`` is when it began."""
 
     status: str
     percent: int
@@ -258,7 +259,12 @@ class RefreshReport(TypedDict):
 
 
 class GroupReport(TypedDict):
-    """Manual changes to the Auto Scaling group, its last launch error, and its instance refresh."""
+    """Manual changes to the Auto Scaling group, its last launch error, and its instance refresh.
+
+    Attributes:
+        refresh: The instance refresh that is in progress.
+        failed_refresh: The last instance refresh that has ended, unless it was successful.
+    """
 
     suspended: Sequence[str]
     protected: Sequence[str]
@@ -266,6 +272,8 @@ class GroupReport(TypedDict):
     launch_error: str
     launch_failed_at: NotRequired[str]
     refresh: RefreshReport | None
+    failed_refresh: NotRequired[RefreshReport | None]
+    created_at: NotRequired[str]
 
 
 class GroupProblemRow(TypedDict):
@@ -438,6 +446,8 @@ class Status(TypedDict):
     size_zero: NotRequired[str]
     size_zero_code: NotRequired[StopObstacle | None]
     stage: NotRequired[StageName | None]
+    start_began_at: NotRequired[str | None]
+    formation_failed: NotRequired[bool]
     saving_for: NotRequired[Purpose | None]
     stop_error: NotRequired[str | None]
     stack_version: NotRequired[str]

@@ -202,9 +202,11 @@ class AutoScalingInstanceGroup:
         return created_at[template_id] <= created_at[other_id]
 
     def interventions(self) -> GroupReport:
-        """Report the group's suspended processes, protected instances, deletion, last launch error and refresh."""
+        """Report the group's suspended processes, protected instances, deletion, last launch error and refreshes."""
         group = self._describe_group()
-        refresh = self._active_refresh()
+        refreshes = self._describe_refreshes()
+        refresh = _find_active(refreshes)
+        failed_refresh = _find_failed(refreshes)
         failed_launch = self._failed_last_launch()
         instances = self._all_instances(group)
         report: GroupReport = {
@@ -213,6 +215,8 @@ class AutoScalingInstanceGroup:
             "is_deleting": "Status" in group,  # set only while the group is being deleted
             "launch_error": "",
             "refresh": _report_refresh(refresh) if refresh else None,
+            "failed_refresh": _report_refresh(failed_refresh) if failed_refresh else None,
+            "created_at": group["CreatedTime"].isoformat(timespec="seconds"),
         }
         if failed_launch:
             report["launch_error"] = failed_launch.get("StatusMessage", "")
@@ -313,12 +317,12 @@ class AutoScalingInstanceGroup:
 
     def _active_refresh(self) -> InstanceRefreshTypeDef | None:
         """Return the instance refresh that is in progress, if there is one."""
+        return _find_active(self._describe_refreshes())
+
+    def _describe_refreshes(self) -> list[InstanceRefreshTypeDef]:
+        """Return the latest instance refreshes of the last six weeks, newest first."""
         with aws_call("DescribeInstanceRefreshes", self._name):
-            response = self._autoscaling.describe_instance_refreshes(AutoScalingGroupName=self._name)
-        for refresh in response["InstanceRefreshes"]:
-            if refresh["Status"] in ACTIVE_REFRESH_STATES:
-                return refresh
-        return None
+            return self._autoscaling.describe_instance_refreshes(AutoScalingGroupName=self._name)["InstanceRefreshes"]
 
     def _failed_last_launch(self) -> ActivityTypeDef | None:
         """Return the group's most recent launch, or None if that launch did not fail."""
@@ -433,6 +437,16 @@ def memory_of(ec2: EC2Client, instance_type: str) -> int:
 
 def _suspended_processes(group: AutoScalingGroupTypeDef) -> frozenset[str]:
     return frozenset(process["ProcessName"] for process in group.get("SuspendedProcesses", []))
+
+
+def _find_active(refreshes: list[InstanceRefreshTypeDef]) -> InstanceRefreshTypeDef | None:
+    return next((refresh for refresh in refreshes if refresh["Status"] in ACTIVE_REFRESH_STATES), None)
+
+
+def _find_failed(newest_first: list[InstanceRefreshTypeDef]) -> InstanceRefreshTypeDef | None:
+    """Return the last refresh that has ended, if it was cancelled, has failed or was rolled back."""
+    ended = [refresh for refresh in newest_first if refresh["Status"] not in ACTIVE_REFRESH_STATES]
+    return ended[0] if ended and ended[0]["Status"] != "Successful" else None
 
 
 def _report_refresh(refresh: InstanceRefreshTypeDef) -> RefreshReport:

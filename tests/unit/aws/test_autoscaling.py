@@ -445,6 +445,15 @@ def test_suspended_processes_protection_refreshes_and_launch_errors_are_read() -
                 "since": "2026-12-17T03:00:00+00:00",
                 "reason": "Waiting.",
             },
+            "failed_refresh": None,
+            "created_at": "2024-01-01T00:00:00+00:00",
         }
-        nothing: dict[str, object] = {"suspended": [], "protected": [], "launch_error": "", "refresh": None}
-        assert group.interventions() == nothing | {"is_deleting": True}
+        assert group.interventions() == {
+            "suspended": [],
+            "protected": [],
+            "is_deleting": True,
+            "launch_error": "",
+            "refresh": None,
+            "failed_refresh": None,
+            "created_at": "2024-01-01T00:00:00+00:00",
+        }
