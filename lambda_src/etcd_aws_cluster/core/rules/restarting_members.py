@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 from ...api.group_problems import Operation, hook_obstacle
 from ...api.symptoms import TOO_MANY_STARTS
-from ..facts.model import InstanceId, Lifecycle, Member, Transition
+from ..facts.model import Group, InstanceId, Lifecycle, Member, Transition
 from ..facts.quorum import survives
 from ..observation.restarts import restarting_instances
 from ..observation.view import FormedCluster
@@ -56,12 +56,20 @@ def obstacle_to_sparing(cluster: FormedCluster, instance_id: InstanceId) -> str 
         return "its instance is still launching, or is already leaving"
     if not instance.is_healthy_in_group:
         return "its instance is marked unhealthy, and waits for Auto Scaling to replace it"
-    if hook_obstacle(cluster.view.group.problems, Operation.REPLACE_SERVING_MEMBER):
-        return "a lifecycle hook is missing"
+    if obstacle := _obstacle_in_group(cluster.view.group):
+        return obstacle
     if not survives(voters=len(cluster.membership.voters), unresponsive=1):
         return "the cluster has fewer than three voters"
     if _is_changing(cluster):
         return "another instance is joining or leaving"
+    return None
+
+
+def _obstacle_in_group(group: Group) -> str | None:
+    if hook_obstacle(group.problems, Operation.REPLACE_SERVING_MEMBER):
+        return "a lifecycle hook is missing"
+    if "Launch" in group.suspended:  # Auto Scaling would still terminate an unhealthy instance
+        return "the scaling process Launch is suspended, so no replacement would come"
     return None
 
 
