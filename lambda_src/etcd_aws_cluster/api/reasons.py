@@ -76,6 +76,7 @@ class Reason(StrEnum):
     MEMBER_CUT_OFF = "a member runs but knows no leader, and may be able to reach another leader"
     LEARNER_READY = "the learner has started and is responding"
     LEARNER_OVERDUE = "the member did not join in time"
+    LAUNCH_STOPPED = "the new instance is stopped, and did not join in time"
     INSTANCE_LAUNCHED = "an instance is waiting to join"
     UNRESPONSIVE = "the instance's voter has been unresponsive for the whole grace period"
     HOST_FAILED = "the instance has no healthy voter and fails EC2's system status check"

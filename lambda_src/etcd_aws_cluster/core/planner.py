@@ -61,6 +61,7 @@ _IN_CLUSTER = (
     _Rule(membership.disarm_alarm_of_former_member),
     _Rule(corruption.repair_corruption),
     _Rule(membership.replace_terminated_instances),
+    _Rule(membership.abandon_stopped_launches),
     _Rule(membership.promote_or_remove_learner),
     # These rules may be waiting for a later rule to act, for example to replace an unresponsive voter.
     _Rule(membership.refuse_promotion, is_blocking=False),

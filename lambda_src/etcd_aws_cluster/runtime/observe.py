@@ -274,6 +274,7 @@ class Observer:
         recorded_ids = record.member_instances | record.lingering_instances if record else frozenset()
         group = self._group.read(recorded_ids | self._member_instances)
         self.process_memory.group = group
+        self.process_memory.stopped_launches.note(group, self._clock.monotonic())
         self._failed_hosts = self._read_failed_hosts(group, stored)
         group = replace(group, errors=(*group.errors, *self._status_check_errors))
         group = self._group_checker.with_problems(group)
@@ -313,6 +314,7 @@ class Observer:
             statuses=tuple(future.result() for future in requests.values()),
             hosts_up=self._launching_hosts_up,
             failed_hosts=self._failed_hosts,
+            stopped_launches=self.process_memory.stopped_launches.confirmed,
             dns_name=self._policy.dns_name,
             defragmented=dict(self.process_memory.defragmented),
             matching_lineages=self.process_memory.matching_lineages,

@@ -9,6 +9,7 @@ from ..core.facts.stall import Stall
 from ..core.stored.record import Stored
 from .metrics_history import MetricsHistory
 from .recovery import QuorumRecovery
+from .stopped_launches import StoppedLaunches
 
 
 @dataclass(slots=True, kw_only=True)
@@ -25,6 +26,8 @@ class ProcessMemory:
         recovery: When the quorum last returned. If forgotten, the quorum counts as long established.
         leaving_unhealthy_since: The monotonic time since which each leaving voter has been unhealthy. If forgotten, its
             grace period begins again.
+        stopped_launches: How long each launching instance has been stopped. If forgotten, its launch is abandoned a
+            minute later.
         first_metrics: For each endpoint, the first reading since the member restarted or received a database copy. If
             forgotten, the members' data is compared one compaction later.
         latest_metrics: For each endpoint, the reading at the previous comparison. If forgotten, the data is compared
@@ -44,6 +47,7 @@ class ProcessMemory:
     metrics_history: MetricsHistory = field(default_factory=MetricsHistory)
     recovery: QuorumRecovery = field(default_factory=QuorumRecovery)
     leaving_unhealthy_since: Mapping[MemberId, float] = field(default_factory=dict)
+    stopped_launches: StoppedLaunches = field(default_factory=StoppedLaunches)
     first_metrics: Mapping[str, MemberMetrics] = field(default_factory=dict)
     latest_metrics: Mapping[str, MemberMetrics] = field(default_factory=dict)
     matching_lineages: Mapping[MemberId, str] = field(default_factory=dict)

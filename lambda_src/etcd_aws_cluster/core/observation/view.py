@@ -46,6 +46,7 @@ class View:
         failed_hosts: Instances that fail EC2's system status check. Only read if they have no healthy voter.
         out_of_reach: Instances that the controller cannot reach, but whose members take part in the cluster.
         leaving_in_grace: Leaving voters that are unhealthy, but have not been seen so for a whole grace period.
+        stopped_launches: Instances at the launch hook that EC2 has reported as stopped for at least a minute.
         defragmented: The members that the controller remembers defragmenting, and how many compactions each had run
             by then.
         requested_attempt: The attempt for which this run has requested a final snapshot; 0 if there is none.
@@ -69,6 +70,7 @@ class View:
     failed_hosts: frozenset[InstanceId] = frozenset()
     out_of_reach: frozenset[InstanceId] = frozenset()
     leaving_in_grace: frozenset[MemberId] = frozenset()
+    stopped_launches: frozenset[InstanceId] = frozenset()
     defragmented: Mapping[MemberId, float] = field(default_factory=dict)
     requested_attempt: int = 0
     matching_lineages: Mapping[MemberId, str] = field(default_factory=dict)

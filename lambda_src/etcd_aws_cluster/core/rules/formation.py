@@ -43,6 +43,7 @@ _FAILURES_TO_JOIN = frozenset(
     {
         Reason.INSTANCE_TERMINATED,
         Reason.LEARNER_OVERDUE,
+        Reason.LAUNCH_STOPPED,
         Reason.FOREIGN_CLUSTER,
         Reason.UNRESPONSIVE,
         Reason.HOST_FAILED,

@@ -105,6 +105,21 @@ def replace_terminated_instances(cluster: FormedCluster) -> Decision | None:
     return None
 
 
+def abandon_stopped_launches(cluster: FormedCluster) -> Decision | None:
+    """Give up a launching instance that is stopped and has no member, so that the group launches another.
+
+    The join timeout counts from the launch, because a stopped instance gets no member. The rule needs a quorum like all
+    rules here: while a scheduler keeps the members stopped, it would stop each further instance too.
+    """
+    view = cluster.view
+    for instance in view.waiting(Transition.LAUNCHING):
+        if instance.instance_id not in view.stopped_launches or cluster.membership.of(instance.instance_id):
+            continue
+        if view.seconds_since(instance.launched_at) >= cluster.policy.join_timeout.total_seconds():
+            return complete(instance, Transition.LAUNCHING, Result.ABANDON, Reason.LAUNCH_STOPPED)
+    return None
+
+
 def promote_or_remove_learner(cluster: FormedCluster) -> Decision | None:
     """Promote the member that is joining, wait for it, or remove it. Only one can join at a time (INV-3)."""
     joining = [member for member in cluster.membership.members if member.is_learner or not member.is_started]
