@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 import time
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from acceptance import example
 from acceptance.clean_up import delete_each
@@ -33,6 +33,7 @@ _ALARM_PERIOD_S = 300
 _PROPAGATION_TIMEOUT_S = 120
 """The time for an event to start the controller, or for a change of the group to become visible."""
 _EXAMPLE_TIMEOUT_S = 180
+_BOOT_LOG_TIMEOUT_S = 600
 _CONTROLLER_IDLE_S = 20
 """The controller counts as idle after this time without a log event."""
 _FIRST_BOOT_MESSAGE = "downloading s3://"
@@ -384,9 +385,8 @@ class AcceptanceSteps(ClusterDriver):
             raise NotTriedError("this needs etcd:member_logs")
 
         instances = self._group.instance_ids()
-        complete_logs = sum(self._has_complete_boot_log(instance_id) for instance_id in instances)
-        # The lab has no CloudWatch agent, so a missing log cannot fail this step.
-        yield f"{complete_logs} of {len(instances)} members have the beginning of their log in CloudWatch, expected all"
+        wait_until_resolved(lambda: self._missing_boot_logs(instances), _BOOT_LOG_TIMEOUT_S)
+        yield f"all {len(instances)} members have the beginning of their log in CloudWatch"
 
     def log_with_the_key(self) -> Iterator[str]:
         """See that the controller still writes its log, which the KMS key now encrypts."""
@@ -451,6 +451,12 @@ class AcceptanceSteps(ClusterDriver):
 
     def _controller_log_group(self) -> str:
         return self._stacks.physical_id(STACK, "AWS::Logs::LogGroup", "ControllerLog")
+
+    def _missing_boot_logs(self, instances: Iterable[str]) -> str | None:
+        without_log = [instance_id for instance_id in instances if not self._has_complete_boot_log(instance_id)]
+        if without_log:
+            return f"CloudWatch lacks the beginning of the log of {', '.join(without_log)}"
+        return None
 
     def _has_complete_boot_log(self, instance_id: str) -> bool:
         paginator = self._logs.get_paginator("filter_log_events")

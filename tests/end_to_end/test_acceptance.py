@@ -5,15 +5,21 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+import threading
+import time
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from acceptance.names import CLUSTER, STACK
 from acceptance.settings import NONEXISTENT_ETCD
+from etcd_aws_cluster.api.names import member_log_group
 from lab import Lab
 from lab.deployment import aws_environment, function_platform
 from lab.paths import HOME, ROOT
+from lab.threads import in_background
 from tests.end_to_end import session_manager
 from tests.support.aws_cli import aws_cli
 from tests.support.lab_harness import TIMEOUTS
@@ -21,8 +27,29 @@ from tests.support.lab_harness import TIMEOUTS
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(3000)]
 
 
+def send_boot_logs(lab: Lab, has_ended: threading.Event) -> None:
+    """Stand in for the CloudWatch agent, which the lab's hosts lack: send the first line of each instance's log."""
+    logs = lab.client("logs")
+    autoscaling = lab.client("autoscaling")
+    instances_with_log = set()
+    while not has_ended.wait(5):
+        for instance in autoscaling.describe_auto_scaling_instances()["AutoScalingInstances"]:
+            instance_id = instance["InstanceId"]
+            if instance_id in instances_with_log:
+                continue
+            stream = {"logGroupName": member_log_group(CLUSTER), "logStreamName": f"{instance_id}-boot"}
+            first_line = {"timestamp": int(time.time() * 1000), "message": "setup[7]: downloading s3://assets/agent"}
+            with suppress(logs.exceptions.ResourceNotFoundException):  # the stack has no log group at the moment
+                logs.create_log_stream(**stream)
+                logs.put_log_events(**stream, logEvents=[first_line])
+                instances_with_log.add(instance_id)
+
+
 def test_all_steps_pass_and_nothing_is_left(tmp_path: Path) -> None:
-    with Lab(tmp_path, etcds={NONEXISTENT_ETCD["etcd:etcd_version"]: Path("/bin/false")}) as lab:
+    with (
+        Lab(tmp_path, etcds={NONEXISTENT_ETCD["etcd:etcd_version"]: Path("/bin/false")}) as lab,
+        in_background(partial(send_boot_logs, lab)),
+    ):
         lab.control.tell("/pace", terminate_s=2)  # so that the program can see it
         lab.control.tell("/alarms")
         settings = {

@@ -1,11 +1,12 @@
 #!/usr/bin/python3
-"""Stands in for ``amazon-cloudwatch-agent-ctl -a append-config``, and writes the merged configuration to a file.
+"""Stands in for ``amazon-cloudwatch-agent-ctl -a append-config -s``, and writes the merged configuration to a file.
 
-Like the real one, it refuses configurations that give a key different values:
+Like the real one, it restarts the agent's unit, and refuses configurations that give a key different values:
 https://github.com/aws/amazon-cloudwatch-agent/blob/main/translator/jsonconfig/mergeJsonUtil/util.go
 """
 
 import json
+import subprocess
 import sys
 from pathlib import Path
 
@@ -27,5 +28,8 @@ if __name__ == "__main__":
     merged = {}
     for path in folder.iterdir():
         merge(json.loads(path.read_text()), merged)
+
+    subprocess.run(["systemctl", "daemon-reload"], check=True)
+    subprocess.run(["systemctl", "restart", "amazon-cloudwatch-agent.service"], check=True)
     Path("/opt/merging.json").write_text(json.dumps(merged))
     Path("/opt/merging.json").rename("/opt/merged.json")

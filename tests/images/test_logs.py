@@ -17,6 +17,7 @@ from tests.images.machine import eventually
 pytestmark = pytest.mark.debian_root
 
 UNIT = "etcd-logs.service"
+AGENT_UNIT = "amazon-cloudwatch-agent.service"
 BUCKET = "amazoncloudwatch-agent.s3.amazonaws.com"
 PACKAGE = "amazon-cloudwatch-agent.deb"
 HOME = "opt/aws/amazon-cloudwatch-agent"
@@ -82,6 +83,11 @@ def add_agent(root):
     program.parent.mkdir(parents=True)
     shutil.copy(Path(__file__).with_name("cloudwatch_agent_ctl.py"), program)
 
+    # As in AWS's package, the unit starts the launcher as root.
+    unit = root / "etc/systemd/system" / AGENT_UNIT
+    unit.parent.mkdir(parents=True, exist_ok=True)
+    unit.write_text("[Service]\nType=exec\nExecStart=/bin/sleep infinity\n")
+
 
 @pytest.fixture
 def machine(instance):
@@ -131,15 +137,30 @@ def start_agent(machine):
     return json.loads(merged.read_text())
 
 
+def ways_to_run_as_agent(machine, user):
+    """Return a command prefix for each set of groups with which AWS's launcher may start the agent.
+
+    The launcher sets the user's supplementary groups in only one of its threads. The others keep the unit's groups:
+    https://github.com/aws/amazon-cloudwatch-agent/blob/main/internal/util/user/userutil_linux.go
+    """
+    launcher_pid = shell(machine, f"systemctl show --property=MainPID --value {AGENT_UNIT}")
+    launcher_status = shell(machine, f"cat /proc/{launcher_pid}/status")
+    unit_groups = ",".join(re.search(r"^Groups:(.*)", launcher_status, re.MULTILINE)[1].split())
+    keep_unit_groups = f"--groups={unit_groups}" if unit_groups else "--clear-groups"
+
+    primary_group = shell(machine, f"id --group {user}")
+    as_user = ["setpriv", f"--reuid={user}", f"--regid={primary_group}"]
+    return [[*as_user, "--init-groups"], [*as_user, keep_unit_groups]]
+
+
 @pytest.mark.usefixtures("bucket")
 def test_the_agent_gets_what_etcd_logs_before_and_while_it_starts(machine):
     config = start_agent(machine)
     (journal,) = config["logs"]["logs_collected"]["journald"]["collect_list"]
     (file,) = config["logs"]["logs_collected"]["files"]["collect_list"]
-    as_agent = ["runuser", "--user", config["agent"]["run_as_user"], "--"]
 
     def read_file():
-        return machine.run(*as_agent, "cat", file["file_path"]).stdout
+        return machine.run("cat", file["file_path"]).stdout
 
     def lines_missing_in_file(log):
         content = read_file()
@@ -155,7 +176,9 @@ def test_the_agent_gets_what_etcd_logs_before_and_while_it_starts(machine):
 
     # The agent's receiver runs this command, with --follow, which begins with the last ten entries.
     units = [f"--unit={unit}" for unit in journal["units"]]
-    assert "finished defragment" in machine.run(*as_agent, "journalctl", "--lines=10", *units).stdout
+    for as_agent in ways_to_run_as_agent(machine, config["agent"]["run_as_user"]):
+        assert "finished defragment" in machine.run(*as_agent, "journalctl", "--lines=10", *units).stdout, as_agent
+        assert "finished defragment" in machine.run(*as_agent, "cat", file["file_path"]).stdout, as_agent
 
     # The script runs at each boot. The agent remembers how far it has read the file.
     assert start_agent(machine) == config

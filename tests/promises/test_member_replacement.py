@@ -20,7 +20,7 @@ CHECKSUMS = {
     "own_pki": "ef56d55d1cf0718c",
     "flatcar": "5da2e5547bd4b05b",
     "data_volume": "bde91cc57b4df04a",
-    "member_logs": "0e2eafd4ed3365f8",
+    "member_logs": "d6710afbaf3899bd",
 }
 """The first digits of the SHA-256 of the agent's file, and of the user data of each variant."""
 

@@ -22,6 +22,7 @@ _PKI_DIR = "/etc/etcd/pki"
 _LOGGED_UNITS = ("etcd.service", "etcd-certificates.service", "etcd-data-volume.service")
 _BOOT_LOG = "/var/log/etcd-boot.log"
 """What these units have logged before the CloudWatch agent follows the journal."""
+_CLOUDWATCH_AGENT_DROP_IN = f"{_UNITS_DIR}amazon-cloudwatch-agent.service.d/etcd-logs.conf"
 _COMMENT = re.compile(r"(^| +)# (?!shellcheck).*")
 _AGENT_DEADLINE_S = 300
 """How long the agent waits before it exits and systemd starts it again.
@@ -153,6 +154,7 @@ def host_files(settings: Settings, *, architecture: str) -> tuple[HostFile, ...]
             HostFile(path=f"{_SETTINGS_DIR}/etcd-logs.json", text=_cloudwatch_agent_settings(settings)),
             HostFile(path=f"{project_dir}/logs", text=_read_minified("logs.sh"), is_program=True),
             unit("etcd-logs.service", is_started=True),
+            HostFile(path=_CLOUDWATCH_AGENT_DROP_IN, text=_read_minified("cloudwatch-agent.conf")),
         ]
     return tuple(files)
 

@@ -14,6 +14,7 @@ from acceptance.status import readiness_problem
 
 NAMES = [name for name in vars(acceptance.AcceptanceSteps) if not name.startswith("_")]
 STEPS = [name for name in NAMES if name != "recover"]
+FIRST_BOOT_LINE = "setup[7]: downloading s3://assets/agent.pyz"
 
 
 @pytest.fixture
@@ -84,8 +85,7 @@ def test_it_says_beforehand_how_long_the_credentials_must_last(run, capsys):
     assert "must last 5 hours" in before_first_step
 
 
-def test_a_boot_log_counts_only_if_it_has_the_hosts_first_line():
-    streams = {"i-1-boot": ["setup[7]: downloading s3://assets/agent.pyz"], "i-2-boot": ["etcd[9]: ready"]}
+def steps_with_boot_logs(streams):
     session = MagicMock()
     session.client().get_paginator().paginate = lambda **request: MagicMock(
         search=lambda _: streams.get(request["logStreamNamePrefix"], [])
@@ -93,10 +93,23 @@ def test_a_boot_log_counts_only_if_it_has_the_hosts_first_line():
     steps = acceptance.AcceptanceSteps(session, {})
     steps._settings = {"etcd:member_logs": True}
     steps._group.instance_ids = lambda: ["i-1", "i-2", "i-3"]
+    return steps
+
+
+def test_the_boot_logs_pass_if_each_has_the_hosts_first_line():
+    steps = steps_with_boot_logs({f"i-{number}-boot": [FIRST_BOOT_LINE] for number in (1, 2, 3)})
 
     (line,) = steps.read_boot_logs()
 
-    assert line.startswith("1 of 3 members")
+    assert line.startswith("all 3 members")
+
+
+def test_a_missing_or_incomplete_boot_log_fails_the_step(monkeypatch):
+    monkeypatch.setattr("acceptance.steps._BOOT_LOG_TIMEOUT_S", -1)
+    steps = steps_with_boot_logs({"i-1-boot": [FIRST_BOOT_LINE], "i-2-boot": ["etcd[9]: ready"]})
+
+    with pytest.raises(TimeoutError, match=r"the log of i-2, i-3$"):
+        list(steps.read_boot_logs())
 
 
 @pytest.mark.parametrize(
