@@ -8,16 +8,21 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from boto3.session import Session
+from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.group_problems import Operation, hook_obstacle
 from etcd_aws_cluster.api.group_remedies import suspension_obstacle, terminate_command, terminate_loop
 from etcd_aws_cluster.api.names import LAUNCH_AND_TERMINATE
 
 from ..clock import Clock
+from ..console import say
 from ..errors import CommandError, NotFoundError
-from .retries import MAX_READ_LAG_S, make_change, reread, retry
+from .retries import MAX_READ_LAG_S, USUAL_READ_LAG_S, make_change, reread, retry
 from .status import Status
 
+MAX_MEMBERS = 9
+_DEPLOYED_MAXIMUM = MAX_MEMBERS + 1
+"""The maximum size that the stack gives its own group."""
 _OWN_LOGICAL_ID = "MembersGroupASG"
 
 
@@ -66,19 +71,43 @@ class Group:
         retry(partial(self.api.update_auto_scaling_group, AutoScalingGroupName=self._name), self._clock)
 
     def resize(self, size: Size) -> None:
-        """Set the size of a group that has been read before."""
+        """Set the size of a group that has been read before. Raise its maximum size if that is too low."""
+        make_change(partial(self._update_size, size), self._clock, self._name)
+
+        if size.desired != self._desired:
+            self._desired_before_resize = self._desired
+            self._desired = size.desired
+            self._resized_at = self._clock.monotonic()
+
+    def _update_size(self, size: Size) -> None:
+        """Leave the maximum alone until AWS refuses the size. A late read must not lower a maximum."""
         update = partial(
             self.api.update_auto_scaling_group,
             AutoScalingGroupName=self._name,
             MinSize=size.minimum,
             DesiredCapacity=size.desired,
         )
-        make_change(update, self._clock, self._name)
+        try:
+            update()
+        except ClientError as error:
+            is_invalid = error.response["Error"]["Code"] == "ValidationError"
+            maximum = self._maximum_to_allow(size.desired) if is_invalid and size.desired else None
+            if maximum is None:
+                raise
+            update(MaxSize=maximum)
+            say(f"Raised the maximum size of {self._name} to {maximum}, because it was below {size.desired}.")
 
-        if size.desired != self._desired:
-            self._desired_before_resize = self._desired
-            self._desired = size.desired
-            self._resized_at = self._clock.monotonic()
+    def _maximum_to_allow(self, desired: int) -> int | None:
+        """Return a maximum size with room for one replacement; None if the current maximum allows this size."""
+        group = reread(
+            lambda: describe_group(self.api, self._name),
+            self._clock,
+            may_be_late=lambda group: group["MaxSize"] >= desired,
+            for_s=USUAL_READ_LAG_S,
+        )
+        if group["MaxSize"] >= desired:
+            return None
+        return desired + 1 if may_be_attached(group) else _DEPLOYED_MAXIMUM
 
 
 def describe_group(autoscaling: Any, cluster: str) -> Mapping[str, Any]:  # noqa: ANN401 - boto3's client

@@ -113,23 +113,32 @@ class Progress:
 
 
 @contextmanager
-def unfinished(consequence: str) -> Iterator[None]:
+def unfinished(consequence: str | Callable[[], str]) -> Iterator[None]:
     """Report what becomes of an operation if the command ends in the ``with`` block without knowing its outcome.
 
     That happens if the operator presses Ctrl-C, if AWS keeps failing or refuses a call, or if a wait times out.
+
+    Args:
+        consequence: The report, or a function that returns it if it depends on how far the operation has come.
     """
+    describe = consequence if callable(consequence) else lambda: consequence
     try:
         yield
     except KeyboardInterrupt:
-        say(f"\n{consequence}", file=sys.stderr)
+        say(f"\n{describe()}", file=sys.stderr)
         raise
     except FAILED_CALL as error:
-        raise CommandError(f"the outcome is unknown: {error}\n{consequence}") from error
+        raise CommandError(f"the outcome is unknown: {error}\n{describe()}") from error
 
 
 def continues(operation: str, cluster: str) -> AbstractContextManager[None]:
     """Return ``unfinished`` for an operation that Auto Scaling and the controller complete on their own."""
-    return unfinished(f"The {operation} continues without this command. To watch it: etcd-aws status {cluster}")
+    return unfinished(continuation(operation, cluster))
+
+
+def continuation(operation: str, cluster: str) -> str:
+    """Return the report that an operation needs the command no longer."""
+    return f"The {operation} continues without this command. To watch it: etcd-aws status {cluster}"
 
 
 def waiting_refresh_hint(status: Status) -> str | None:

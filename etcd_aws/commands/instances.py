@@ -14,7 +14,7 @@ from etcd_aws_cluster.api.group_remedies import cancel_refresh_command
 from etcd_aws_cluster.api.names import ACTIVE_REFRESH_STATES, LAUNCH_AND_TERMINATE
 from etcd_aws_cluster.api.stage import StageName
 
-from ..client.group import Group, Size, require_hooks, termination_blockers
+from ..client.group import MAX_MEMBERS, Group, Size, require_hooks, termination_blockers
 from ..client.health import can_replace_members, has_healthy_majority, health, status_hint
 from ..client.progress import Progress, continues
 from ..client.ready import Readiness, lacks_authentication, require_writable, setup_gaps
@@ -26,8 +26,6 @@ from ..errors import CommandError, InconclusiveError, TentativeError
 from ..messages.restart_notice import restart_notice
 from ..subcommand import CLUSTER, YES, command, option
 from ..times import to_minute
-
-_MAX_MEMBERS = 9
 
 
 @command("stop", "save the data and terminate all instances, until you start the cluster again", CLUSTER, YES)
@@ -157,7 +155,7 @@ def _lingering_instances(status: Status) -> set[str | None]:
     "start",
     "start a stopped cluster with the data that it had",
     CLUSTER,
-    option("--size", type=int, choices=range(1, _MAX_MEMBERS + 1), metavar="N", help="members (default: etcd:size)"),
+    option("--size", type=int, choices=range(1, MAX_MEMBERS + 1), metavar="N", help="members (default: etcd:size)"),
 )
 def start(session: Session, options: Namespace) -> None:
     """Scale a stopped cluster's group up, and wait until etcd is ready. If the cluster is not stopped, only wait."""

@@ -7,6 +7,8 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
+from botocore.exceptions import ClientError
+
 from etcd_aws_cluster.api.parameters import RESTORE_VALIDITY, Parameter, overwrite
 from etcd_aws_cluster.api.restore import MAX_WAIT_TO_BEGIN, AcceptedLoss, Phase, RestoreProgress, RestoreRequest
 from etcd_aws_cluster.core.rules.restoring import covers_cluster, forming_generation, has_formed_since
@@ -15,7 +17,7 @@ from etcd_aws_cluster.core.stored.stage import has_cluster, is_forming
 
 from ...client.backups import RestorePoint
 from ...client.health import status_hint
-from ...client.progress import continues
+from ...client.progress import continuation, unfinished
 from ...client.record import StoredValue, read_parameter
 from ...client.retries import USUAL_READ_LAG_S, make_change, reread
 from ...client.status import Status
@@ -29,6 +31,7 @@ _ID_BYTES = 6
 _MAX_WRITES = 5
 _RECORD_WRITE_DELAY_S = 90
 """The controller can decide to begin just before a request expires, and write that into the record later."""
+_MINUTES_TO_BEGIN = MAX_WAIT_TO_BEGIN.seconds // 60
 _FORMED = "formed"
 _MAY_HAVE_TO_REPEAT = (
     "Warning: you may have to repeat this restore. A cluster is forming, and the stack {release} older than 0.7.0. "
@@ -209,9 +212,10 @@ class ControllerRestore:
     def _follow(self, stored: _StoredRequest) -> Status | None:
         """Watch a request. If the operator has to accept more data loss, prompt for that and submit a new request."""
         while True:
+            watch = _Watch(self._target, self._status, stored)
             try:
-                with continues("restore", self._target.name):
-                    return _Watch(self._target, self._status, stored).run()
+                with unfinished(watch.describe_what_follows):
+                    return watch.run()
             except _NeedsConsentError as failure:
                 record = self._target.record()
                 self._target.say(str(failure))
@@ -235,6 +239,7 @@ class _Watch:
         self._request = stored.request
         self._request_version = stored.version
         self._began = self._target.clock.monotonic()
+        self._has_begun = False  # whether a poll has seen this restore in the record
         # None until a poll shows that the restore has ended the old cluster.
         self._progress_at_old_cluster_end: RestoreProgress | None = None
         self._formation = FormationWatch()
@@ -254,6 +259,17 @@ class _Watch:
                 raise
             raise self._target.failure_with_undo(error, self._progress_at_old_cluster_end.replaced) from error
 
+    def describe_what_follows(self) -> str:
+        """Return what becomes of the restore if the command ends now."""
+        name = self._target.name
+        if self._has_begun:
+            return continuation("restore", name)
+        return (
+            f"The restore is requested, but is not known to have begun. The request expires after {_MINUTES_TO_BEGIN} "
+            f"minutes, and cannot begin while {name} is stopped. To find out: etcd-aws status {name}. If the restore "
+            "has not begun, run this command again."
+        )
+
     def wait_until_usable(self, generation: int) -> Status | None:
         """Wait until the restored cluster is usable. Return its status, if that can be read."""
         if self._status is None and not self._target.can_read_status():
@@ -271,6 +287,7 @@ class _Watch:
         if record is None or progress is None or progress.id != self._request.id:
             return self._step_before_begin(record)
 
+        self._has_begun = True
         if progress.phase is Phase.FAILED:
             raise self._failure(record, progress)
         if progress.phase is Phase.SAVING:
@@ -309,13 +326,24 @@ class _Watch:
         if self._target.clock.monotonic() - self._began > MAX_WAIT_TO_BEGIN.total_seconds() + _RECORD_WRITE_DELAY_S:
             raise CommandError(
                 f"nothing was changed, because the controller did not begin the restore within "
-                f"{MAX_WAIT_TO_BEGIN.seconds // 60} minutes. {status_hint(self._target.name)}"
+                f"{_MINUTES_TO_BEGIN} minutes. {status_hint(self._target.name)}"
             )
 
         # Scale up only once the request can be read. Otherwise a stopped cluster would start with its old data.
         if is_readable and not self._target.group()["DesiredCapacity"]:
-            self._target.resize(self._target.size_to_start_with(self._status))
+            self._start_group()
         return "waiting for the cluster that is forming" if is_forming(record) else "waiting for the controller"
+
+    def _start_group(self) -> None:
+        name = self._target.name
+        try:
+            self._target.resize(self._target.size_to_start_with(self._status))
+        except ClientError as error:  # a refusal. If AWS may have made the change, the error is an InconclusiveError
+            raise CommandError(
+                f"the restore has not begun, because AWS has refused to start {name}: {error}\n"
+                f"Fix that, and run this command again. The request expires after {_MINUTES_TO_BEGIN} minutes, and a "
+                f"later start of {name} does not restore this snapshot."
+            ) from error
 
     def _failure(self, record: ClusterRecord, progress: RestoreProgress) -> CommandError:
         """Return the error for a failed restore. If the old cluster still exists, the restore has changed nothing."""

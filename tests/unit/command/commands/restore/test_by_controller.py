@@ -37,7 +37,7 @@ def test_an_interrupted_command_changes_nothing_about_the_restore_and_attaches_a
     cluster.world.backups.failures = [None]  # so that the restore takes some more steps
     cluster.at_step(step, interrupt)
     exit_code, output = cluster.run("restore etcd --yes")
-    assert (exit_code, "continues without this command" in output) == (130, True)
+    assert (exit_code, "continues without this command" in output) == (130, step > 0)
     assert "Restore requested at" in cluster.run("status etcd")[1]
 
     exit_code, output = cluster.run("restore etcd --yes")
