@@ -145,7 +145,7 @@ class CloudAssembly:
         failures = [
             f"{event['ResourceStatus']} | {event['LogicalResourceId']} | {event.get('ResourceStatusReason', '')}"
             for event in reversed(self._events(stack_id))
-            if event["ResourceStatus"].endswith("_FAILED") and event["EventId"] not in earlier_events
+            if _explains_failure(event) and event["EventId"] not in earlier_events
         ]
         raise LabError("\n".join([f"the deployment of {change_set['StackName']} ended in {status}:", *failures]))
 
@@ -164,6 +164,12 @@ class CloudAssembly:
             if time.monotonic() > deadline:
                 raise LabError(f"{stack['StackName']} is still {status} after {self._timeout_s:g} s")
             time.sleep(_POLL_S)
+
+
+def _explains_failure(event: Mapping[str, Any]) -> bool:
+    """If an export is in use, no resource fails, and only the start of the rollback has the reason."""
+    status: str = event["ResourceStatus"]
+    return status.endswith("_FAILED") or status == "UPDATE_ROLLBACK_IN_PROGRESS"
 
 
 def _zip_once(folder: Path, archive: Path) -> Path:

@@ -64,7 +64,8 @@ class CdkDeployer:
             app: Python's arguments for running the app. The default is the project's ``app.py``.
             cdk_cli: Run the real ``cdk synth``, even if a process that keeps CDK loaded would be faster.
         """
-        inputs = json.dumps([dict(context), app, cdk_cli], sort_keys=True)
+        scripts = [Path(argument).read_text(encoding="utf-8") for argument in app if argument.endswith(".py")]
+        inputs = json.dumps([dict(context), app, scripts, cdk_cli], sort_keys=True)
         inputs_digest = hashlib.sha256(inputs.encode()).hexdigest()[:8]
         assembly = CACHE / "lab-build" / f"synth-{fingerprint(sources=self._sources)}-{inputs_digest}"
         if (assembly / "manifest.json").exists():
@@ -91,9 +92,10 @@ class CdkDeployer:
                 shutil.rmtree(staging, ignore_errors=True)
         return assembly
 
-    def deploy(self, assembly: Path) -> None:
-        """Run ``cdk deploy`` on a cloud assembly."""
-        self._cdk("deploy", "--app", str(assembly), "--all", "--require-approval", "never", timeout_s=_DEPLOY_TIMEOUT_S)
+    def deploy(self, assembly: Path, *, exclusively: str = "") -> None:
+        """Run ``cdk deploy`` on all stacks of a cloud assembly, or exclusively on one."""
+        stacks = ["--exclusively", exclusively] if exclusively else ["--all"]
+        self._cdk("deploy", "--app", str(assembly), *stacks, "--require-approval", "never", timeout_s=_DEPLOY_TIMEOUT_S)
         AssetCache(self._sources).save_from(assembly)
 
     def deploy_through_api(self, assembly: Path, client: Callable[[str], Any]) -> None:

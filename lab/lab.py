@@ -192,7 +192,9 @@ class Lab(FaultInjection):
         say: Callable[[str], None] = lambda _: None,
         *,
         example: str = "",
+        app: Path | None = None,
         cdk_cli: bool = False,
+        exclusively: str = "",
     ) -> None:
         """Deploy the stack, or update it.
 
@@ -201,7 +203,9 @@ class Lab(FaultInjection):
                 recommended one.
             say: Receives a progress message before each step.
             example: Deploy this app from ``examples/`` instead of the project's app.
+            app: Deploy this Python file instead of the project's app. It has to read the settings from the context.
             cdk_cli: Run the real ``cdk synth`` and ``cdk deploy``. By default the lab uses faster equivalents.
+            exclusively: Deploy only this stack, with the real ``cdk deploy --exclusively``.
 
         Raises:
             LabError: The synthesis or the deployment failed.
@@ -209,16 +213,16 @@ class Lab(FaultInjection):
         state = self.state
         context = context or {}
         say("cdk synth builds the functions, the agent and the template (up to a minute the first time)")
-        assembly = self.synthesize(context, example=example, cdk_cli=cdk_cli)
+        assembly = self.synthesize(context, example=example, app=app, cdk_cli=cdk_cli)
 
         is_first_deployment = not state.app
         if is_first_deployment:
             self._make_roles()
             create_toolkit_stack(self.client("cloudformation"))
 
-        if cdk_cli:
+        if cdk_cli or exclusively:
             say(f"cdk deploy deploys the stack (log: {self.directory / 'cdk.log'})")
-            self._deployer.deploy(assembly)
+            self._deployer.deploy(assembly, exclusively=exclusively)
         else:
             self._deployer.deploy_through_api(assembly, self.client)
 
@@ -226,7 +230,9 @@ class Lab(FaultInjection):
         state.app = str(assembly)
         state.save(self.directory)
 
-    def synthesize(self, context: Mapping[str, str], *, example: str = "", cdk_cli: bool = False) -> Path:
+    def synthesize(
+        self, context: Mapping[str, str], *, example: str = "", app: Path | None = None, cdk_cli: bool = False
+    ) -> Path:
         """Download and build everything that :meth:`deploy` needs, and return the folder of the cloud assembly."""
         defaults = {}
         if "etcd:vpc_id" not in context:
@@ -236,8 +242,12 @@ class Lab(FaultInjection):
         settings = {**defaults, **function_platform(), **with_lab_client(context)}
 
         Etcds(self.directory / ETCDS).fetch(settings)
-        app = ["-m", "lab.example", example] if example else []
-        return self._deployer.synth(settings, *app, cdk_cli=cdk_cli)
+        python_arguments = []
+        if example:
+            python_arguments = ["-m", "lab.example", example]
+        elif app:
+            python_arguments = [str(app)]
+        return self._deployer.synth(settings, *python_arguments, cdk_cli=cdk_cli)
 
     def _make_roles(self) -> None:
         """Create the IAM roles that must exist before the deployment."""

@@ -85,6 +85,7 @@ def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement f
         downloads,
         ec2_api,
         error_types,
+        exports,
         images,
         network_types,
         new_account,
@@ -150,6 +151,7 @@ def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement f
     shared_code.install()
     error_types.install()
     stack_updates.install()
+    exports.install()
     alarms = Alarms(scope)
     alarms.install()
     schedules.start(simulator, scope)
