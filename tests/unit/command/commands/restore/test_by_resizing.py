@@ -1,10 +1,29 @@
 """How ``etcd-aws restore`` resizes the group of a stack of 0.4.0, and waits for the new cluster."""
 
+import re
+
 import pytest
 from botocore.exceptions import ClientError
 
 from etcd_aws.errors import CommandError
+from etcd_aws_cluster.api.backup_operations import InspectSnapshot
 from tests.fakes.fake_functions import STATUS
+from tests.support.restore_stack import SURVIVOR
+
+
+def test_a_restore_replaces_the_data_and_names_the_snapshot_that_undoes_it(cluster, backup):
+    cluster.is_old_stack = True
+    old_data = set(cluster.world.data())
+
+    exit_code, output = cluster.run("restore etcd --yes")
+
+    assert exit_code == 0, output
+    assert cluster.resizes
+    assert cluster.world.data() & old_data == backup[1]
+
+    replaced = re.search(r"replaced.db@\S+", output)[0]
+    assert cluster.run(f"restore etcd {replaced} --yes")[0] == 0
+    assert cluster.world.data() >= old_data
 
 
 def test_a_restore_that_may_not_change_the_groups_size_leaves_no_request(stack):
@@ -52,3 +71,46 @@ def test_a_cluster_that_does_not_form_is_an_error_with_undo_instructions(stack, 
     stack.next_records = iter([{"state": "restoring", "generation": 2}, after])
     with pytest.raises(CommandError, match=r"(?s)did not form.*To go back to the data from before this restore"):
         stack.restore()
+
+
+# The command's own final snapshot
+
+
+def test_new_instances_have_no_data_to_save(stack):
+    stack.record, stack.lifecycle = {"state": "new", "generation": 1}, "Pending:Wait"
+    assert stack.restore() == "backup"
+    assert not stack.request["replaced"]
+
+
+def test_a_survivor_is_inspected_too_if_the_quorum_is_lost_during_the_prompt(stack):
+    stack.final_snapshot, stack.inspection_by_version["replaced"] = SURVIVOR, {"problem": "it is damaged"}
+    assert stack.refuses("it is damaged", force=True)
+
+
+def test_the_writes_of_a_quorum_that_returns_during_the_second_prompt_are_not_rolled_back(stack, monkeypatch):
+    states = iter([SURVIVOR, SURVIVOR | {"revision": 10}])
+
+    def change_cluster(_question):
+        stack.final_snapshot = next(states)
+        return "orders"
+
+    monkeypatch.setattr("builtins.input", change_cluster)
+    assert stack.refuses("revision 10 instead of 9", ask=True)
+
+
+# The backup function of an old stack
+
+
+def test_the_function_of_an_earlier_release_is_understood(stack):
+    stack.functions.release = "0.2.0"
+    assert stack.refuses("this stack cannot restore a revision", "revision=9")
+    assert stack.restore("2026-01-17 03:14 UTC") == "backup"
+    assert "  Skipped:  All checks except the checksum, because this stack's release is too old." in stack.messages
+
+
+@pytest.mark.parametrize(("verdict", "is_said"), [({}, True), ({"has_corrupt_alarm": False}, False)])
+def test_restore_reports_if_the_stack_is_too_old_to_check_for_the_alarm(stack, verdict, is_said):
+    stack.functions.add_keys(InspectSnapshot, **verdict)
+    stack.restore()
+    note = "  Skipped:  The check for a CORRUPT alarm in the snapshot, because this stack's release is too old."
+    assert (note in stack.messages) == is_said

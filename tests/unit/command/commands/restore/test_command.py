@@ -1,62 +1,10 @@
-"""What ``etcd-aws restore`` does alike, whether the controller restores or the command resizes the group."""
+"""When ``etcd-aws restore`` needs a backup or ``--force``, and how it fails."""
 
 import re
 
 import pytest
 
-from tests.support.operations import has_all_data, keep_new_hosts_from_booting, request_restore
-from tests.unit.command.command_harness import CommandHarness
-
-
-@pytest.fixture(params=["by the controller", "by resizing"])
-def cluster(request, monkeypatch, capsys):
-    cluster = CommandHarness(monkeypatch, capsys)
-    cluster.is_old_stack = request.param == "by resizing"
-    return cluster
-
-
-def test_a_restore_replaces_the_data_and_names_the_snapshot_that_undoes_it(cluster, backup):
-    old_data = set(cluster.world.data())
-
-    exit_code, output = cluster.run("restore etcd --yes")
-
-    assert exit_code == 0, output
-    assert bool(cluster.resizes) == cluster.is_old_stack
-    assert cluster.world.data() & old_data == backup[1]
-
-    replaced = re.search(r"replaced.db@\S+", output)[0]
-    assert cluster.run(f"restore etcd {replaced} --yes")[0] == 0
-    assert cluster.world.data() >= old_data
-
-
-@pytest.mark.usefixtures("backup")
-def test_the_new_cluster_gets_the_revision_of_the_verified_snapshot(cluster):
-    cluster.inspection = {"revision": 10**17}
-    assert cluster.run("restore etcd --yes")[0] == 0
-    assert cluster.world.store.claims[2].next_snapshot.revision == 10**17
-
-
-@pytest.mark.usefixtures("backup")
-def test_a_restore_that_loses_a_race_during_the_prompt_changes_nothing(cluster, monkeypatch):
-    def restore_meanwhile(_question):
-        request_restore(cluster.world, "other")
-        cluster.world.live(minutes=3)
-        return "etcd"
-
-    monkeypatch.setattr("builtins.input", restore_meanwhile)
-    exit_code, output = cluster.run("restore etcd")
-
-    assert (exit_code, "nothing was changed" in output) == (2, True)
-    cluster.world.live(minutes=3)
-    assert cluster.generation == 2
-
-
-@pytest.mark.usefixtures("backup")
-def test_after_a_lost_quorum_the_surviving_member_has_the_newest_data(cluster):
-    cluster.lose_instances(2)
-    exit_code, output = cluster.run("restore etcd --yes")
-    assert exit_code == 0, output
-    assert has_all_data(cluster.world)
+from tests.support.operations import has_all_data, keep_new_hosts_from_booting
 
 
 @pytest.mark.parametrize("lost", [2, 3])
@@ -117,73 +65,3 @@ def test_a_cluster_that_does_not_form_is_an_error_that_names_the_replaced_data(c
     exit_code, output = cluster.run("restore etcd --yes")
     assert exit_code == 2
     assert re.search(r"(?s)did not form.*etcd-aws restore etcd replaced.db@", output)
-
-
-@pytest.mark.usefixtures("backup")
-@pytest.mark.parametrize("kind", ["pending", "problems"])
-def test_a_restore_names_the_users_and_dns_records_that_are_missing(cluster, kind):
-    cluster.setup[kind] = ["the DNS name is taken"]
-    exit_code, output = cluster.run("restore etcd --yes")
-    assert (exit_code, "the DNS name is taken" in output, "is back" in output) == (2, True, False)
-
-
-# A cluster that recovers while the operator reads the question
-
-
-def majority(world):
-    return [world.endpoint(instance_id) for instance_id in sorted(world.in_service())[:2]]
-
-
-def restore_while(cluster, monkeypatch, event):
-    """Confirm the restore of a cluster without a quorum. The event happens during the last question."""
-    for endpoint in majority(cluster.world):
-        cluster.world.etcd.hang(endpoint)
-
-    def answer(question):
-        if "replace its data" in question:
-            event()
-        return "etcd"
-
-    monkeypatch.setattr("builtins.input", answer)
-    return cluster.run("restore etcd")
-
-
-def repair(world):
-    for endpoint in majority(world):
-        world.etcd.heal(endpoint)
-    assert world.write()
-
-
-@pytest.mark.usefixtures("backup")
-@pytest.mark.parametrize("can_store", [True, False], ids=["snapshots work", "snapshots fail"])
-def test_a_cluster_that_has_a_quorum_again_is_not_restored(cluster, monkeypatch, can_store):
-    world = cluster.world
-
-    def recover():
-        repair(world)
-        if not can_store:
-            world.backups.failures = [RuntimeError("S3 refuses")] * 9
-
-    exit_code, output = restore_while(cluster, monkeypatch, recover)
-
-    assert exit_code == 2
-    assert "nothing was changed, because the cluster has recovered" in output
-    world.live(minutes=1)
-    assert has_all_data(world)
-
-
-@pytest.mark.usefixtures("backup")
-def test_the_writes_of_a_quorum_that_came_and_went_are_not_rolled_back(cluster, monkeypatch):
-    world = cluster.world
-
-    def write_once():
-        repair(world)
-        for endpoint in majority(world):
-            world.etcd.hang(endpoint)
-
-    exit_code, output = restore_while(cluster, monkeypatch, write_once)
-
-    assert exit_code == 2
-    assert "nothing was changed, because the cluster has newer data" in output
-    assert cluster.run("restore etcd --yes --force")[0] == 0
-    assert has_all_data(world)

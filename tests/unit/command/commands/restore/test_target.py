@@ -1,25 +1,28 @@
-"""``etcd-aws restore`` replaces only the cluster that the operator was asked about."""
+"""``etcd-aws restore`` gives up no instance that the controller's record lacks."""
+
+import json
 
 import pytest
 
-
-@pytest.mark.parametrize("record", [{}, {"state": "new"}, {"state": "retired"}])
-def test_instances_in_service_are_not_replaced_because_the_record_lacks_them(stack, record):
-    stack.record = record
-    assert stack.refuses("nothing was changed")
-    assert "etcd-aws repair-record orders" in stack.messages[-1]
+from etcd_aws_cluster.api.backup_operations import SelectRestorePoint
+from tests.fakes.fake_functions import restore_point
+from tests.unit.command.commands.restore.outcomes import assert_refused
 
 
-def test_new_instances_have_no_data_to_save(stack):
-    stack.record, stack.lifecycle = {"state": "new", "generation": 1}, "Pending:Wait"
-    assert stack.restore() == "backup"
-    assert not stack.request["replaced"]
+@pytest.mark.parametrize(
+    "changes",
+    [None, {"state": "new", "cluster_id": None, "members": []}, {"state": "retired", "members": []}],
+    ids=["no record", "new", "retired"],
+)
+def test_instances_in_service_are_not_replaced_because_the_record_lacks_them(cluster, changes):
+    cluster.has_controller = False
+    cluster.functions.respond(SelectRestorePoint, restore_point())
+    parameters = cluster.world.store.parameters
+    record = json.loads(parameters["record"])
+    parameters.clear()  # with the earlier versions, from which readers would recover the record
+    if changes:
+        parameters["record"] = json.dumps(record | changes | {"previous_version": 0})
 
+    output = assert_refused(cluster, "restore etcd --yes", "nothing was changed")
 
-def test_nothing_changes_if_another_cluster_has_formed_during_the_prompt(stack, monkeypatch):
-    def restore_meanwhile(_question):
-        stack.record = {"state": "existing", "generation": 2}
-        return "orders"
-
-    monkeypatch.setattr("builtins.input", restore_meanwhile)
-    assert stack.refuses("has replaced the cluster meanwhile", ask=True)
+    assert "etcd-aws repair-record etcd" in output
