@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
+from typing import Any
 
 from boto3.session import Session
+from botocore.config import Config
 
 from etcd_aws_cluster.api.names import signer_name
 
@@ -15,6 +17,7 @@ from .credentials import current_keys
 from .retries import is_transient, retry
 
 _RETRY_TIMEOUT_S = 10
+_STANDARD_ENDPOINT = Config(use_fips_endpoint=False, use_dualstack_endpoint=False)
 
 
 def get_certificate(
@@ -27,10 +30,18 @@ def get_certificate(
     from etcd_aws_agent.errors import AgentError, SignerFailedError  # noqa: PLC0415
     from etcd_aws_agent.settings import Settings  # noqa: PLC0415
 
-    class AwsWithSessionCredentials(Aws):
-        """The agent would look for credentials again, and so ask for a second MFA code."""
+    class OperatorsAws(Aws):
+        """The agent's access to AWS, adapted to an operator's profile."""
+
+        def client(self, service: str, region: str | None = None) -> Any:  # noqa: ANN401 - botocore's clients are untyped
+            if service != "sts":
+                return super().client(service, region)
+            # This client sends nothing: it signs the proof of identity, which the signer sends to STS's standard
+            # endpoint. The signature covers the host name, so the profile must not select another endpoint.
+            return self._session.create_client("sts", region_name=region or self._region, config=_STANDARD_ENDPOINT)
 
         def _reset_session(self) -> None:
+            """The agent would look for credentials again, and so ask for a second MFA code."""
             super()._reset_session()
             self._session.set_credentials(*current_keys(session))
 
@@ -43,7 +54,7 @@ def get_certificate(
     def write_files() -> Path:
         try:
             settings = Settings(environment, is_client=True)
-            aws = AwsWithSessionCredentials(session.region_name, profile=profile)
+            aws = OperatorsAws(session.region_name, profile=profile)
             Certificates(settings, identity=None, aws=aws, log=lambda *_, **__: None).renew()
         except SignerFailedError as error:
             raise InconclusiveError(str(error), is_transient=True) from error
