@@ -27,7 +27,14 @@ from etcd_aws_cluster.api.payloads import RENEW_SECRETS_REQUEST
 from etcd_aws_cluster.api.settings import MORE_SETTINGS
 from etcd_aws_cluster.core.facts.releases import minor_of, permissions_warning
 
-from ..settings.clients import WithoutPermissions, conflicts, prefix_warnings, role_with_path
+from ..settings.clients import (
+    WithoutPermissions,
+    all_keys_notices,
+    conflicts,
+    credentials_notice,
+    prefix_warnings,
+    role_with_path,
+)
 from ..settings.model import KEY_PREFIX, Settings, SettingsError
 from ..settings.rules import needed_endpoints
 from ..support.encryption import encrypt, key_statement
@@ -153,6 +160,7 @@ class Clients(Construct):
             self._check_signer_policy(permission_id, identity, source)
 
         self._warn_of_surprises(client, key, role_id, source)
+        self._add_notices(client, source)
         self._configure_functions()
         return secret
 
@@ -187,6 +195,16 @@ class Clients(Construct):
             self._warn(f"prefix:{client.user}", "\n".join(f"{source}: {warning}" for warning in warnings))
         if warning := self._stale_token_warning(client):
             self._warn(f"password:{client.user}", f"{source}: {warning}")
+
+    def _add_notices(self, client: Client, source: str) -> None:
+        """Report likely mistakes that deployed stacks may have. A CDK warning would fail `cdk deploy --strict`."""
+        notices = list(all_keys_notices(client))
+        # Without a signer, the operator's own CA can issue the user's certificate.
+        if self._signer and (notice := credentials_notice(client, self._settings.all_clients)):
+            notices.append(notice)
+
+        for notice in notices:
+            Annotations.of(self).add_info_v2(f"etcd-aws-cluster:clients:notice:{client.user}", f"{source}: {notice}")
 
     def _withhold_shared_users(self, source: str) -> None:
         """Keep a client that declares an empty list of permissions from getting another client's permissions.
