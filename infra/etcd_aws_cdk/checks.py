@@ -13,7 +13,13 @@ from .parts.network import has_environment
 from .settings.etcd_versions import DEFAULT, RECOMMENDED
 from .settings.known_releases import SHA256SUMS, archive_name, describe_age, known_sha256
 from .settings.model import KEY_PREFIX, Settings, SettingsError, problem
-from .settings.sizing import continuous_backup_warning, log_warning, retention_warning, volume_warning
+from .settings.sizing import (
+    continuous_backup_warning,
+    log_files_warning,
+    log_warning,
+    retention_warning,
+    volume_warning,
+)
 
 
 def claim_name(cluster: Construct, name: str) -> None:
@@ -101,9 +107,7 @@ def _add_warnings(cluster: Construct, settings: Settings) -> None:
         annotations.add_warning_v2("etcd-aws-cluster:volume_size", small_volume)
     if long_retention := retention_warning(settings):
         annotations.add_warning_v2("etcd-aws-cluster:compaction_retention_hours", long_retention)
-    if large_database := continuous_backup_warning(settings):
-        # Stacks with such a quota are already deployed, so a CDK warning would fail their `cdk deploy --strict`.
-        annotations.add_info_v2("etcd-aws-cluster:continuous_backup", f"Warning: {large_database}")
+    _add_risk_notices(annotations, settings)
 
     if settings.bypassed_releases:
         annotations.add_warning_v2("etcd-aws-cluster:etcd_downgrade", _downgrade_warning(settings))
@@ -117,6 +121,27 @@ def _downgrade_warning(settings: Settings) -> str:
         f"{KEY_PREFIX}etcd_version selects etcd {settings.etcd_version}, because a minor version means the newest "
         f"release in this project's list. But {KEY_PREFIX}etcd_sha256 names {pinned}. If the cluster runs {pinned}, "
         f"this deployment downgrades it. Set {KEY_PREFIX}etcd_version to {pinned}, or delete the entries of {pinned}."
+    )
+
+
+def _add_risk_notices(annotations: Annotations, settings: Settings) -> None:
+    """Report risks that deployed stacks may have. A CDK warning would fail their `cdk deploy --strict`."""
+    if large_database := continuous_backup_warning(settings):
+        annotations.add_info_v2("etcd-aws-cluster:continuous_backup", f"Warning: {large_database}")
+    if many_log_files := log_files_warning(settings):
+        annotations.add_info_v2("etcd-aws-cluster:max_wals", f"Warning: {many_log_files}")
+    if unusable_suites := cipher_suites_warning(settings):
+        annotations.add_info_v2("etcd-aws-cluster:cipher_suites", f"Warning: {unusable_suites}")
+
+
+def cipher_suites_warning(settings: Settings) -> str | None:
+    """Return a warning if no cipher suite of the user's own list works with the keys of the stack's certificates."""
+    suites = settings.etcd_flag_values.get("cipher-suites")
+    if not suites or not settings.has_signer or "_ECDSA_" in suites:
+        return None
+    return (
+        f"{KEY_PREFIX}etcd_flags has --cipher-suites without an ECDSA suite, but the members' keys are ECDSA, so no "
+        "client can connect with TLS 1.2. Add a suite such as TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256."
     )
 
 

@@ -13,7 +13,8 @@ _USABLE_SHARE = 0.97
 _JOURNAL_MIB = 64
 """ext4 without reserved blocks leaves at least _USABLE_SHARE of a volume, minus its journal. A test checks this."""
 _MIN_LOG_MIB = 512
-_SPARE_LOG_MIB = 3 * 64
+_LOG_FILE_MIB = 64
+_SPARE_LOG_MIB = 3 * _LOG_FILE_MIB
 """Three log files of 64 MB each: the first and the last file are partly used, and etcd preallocates the next."""
 _MAX_REQUEST_BYTES = 1536 * 1024
 """etcd's default."""
@@ -117,8 +118,41 @@ def log_warning(settings: Settings) -> str | None:
     )
 
 
+def log_files_warning(settings: Settings) -> str | None:
+    """Return a warning if the user's own ``--max-wals`` keeps more files of the write-ahead log than fit the volume."""
+    count = whole_number(settings.etcd_flag_values.get("max-wals", ""))
+    if count == 0:
+        return (
+            f"{KEY_PREFIX}etcd_flags has --max-wals=0, so etcd never deletes its write-ahead log, and the volumes of "
+            "all members will fill up at about the same time. Remove the flag (docs/capacity.md#volume)."
+        )
+
+    log_mib = _log_mib(settings)
+    if count is None or log_mib is None:  # the flag is not set, or the volume's size is unknown
+        return None
+    max_count = log_mib // _LOG_FILE_MIB - 1  # etcd preallocates one more file
+    if count <= max_count:
+        return None
+    return (
+        f"{KEY_PREFIX}etcd_flags has --max-wals={count}, so etcd keeps that many files of {_LOG_FILE_MIB} MB in its "
+        f"write-ahead log. But the volume ({KEY_PREFIX}{data_volume_setting(settings)}) has room for only "
+        f"{max_count}, so the volumes of all members can fill up at once. Lower the count, or enlarge the volume."
+    )
+
+
 def _entries_that_fit(settings: Settings) -> int | None:
     """Return how many log entries of the maximum size fit the volume, or None if its size is unknown."""
+    log_mib = _log_mib(settings)
+    if log_mib is None:
+        return None
+
+    entries_mib = log_mib - _SPARE_LOG_MIB  # the log's files are partly empty
+    request_bytes = whole_number(settings.etcd_flag_values.get("max-request-bytes", "")) or _MAX_REQUEST_BYTES
+    return max(1, entries_mib * _MIB // request_bytes)
+
+
+def _log_mib(settings: Settings) -> int | None:
+    """Return the space for etcd's log, or None if the volume's size is unknown."""
     key = data_volume_setting(settings)
     if key is None:
         # Either the group is attached, or the volume is an instance store, which is large enough (at least 59 GB).
@@ -127,10 +161,7 @@ def _entries_that_fit(settings: Settings) -> int | None:
     free_mib = usable_mib(getattr(settings, key)) - _reserved_mib(settings)
     # The log gets its minimum size even on a volume that is too small, because a shorter log would make etcd slow.
     # volume_warning reports such a volume.
-    log_mib = max(free_mib, _MIN_LOG_MIB)
-    entries_mib = log_mib - _SPARE_LOG_MIB  # the log's files are partly empty
-    request_bytes = whole_number(settings.etcd_flag_values.get("max-request-bytes", "")) or _MAX_REQUEST_BYTES
-    return max(1, entries_mib * _MIB // request_bytes)
+    return max(free_mib, _MIN_LOG_MIB)
 
 
 def _reserved_mib(settings: Settings) -> int:

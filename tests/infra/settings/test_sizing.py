@@ -8,11 +8,13 @@ import pytest
 from aws_cdk.assertions import Annotations, Match
 
 from etcd_aws_cdk.settings.model import SettingsError
-from etcd_aws_cdk.settings.sizing import log_warning, retention_warning, usable_mib, volume_warning
+from etcd_aws_cdk.settings.sizing import log_files_warning, log_warning, retention_warning, usable_mib, volume_warning
 from etcd_aws_cdk.user_data.host_files import agent_environment
 from lab.paths import ROOT
 from tests.infra.settings.reading import settings
 from tests.support.templates import make_stack
+
+LOCAL_DISK = {"data_volume": "instance-store", "instance_type": "m7gd.medium"}
 
 
 @pytest.mark.parametrize(
@@ -31,6 +33,27 @@ from tests.support.templates import make_stack
 def test_the_log_fits_into_the_volume_unless_the_user_sets_its_length(given, count):
     assert int(agent_environment(settings(**given), "arm64")["ETCD_SNAPSHOT_COUNT"]) == count
     assert bool(log_warning(settings(**given))) is (count == 100_000)
+
+
+@pytest.mark.parametrize(
+    ("given", "warning"),
+    [
+        ({}, None),
+        ({"etcd_flags": "--max-wals=0"}, "never deletes"),
+        ({"etcd_flags": "--max-wals 0x0"}, "never deletes"),
+        ({"etcd_flags": "--max-wals=0", **LOCAL_DISK}, "never deletes"),
+        ({"etcd_flags": "--max-wals=500", **LOCAL_DISK}, None),
+        ({"etcd_flags": "--max-wals=5", "data_volume": "ebs", "data_volume_gib": 33, "quota_mib": 16384}, None),
+        ({"etcd_flags": "--max-wals=9", "volume_gib": 9}, None),
+        ({"etcd_flags": "--max-wals=10", "volume_gib": 9}, "(etcd:volume_gib) has room for only 9,"),
+    ],
+)
+def test_more_log_files_than_fit_the_volume_get_a_warning(given, warning):
+    message = log_files_warning(settings(**given))
+    if warning is None:
+        assert message is None
+    else:
+        assert warning in message
 
 
 def test_synthesis_warns_of_settings_that_may_fill_the_volume_or_the_database():
