@@ -194,6 +194,9 @@ def _describe(instance: FakeInstance) -> dict[str, Any]:
     return description
 
 
+_TIMES = {"InstanceRefreshes": "StartTime", "Activities": "StartTime", "AutoScalingGroups": "CreatedTime"}
+
+
 class AutoScalingClient(_SinglePageClient):
     """Looks like boto3's client, and calls the simulated Auto Scaling directly."""
 
@@ -209,9 +212,10 @@ class AutoScalingClient(_SinglePageClient):
             except ApiError as error:
                 raise ClientError({"Error": {"Code": error.code, "Message": error.message}}, operation) from error
 
-            for entry in (*response.get("InstanceRefreshes", ()), *response.get("Activities", ())):
-                if "StartTime" in entry:  # boto3 parses times
-                    entry["StartTime"] = datetime.fromtimestamp(entry["StartTime"], UTC)
+            for listing, key in _TIMES.items():  # boto3 parses times
+                for entry in response.get(listing, ()):
+                    if key in entry:
+                        entry[key] = datetime.fromtimestamp(entry[key], UTC)
             return response
 
         return call_operation
