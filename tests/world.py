@@ -116,7 +116,7 @@ class FakeBackups:
         requested_snapshots: The S3 key and the member's endpoint of each snapshot that the controller has requested.
         verification_failures: The errors that the next verifications raise.
         deleted: The versions that are no longer in the bucket.
-        on_stored: Is called with each snapshot that ``take`` has stored.
+        on_stored: Is called with each snapshot that ``take`` or ``add`` has stored.
     """
 
     def __init__(self, store: FakeStore, etcd: FakeEtcd) -> None:
@@ -177,9 +177,14 @@ class FakeBackups:
             raise error
 
         data = next(cluster.data for cluster in self._etcd.clusters if cluster.cluster_id == member.cluster_id)
+        return self.add(key, data)
+
+    def add(self, key: str, data: frozenset[str], *, is_listed: bool = True) -> dict[str, Any]:
+        """Store data as a snapshot with a later time than all others."""
         version = self.put(key, data)
         snapshot = {"key": key, "version": version, "time": as_time(10**9 + self._count_uploads()), "bytes": 1}
-        self.on_stored(snapshot)
+        if is_listed:
+            self.on_stored(snapshot)
         return snapshot
 
     def take_hourly(self, now: float) -> None:

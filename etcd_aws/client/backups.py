@@ -8,6 +8,7 @@ from datetime import datetime
 from typing import Any, Literal, NamedTuple
 
 import boto3.session
+from botocore.exceptions import BotoCoreError
 from rich.filesize import decimal
 
 from etcd_aws_cdk.settings.text import printable
@@ -17,11 +18,15 @@ from etcd_aws_cluster.api.names import backup_name
 from etcd_aws_cluster.api.snapshots import (
     DAILY,
     HOURLY,
+    NULL_VERSION,
     WRITTEN_MEANWHILE,
     NoSuchSnapshotError,
     choose,
+    identity_of,
+    is_overwriting,
     name_of,
     one_per_hour,
+    seconds_of,
 )
 
 from ..clock import SYSTEM_CLOCK, Clock
@@ -49,6 +54,11 @@ class Snapshot(NamedTuple):
     def name(self) -> str:
         """The name that selects exactly this snapshot in ``etcd-aws restore``."""
         return name_of(self.as_payload())
+
+    @property
+    def identity(self) -> str:
+        """The S3 version, or the name if other snapshots can have the same version."""
+        return identity_of(self.as_payload())
 
     def as_payload(self) -> payloads.Snapshot:
         """Return the snapshot as a payload for the backup function."""
@@ -97,10 +107,10 @@ class RestorePoint(NamedTuple):
     def source(self) -> tuple[str, int]:
         """A value for comparing restore points: two restore points with the same source have the same data.
 
-        It consists of the snapshot's S3 version, and the revision up to which later changes are applied (0 for none).
+        It consists of the snapshot's identity, and the revision up to which later changes are applied (0 for none).
         """
         last_applied_revision = self.revision if self.has_changes_to_apply else 0
-        return self.snapshot.version, last_applied_revision
+        return self.snapshot.identity, last_applied_revision
 
 
 class ReplacedData(NamedTuple):
@@ -128,6 +138,17 @@ class ReplacedData(NamedTuple):
         """
         revisions_are_comparable = self.cluster == point.cluster and self.revision > 0  # 0 means unknown
         return revisions_are_comparable and self.revision < point.revision
+
+
+class Listing(NamedTuple):
+    """The snapshots that are kept, the newest first.
+
+    Attributes:
+        omitted: How many older snapshots did not fit into the function's response.
+    """
+
+    snapshots: Sequence[payloads.ListedSnapshot]
+    omitted: int
 
 
 class BackupClient:
@@ -183,15 +204,33 @@ class BackupClient:
         """Return the snapshots that are kept, the newest first."""
         return [_snapshot(entry) for entry in self._call(operations.ListSnapshots())]
 
-    def list_with_origins(self) -> Sequence[payloads.ListedSnapshot]:
+    def list_with_origins(self) -> Listing:
         """Return the snapshots that are kept, the newest first, each with the import or other cluster that it is from.
 
         That origin is empty for the cluster's own snapshots, and None if the function does not report it.
         """
         listed = self._call(operations.ListWithOrigins())
-        return [
+        snapshots = [
             payloads.ListedSnapshot(**_snapshot(entry).as_payload(), origin=entry.get("origin")) for entry in listed
         ]
+        omitted = listed[-1].get("omitted", 0) if listed else 0
+        return Listing(snapshots, omitted)
+
+    def is_overwriting(self) -> bool:
+        """Whether the bucket stored its newest snapshot without versioning, so that the next will overwrite one too."""
+        return is_overwriting(self._call(operations.ListSnapshots()))
+
+    def is_overwritten(self, snapshot: Snapshot) -> bool:
+        """Whether a listed snapshot with the version ``null`` is known to be gone."""
+        if snapshot.version != NULL_VERSION:
+            return False
+        try:
+            self.find({"key": snapshot.key, "until": seconds_of(snapshot.as_payload())})
+        except FunctionFailedError as error:
+            return error.error_type == NoSuchSnapshotError.__name__
+        except (CommandError, BotoCoreError):  # a check that cannot run blocks nothing
+            return False
+        return False
 
     def has_restoring_controller(self) -> bool | None:
         """Whether this function's release has a controller that carries out restores. None without any snapshot.
@@ -284,6 +323,13 @@ class BackupClient:
                 f"the stack of {self._cluster} is too old to import or export snapshots. Deploy the current release"
             )
         return str(response["bucket"])
+
+    def bucket_for_messages(self) -> str:
+        """Return the bucket's name, or a placeholder if the function does not report it."""
+        try:
+            return self.bucket()
+        except (CommandError, BotoCoreError):
+            return "BUCKET"
 
     def assembled(self, point: RestorePoint) -> Snapshot:
         """Return one snapshot with all of a restore point's data. If necessary, have the backup function build it."""

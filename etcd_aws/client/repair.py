@@ -7,8 +7,10 @@ from typing import Any, cast
 
 import boto3.session
 
+from etcd_aws_cluster.api import payloads
 from etcd_aws_cluster.api.names import repair_name
 from etcd_aws_cluster.api.payloads import KeyNames, RepairSteps
+from etcd_aws_cluster.api.snapshots import MANUAL, NULL_VERSION, name_of
 
 from ..clock import SYSTEM_CLOCK, Clock
 from ..console import Consent, say
@@ -87,6 +89,16 @@ class RepairClient:
     def announcement(self) -> str:
         """The first words of the command's plan. The caller continues with a verb, such as "writes 5 keys"."""
         return "This stores a snapshot, and then" if self._stores_snapshot else "Without storing a snapshot, this"
+
+    def require_snapshot_is_kept(self, source: payloads.Snapshot) -> None:
+        """Raise an error if ``store_snapshot`` would overwrite the snapshot from which the repair reads."""
+        if not self._stores_snapshot or (source["key"], source["version"]) != (MANUAL, NULL_VERSION):
+            return
+        if BackupClient(self.session, self.cluster, self.clock).is_overwriting():
+            raise CommandError(
+                f"nothing was changed, because the snapshot before this repair would overwrite {name_of(source)}: the "
+                "bucket's versioning is not enabled. To continue without a new snapshot, add --without-snapshot"
+            )
 
     def store_snapshot(self) -> Snapshot | None:
         """Store and return a snapshot with which the repair can be undone, unless the operator has opted out.

@@ -29,6 +29,7 @@ from etcd_aws_cluster.api.snapshots import (
     IMPORTED,
     IMPORTED_FROM,
     MANUAL,
+    NULL_VERSION,
     OWNER,
     UPLOAD,
     NoSuchSnapshotError,
@@ -61,6 +62,7 @@ A rejected import cannot be deleted from the bucket, so it needs a key that no r
 _REGULAR_BACKUP_KINDS = frozenset({HOURLY, DAILY, MANUAL, FINAL})
 _MAX_COMPARED_VERSIONS = 10
 """How many versions of each kind are read to find out whether several clusters share a bucket."""
+_CONCURRENT_WRITE = "nothing was changed, because another command was storing a snapshot at the same time. Try again"
 _SNAPSHOT_CONTENTS = (
     "The snapshot has keys, leases and users, but no keys of etcd's v2 API, and no writes from after it was taken."
 )
@@ -152,9 +154,11 @@ class Transfers:
             head = self._s3.head_object(**source)
             # Name the version only if it is no longer the newest. That needs s3:GetObjectVersion, which a role that
             # only imports files may lack.
-            if head["VersionId"] != staged.version:
+            if _own_snapshot(staged.key, head).version != staged.version:
                 source["VersionId"] = staged.version
                 head = self._s3.head_object(**source)
+            if _own_snapshot(staged.key, head) != staged:  # without versioning, the version is the same
+                raise CommandError(_CONCURRENT_WRITE)
 
             # The copy must fail if another command overwrites the temporary key in the meantime.
             extra = _copy_arguments(head["Metadata"]) | {"CopySourceIfMatch": head["ETag"]}
@@ -193,9 +197,7 @@ class Transfers:
         """
         snapshot = self._newest_copy(bucket, key, identity)
         if snapshot is None:
-            raise CommandError(
-                "nothing was changed, because another command was storing a snapshot at the same time. Try again"
-            )
+            raise CommandError(_CONCURRENT_WRITE)
         return snapshot
 
     def _newest_copy(self, bucket: str, key: str, identity: str) -> Snapshot | None:
@@ -204,7 +206,7 @@ class Transfers:
         ``identity`` is a hash that identifies the source. Each copy stores that hash in its metadata, under ``UPLOAD``.
         """
         head = self._s3.head_object(Bucket=bucket, Key=key)
-        return _snapshot(key, head) if head["Metadata"].get(UPLOAD) == identity else None
+        return _own_snapshot(key, head) if head["Metadata"].get(UPLOAD) == identity else None
 
     def _from_file(self, path: Path, selection: Selection, open_files: ExitStack) -> _Source:
         """Return the source for a local file. The file, or its converted copy, stays open in ``open_files``."""
@@ -368,6 +370,11 @@ class Transfers:
 
 def _snapshot(key: str, head: Mapping[str, Any]) -> Snapshot:
     return Snapshot(_as_time(head["LastModified"]), key, head.get("VersionId", ""), head["ContentLength"])
+
+
+def _own_snapshot(key: str, head: Mapping[str, Any]) -> Snapshot:
+    """Return an object of the cluster's bucket. The hosts need a version, also if the bucket reports none."""
+    return _snapshot(key, {"VersionId": NULL_VERSION, **head})
 
 
 def _version_of(snapshot: Snapshot) -> dict[str, str]:

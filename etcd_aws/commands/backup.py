@@ -10,12 +10,13 @@ from pathlib import Path
 from boto3.session import Session
 
 from etcd_aws_cluster.api.payloads import ListedSnapshot
-from etcd_aws_cluster.api.snapshots import REPLACED
+from etcd_aws_cluster.api.snapshots import NULL_VERSION, REPLACED, is_overwriting
 
 from ..client.backups import BackupClient, NotRunningError, Snapshot, as_table
 from ..client.transfer import Transfers
 from ..console import say
 from ..errors import CommandError
+from ..messages.versioning import versioning_warning
 from ..subcommand import AT, CLUSTER, OUTPUT, command, option, switch
 from ..times import describe_selection, read_selection, show_time
 
@@ -36,8 +37,7 @@ def backup(session: Session, options: Namespace) -> None:
         raise CommandError("--at needs --out, because it selects the snapshot to download")
 
     if options.list:
-        snapshots = backups.list_with_origins()
-        say(json.dumps(snapshots) if options.output == "json" else as_table(snapshots))
+        _list(backups, as_json=options.output == "json")
         return
 
     snapshot = _export(session, options) if options.out else _take(backups)
@@ -45,8 +45,24 @@ def backup(session: Session, options: Namespace) -> None:
     say(json.dumps([snapshot.as_payload()]) if options.output == "json" else as_table([row]))
 
 
+def _list(backups: BackupClient, *, as_json: bool) -> None:
+    """Print the snapshots, and warn if the list is cut or the bucket overwrites them."""
+    snapshots, omitted = backups.list_with_origins()
+    say(json.dumps(snapshots) if as_json else as_table(snapshots))
+
+    if omitted:
+        say(
+            f"The list is cut, because it is too long for Lambda: {omitted:,} older objects are missing. You can still "
+            "restore them by name, as KEY@TIME or KEY@VERSION. To find a name: "
+            f"aws s3api list-object-versions --bucket {backups.bucket_for_messages()} --prefix KEY",
+            file=sys.stderr,
+        )
+    if is_overwriting(snapshots):
+        say(versioning_warning(backups.bucket_for_messages()), file=sys.stderr)
+
+
 def _take(backups: BackupClient) -> Snapshot:
-    """Take a snapshot, and warn if the members have different data."""
+    """Take a snapshot, and warn if the members have different data or the bucket overwrites snapshots."""
     snapshot = backups.take()
     if snapshot.key == REPLACED:  # the backup function uses this key instead of manual.db if the members' data differs
         say(
@@ -55,6 +71,8 @@ def _take(backups: BackupClient) -> Snapshot:
             "For the remedy: etcd-aws explain Corrupt",
             file=sys.stderr,
         )
+    if snapshot.version == NULL_VERSION:
+        say(versioning_warning(backups.bucket_for_messages()), file=sys.stderr)
     return snapshot
 
 

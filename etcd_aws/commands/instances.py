@@ -24,6 +24,7 @@ from ..clock import Clock
 from ..console import Consent, say
 from ..errors import CommandError, InconclusiveError, TentativeError
 from ..messages.restart_notice import restart_notice
+from ..messages.versioning import versioning_warning_of
 from ..subcommand import CLUSTER, YES, command, option
 from ..times import to_minute
 
@@ -33,6 +34,9 @@ def stop(session: Session, options: Namespace) -> None:
     cluster = _Cluster(session, options.cluster, options.clock)
     size = cluster.group["DesiredCapacity"]
     has_discard_request = cluster.status.is_discarding
+    versioning_warning = versioning_warning_of(cluster.status)
+    if versioning_warning:
+        say(versioning_warning)
 
     if size:  # at size 0, a stop is already done or in progress, and the command only waits for it
         _refuse_unsafe_stop(cluster)
@@ -66,6 +70,8 @@ def stop(session: Session, options: Namespace) -> None:
     say(_describe_stop(status))
     if status.skipped_checks:
         say(f"Skipped checks: {status.skipped_checks}")
+    if not versioning_warning and (late_warning := versioning_warning_of(status)):
+        say(late_warning)  # the final snapshot is the first without versioning
     say(f"To start it: {how_to_start}")
 
 

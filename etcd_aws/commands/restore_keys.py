@@ -185,6 +185,8 @@ def _restore(
         say("This was a dry run. Nothing was changed.")
         return
 
+    if "snapshot" in keys:
+        repair.require_snapshot_is_kept(keys["snapshot"])
     repair.consent.agree()
     repair.store_snapshot()
     _write_until_interrupted(_Writer(repair, keys, lost))

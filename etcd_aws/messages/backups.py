@@ -9,12 +9,13 @@ from rich.text import Text
 
 from ..client.status import Status
 from ..times import between, to_minute
+from .versioning import versioning_warning_of
 
 _MAX_FAILED_OBJECTS = 5
 
 
 def describe_last_backup(status: Status) -> Iterator[Text]:
-    """Yield the time and the size of the newest snapshot."""
+    """Yield the time and the size of the newest snapshot, and a warning if the bucket overwrites snapshots."""
     backup = status.backup
     if not backup:
         return
@@ -30,6 +31,9 @@ def describe_last_backup(status: Status) -> Iterator[Text]:
         yield Text(line)
     else:
         yield Text("Last backup: none yet")
+
+    if warning := versioning_warning_of(status):
+        yield Text(warning, style="yellow")
 
 
 def describe_continuous_backup(status: Status) -> Iterator[Text]:

@@ -39,12 +39,16 @@ class FakeBuckets:
         objects: The versions in each bucket, the oldest first.
         versioning: The status of each bucket's versioning: by default "Enabled", or "Suspended", or None if the bucket
             has never had versioning.
+        page_size: How many versions a paginator returns at once.
+        listed_pages: How many pages of versions the paginators have returned.
     """
 
     def __init__(self, clock):
         self._clock = clock
         self.objects: dict[str, list[StoredObject]] = defaultdict(list)
         self.versioning: dict[str, str | None] = defaultdict(lambda: "Enabled")
+        self.page_size = 1000
+        self.listed_pages = 0
         self._uploads = Counter[str]()
 
     def create_bucket(self, **request):
@@ -134,7 +138,15 @@ class FakeBuckets:
         }
 
     def get_paginator(self, call):
+        if call == "list_object_versions":
+            return SimpleNamespace(paginate=self._pages_of_versions)
         return SimpleNamespace(paginate=lambda **request: [getattr(self, call)(**request)])
+
+    def _pages_of_versions(self, **request):
+        versions = self.list_object_versions(**request).get("Versions", [])
+        for start in range(0, len(versions) or 1, self.page_size):
+            self.listed_pages += 1
+            yield {"Versions": versions[start : start + self.page_size]}
 
     def _matching(self, request):
         """Return the versions with a prefix in S3's order: by key, and the newest version of a key first."""

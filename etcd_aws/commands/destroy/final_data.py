@@ -16,9 +16,9 @@ from boto3.session import Session
 from botocore.exceptions import BotoCoreError, ClientError
 
 from etcd_aws_cluster.api.names import TERMINATE_HOOK
-from etcd_aws_cluster.api.snapshots import REPLACED
+from etcd_aws_cluster.api.snapshots import NULL_VERSION, REPLACED, seconds_of
 from etcd_aws_cluster.core.observation.group_check import find_hook, parse_hooks
-from etcd_aws_cluster.core.stored.record import ClusterRecord
+from etcd_aws_cluster.core.stored.record import ClusterRecord, Restore
 from etcd_aws_cluster.core.stored.stage import has_cluster, is_retired
 
 from ...client.backups import BackupClient, ReplacedData, RestorePoint
@@ -197,10 +197,7 @@ class FinalData:
 
     def restore_instructions(self, snapshot: str) -> str:
         """Return the steps that bring the data back after the stack is deleted."""
-        try:
-            bucket = self._backups.bucket()
-        except (CommandError, BotoCoreError):
-            bucket = "BUCKET"
+        bucket = self._backups.bucket_for_messages()
         return (
             "To restore the data later:\n"
             f'  1. Add "etcd:backup_bucket": "{bucket}" to the settings, remove etcd:backup_copy and '
@@ -367,13 +364,26 @@ class FinalData:
         # Without a restore, the snapshot that the next cluster would start from is the final snapshot.
         if record.next_snapshot is None:
             return None
-        key = record.next_snapshot.key
-        version = record.next_snapshot.version
+        return self._name_of(record.next_snapshot)
+
+    def _name_of(self, final: Restore) -> str | None:
+        """Return the name of the record's snapshot, or None if another snapshot has overwritten it."""
         with suppress(CommandError):
+            if final.version == NULL_VERSION:
+                return self._name_of_null_version(final)
             for snapshot in self._backups.list():
-                if snapshot.version == version:
+                if (snapshot.key, snapshot.version) == (final.key, final.version):
                     return snapshot.name
-        return f"{key}@{version}"  # restore accepts this form too, if the snapshot's usual name is unknown
+        return f"{final.key}@{final.version}"  # restore accepts this form too, if the usual name is unknown
+
+    def _name_of_null_version(self, final: Restore) -> str | None:
+        # The record has no time of its snapshot. But only somebody else can have stored a newer one since the stop.
+        point = self._backups.find({"key": final.key, "version": final.version})
+        is_newer_than_request = seconds_of(point.snapshot.as_payload()) > final.requested_at
+        if point.origin and is_newer_than_request:
+            self._say(f"Warning: the final snapshot is lost. {point.name}, from {point.origin}, has overwritten it.")
+            return None
+        return point.name
 
     def _can_read_record(self) -> bool:
         try:

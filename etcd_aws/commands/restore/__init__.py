@@ -4,10 +4,11 @@ from argparse import Namespace
 
 from boto3.session import Session
 
+from etcd_aws_cluster.api.snapshots import LATEST
+
 from ... import subcommand
 from ...errors import CommandError
 from ...subcommand import AT, CLUSTER, FORCE, YES, option, switch
-from .choice import LATEST
 
 
 @subcommand.command(

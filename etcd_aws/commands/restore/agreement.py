@@ -11,6 +11,7 @@ from rich.filesize import decimal
 from etcd_aws_cluster.api.clients import ROOT
 from etcd_aws_cluster.api.payloads import Inspection, SnapshotUsers
 from etcd_aws_cluster.api.restore import AcceptedLoss
+from etcd_aws_cluster.api.snapshots import ASSEMBLED, LATEST
 from etcd_aws_cluster.core.stored.record import ClusterRecord
 from etcd_aws_cluster.core.stored.stage import has_cluster, is_forming
 
@@ -21,7 +22,6 @@ from ...console import Consent
 from ...errors import CommandError
 from ...messages.unfenced_snapshot import UnfencedSnapshot
 from ...times import show_time
-from .choice import LATEST
 from .target import Target
 
 _MAX_NAMED_USERS = 20
@@ -140,6 +140,14 @@ class Negotiation:
         if self._restart_notice:
             self._say(self._restart_notice)
         self._ask(point, inspection)
+
+        # The verification and the prompts may have taken a long time.
+        is_stored_by_this_command = point.is_survivor or snapshot.key == ASSEMBLED
+        if not is_stored_by_this_command and self._backups.is_overwritten(snapshot):
+            raise CommandError(
+                f"nothing was changed, because {snapshot.name} has been overwritten or deleted meanwhile. "
+                f"To see the remaining snapshots: etcd-aws backup {self._target.name} --list"
+            )
 
         if point.pending_import:
             snapshot = self._transfers.keep(snapshot)

@@ -5,17 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
-from ...client.backups import SCHEDULED, RestorePoint
+from etcd_aws_cluster.api.snapshots import LATEST, NULL_VERSION
 
-LATEST = "latest"
-"""Stands for the restore point if the operator names none."""
+from ...client.backups import SCHEDULED, RestorePoint
 
 
 class PreviousRestore(NamedTuple):
     """A restore that is still running, or that has completed within the last hour.
 
     Attributes:
-        source: The restored snapshot's version, and the revision up to which changes were added (0 for none).
+        source: The restored snapshot's identity, and the revision up to which changes were added (0 for none).
         data_time: The time of the restored data. Empty if an early release requested the restore.
         requested_at: Epoch seconds.
     """
@@ -38,7 +37,7 @@ def is_same_restore(
     """
     if typed == running.typed_point and not is_import:
         return True
-    return find_point().source == running.source
+    return _has_same_data(running, find_point())
 
 
 def is_repetition(completed: PreviousRestore, typed: str, point: RestorePoint) -> bool:
@@ -50,12 +49,24 @@ def is_repetition(completed: PreviousRestore, typed: str, point: RestorePoint) -
     """
     if not point.live_cluster_has_quorum:
         return False  # the restored cluster is down, so the same restore is useful again
-    if point.source == completed.source:
+    if _has_same_data(completed, point):
+        return True
+
+    # Without versioning, the schedule overwrites the restored snapshot. The same time then selects an older one.
+    restored_identity, _restored_revision = completed.source
+    may_be_overwritten = restored_identity.partition("@")[0] in SCHEDULED
+    if may_be_overwritten and typed == completed.typed_point and point.time < completed.data_time:
         return True
 
     # "latest" selects newer data after every automatic backup, but typing it again is still a repetition. That data is
     # either a scheduled snapshot, or the restored snapshot with further changes from continuous backup.
-    restored_version, _restored_revision = completed.source
-    is_automatic_backup = point.snapshot.key in SCHEDULED or point.snapshot.version == restored_version
+    is_automatic_backup = point.snapshot.key in SCHEDULED or point.snapshot.identity == restored_identity
     is_latest_again = typed == LATEST and completed.typed_point == LATEST
     return is_latest_again and is_automatic_backup
+
+
+def _has_same_data(previous: PreviousRestore, point: RestorePoint) -> bool:
+    previous_identity, _previous_revision = previous.source
+    if previous_identity == NULL_VERSION:  # commands up to 0.7.0 store only the version, which identifies nothing
+        return point.snapshot.version == NULL_VERSION and point.time == previous.data_time
+    return point.source == previous.source

@@ -12,7 +12,7 @@ from botocore.exceptions import BotoCoreError
 from etcd_aws_cluster.api.group_problems import Operation
 from etcd_aws_cluster.api.parameters import Parameter
 from etcd_aws_cluster.api.payloads import Selection
-from etcd_aws_cluster.api.snapshots import NoSuchSnapshotError
+from etcd_aws_cluster.api.snapshots import LATEST, NoSuchSnapshotError
 from etcd_aws_cluster.api.stage import StopObstacle
 from etcd_aws_cluster.core.stored.record import ClusterRecord
 
@@ -30,15 +30,17 @@ from ...times import describe_selection, read_selection
 from .agreement import Negotiation
 from .by_controller import ControllerRestore
 from .by_resizing import ResizingRestore
-from .choice import LATEST, is_repetition, is_same_restore
+from .choice import is_repetition, is_same_restore
 from .obstacles import check_group
 from .old_instances import describe_split_brain, describe_waits
 from .target import Target
+from .versioning import check_versioning, has_running_member
 
 _MAX_TYPED_CHARS = 500
 _FORCE_WARNING = """--force accepts all of these risks at once. To decide on each one, run the command without --yes.
   The instances are terminated even if the final snapshot fails, misses a member, or does not block writes.
   The snapshot is restored even if it is unverified, may be corrupt, or gives the cluster a known problem.
+  In a bucket without versioning, the restore begins even if a scheduled snapshot could overwrite the chosen one.
   The restore begins even if new instances may be unable to launch, or to read the snapshot."""
 
 
@@ -64,6 +66,7 @@ class RestoreCommand:
     ) -> None:
         self._session = session
         self._target = Target(session, cluster, say, clock)
+        self._backups = BackupClient(session, cluster, clock)
         self._clock = clock
         self._consent = Consent(cluster, ask=ask, force=force, force_warning=_FORCE_WARNING)
         self._may_repeat = ask or again  # a script repeats a completed restore only with --again
@@ -110,6 +113,8 @@ class RestoreCommand:
         operation = Operation.RESTORE_BY_CONTROLLER if is_by_controller else Operation.RESTORE_BY_RESIZING
         if status:
             require_hooks(status, operation)
+        is_running = has_running_member(status, record)
+        check_versioning(self._target, self._backups, self._consent, find_point(), has_running_member=is_running)
         check_group(self._target, self._consent, status, find_point(), is_by_controller=is_by_controller)
         for line in describe_waits(self._target.group(), status, is_by_controller=is_by_controller):
             self._say(line)
@@ -171,8 +176,7 @@ class RestoreCommand:
                 "restore by resizing the group, which loses any writes that follow the final snapshot",
                 "To restore by resizing the group, and lose writes after the final snapshot, add --force",
             )
-        backups = BackupClient(self._session, self._target.name, self._clock)
-        return ResizingRestore(self._target, backups, status), record
+        return ResizingRestore(self._target, self._backups, status), record
 
     def _controller_can_restore(self, status: Status | None) -> bool:
         """Whether the stack's release has a controller that carries out restores."""
@@ -180,7 +184,7 @@ class RestoreCommand:
             return status.controller_can_restore
 
         # The backup function is better evidence than the setup report, which would outlast a rollback of the stack.
-        by_backup_function = BackupClient(self._session, self._target.name, self._clock).has_restoring_controller()
+        by_backup_function = self._backups.has_restoring_controller()
         if by_backup_function is not None:
             return by_backup_function
         return read_parameter(self._target.ssm, Parameter.SETUP.of(self._target.name)) is not None
@@ -210,9 +214,8 @@ class RestoreCommand:
         if source:
             return Transfers(self._session, self._target.name, self._clock).import_from(source, selection)
 
-        backups = BackupClient(self._session, self._target.name, self._clock)
         try:
-            return backups.find(selection)
+            return self._backups.find(selection)
         except FunctionFailedError as error:
             has_lost_quorum = status is not None and status.has_lost_quorum
             wants_latest = not selection
@@ -221,7 +224,7 @@ class RestoreCommand:
                 raise
 
         self._say("There is no backup yet, so only a surviving member can have the data.")
-        survivor = backups.take_final().snapshot
+        survivor = self._backups.take_final().snapshot
         return RestorePoint(survivor, survivor.time, live_cluster_has_quorum=False, is_survivor=True)
 
     def _report_success(self, status: Status | None, began: float) -> None:

@@ -34,9 +34,11 @@ class ListedSnapshot(Snapshot):
 
     Attributes:
         origin: Where the snapshot came from. Empty if it is the cluster's own, and None if the origin was not read.
+        omitted: In the last entry of a list that was cut: how many snapshots did not fit into the response.
     """
 
     origin: str | None
+    omitted: NotRequired[int]
 
 
 class TakenSnapshot(TypedDict, total=False):
@@ -286,12 +288,17 @@ class GroupProblemRow(TypedDict):
 
 
 class BackupReport(TypedDict):
-    """The newest snapshot, and the time of the oldest."""
+    """The newest snapshot, and the time of the oldest.
+
+    Attributes:
+        bucket_without_versioning: The bucket's name. Present only while its newest snapshot has the version ``null``.
+    """
 
     time: str | None
     bytes: int | None
     unchanged_until: NotRequired[str | None]
     oldest: NotRequired[str | None]
+    bucket_without_versioning: NotRequired[str]
     error: str
 
 

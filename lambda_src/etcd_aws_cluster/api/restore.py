@@ -61,8 +61,8 @@ class RestoreRequest:
         saw_quorum: Whether the cluster had a quorum when the operator was asked. True also if that is unknown.
         saw_revision: Without a quorum, the newest revision of a surviving member at that time; 0 if it is unknown.
         takes_over: The snapshot's etcd users that declared clients replace.
-        typed: The restore point as the operator typed it. Only the command reads it.
-        source: The version of the restore point's snapshot, and the revision up to which changes were applied (0 if
+        typed: The restore point as the operator typed it. The controller does not read it.
+        source: The identity of the restore point's snapshot, and the revision up to which changes were applied (0 if
             none were). Only the command reads it.
         data_time: The time of the restored data, in ISO 8601. Only the command reads it.
         previous_version: The version of the parameter that this request is to follow, or 0 if it does not exist yet.

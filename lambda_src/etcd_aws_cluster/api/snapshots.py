@@ -30,6 +30,15 @@ UPLOAD = "upload-id"
 ASSEMBLED = "assembled.db"
 """Made for one restore: a snapshot with changes, or an import that is not yet accepted. It is never listed."""
 
+LISTED_KINDS = (HOURLY, DAILY, MANUAL, FINAL, REPLACED, IMPORTED)
+"""The keys that this project stores snapshots under. An operator's upload can have any other key."""
+
+NULL_VERSION = "null"
+"""The version of each object that S3 stores while versioning is not enabled. The key's next object overwrites it."""
+
+LATEST = "latest"
+"""Stands for the restore point if the operator names none."""
+
 KEPT_DAYS = {HOURLY: 2, DAILY: 35, MANUAL: 35, REPLACED: 35, FINAL: 35, ASSEMBLED: 35, IMPORTED: 35}
 """Days for which a snapshot is kept after the next one of its kind. The newest one never expires."""
 
@@ -47,6 +56,22 @@ class NoSuchSnapshotError(LookupError):
 def name_of(snapshot: Snapshot) -> str:
     """Return the name that selects exactly this snapshot in ``etcd-aws restore``."""
     return f"{snapshot['key']}@{snapshot['time']}"
+
+
+def identity_of(snapshot: Snapshot) -> str:
+    """Return a string that no other snapshot has: the S3 version, or the name if that version is ``null``."""
+    if snapshot["version"] == NULL_VERSION:
+        return name_of(snapshot)
+    return snapshot["version"]
+
+
+def is_overwriting(snapshots: Sequence[Snapshot]) -> bool:
+    """Whether a bucket stored its newest snapshot without versioning. No role may read the bucket's configuration.
+
+    Args:
+        snapshots: Sorted newest first.
+    """
+    return bool(snapshots) and snapshots[0]["version"] == NULL_VERSION
 
 
 def name_by_time_or_version(key: str, version: str, stored_at: int) -> str:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from ..api.parameters import Parameter, description_of, overwrite, read_discard, read_pause, timed_request
 from ..api.payloads import SetupReport, Snapshot
 from ..api.restore import RestoreRequest, request_time
+from ..api.snapshots import identity_of
 from ..core.errors import AwsError, RecordError
 from ..core.facts.stall import Stall
 from ..core.stored.record import (
@@ -239,8 +240,8 @@ class SsmRecordStore:
         """Store which snapshot is the newest, for the Lambda functions that have no permission to read snapshots."""
         self._overwrite(Parameter.LAST_BACKUP, json.dumps({**snapshot, "metadata": metadata}))
 
-    def last_backup_metadata(self, version: str) -> Mapping[str, str] | None:
-        """Return the metadata that ``write_last_backup`` stored last, if it belongs to this version of a snapshot.
+    def last_backup_metadata(self, snapshot: Snapshot) -> Mapping[str, str] | None:
+        """Return the metadata that ``write_last_backup`` stored last, if it belongs to this snapshot.
 
         Releases up to 0.6.0 store none.
         """
@@ -249,7 +250,7 @@ class SsmRecordStore:
             return None
         with suppress(ValueError, TypeError, KeyError, AttributeError, RecursionError):
             document = json.loads(parameter["Value"])
-            if document["version"] == version:
+            if identity_of(document) == identity_of(snapshot):
                 return {name: str(value) for name, value in document["metadata"].items()}
         return None
 

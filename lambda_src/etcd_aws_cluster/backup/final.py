@@ -6,7 +6,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 
-from ..api.restore import Phase
+from ..api.restore import Phase, RestoreRequest
+from ..api.snapshots import LATEST
 from ..core.errors import AwsError
 from ..core.ports import RecordStore
 from ..core.rules.final_snapshot import with_unfinished_verification
@@ -74,9 +75,22 @@ def _with_request_checked(report: FinalSnapshot, stored: Stored, exists: Exists)
     progress = stored.record.restore_progress if stored.record else None
     if request is None or progress is None or (progress.id, progress.phase) != (request.id, Phase.SAVING):
         return report
+    if _has_overwritten_requested(report, request):
+        return replace(report, is_requested_missing=True)
 
     try:
         return replace(report, is_requested_missing=not exists(request.key, request.version))
     except AwsError as error:  # a check that cannot run blocks nothing
         logger.warning("cannot check that the snapshot to restore exists", extra={"error": str(error)})
         return report
+
+
+def _has_overwritten_requested(report: FinalSnapshot, request: RestoreRequest) -> bool:
+    """Whether the final snapshot has taken the place of the snapshot to restore, as it can without versioning.
+
+    The command refuses such a restore, unless it is an earlier release or versioning was suspended only just now.
+    """
+    if request.typed == LATEST:  # the operator wants a surviving member's data, which the final snapshot has too
+        return False
+    final_key = report.key or report.unverified_key
+    return (final_key, report.version) == (request.key, request.version)

@@ -1,32 +1,80 @@
-"""Lists a bucket's snapshots with their origins. S3 has the origin only in each object's metadata."""
+"""Lists a bucket's snapshots with their origins, and cuts the list so that it fits into a response of Lambda."""
 
 from __future__ import annotations
 
 import itertools
+import json
 import time
 from collections import defaultdict
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from typing import TypeVar
 
 from ..api.payloads import ListedSnapshot, Snapshot
-from ..api.snapshots import HOURLY, hour_of, one_per_hour
+from ..api.snapshots import HOURLY, LISTED_KINDS, hour_of, one_per_hour
 from ..buckets.snapshots import ALL_LISTED_S, SnapshotBucket, as_time
 from ..core.errors import ClusterError
 
 _MAX_PARALLEL_READS = 10  # boto3's connection pool
 _READ_TIMEOUT_S = 60
 """A bucket without lifecycle rules may hold years of snapshots. The origins of the oldest ones then stay unknown."""
+_MAX_RESPONSE_BYTES = 5_000_000
+"""Lambda fails a response above 6 MB: https://docs.aws.amazon.com/lambda/latest/dg/gettingstarted-limits.html"""
+
+_Entry = TypeVar("_Entry", bound=Snapshot)
 
 
 def list_with_origins(backups: SnapshotBucket) -> Sequence[ListedSnapshot]:
     """Return the snapshots, the newest first, each with its *origin*: a description of where it comes from.
 
     The origin is empty for the cluster's own snapshots, and None if it was not read. The key HOURLY can get a snapshot
-    every minute, so of its old snapshots, only one per hour and origin is listed.
+    every minute, so of its old snapshots, only one per hour and origin is listed. If the list is cut, its last entry
+    has the number of snapshots that are ``omitted``.
     """
     snapshots = backups.list()
+    # Do not read the origins of objects that will not be listed. Only the origins show which of our kinds will be.
+    kinds, other_objects = _split_by_kind(snapshots)
+    listable_objects = cut_to_fit(other_objects)
+    origins = _read_origins(backups, [*kinds, *listable_objects])
 
+    listed = [ListedSnapshot(**snapshot, origin=origins.get(_identity(snapshot))) for snapshot in snapshots]
+    cutoff = as_time(time.time() - ALL_LISTED_S)
+    recent = [snapshot for snapshot in listed if snapshot["time"] > cutoff]
+    old = [snapshot for snapshot in listed if snapshot["time"] <= cutoff]
+    complete_list = recent + one_per_hour(old)
+
+    response = cut_to_fit(complete_list)
+    if omitted := len(complete_list) - len(response):
+        response[-1]["omitted"] = omitted
+    return response
+
+
+def cut_to_fit(snapshots: Sequence[_Entry]) -> list[_Entry]:
+    """Leave out the oldest snapshots until the list fits into a response. The list has the newest first.
+
+    Our kinds of snapshots and the objects under other keys are taken in turn, so that neither crowds out the other.
+    """
+    in_turn = itertools.chain.from_iterable(itertools.zip_longest(*_split_by_kind(snapshots)))
+    kept = set()
+    response_bytes = 0
+    for snapshot in filter(None, in_turn):
+        response_bytes += len(json.dumps(snapshot)) + len(", ")
+        if response_bytes > _MAX_RESPONSE_BYTES:
+            break
+        kept.add(_identity(snapshot))
+    return [snapshot for snapshot in snapshots if _identity(snapshot) in kept]
+
+
+def _split_by_kind(snapshots: Sequence[_Entry]) -> tuple[list[_Entry], list[_Entry]]:
+    """Return the snapshots under this project's keys, and those under other keys."""
+    kinds = [snapshot for snapshot in snapshots if snapshot["key"] in LISTED_KINDS]
+    other_objects = [snapshot for snapshot in snapshots if snapshot["key"] not in LISTED_KINDS]
+    return kinds, other_objects
+
+
+def _read_origins(backups: SnapshotBucket, snapshots: Sequence[Snapshot]) -> dict[tuple[str, str], str]:
+    """Read the origins in this order until the timeout. S3 has an origin only in the object's metadata."""
     # Reading an origin costs a request. To save requests, group the snapshots under the key HOURLY by hour, and stop
     # reading a group at the first snapshot that is this cluster's own. Every other snapshot forms its own group.
     groups: dict[tuple[str, str], list[Snapshot]] = defaultdict(list)
@@ -37,13 +85,7 @@ def list_with_origins(backups: SnapshotBucket) -> Sequence[ListedSnapshot]:
     read_origins = partial(_origins_up_to_own, backups, time.monotonic() + _READ_TIMEOUT_S)
     with ThreadPoolExecutor(_MAX_PARALLEL_READS) as pool:
         origins_of_groups = pool.map(read_origins, groups.values())
-        origins = dict(itertools.chain.from_iterable(origins_of_groups))
-    listed = [ListedSnapshot(**snapshot, origin=origins.get(_identity(snapshot))) for snapshot in snapshots]
-
-    cutoff = as_time(time.time() - ALL_LISTED_S)
-    recent = [snapshot for snapshot in listed if snapshot["time"] > cutoff]
-    old = [snapshot for snapshot in listed if snapshot["time"] <= cutoff]
-    return recent + one_per_hour(old)
+        return dict(itertools.chain.from_iterable(origins_of_groups))
 
 
 def _origins_up_to_own(
@@ -69,5 +111,5 @@ def _origins_up_to_own(
 
 
 def _identity(snapshot: Snapshot) -> tuple[str, str]:
-    """Identify a snapshot. The version is not enough: it is "null" for all objects that predate versioning."""
+    """Identify a snapshot within one listing. Each key can have the version "null"."""
     return snapshot["key"], snapshot["version"]

@@ -12,6 +12,7 @@ from ..api.payloads import Inspection, RestorePointReport, Search, Selection, Sn
 from ..api.snapshots import IMPORTED_FROM, OWNER, name_of
 from ..buckets.snapshots import thinned
 from ..core.errors import AwsError, SnapshotError
+from .listing import cut_to_fit
 from .snapshot_users import describe_users
 from .trial_restore import CannotRunError
 
@@ -32,7 +33,7 @@ class Restores:
 
     def list(self) -> Sequence[Snapshot]:
         """Return the snapshots, the newest first. Old snapshots under the key HOURLY are reduced to one per hour."""
-        return thinned(self.backups.list())
+        return cut_to_fit(thinned(self.backups.list()))
 
     def select(self, selection: Selection) -> RestorePointReport:
         """Return the restore point that the operator has selected."""
@@ -53,6 +54,7 @@ class Restores:
 
     def assemble(self, search: Search) -> Snapshot:
         """Apply the continuous backup's changes to a snapshot, up to a revision, and store the result as a snapshot."""
+        self.backups.require_not_overwritten(search["snapshot"])
         base = self.backups.info(search["snapshot"])
         accepts_later = search.get("or_later")  # if so, a snapshot that is past the revision is not rolled back
         point = self.points.up_to(base, search["revision"], is_exact=not accepts_later)
@@ -65,6 +67,11 @@ class Restores:
             is_running: Whether the cluster that would be replaced has a quorum.
             any_origin: Whether to accept a snapshot that was imported, or that another cluster has stored.
         """
+        try:
+            self.backups.require_not_overwritten(snapshot)
+        except SnapshotError as error:
+            return {"problem": str(error)}
+
         info = self.backups.info(snapshot)
         foreign_origin = self.backups.owner.origin_of(info)  # empty for this cluster's own snapshots
         # A snapshot without either entry is an upload, or was stored by an earlier release. It is not refused here.

@@ -16,7 +16,7 @@ from functools import partial
 from typing import Protocol, cast
 
 from ..api.payloads import Snapshot, TakenSnapshot
-from ..api.snapshots import FINAL, MANUAL, REPLACED, name_by_time_or_version, seconds_of
+from ..api.snapshots import FINAL, MANUAL, NULL_VERSION, REPLACED, name_by_time_or_version, seconds_of
 from ..api.stage import Purpose
 from ..core.errors import ClusterError, EtcdError, SnapshotError
 from ..core.facts.etcd_alarms import is_write_fence, write_fence
@@ -218,6 +218,9 @@ class Saver:
 
     def _try_variants(self, comparison: Comparison) -> _Variants:
         """Store the other variants. A member with a faulty disk must not cost the snapshots of the others."""
+        if any(snapshot["version"] == NULL_VERSION for snapshot in self._stored):
+            return []  # without versioning, a variant would overwrite the restore's final snapshot
+
         variants = []
         for member in comparison.variants:
             try:

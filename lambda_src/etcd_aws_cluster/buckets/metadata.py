@@ -11,7 +11,7 @@ from ..core.errors import EtcdError
 
 if TYPE_CHECKING:
     from ..core.facts.model import MemberStatus
-    from ..core.stored.record import ClusterRecord
+    from ..core.stored.record import ClusterRecord, Restore
     from ..etcd.client import EtcdClient
 
 MEMBER = "member-id"
@@ -98,7 +98,8 @@ class Owner(NamedTuple):
         # Releases up to 0.3.0 store the cluster's ID, but no owner.
         cluster_id = info.metadata.get("cluster-id")
         record = self.record()
-        if record and record.next_snapshot and record.next_snapshot.version == info.snapshot["version"]:
+        next_snapshot = record.next_snapshot if record else None
+        if next_snapshot and is_next_snapshot(info.snapshot, next_snapshot):
             return ""  # the snapshot that this cluster is to be restored from counts as its own
         if not cluster_id:
             return "an upload"  # the backup function always stores the ID, so somebody else has put the file there
@@ -106,6 +107,11 @@ class Owner(NamedTuple):
         if self.has_own_bucket or is_of_current_cluster:
             return ""
         return f"an unknown cluster with the ID {cluster_id!a}"
+
+
+def is_next_snapshot(snapshot: Snapshot, next_snapshot: Restore) -> bool:
+    """Whether a cluster that starts from the record's ``next_snapshot`` would download this snapshot now."""
+    return (snapshot["key"], snapshot["version"]) == (next_snapshot.key, next_snapshot.version)
 
 
 def owner_name(function_arn: str, cluster_name: str) -> str:

@@ -7,15 +7,30 @@ import shutil
 import tempfile
 import time
 import uuid
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
+from operator import itemgetter
 from typing import IO, TYPE_CHECKING, Any, cast
+from urllib.parse import quote
 
 from boto3.s3.transfer import TransferConfig
 
 from ..api.payloads import Snapshot, TakenSnapshot
-from ..api.snapshots import ASSEMBLED, COPY_TAG, DAILY, HOURLY, OWNER, REPLACED, UPLOAD, hour_of
+from ..api.snapshots import (
+    ASSEMBLED,
+    COPY_TAG,
+    DAILY,
+    HOURLY,
+    LISTED_KINDS,
+    NULL_VERSION,
+    OWNER,
+    REPLACED,
+    UPLOAD,
+    hour_of,
+    identity_of,
+    name_of,
+)
 from ..aws.errors import aws_call, expect
 from ..core.errors import AwsError, SnapshotError
 from ..snapshot.checksum import SnapshotFile
@@ -23,6 +38,7 @@ from .metadata import COMPLETE, FENCED, MEMBER, Owner, SnapshotInfo, metadata_of
 
 if TYPE_CHECKING:
     from mypy_boto3_s3.client import S3Client
+    from mypy_boto3_s3.type_defs import ObjectVersionTypeDef
 
     from ..core.facts.model import MemberStatus
     from ..etcd.client import EtcdClient
@@ -104,7 +120,8 @@ class SnapshotBucket:
         If the previous call assembled the same snapshot, it is reused. Assembling takes minutes, so ``etcd-aws`` may
         have lost its connection during that call, and be repeating its request.
         """
-        made_of = f"{source.snapshot['version']}:{revision}"
+        ascii_identity = quote(identity_of(source.snapshot), safe="/:@+=")  # S3's metadata has to be ASCII
+        made_of = f"{ascii_identity}:{revision}"
         # Earlier releases of this project read etcd-version, so it is kept.
         metadata = {"etcd-version": source.metadata.get("etcd-version", ""), "made-of": made_of}
 
@@ -181,15 +198,19 @@ class SnapshotBucket:
             yield from response["Body"].iter_chunks(_MIB)
 
     def list(self) -> Sequence[Snapshot]:
-        """Return all snapshots in the bucket, whichever cluster they belong to, the newest first."""
+        """Return all objects in the bucket, whichever cluster or operator has stored them, the newest first."""
         return list_snapshots(self.s3, self.name)
+
+    def list_keys(self, keys: Collection[str] = LISTED_KINDS) -> Sequence[Snapshot]:
+        """Return the versions of these keys, the newest first. The bucket's other objects cost no time."""
+        return list_keys(self.s3, self.name, keys)
 
     def own(self) -> Iterator[SnapshotInfo]:
         """Yield the cluster's own snapshots, the newest first. Each one costs a request.
 
         Snapshots of data that a restore or a repair has replaced are skipped.
         """
-        snapshots = (snapshot for snapshot in self.list() if snapshot["key"] != REPLACED)
+        snapshots = (snapshot for snapshot in self.list_keys() if snapshot["key"] != REPLACED)
         return filter(self._is_own, map(self.info, snapshots))
 
     def newest(self, keys: Collection[str] = (HOURLY, DAILY)) -> Mapping[str, SnapshotInfo]:
@@ -198,9 +219,19 @@ class SnapshotBucket:
         return {key: info for key, info in newest_by_key.items() if info}
 
     def info(self, snapshot: Snapshot) -> SnapshotInfo:
-        """Return a snapshot with its metadata."""
+        """Return a snapshot with its metadata. If the snapshot has been overwritten, return the newer one."""
         with aws_call("HeadObject", f"{self.name}/{snapshot['key']}"):
             return self._head(snapshot["key"], VersionId=snapshot["version"])
+
+    def require_not_overwritten(self, snapshot: Snapshot) -> None:
+        """Raise SnapshotError if a newer snapshot has taken this one's place, as it does without versioning."""
+        if snapshot["version"] != NULL_VERSION:
+            return
+        current = self.info(snapshot).snapshot
+        if current["time"] != snapshot["time"]:
+            raise SnapshotError(
+                f"{name_of(current)} has overwritten {name_of(snapshot)}: the bucket's versioning is not enabled"
+            )
 
     def has(self, key: str, version: str) -> bool:
         """Whether this version of a snapshot exists."""
@@ -231,7 +262,8 @@ class SnapshotBucket:
     def _head(self, key: str, **version: Any) -> SnapshotInfo:
         head = self.s3.head_object(Bucket=self.name, Key=key, **version)
         stored_at = as_time(head["LastModified"].timestamp())
-        snapshot = Snapshot(time=stored_at, key=key, version=head["VersionId"], bytes=head["ContentLength"])
+        version_id = head.get("VersionId", NULL_VERSION)  # a bucket that has never had versioning reports none
+        snapshot = Snapshot(time=stored_at, key=key, version=version_id, bytes=head["ContentLength"])
         return SnapshotInfo(snapshot, head["Metadata"], head.get("ReplicationStatus", ""))
 
 
@@ -242,18 +274,55 @@ def list_snapshots(s3: S3Client, bucket: str) -> Sequence[Snapshot]:
     """
     with aws_call("ListObjectVersions", bucket):
         pages = s3.get_paginator("list_object_versions").paginate(Bucket=bucket)
-        versions = [version for page in pages for version in page.get("Versions", []) if version["Key"] != ASSEMBLED]
+        return _newest_first(version for page in pages for version in page.get("Versions", []))
 
-    versions.sort(key=lambda version: version["LastModified"], reverse=True)
-    return [
-        Snapshot(
-            time=as_time(version["LastModified"].timestamp()),
-            key=version["Key"],
-            version=version["VersionId"],
-            bytes=version["Size"],
+
+def list_keys(
+    s3: S3Client, bucket: str, keys: Collection[str], *, since: float = 0, timeout_s: float = math.inf
+) -> Sequence[Snapshot]:
+    """Like ``list_snapshots``, but return only the versions of some keys.
+
+    Args:
+        since: Older versions may be left out, except for the newest of each key. In epoch seconds.
+
+    Raises:
+        AwsError: S3 has refused the listing, or the listing has not finished within the timeout.
+    """
+    deadline = time.monotonic() + timeout_s
+
+    def versions_of(key: str) -> Iterator[ObjectVersionTypeDef]:
+        # S3 sorts by key, and then newest first. So longer keys with the same prefix come last.
+        for page in s3.get_paginator("list_object_versions").paginate(Bucket=bucket, Prefix=key):
+            if time.monotonic() > deadline:
+                raise AwsError(
+                    f"the snapshots in {bucket} could not be listed within {timeout_s:.0f} s. "
+                    "Expire their old versions: docs/backups.md#use-an-existing-bucket"
+                )
+            for version in page.get("Versions", []):
+                if version["Key"] != key:
+                    return
+                yield version
+                if version["LastModified"].timestamp() < since:
+                    return
+
+    with aws_call("ListObjectVersions", bucket):
+        return _newest_first(version for key in sorted(keys) for version in versions_of(key))
+
+
+def _newest_first(versions: Iterable[ObjectVersionTypeDef]) -> Sequence[Snapshot]:
+    """Convert and sort S3's entries. Each is dropped at once, because a large listing would fill the memory."""
+    dated_snapshots = []
+    for version in versions:
+        if version["Key"] == ASSEMBLED:
+            continue
+        stored_at = version["LastModified"].timestamp()
+        snapshot = Snapshot(
+            time=as_time(stored_at), key=version["Key"], version=version["VersionId"], bytes=version["Size"]
         )
-        for version in versions
-    ]
+        dated_snapshots.append((stored_at, snapshot))
+
+    dated_snapshots.sort(key=itemgetter(0), reverse=True)
+    return [snapshot for _, snapshot in dated_snapshots]
 
 
 def thinned(snapshots: Sequence[Snapshot]) -> Sequence[Snapshot]:

@@ -12,6 +12,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..api.payloads import Selection, Snapshot
+from ..api.snapshots import LISTED_KINDS
 from ..buckets.chain import Segment
 from ..buckets.metadata import SnapshotInfo
 from ..core.errors import AwsError
@@ -56,7 +57,7 @@ class BackupIndex:
 
         time = selection.get("until", math.inf)  # epoch seconds; without a limit, the search starts at the present
         if "version" in selection:  # the S3 version ID of a snapshot
-            time = self._time_of_version(selection["version"])
+            time = self._time_of_version(selection["key"], selection["version"])
 
         # Only the backups link a time to a revision. Take the first backup at or after the time, or else the present.
         _, next_snapshot = self._bisect(lambda info: info.taken_at >= time)
@@ -170,9 +171,9 @@ class BackupIndex:
 
     @cached_property
     def _snapshots(self) -> Sequence[Snapshot]:
-        """All snapshots in the bucket, the oldest first. If they cannot be listed, ``problem`` says why."""
+        """The snapshots of our kinds, the oldest first. If they cannot be listed, ``problem`` says why."""
         try:
-            return self._snapshot_bucket.list()[::-1] if self._snapshot_bucket else ()
+            return self._snapshot_bucket.list_keys()[::-1] if self._snapshot_bucket else ()
         except AwsError as error:
             self.problem = f"The snapshots cannot be listed: {error}"
             return ()
@@ -185,10 +186,14 @@ class BackupIndex:
                 return end
         return None
 
-    def _time_of_version(self, version: str) -> float:
-        """Return when the snapshot with this S3 version ID was stored."""
-        for snapshot in self._snapshots:
-            if snapshot["version"] == version:
+    def _time_of_version(self, key: str, version: str) -> float:
+        """Return when the snapshot with this S3 key and version ID was stored."""
+        snapshots = self._snapshots
+        if key not in LISTED_KINDS and self._snapshot_bucket:  # an upload
+            snapshots = self._snapshot_bucket.list_keys([key])
+
+        for snapshot in snapshots:
+            if (snapshot["key"], snapshot["version"]) == (key, version):
                 return SnapshotInfo(snapshot, {}).taken_at
         # If the snapshots could not be listed, report that problem, because the version may well exist.
         raise AwsError(self.problem or f"--at: there is no snapshot with the version {version!r}")

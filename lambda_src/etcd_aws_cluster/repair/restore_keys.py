@@ -187,6 +187,7 @@ class KeyRestore:
         snapshot_keys = None
         if "snapshot" in selection and self._backups:
             with self._backups.open(selection["snapshot"]) as file:
+                self._backups.require_not_overwritten(selection["snapshot"])
                 snapshot_keys = _SnapshotKeys(Database(file), patterns)
 
         # Use the first pattern that matches any key: the prefix as it was typed, or else with its escapes decoded.

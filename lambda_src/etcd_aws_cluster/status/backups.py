@@ -5,22 +5,50 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Sequence
 from functools import cache, partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from ..api.payloads import BackupReport, ContinuousBackupReport, FailedVerification, Snapshot
-from ..api.snapshots import IMPORTED, REPLACED, seconds_of
+from ..api.snapshots import (
+    IMPORTED,
+    LISTED_KINDS,
+    NULL_VERSION,
+    REPLACED,
+    identity_of,
+    is_overwriting,
+    name_of,
+    seconds_of,
+)
 from ..buckets.chain import Segment, chain_of, has_gap
 from ..buckets.changes import VERIFICATION, ChangeBucket, persists
-from ..buckets.metadata import SnapshotInfo
-from ..buckets.snapshots import as_time, list_snapshots
+from ..buckets.metadata import SnapshotInfo, is_next_snapshot
+from ..buckets.snapshots import as_time, list_keys
 from ..core.errors import AwsError
 
 if TYPE_CHECKING:
     from mypy_boto3_s3.client import S3Client
 
     from ..aws.parameter_store import SsmRecordStore
-    from ..core.stored.record import ClusterRecord
+    from ..core.stored.record import ClusterRecord, Restore
     from ..runtime.settings import FunctionSettings
+
+_LISTING_TIMEOUT_S = 20
+"""The function has a minute, and other commands fail if it times out."""
+
+
+class _Listing(NamedTuple):
+    """What the bucket's listing shows.
+
+    Attributes:
+        oldest: The cluster's oldest snapshot.
+        newest: The cluster's newest snapshot.
+        overwritten: The snapshot that was reported last, if it had the version ``null`` and is gone.
+        is_overwriting: Whether the bucket's newest snapshot, of any cluster, has the version ``null``.
+    """
+
+    oldest: Snapshot | None
+    newest: Snapshot | None
+    overwritten: Snapshot | None
+    is_overwriting: bool
 
 
 def report_backups(
@@ -31,40 +59,79 @@ def report_backups(
     unchanged: tuple[float, float],
 ) -> tuple[BackupReport, ContinuousBackupReport | None]:
     """Report the snapshots, and the continuous backup if it is enabled. ``unchanged`` is as for ``last_backup``."""
-    find_snapshots = cache(partial(oldest_and_newest, s3, store, record, settings))
-    backup = last_backup(find_snapshots, unchanged)
-    if not settings.changes_bucket:
-        return backup, None
+    read_listing = cache(partial(_read_listing, s3, store, record, settings))
+    backup = last_backup(lambda: (read_listing().oldest, read_listing().newest), unchanged)
 
     newest = None
     if not backup["error"]:
-        _, newest = find_snapshots()
+        listing = read_listing()
+        newest = listing.newest
+        if listing.overwritten:
+            backup["error"] = f"{name_of(listing.overwritten)} has been overwritten or deleted"
+        if listing.is_overwriting:
+            backup["bucket_without_versioning"] = settings.backup_bucket
+
+    if not settings.changes_bucket:
+        return backup, None
     return backup, report_changes(ChangeBucket(s3, settings.changes_bucket), store, record, newest)
 
 
-def oldest_and_newest(
+def _read_listing(
     s3: S3Client, store: SsmRecordStore, record: ClusterRecord | None, settings: FunctionSettings
+) -> _Listing:
+    """List only this project's keys, because an existing bucket may have any number of other objects."""
+    reported = store.last_backup()  # read before the listing, so that the listing includes this snapshot
+    next_snapshot = record.next_snapshot if record else None
+    since = _start_of_listing(reported, next_snapshot, has_own_bucket=settings.has_own_bucket)
+    snapshots = list_keys(s3, settings.backup_bucket, LISTED_KINDS, since=since, timeout_s=_LISTING_TIMEOUT_S)
+
+    oldest, newest = _oldest_and_newest(snapshots, reported, next_snapshot, has_own_bucket=settings.has_own_bucket)
+    is_overwritten = newest is None and reported is not None and reported["version"] == NULL_VERSION
+    return _Listing(
+        oldest=oldest,
+        newest=newest,
+        overwritten=reported if is_overwritten else None,
+        is_overwriting=is_overwriting(snapshots),
+    )
+
+
+def _start_of_listing(reported: Snapshot | None, next_snapshot: Restore | None, *, has_own_bucket: bool) -> float:
+    """Return how far back the snapshots are needed, in epoch seconds. An existing bucket may never expire any."""
+    if has_own_bucket:
+        return 0  # the report has the oldest snapshot
+    if reported:
+        return seconds_of(reported)
+    return 0 if next_snapshot else math.inf
+
+
+def _oldest_and_newest(
+    snapshots: Sequence[Snapshot], reported: Snapshot | None, next_snapshot: Restore | None, *, has_own_bucket: bool
 ) -> tuple[Snapshot | None, Snapshot | None]:
     """Return the cluster's oldest and newest snapshot. In a bucket that may be shared, the oldest is unknown.
 
     The status function has no permission to read the metadata that shows which cluster a snapshot belongs to. So it
-    chooses the newer of two snapshots that are known to be this cluster's: the one that the backup function reported
-    last, and the one that the record names to restore.
-    """
-    reported = store.last_backup()  # read before the listing, so that the listing includes this snapshot
-    # The listing has the newest first. REPLACED is the key of the data that a restore has replaced.
-    snapshots = [snapshot for snapshot in list_snapshots(s3, settings.backup_bucket) if snapshot["key"] != REPLACED]
+    chooses the newer of two snapshots that are known to be this cluster's.
 
-    own_versions = set()
-    if reported:
-        own_versions.add(reported["version"])
-    if record and record.next_snapshot:
-        own_versions.add(record.next_snapshot.version)
-    newest = next((snapshot for snapshot in snapshots if snapshot["version"] in own_versions), None)
+    Args:
+        snapshots: The bucket's listing, the newest first.
+        reported: The snapshot that the backup function reported last.
+        next_snapshot: The snapshot that the record names to restore.
+    """
+
+    def is_own(snapshot: Snapshot) -> bool:
+        if reported and identity_of(snapshot) == identity_of(reported):
+            return True
+        if next_snapshot is None or not is_next_snapshot(snapshot, next_snapshot):
+            return False
+        # The record has no time of its snapshot, so a later one with the version null may be another cluster's.
+        return snapshot["version"] != NULL_VERSION or seconds_of(snapshot) <= next_snapshot.requested_at
+
+    backups = [snapshot for snapshot in snapshots if snapshot["key"] != REPLACED]  # a restore has replaced that data
+    newest = next(filter(is_own, backups), None)
 
     # An imported snapshot never counts as the oldest: a restore to a time does not use it, and it may be unverified.
-    without_imports = [snapshot for snapshot in snapshots if snapshot["key"] != IMPORTED]
-    if not without_imports or not settings.has_own_bucket:
+    without_imports = [snapshot for snapshot in backups if snapshot["key"] != IMPORTED]
+    if not without_imports or not has_own_bucket:
         return None, newest
 
     if newest is None and reported is None:
@@ -154,7 +221,7 @@ def _gap_after(
     changes: ChangeBucket, store: SsmRecordStore, snapshot: Snapshot, segments: Sequence[Segment]
 ) -> str | None:
     """Return the time at which a restore of the snapshot and its changes would end, or None if there is no gap."""
-    metadata = store.last_backup_metadata(snapshot["version"]) or _estimated_metadata(snapshot, segments)
+    metadata = store.last_backup_metadata(snapshot) or _estimated_metadata(snapshot, segments)
     base = SnapshotInfo(snapshot, metadata)
     if not has_gap(base, segments):
         return None

@@ -94,8 +94,8 @@ def test_the_last_backup_is_recorded_for_the_status_unless_it_has_replaced_data(
     backup.invoke({"take": "replaced"})
     assert backup.store.last_backup()["version"] == manual["version"]
     position = {"cluster-id": f"{backup.cluster.cluster_id:x}", "revision": f"{1 + len(backup.cluster.data)}"}
-    assert backup.store.last_backup_metadata(manual["version"]) == position
-    assert backup.store.last_backup_metadata("another version") is None
+    assert backup.store.last_backup_metadata(manual) == position
+    assert backup.store.last_backup_metadata(manual | {"version": "another version"}) is None
 
 
 def test_a_snapshot_succeeds_even_if_it_cannot_be_recorded_for_the_status(backup):

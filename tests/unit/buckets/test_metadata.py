@@ -32,4 +32,4 @@ def test_the_origin_of_a_snapshot(metadata, has_own_bucket, named, origin):
         LOST_RECORD, next_snapshot=Restore(key="last.db", version=named, requested_at=1) if named else None
     )
     owner = Owner(OWNER, has_own_bucket, lambda: record)
-    assert owner.origin_of(SnapshotInfo({"version": "v1"}, metadata)) == origin
+    assert owner.origin_of(SnapshotInfo({"key": "last.db", "version": "v1"}, metadata)) == origin

@@ -8,7 +8,7 @@ import itertools
 import json
 from base64 import b64encode
 from contextlib import nullcontext
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -24,7 +24,7 @@ from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.api.names import parameter_prefix
 from etcd_aws_cluster.api.parameters import Parameter
 from etcd_aws_cluster.api.payloads import SetupReport
-from etcd_aws_cluster.api.snapshots import choose
+from etcd_aws_cluster.api.snapshots import IMPORTED, NoSuchSnapshotError, choose, is_overwriting
 from etcd_aws_cluster.api.stage import STOP_OBSTACLES
 from etcd_aws_cluster.backup.unfenced import take_of_best_remaining
 from etcd_aws_cluster.core.errors import EtcdError
@@ -33,6 +33,7 @@ from etcd_aws_cluster.core.stored.stage import has_cluster
 from etcd_aws_cluster.runtime.members import voter_endpoints
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 from etcd_aws_cluster.status import function as status_function
+from etcd_aws_cluster.status.backups import last_backup
 from etcd_aws_cluster.status.lifecycle import obstacle_to_final_snapshot
 from tests.fakes.fake_functions import BACKUP_RESPONSES, STATUS, FakeFunctions, key_names, lost_keys, restore_point
 from tests.support.operations import count_running, with_data
@@ -203,6 +204,10 @@ class CommandHarness:
         )
         status = status_function.add_setup(status_function.describe(view, settings), self.setup)
 
+        if is_overwriting(self.snapshots[::-1]):
+            report = last_backup(lambda: (None, self.snapshots[-1]))
+            status["backup"] = report | {"bucket_without_versioning": "backups"}
+
         obstacle = obstacle_to_final_snapshot(view)
         return status | {
             "size": self.size,
@@ -273,7 +278,10 @@ class CommandHarness:
         if not self.snapshots:
             raise FunctionFailedError("there is no snapshot of this cluster", "NoSuchSnapshotError")
 
-        snapshot, _ = choose(self.snapshots[::-1], call.request.selection, is_own=lambda _: True)
+        try:
+            snapshot, _ = choose(self.snapshots[::-1], call.request.selection, lambda listed: listed["key"] != IMPORTED)
+        except NoSuchSnapshotError as error:
+            raise FunctionFailedError(str(error), "NoSuchSnapshotError") from error
         statuses, _ = self._read_voters()
         has_quorum = any(status.is_linearizable for status in statuses)
         return restore_point(snapshot, cluster="", revision=0, has_quorum=has_quorum)
@@ -427,12 +435,13 @@ class CommandHarness:
         self._put_object(key, self.world.backups.get(source["Key"], version), ExtraArgs["Metadata"])
 
     def _put_object(self, key, data, metadata):
-        version = self.world.backups.put(key, data)
+        snapshot = self.world.backups.add(key, data, is_listed=key == IMPORTED)
+        version = snapshot["version"]
         self._objects[key] = {
             "ETag": version,
             "Metadata": metadata,
             "ContentLength": 1,
-            "LastModified": datetime.fromtimestamp(self.clock.now(), UTC),
+            "LastModified": datetime.fromisoformat(snapshot["time"]),
         }
         if self.world.backups.versioning:
             self._objects[key]["VersionId"] = version

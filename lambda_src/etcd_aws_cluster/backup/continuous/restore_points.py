@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from ...buckets.snapshots import SnapshotBucket
 
 _MAX_TEST_CANDIDATES = 10
+_MAX_INSPECTED_UPLOADS = 100
 _EMPTY_REVISION = 1
 """The revision of a new cluster until the first key is written."""
 
@@ -74,11 +75,7 @@ class RestorePoints:
         if "revision" in selection:
             return self.of_revision(selection["revision"])
 
-        def is_own(snapshot: Snapshot) -> bool:
-            """Whether the snapshot was taken of this cluster. Only foreign snapshots have an origin."""
-            return not self._backups.owner.origin_of(self._backups.info(snapshot))
-
-        snapshot, is_named = choose(self._backups.list(), selection, is_own)
+        snapshot, is_named = self._choose(selection)
         base = self._backups.info(snapshot)
         if is_named and not selection.get("with_changes"):
             return RestorePoint(base, chain=(), revision=base.revision)
@@ -95,6 +92,19 @@ class RestorePoints:
                 f"{error}. To restore the snapshot without later changes, give its name to etcd-aws restore: "
                 f"{name_of(snapshot)}"
             ) from error
+
+    def _choose(self, selection: Selection) -> tuple[Snapshot, bool]:
+        """Like ``choose``, but list only what is necessary, because the bucket may have many other objects."""
+        if "key" in selection:
+            snapshots = self._backups.list_keys([selection["key"]])
+        else:
+            # If the bucket has only uploads, the error names one of them.
+            snapshots = self._backups.list_keys() or self._backups.list()[:_MAX_INSPECTED_UPLOADS]
+        return choose(snapshots, selection, self._is_own)
+
+    def _is_own(self, snapshot: Snapshot) -> bool:
+        """Whether the snapshot was taken of this cluster. Only foreign snapshots have an origin."""
+        return not self._backups.owner.origin_of(self._backups.info(snapshot))
 
     def _skip_empty_cluster(self, newest: RestorePoint) -> RestorePoint:
         """Return ``newest``. But if no key was ever written to its cluster, prefer an older restore point with data.
@@ -175,7 +185,7 @@ class RestorePoints:
         if first_after is not None:
             yield first_after
 
-        replaced = (self._backups.info(snapshot) for snapshot in self._backups.list() if snapshot["key"] == REPLACED)
+        replaced = map(self._backups.info, self._backups.list_keys([REPLACED]))
         # Only the snapshots of other clusters have an origin.
         suitable = [info for info in replaced if info.revision >= revision and not self._backups.owner.origin_of(info)]
         if suitable:

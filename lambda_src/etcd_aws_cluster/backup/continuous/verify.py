@@ -8,6 +8,7 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ...api.snapshots import identity_of
 from ...buckets.chain import Segment, chain_of, end_of
 from ...buckets.changes import VERIFICATION, persists
 from ...buckets.metadata import SnapshotInfo
@@ -62,7 +63,7 @@ def verify(backups: SnapshotBucket, changes: ChangeBucket) -> Mapping[str, int]:
 
     The runs share a state in S3:
 
-    - ``done``: the versions of the snapshots that were handled.
+    - ``done``: the versions of the snapshots that were handled, or their names if the version is ``null``.
     - ``doubts``: the failures. A failure *persists* while newer snapshots still have the differences that it found.
     - ``proven_until``: the time of the newest snapshot that passed.
 
@@ -95,7 +96,7 @@ def verify(backups: SnapshotBucket, changes: ChangeBucket) -> Mapping[str, int]:
                 passed_count += 1
                 state["proven_until"] = new.snapshot["time"]
 
-        done_versions.append(new.snapshot["version"])
+        done_versions.append(identity_of(new.snapshot))
         changes.write_state(VERIFICATION, state)  # the function may time out during the next comparison
 
     alarming = [failure for failure in failures if persists(failure) or failure["found_at"] > as_time(now - _ALARM_S)]
@@ -154,7 +155,7 @@ def _unverified_snapshots(backups: SnapshotBucket, done_versions: Sequence[str],
     snapshots = []
     for info in backups.own():
         snapshots.append(info)
-        if info.snapshot["version"] in done_versions or info.taken_at <= now - _RECENT_S:
+        if identity_of(info.snapshot) in done_versions or info.taken_at <= now - _RECENT_S:
             break
     return snapshots
 

@@ -152,7 +152,7 @@ def saved_snapshot_bytes(store: SsmRecordStore, stored: Stored) -> int:
     if not restore or not last_backup:
         return 0
 
-    is_same_snapshot = last_backup["version"] == restore.version  # these are S3 version IDs
+    is_same_snapshot = (last_backup["key"], last_backup["version"]) == (restore.key, restore.version)
     if not is_same_snapshot:
         return 0  # only the last backup's size is stored
 

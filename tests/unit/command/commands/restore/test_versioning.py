@@ -1,0 +1,204 @@
+"""In a bucket without versioning, a restore reads the data that was confirmed, or changes nothing."""
+
+import json
+import re
+
+import pytest
+
+from etcd_aws_cluster.api import backup_operations as operations
+from tests.fakes.fake_functions import BACKUP_RESPONSES
+from tests.unit.command.command_harness import CommandHarness
+
+ENABLE_VERSIONING = "aws s3api put-bucket-versioning --bucket backups --versioning-configuration Status=Enabled"
+WITH_EITHER_PROCEDURE = pytest.mark.parametrize("is_old_stack", [False, True], ids=["by controller", "by resizing"])
+
+
+@pytest.fixture
+def cluster(monkeypatch, capsys, tmp_path):
+    monkeypatch.chdir(tmp_path)  # a remedy exports a file
+    cluster = CommandHarness(monkeypatch, capsys)
+    cluster.set_versioning("Suspended")
+    return cluster
+
+
+def back_up(cluster, key):
+    """Return the name and the data of a new snapshot, after which a client writes."""
+    backup = cluster.back_up(key)
+    assert cluster.world.write()
+    return backup
+
+
+def restore(cluster, arguments=""):
+    exit_code, output = cluster.run(f"restore etcd {arguments} --yes")
+    assert exit_code == 0, output
+    return output
+
+
+def refuse(cluster, arguments):
+    """Check that a restore fails, and neither takes a snapshot nor ends the cluster. Return its output."""
+    before = (cluster.generation, list(cluster.snapshots))
+    exit_code, output = cluster.run(f"restore etcd {arguments} --yes")
+    assert (exit_code, "nothing was changed" in output) == (2, True), output
+    assert (cluster.generation, cluster.snapshots) == before
+    return output
+
+
+def follow_remedy(cluster, output):
+    for command in re.findall(r"^  \d\. (.*)", output, re.MULTILINE):
+        if command == ENABLE_VERSIONING:
+            cluster.set_versioning("Enabled")
+            continue
+        confirmation = " --yes" if command.startswith("etcd-aws restore") else ""
+        exit_code, printed = cluster.run(command.removeprefix("etcd-aws ") + confirmation)
+        assert exit_code == 0, printed
+
+
+def assert_restored(cluster, data):
+    """Check that of all earlier clusters' writes, the running cluster has exactly these."""
+    *earlier_clusters, running = cluster.world.etcd.clusters
+    earlier_writes = frozenset().union(*(earlier.data for earlier in earlier_clusters))
+    assert running.data & earlier_writes == data
+
+
+@WITH_EITHER_PROCEDURE
+def test_an_undo_is_refused_even_with_force_and_succeeds_after_the_remedy(cluster, is_old_stack):
+    cluster.is_old_stack = is_old_stack
+    name, _ = back_up(cluster, "manual.db")
+    replaced = re.search(r"replaced\.db@\S+", restore(cluster, name))[0]
+    replaced_data = cluster.data_of(replaced)
+
+    output = refuse(cluster, f"{replaced} --force --again")
+
+    assert f"{replaced} could be overwritten by this restore's final snapshot" in output
+    follow_remedy(cluster, output)
+    assert_restored(cluster, replaced_data)
+
+
+@pytest.mark.parametrize("key", ["hourly.db", "daily.db"])
+def test_a_scheduled_snapshot_of_a_working_cluster_is_restored_after_the_remedy(cluster, key):
+    _, data = back_up(cluster, key)
+    follow_remedy(cluster, refuse(cluster, ""))
+    assert_restored(cluster, data)
+
+
+def test_force_restores_a_scheduled_snapshot_of_a_working_cluster(cluster):
+    _, data = back_up(cluster, "hourly.db")
+    assert "could be overwritten by the next scheduled snapshot" in restore(cluster, "--force")
+    assert_restored(cluster, data)
+
+
+def test_the_remedy_names_the_revision_if_changes_follow_the_snapshot(cluster):
+    back_up(cluster, "hourly.db")
+    point = BACKUP_RESPONSES[operations.SelectRestorePoint]
+    point = point | {"snapshot": cluster.snapshots[0], "revision": 77, "pieces": 2, "has_quorum": True}
+    cluster.functions.respond(operations.SelectRestorePoint, point)
+    assert "3. etcd-aws restore etcd revision=77" in refuse(cluster, "")
+
+
+@pytest.mark.parametrize("versioning", ["Suspended", None])
+@pytest.mark.parametrize("may_read_status", [True, False])
+def test_without_a_quorum_replaced_data_is_restored_by_export_and_import(cluster, versioning, may_read_status):
+    cluster.set_versioning(versioning)
+    name, data = back_up(cluster, "replaced.db")
+    cluster.lose_instances(2)
+    cluster.may_read_status = may_read_status
+
+    output = refuse(cluster, f"{name} --force")
+
+    assert "--out" in output
+    cluster.may_read_status = True
+    follow_remedy(cluster, output)
+    assert_restored(cluster, data)
+
+
+@pytest.mark.parametrize(("key", "lost_instances"), [("hourly.db", 2), ("hourly.db", 3), ("replaced.db", 3)])
+def test_a_snapshot_that_nothing_can_overwrite_is_restored_in_a_disaster(cluster, key, lost_instances):
+    name, data = back_up(cluster, key)
+    cluster.lose_instances(lost_instances)
+    assert "overwritten" not in restore(cluster, name)
+    assert_restored(cluster, data)
+
+
+@pytest.mark.parametrize("has_backup", [True, False])
+def test_the_survivors_data_is_restored(cluster, has_backup):
+    if has_backup:
+        back_up(cluster, "hourly.db")
+    cluster.lose_instances(2)
+    data = cluster.world.data()
+    restore(cluster, "--force")
+    assert_restored(cluster, data)
+
+
+def test_a_snapshot_that_is_overwritten_before_the_confirmation_is_not_restored(cluster):
+    name, _ = back_up(cluster, "manual.db")
+
+    def overwrite_and_inspect(_call):
+        cluster.back_up("manual.db")
+        return BACKUP_RESPONSES[operations.InspectSnapshot]
+
+    cluster.functions.respond(operations.InspectSnapshot, overwrite_and_inspect)
+    exit_code, output = cluster.run(f"restore etcd {name} --yes --force")
+    assert (exit_code, cluster.generation) == (2, 1)
+    assert f"nothing was changed, because {name} has been overwritten" in output
+
+
+def test_the_controller_gives_up_if_its_final_snapshot_is_the_first_to_overwrite_anything(cluster):
+    name, _ = back_up(cluster, "replaced.db")
+    cluster.set_versioning("Enabled")
+    back_up(cluster, "manual.db")
+    cluster.set_versioning("Suspended")
+
+    exit_code, output = cluster.run(f"restore etcd {name} --yes --force")
+
+    assert (exit_code, cluster.generation) == (2, 1)
+    assert "the snapshot to restore is no longer in the bucket" in output
+    assert cluster.world.write()
+
+
+@WITH_EITHER_PROCEDURE
+def test_only_the_same_null_snapshot_makes_a_restore_a_repetition(cluster, is_old_stack):
+    cluster.is_old_stack = is_old_stack
+    back_up(cluster, "manual.db")
+    restore(cluster)
+    assert "done already" in restore(cluster)
+    assert cluster.generation == 2
+
+    back_up(cluster, "manual.db")
+    assert "done already" not in restore(cluster)
+    assert cluster.generation == 3
+
+
+def test_a_repeated_time_restores_nothing_older_once_its_snapshot_is_overwritten(cluster):
+    back_up(cluster, "manual.db")
+    name, _ = back_up(cluster, "hourly.db")
+    arguments = f"{name.partition('@')[2]} --force"
+    restore(cluster, arguments)
+    back_up(cluster, "hourly.db")
+
+    assert "done already" in restore(cluster, arguments)
+    assert cluster.generation == 2
+
+
+def test_a_restore_that_an_earlier_command_has_requested_is_recognized_by_its_time(cluster):
+    name, _ = back_up(cluster, "manual.db")
+    restore(cluster, name)
+    parameters = cluster.world.store.parameters
+    parameters["restore-request"] = json.dumps(json.loads(parameters["restore-request"]) | {"source": ["null", 0]})
+
+    assert "done already" in restore(cluster, name)
+    other_name, _ = back_up(cluster, "manual.db")
+    assert "done already" not in restore(cluster, other_name)
+
+
+def test_another_null_snapshot_does_not_continue_a_running_restore(cluster):
+    first_name, _ = back_up(cluster, "manual.db")
+    second_name, data = back_up(cluster, "last.db")
+
+    def interrupt():
+        raise KeyboardInterrupt
+
+    cluster.at_step(0, interrupt)
+    cluster.run(f"restore etcd {first_name} --yes")
+
+    assert "Another restore is running" in restore(cluster, second_name)
+    assert_restored(cluster, data)
