@@ -28,7 +28,7 @@ class Bug(NamedTuple):
 
     Attributes:
         scope: The explorer's scope that has to find it; empty if the explorer does not run this code.
-        tests: Test files that have to find it; empty if only the explorer can.
+        tests: Test files that have to find it. If there are none, only the explorer has to, although tests may too.
         without_check: The second check is disabled too, so that only the harm itself can be noticed.
     """
 
@@ -56,7 +56,7 @@ ZERO = "tests/unit/core/rules/test_scale_to_zero.py"
 DEAD = "tests/unit/core/observation/test_grace.py"
 EXECUTE = "tests/unit/controller/test_execute.py"
 FAILED_CALLS = "tests/unit/controller/test_reconcile_failed_calls.py"
-HOOKS = "tests/unit/controller/test_reconcile_heartbeats.py"
+HOOKS = "tests/unit/controller/test_heartbeats.py"
 SCENARIOS = "tests/unit/controller/test_scenarios.py"
 CHANGES, READING = "tests/unit/etcd/test_v3_changes.py", "tests/unit/etcd/test_v3.py"
 STORE = ("tests/contract/aws/test_parameter_store.py", "-k", "memory")

@@ -24,8 +24,9 @@ from ..runtime.connect import CLIENT_CONFIG, Connections, SystemClock, connect, 
 from ..runtime.process_memory import ProcessMemory
 from ..runtime.settings import FunctionSettings
 from ..runtime.telemetry import Telemetry
+from .background import BackgroundTask
 from .events import EventFilter
-from .reconcile import BackgroundTask, Reconciler, RunReport
+from .reconcile import Reconciler, RunReport
 from .tasks.dns import DnsSync
 from .tasks.etcd_age import EtcdAge
 from .tasks.first_snapshot import FirstSnapshot

@@ -1,4 +1,7 @@
-"""While a call keeps failing, the controller still publishes its metrics, and the status names the call."""
+"""While a call keeps failing, the controller still publishes its metrics, and the status names the call.
+
+Also tests lambda_src/etcd_aws_cluster/controller/run_metrics.py.
+"""
 
 from datetime import timedelta
 from unittest.mock import Mock

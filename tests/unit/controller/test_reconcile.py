@@ -1,4 +1,8 @@
-"""One run of the controller: its background tasks, when it ends, and what it logs."""
+"""One run of the controller: its background tasks, when it ends, and what it logs.
+
+Also tests lambda_src/etcd_aws_cluster/controller/background.py and
+lambda_src/etcd_aws_cluster/controller/decision_log.py.
+"""
 
 from __future__ import annotations
 
