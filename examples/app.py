@@ -42,6 +42,7 @@ class Shop(cdk.Stack):
         )
 
         # Declare the client, let the instance read the client's secret, and open etcd's port.
+        # In another stack, refer to the secret by name instead, as shop/app.py does.
         secret = cluster.grant_client(user="shop", write=["/shop/"], read=["/config/"], secret=True)
         secret.grant_read(app)
         app.connections.allow_to_default_port(cluster)

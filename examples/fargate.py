@@ -5,6 +5,7 @@ import os
 import aws_cdk as cdk
 from aws_cdk import aws_ec2 as ec2
 from aws_cdk import aws_ecs as ecs
+from aws_cdk import aws_secretsmanager as secretsmanager
 
 from etcd_aws_cdk import EtcdCluster
 
@@ -42,7 +43,10 @@ service = ecs.FargateService(
     circuit_breaker=ecs.DeploymentCircuitBreaker(rollback=True),
 )
 
-secret = cluster.grant_client(user="shop", write=["/shop/"], secret=True)
+cluster.grant_client(user="shop", write=["/shop/"], secret=True)
+
+# By name, because CloudFormation would refuse to remove the client while this stack imports its secret's ARN.
+secret = secretsmanager.Secret.from_secret_name_v2(shop, "EtcdSecret", "etcd-aws-cluster/orders/users/shop")
 secret.grant_read(task.task_role)
 service.connections.allow_to_default_port(cluster)
 container.add_environment("ETCD_SECRET", secret.secret_name)

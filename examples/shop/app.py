@@ -8,6 +8,7 @@ import os
 
 import aws_cdk as cdk
 from aws_cdk import aws_ec2 as ec2
+from aws_cdk import aws_secretsmanager as secretsmanager
 from shop_function import ShopFunction
 
 from etcd_aws_cdk import EtcdCluster
@@ -37,9 +38,11 @@ shop = cdk.Stack(app, "Shop", env=env)
 function = ShopFunction(shop, "Function", vpc=vpc)
 
 # 1. Declare the client.
-secret = cluster.grant_client(user="shop", write=["/shop/"], secret=True)
+cluster.grant_client(user="shop", write=["/shop/"], secret=True)
 
-# 2. Grant its secret, and open the port.
+# 2. Grant its secret, and open the port. Refer to the secret by name: with the construct that grant_client returns,
+# this stack would import its ARN, and CloudFormation would refuse to remove the client.
+secret = secretsmanager.Secret.from_secret_name_v2(shop, "EtcdSecret", "etcd-aws-cluster/orders/users/shop")
 secret.grant_read(function)
 function.connections.allow_to_default_port(cluster)
 

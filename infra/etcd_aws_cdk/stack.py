@@ -160,7 +160,10 @@ class EtcdCluster(Construct):
         """Declare a client (docs/clients.md).
 
         For most applications, pass ``user``, its permissions and ``secret=True``, and call ``grant_read`` on the
-        returned secret. The controller creates the etcd user of each client that has permissions or a secret.
+        secret. The controller creates the etcd user of each client that has permissions or a secret.
+
+        Use the returned secret only in the cluster's stack, and ``Secret.from_secret_name_v2`` in any other. While
+        another stack imports the secret's ARN, CloudFormation refuses to remove or rename the client.
 
         Args:
             role: An IAM role that may get short-lived certificates. The cluster's stack then refers to the role. If

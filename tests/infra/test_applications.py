@@ -183,3 +183,19 @@ def test_another_repository_needs_only_the_outputs(tmp_path, monkeypatch):
         for user in ("shop", "shop-admin", "shops", "etcd-aws")
     ]
     assert Policies(template).mismatches(calls) == []
+
+
+@pytest.mark.parametrize("example", ["shop/app.py", "fargate.py"])
+def test_no_export_keeps_an_examples_client_from_being_removed(example, tmp_path, monkeypatch):
+    """CloudFormation refuses to remove an export that another stack imports."""
+    monkeypatch.setattr(cdk, "App", functools.partial(cdk.App, context=UNBUNDLED, outdir=str(tmp_path)))
+    monkeypatch.syspath_prepend(SHOP)
+
+    runpy.run_path(str(ROOT / "examples" / example))
+
+    data, shop = (json.loads((tmp_path / f"{stack}.template.json").read_bytes()) for stack in ("Data", "Shop"))
+    (secret_id,) = (name for name in of_type(data, "AWS::SecretsManager::Secret") if "Usershop" in name)
+    assert secret_id not in json.dumps(data["Outputs"])
+    secret_name = data["Resources"][secret_id]["Properties"]["Name"]
+    assert f'"{secret_name}"' in json.dumps(shop), "the application gets the secret's name"
+    assert f":secret:{secret_name}-??????" in json.dumps(shop), "and may read that secret"
