@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from lab.asset_cache import AssetCache
 from lab.cloud_assembly import CloudAssembly
-from lab.environment import NO_ACCOUNT, isolated, project_home
+from lab.environment import NO_ACCOUNT, NO_RELEASE_PAGE, isolated, project_home
 from lab.loopback_only import sealed
 from lab.paths import CACHE, ROOT, LabError
 from lab.processes import one_at_a_time
@@ -227,6 +227,7 @@ def aws_environment(endpoint: str) -> dict[str, str]:
         "AWS_REGION": REGION,
         "AWS_DEFAULT_REGION": REGION,
         **NO_ACCOUNT,
+        **NO_RELEASE_PAGE,
     }
 
 

@@ -26,14 +26,16 @@ NO_ACCOUNT: Final = {
     "BOTO_CONFIG": os.devnull,
 }
 """With these variables, AWS's tools find no settings or credentials in files, and ask no metadata service."""
+NO_RELEASE_PAGE: Final = {"ETCD_AWS_RELEASE_SERVER": "http://127.0.0.1:0"}
+"""Keeps ``etcd-aws init`` from asking GitHub for etcd's releases. No server can listen on this port."""
 # botocore and the CDK CLI do not understand ranges, so the address of the local AWS is named too.
 _LAB_HOSTS: Final = ("localhost", "127.0.0.1", "127.0.0.0/8", ".etcd.internal")
 
 
 def isolated(shell: Mapping[str, str]) -> dict[str, str]:
-    """Return a shell's variables without its AWS account, and with its proxies for downloads only."""
+    """Return a shell's variables without its AWS account and GitHub, and with its proxies for downloads only."""
     kept = {name: value for name, value in shell.items() if not name.startswith("AWS_")}
-    return kept | NO_ACCOUNT | _proxy_exemptions(shell)
+    return kept | NO_ACCOUNT | NO_RELEASE_PAGE | _proxy_exemptions(shell)
 
 
 @cache

@@ -14,20 +14,35 @@ from aws_cdk.assertions import Template
 
 from etcd_aws import cost
 from etcd_aws.__main__ import main
+from etcd_aws.commands.init import release
+from etcd_aws.commands.init.release_page import SERVER_VARIABLE
 from etcd_aws.commands.template.content import count_resources
 from etcd_aws_cdk.parts.guard import GUARD
 from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED, TESTED
 from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.api.names import stack_name
-from etcd_aws_cluster.core.facts.releases import minor_change_obstacle, minor_of
+from etcd_aws_cluster.core.facts.releases import is_newer, minor_change_obstacle, minor_of
 from tests.fakes.fake_session import FakeSession, aws_error
 from tests.support.printed_steps import follow_steps
+from tests.support.release_server import RATE_LIMITED, RELEASES_PATH, made_up_checksums, release_server
 from tests.support.templates import ATTACHED, ENDPOINTS, HTTPS, SOMEWHERE, make_stack, of_type, only, synthesize
 
 VPC_ID = ATTACHED["etcd:vpc_id"]
 VPC_LOOKUP = {key: value for key, value in ATTACHED.items() if key.startswith("vpc-provider:")}
 FIRST_DEPLOYMENT = "Next: npx cdk bootstrap && npx cdk deploy\n"
+NEWER, NEWEST = f"{RECOMMENDED}.98", f"{RECOMMENDED}.99"
+MIRROR = "https://mirror.example/etcd-v{version}-linux-{architecture}.tar.gz"
+
+
+@pytest.fixture
+def github(monkeypatch):
+    """A release page that offers ``NEWER``. Without this fixture, the lookup fails."""
+    monkeypatch.setattr(release, "DEADLINE_S", 600)  # so that no test depends on the machine's speed
+    with release_server() as server:
+        server.publish(NEWER)
+        monkeypatch.setenv(SERVER_VARIABLE, server.url)
+        yield server
 
 
 @pytest.fixture
@@ -37,7 +52,7 @@ def init(tmp_path, monkeypatch, capsys):
     monkeypatch.delenv("AWS_REGION", raising=False)
     Path("infra/etcd_aws_cdk").mkdir(parents=True)
 
-    def run(cluster, stacks, *options, status="CREATE_COMPLETE", denied=(), in_clone=True, exit_code=0):
+    def run(cluster, stacks, *options, status="CREATE_COMPLETE", denied=(), previous=None, in_clone=True, exit_code=0):
         templates = {stack_name(name): template for name, template in stacks.items()}
 
         def respond(operation, request):
@@ -52,7 +67,7 @@ def init(tmp_path, monkeypatch, capsys):
 
         monkeypatch.setattr("boto3.session.Session", lambda **_: FakeSession(respond))
         if in_clone:
-            Path("cdk.json").write_text("{}")
+            Path("cdk.json").write_text(json.dumps({"context": previous} if previous else {}))
         arguments = ["init", cluster, "--yes", "--admin-role=arn:aws:iam::111122223333:role/Admin", *options]
         assert main(arguments) == exit_code
 
@@ -104,9 +119,70 @@ def test_no_step_skips_a_minor_version_or_a_required_patch_release(init, templat
         assert minor_change_obstacle(minor_of(before), minor_of(after)) is None
 
 
-def test_a_newer_release_is_not_downgraded(init, template):
-    output, written = init("etcd", {"etcd": with_version(template, "3.7.99")})
-    assert {settings["etcd:etcd_version"] for _, settings in follow_steps(output, written)} == {"3.7.99"}
+def pin(version, checksums=None):
+    return {"etcd:etcd_version": version, "etcd:etcd_sha256": checksums or made_up_checksums(version)}
+
+
+def test_no_release_is_looked_up_for_a_cluster_that_exists(init, template, github):
+    output, written = init("etcd", {"etcd": template})
+
+    assert github.requests == []
+    assert written["etcd:etcd_version"] == RECOMMENDED
+    assert "before the first deployment" not in output
+
+
+def test_settings_that_were_never_deployed_get_a_current_release(init, github):
+    _, written = init("etcd", {}, "--force", previous={"etcd:etcd_version": RECOMMENDED})
+    assert written.items() >= pin(NEWER).items()
+
+
+def test_the_upgrade_of_the_default_stack_ends_at_the_release_that_was_looked_up(init, template, github):
+    output, written = init("orders", {"etcd": template})
+
+    assert [step.etcd_version for step in deployments(output, written)] == [TESTED["3.6"], NEWER, NEWER]
+
+
+@pytest.mark.parametrize(
+    "previous",
+    [None, pin(NEWER), pin(NEWER, "a" * 64), pin(NEWEST), {"etcd:etcd_version": TESTED[RECOMMENDED]}],
+    ids=["no settings", "older pin", "older single checksum", "same pin", "listed pin"],
+)
+def test_a_pinned_cluster_keeps_its_release_and_its_checksums_when_the_lookup_would_fail(init, github, previous):
+    github.overrides[RELEASES_PATH] = RATE_LIMITED
+    deployed = pin(NEWEST, json.dumps(made_up_checksums(NEWEST))) | {"etcd:instance_type": "m7a.medium"}
+
+    output, written = init("etcd", {"etcd": synthesize(deployed)}, "--force", previous=previous)
+
+    first, last = deployments(output, written)
+    assert first.etcd_version == last.etcd_version == NEWEST
+    assert first.checksums_by_archive.items() >= made_up_checksums(NEWEST).items()
+    assert f"Deploy with etcd {NEWEST}.\n" in output
+
+
+@pytest.mark.parametrize("deployed", ["3.5.25", "3.6.11", "3.6.999", f"{RECOMMENDED}.1", f"{RECOMMENDED}.97"])
+@pytest.mark.parametrize(
+    "previous",
+    [pin(NEWER), pin(NEWER, "a" * 64), pin(NEWER, "a" * 64) | {"etcd:etcd_url": "s3://ours/etcd.tar.gz"}],
+    ids=["by name", "single", "own build"],
+)
+def test_each_step_to_a_pin_is_an_upgrade_with_the_right_checksum(init, template, deployed, previous):
+    output, written = init("etcd", {"etcd": with_version(template, deployed)}, "--force", previous=previous)
+
+    *upgrades, last = deployments(output, written)
+    for before, after in pairwise([deployed, *(step.etcd_version for step in upgrades)]):
+        assert is_newer(after, before)
+    assert all(step.copies_etcd and not step.single_checksum for step in upgrades[:-1])
+    assert written.items() >= previous.items()
+    assert last == read_settings(written)
+    assert "Deploy with" not in output
+
+
+@pytest.mark.parametrize("without", [{"etcd:preflight": False}, {"etcd:etcd_url": MIRROR}], ids=["preflight", "copy"])
+def test_the_steps_name_a_deployed_single_checksum_and_say_where_the_other_one_is(init, without):
+    output, written = init("etcd", {"etcd": synthesize(pin(NEWEST, "a" * 64) | without)})
+
+    assert deployments(output, written)[0].checksums_by_archive == {f"etcd-v{NEWEST}-linux-arm64.tar.gz": "a" * 64}
+    assert f"If the members use etcd-v{NEWEST}-linux-amd64.tar.gz, add its checksum from https://" in output
 
 
 @pytest.mark.parametrize(

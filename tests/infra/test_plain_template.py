@@ -11,8 +11,8 @@ from pathlib import Path
 from etcd_aws import cost
 from etcd_aws.commands.template.content import count_resources
 from etcd_aws.commands.template.lookups import Lookups
-from etcd_aws.commands.template.settings_file import SOME_SUBNET, SOME_VPC, SettingsFile
 from etcd_aws.commands.template.synth import FLAGS, synthesize
+from etcd_aws.settings_file import SOME_SUBNET, SOME_VPC, SettingsFile
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cdk.support.resource_counts import count_stack_resources
 from lab.paths import ROOT

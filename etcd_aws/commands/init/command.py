@@ -8,6 +8,7 @@ import re
 import sys
 from argparse import BooleanOptionalAction, Namespace
 from collections.abc import Callable, Iterator, Mapping
+from datetime import UTC, datetime
 from enum import StrEnum
 from pathlib import Path
 from typing import Any
@@ -31,7 +32,9 @@ from ...subcommand import CLUSTER, Option, command, option, switch
 from .account_limits import SHORT_TIMEOUTS, Advice, Members, Request, advise
 from .existing_stack import find_stack
 from .next_steps import Route, next_steps
+from .previous_settings import read_previous
 from .questions import ANSWERS, PREFIX, ask_for_settings, ask_yes, validate, with_prefix
+from .release import choose_release, describe_defects
 from .unattended import ask_for_production, ask_for_recipients, recommendations
 
 _ASSUMED_ROLE = re.compile(r":assumed-role/([^/]+)")
@@ -106,7 +109,11 @@ def init(session: Session, options: Namespace) -> None:
         settings, advice = _choose_settings(session, options, is_interactive=is_interactive)
         cost = _estimate_cost(settings)
         # Before the file is written, so that an interruption leaves no settings without the warning not to deploy them.
-        stack = find_stack(session, settings["cluster_name"])
+        search = find_stack(session, settings["cluster_name"])
+
+        previous = read_previous(path, settings["cluster_name"])
+        release = choose_release(settings, previous, search, datetime.fromtimestamp(options.clock.now(), UTC))
+        settings |= release.settings
 
         if in_clone:
             other_context = {key: value for key, value in context.items() if not key.startswith(PREFIX)}
@@ -119,10 +126,13 @@ def init(session: Session, options: Namespace) -> None:
     lines = [f"  {name}: {json.dumps(value)}" for name, value in settings.items()]
     say("\n".join([f"Wrote {path}:", *lines]))
 
-    is_deployed = stack is not None and stack.cluster_name == settings["cluster_name"]
+    is_deployed = search.has_found(settings["cluster_name"])
+    defects = () if is_deployed else describe_defects(settings, route)
+    say("\n".join([release.message, *defects]))
+
     guesses = () if advice.knows_limits else _hints_at_limits(settings)
     say("\n".join([*_warnings(settings, is_deployed=is_deployed), *guesses, cost, *advice.messages]))
-    say("\n".join(next_steps(settings, stack, route)))
+    say("\n".join(next_steps(settings, search.stack, route)))
 
 
 def _agree_to_replace(path: Path, cluster: str, *, is_interactive: bool) -> None:

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from boto3.session import Session
 from botocore.exceptions import BotoCoreError, ClientError
 
+from etcd_aws_cdk.settings.known_releases import ARCHITECTURES, archive_name
 from etcd_aws_cluster.api.names import NOT_YET_CREATED_STATES, stack_name
 
 from .account_limits import SHORT_TIMEOUTS
@@ -20,6 +21,7 @@ class DeployedCluster(NamedTuple):
     """What a stack's template says about its cluster.
 
     Attributes:
+        checksums: The checksums of the release's archives that the stack uses, by archive name.
         network: The settings that keep the cluster's VPC and subnets. None stands for a setting that must not be set.
         auth: The deployed setting, or None if it is not set.
         has_login: Whether the functions have an etcd user. Without one, authentication cannot be enabled.
@@ -27,6 +29,7 @@ class DeployedCluster(NamedTuple):
 
     size: int
     etcd_version: str
+    checksums: Mapping[str, str]
     network: Mapping[str, str | None]
     auth: bool | None
     has_login: bool
@@ -44,18 +47,35 @@ class ExistingStack(NamedTuple):
     cluster: DeployedCluster | None
 
 
-def find_stack(session: Session, cluster_name: str) -> ExistingStack | None:
-    """Return this cluster's stack, or else the one that ``cdk deploy`` creates without settings.
+class StackSearch(NamedTuple):
+    """The result of ``find_stack``.
 
-    Return None if neither exists, or if that is unknown.
+    Attributes:
+        stack: None if there is no stack, or if that is unknown.
+        is_certain: Whether CloudFormation has said if the cluster's own stack exists.
     """
-    default_name = validate({}).cluster_name
-    with suppress(BotoCoreError, ClientError):
+
+    stack: ExistingStack | None
+    is_certain: bool
+
+    def has_found(self, cluster_name: str) -> bool:
+        """Whether the stack belongs to this cluster."""
+        return self.stack is not None and self.stack.cluster_name == cluster_name
+
+
+def find_stack(session: Session, cluster_name: str) -> StackSearch:
+    """Find this cluster's stack, or else the one that ``cdk deploy`` creates without settings."""
+    try:
         cloudformation = session.client("cloudformation", config=SHORT_TIMEOUTS)
-        for name in dict.fromkeys([cluster_name, default_name]):
-            if stack := _read_stack(cloudformation, name):
-                return stack
-    return None
+        stack = _read_stack(cloudformation, cluster_name)
+    except (BotoCoreError, ClientError):
+        return StackSearch(None, is_certain=False)
+
+    default_name = validate({}).cluster_name
+    if stack is None and cluster_name != default_name:
+        with suppress(BotoCoreError, ClientError):
+            stack = _read_stack(cloudformation, default_name)
+    return StackSearch(stack, is_certain=True)
 
 
 def _read_stack(cloudformation: Any, cluster_name: str) -> ExistingStack | None:  # noqa: ANN401 - boto3's client
@@ -88,13 +108,30 @@ def _read_cluster(template: Mapping[str, Any]) -> DeployedCluster | None:
 
     guard = guards[0]
     users = guard.get("Users", {})
+    version = guard["Settings"]["etcd_version"]
     return DeployedCluster(
         size=int(guard["Size"]),
-        etcd_version=guard["Settings"]["etcd_version"],
+        etcd_version=version,
+        checksums=_deployed_checksums(template, version),
         network=_network_settings(template),
         auth={"true": True, "false": False}.get(users.get("Auth")),
         has_login=bool(users) or _has_user_secret(template, guard),
     )
+
+
+def _deployed_checksums(template: Mapping[str, Any], version: str) -> dict[str, str]:
+    """Collect a release's checksums from the stack's copies of the archives, and from the functions that download."""
+    by_url = {}
+    for function in _properties_of(template, "AWS::Lambda::Function"):
+        variables = function.get("Environment", {}).get("Variables", {})
+        if "ETCD_SHA256" in variables:
+            by_url[variables["ETCD_URL"]] = variables["ETCD_SHA256"]
+    for copy in _properties_of(template, "Custom::EtcdArchives"):
+        by_url |= {archive["Url"]: archive["Sha256"] for archive in copy["Archives"]}
+
+    by_name = {url.rpartition("/")[2]: checksum for url, checksum in by_url.items()}
+    archives = [archive_name(version, architecture) for architecture in ARCHITECTURES]
+    return {archive: by_name[archive] for archive in archives if archive in by_name}
 
 
 def _has_user_secret(template: Mapping[str, Any], guard: Mapping[str, Any]) -> bool:

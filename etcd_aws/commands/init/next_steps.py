@@ -8,11 +8,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from etcd_aws_cdk.settings.etcd_versions import TESTED
+from etcd_aws_cdk.settings.known_releases import ARCHITECTURES, SHA256SUMS, archive_name, known_sha256, newest
 from etcd_aws_cluster.api.names import UPDATABLE_STATES, stack_name
 from etcd_aws_cluster.core.facts.releases import MIN_PATCH, format_minor, is_newer, next_minor, parse_release
 
 from .existing_stack import DeployedCluster, ExistingStack
-from .questions import PREFIX, validate
+from .questions import PREFIX, RELEASE_SETTINGS, validate
 
 _MANUAL = "docs/deploy.md#if-you-deployed-without-init"
 
@@ -141,21 +142,55 @@ def _steps(
 
     # A cluster whose functions can log in may have had its authentication enabled by hand. auth=false would disable it.
     auth_until_last_step = cluster.auth if cluster.has_login else False
-    deployed_minor = parse_release(cluster.etcd_version).minor
     for version in versions:
-        if parse_release(version).minor == deployed_minor:
-            text = f"Deploy with etcd {version}."
+        release_settings = _release_settings(version, settings, cluster)
+        if (newest(version) or version) == cluster.etcd_version:
+            text = f"Deploy with etcd {version}.{_missing_checksums(version, release_settings)}"
         else:
             text = f"Upgrade etcd to {version}. This replaces the members, one by one."
-        yield _Step(text, edit(etcd_version=version, auth=auth_until_last_step), deploys=True)
+        yield _Step(text, edit(**release_settings, auth=auth_until_last_step), deploys=True)
 
     if not cluster.auth:
         text = "Wait a minute for the controller to create the users. Then enable authentication, and only that."
         yield _Step(text, edit(auth=True), deploys=True)
 
 
+def _release_settings(version: str, settings: Mapping[str, Any], cluster: DeployedCluster) -> dict[str, Any]:
+    """Return the settings that select a version on the way. None stands for a setting that must not be set."""
+    written = {name: settings.get(name) for name in RELEASE_SETTINGS}
+    if version == written["etcd_version"]:
+        return written
+
+    target = validate(settings)
+    changed = written | {"etcd_version": version}
+    if target.single_checksum:  # it fits only the target's archive, and so may the URL
+        changed |= {"etcd_sha256": None, "etcd_url": None}
+    if version == cluster.etcd_version and not known_sha256(version):
+        changed["etcd_sha256"] = {**target.checksums_by_archive, **cluster.checksums} or None
+    return changed
+
+
+def _missing_checksums(version: str, release_settings: Mapping[str, Any]) -> str:
+    """Return a sentence about the checksums of an unlisted release that the deployed template does not have."""
+    checksums = release_settings["etcd_sha256"] or {}
+    if newest(version) or known_sha256(version) or isinstance(checksums, str):
+        return ""
+
+    archives = [archive_name(version, architecture) for architecture in ARCHITECTURES]
+    missing = [archive for archive in archives if archive not in checksums]
+    if not missing:
+        return ""
+    return (
+        f" If the members use {' or '.join(missing)}, add its checksum from {SHA256SUMS.format(version)} to "
+        "etcd_sha256 (docs/patching.md#pin-a-release)."
+    )
+
+
 def _versions_on_the_way(deployed_version: str, settings: Mapping[str, Any]) -> list[str] | None:
-    """Return ``etcd_version`` for each deployment, or None if no upgrade leads to the settings' version."""
+    """Return ``etcd_version`` for each deployment, or None if no upgrade leads to the settings' version.
+
+    No deployment has an older release than the one before it.
+    """
     target_version = validate(settings).etcd_version
     if is_newer(deployed_version, target_version):
         return [deployed_version]
@@ -164,11 +199,11 @@ def _versions_on_the_way(deployed_version: str, settings: Mapping[str, Any]) -> 
     target_minor = parse_release(target_version).minor
     min_patch, _ = MIN_PATCH.get(minor, (0, ""))
     versions = []
-    if minor == target_minor or patch < min_patch:
+    if minor < target_minor and patch < min_patch:
         versions.append(format_minor(minor))
-    while minor < target_minor:
-        minor = next_minor(minor)
+    while (minor := next_minor(minor)) < target_minor:
         if format_minor(minor) not in TESTED:
             return None
         versions.append(format_minor(minor))
-    return versions
+    # The target's minor version would not do, because it may select an older release than a pin.
+    return [*versions, settings["etcd_version"]]

@@ -12,6 +12,8 @@ if TYPE_CHECKING:
     from etcd_aws_cdk.settings.model import Settings
 
 PREFIX = "etcd:"
+RELEASE_SETTINGS = ("etcd_version", "etcd_sha256", "etcd_url")
+"""Together they select etcd's archive. A single checksum may be for a build that only this URL has."""
 ANSWERS = {"y": True, "yes": True, "n": False, "no": False}
 
 

@@ -7,10 +7,10 @@ from pathlib import Path
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cluster.api.names import stack_name
 
+from ...settings_file import SOME_VPC
 from .bucket import Place
 from .content import Template
 from .deployed import Deployed
-from .settings_file import SOME_VPC
 
 
 class Instructions:

@@ -8,8 +8,8 @@ import boto3.session
 from etcd_aws_cdk.settings.model import Settings, SettingsError, problem
 from etcd_aws_cdk.support.subnets import read_subnets
 
+from ...settings_file import SOME_SUBNET, SOME_VPC
 from .content import Template, existing_subnets, of_type, own_metadata
-from .settings_file import SOME_SUBNET, SOME_VPC
 
 
 class Lookups:

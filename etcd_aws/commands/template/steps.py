@@ -18,13 +18,13 @@ from ... import cost
 from ...clock import Clock
 from ...console import say
 from ...errors import CommandError
+from ...settings_file import SettingsFile, read_file
 from . import changes
 from .bucket import PREFIX, Bucket, Place
 from .content import Template, count_resources
 from .deployed import Deployed
 from .instructions import Instructions
 from .lookups import Lookups
-from .settings_file import SettingsFile, read_file
 
 
 def write_template(

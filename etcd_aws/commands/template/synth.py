@@ -13,10 +13,10 @@ from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cdk.stack import EtcdClusterStack
 from etcd_aws_cluster.api.names import stack_name
 
+from ...settings_file import PARAMETER, SOME_SUBNET, SOME_VPC, SettingsFile
 from .bucket import PREFIX, Place
 from .content import NOTES, Template
 from .lookups import Lookups
-from .settings_file import PARAMETER, SOME_SUBNET, SOME_VPC, SettingsFile
 
 FLAGS = {
     "@aws-cdk/aws-ec2:restrictDefaultSecurityGroup": False,

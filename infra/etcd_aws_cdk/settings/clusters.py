@@ -24,11 +24,11 @@ def clusters_from_context(context: Mapping[str, Any]) -> tuple[Settings, ...]:
         return (read_settings(context),)
 
     refuse_oversized({"clusters": context[CLUSTERS_KEY]})
-    entries = _entries(context[CLUSTERS_KEY])
+    entries = read_entries(context[CLUSTERS_KEY])
     shared = {key: value for key, value in context.items() if key != CLUSTERS_KEY}
 
     _raise_if_any(_name_problems(entries, shared))
-    clusters = _read_entries(entries, shared)
+    clusters = _read_clusters(entries, shared)
     _raise_if_any(_shared_vpc_problems(clusters))
     return tuple(clusters)
 
@@ -39,7 +39,7 @@ def _raise_if_any(problems: Iterable[str]) -> None:
         raise SettingsError("\n".join(lines))
 
 
-def _entries(raw: object) -> Sequence[Mapping[str, Any]]:
+def read_entries(raw: object) -> Sequence[Mapping[str, Any]]:
     """Return the entries of ``etcd:clusters``. On the command line, that list is a JSON string."""
     try:
         entries = json.loads(raw) if isinstance(raw, str) else raw
@@ -80,7 +80,7 @@ def _name_problems(entries: Sequence[Mapping[str, Any]], shared: Mapping[str, An
             )
 
 
-def _read_entries(entries: Sequence[Mapping[str, Any]], shared: Mapping[str, Any]) -> list[Settings]:
+def _read_clusters(entries: Sequence[Mapping[str, Any]], shared: Mapping[str, Any]) -> list[Settings]:
     """Return the settings of each entry, or raise one SettingsError with the problems of all entries."""
     clusters = []
     problems_by_entry: dict[str, list[str]] = {}

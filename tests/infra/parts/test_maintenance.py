@@ -8,8 +8,8 @@ from aws_cdk import assertions
 
 from etcd_aws.commands.template.bucket import Place
 from etcd_aws.commands.template.lookups import Lookups
-from etcd_aws.commands.template.settings_file import SOME_VPC, SettingsFile
 from etcd_aws.commands.template.synth import synthesize as plain_template
+from etcd_aws.settings_file import SOME_VPC, SettingsFile
 from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cdk.settings.rules import read_settings

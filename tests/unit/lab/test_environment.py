@@ -9,7 +9,8 @@ import threading
 
 import pytest
 
-from lab.deployment import ACCESS_KEY_ID, CdkDeployer
+from etcd_aws.commands.init.release_page import SERVER_VARIABLE
+from lab.deployment import ACCESS_KEY_ID, CdkDeployer, aws_environment
 from lab.environment import _can_others_change, isolated, project_home
 from lab.paths import ROOT
 from lab.site import LabState
@@ -152,3 +153,10 @@ def test_cdks_runtime_starts_in_a_clone_that_the_group_may_write_to(tmp_path):
 def test_only_a_folder_that_others_can_change_costs_cdk_its_cache(tmp_path, mode, expected):
     tmp_path.chmod(mode)
     assert _can_others_change(tmp_path) is expected
+
+
+def test_neither_the_tests_nor_the_lab_let_init_ask_github():
+    nowhere = "http://127.0.0.1:0"
+    assert os.environ[SERVER_VARIABLE] == nowhere
+    assert isolated({SERVER_VARIABLE: "https://mirror.example"})[SERVER_VARIABLE] == nowhere
+    assert aws_environment("http://127.0.0.1:1")[SERVER_VARIABLE] == nowhere

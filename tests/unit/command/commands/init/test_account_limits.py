@@ -117,7 +117,7 @@ def test_an_ordinary_account_gets_the_usual_settings_without_a_question_or_a_gue
     settings, output = init(option)
 
     assert settings == expected
-    assert [text for text in (QUESTION, "MemorySize", "free plan", "Warning", "Fix this") if text in output] == []
+    assert [text for text in (QUESTION, "MemorySize", "free plan", "Warning:", "Fix this") if text in output] == []
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ import pytest
 from packaging.requirements import Requirement
 
 from etcd_aws.__main__ import main
-from etcd_aws.commands.template.settings_file import read_file
+from etcd_aws.settings_file import read_file
 from etcd_aws_cdk.settings.clusters import clusters_from_context
 from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION, TRIAL
 from lab.paths import ROOT

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from etcd_aws.__main__ import main
-from etcd_aws.commands.template.settings_file import read_file
+from etcd_aws.settings_file import read_file
 from etcd_aws_cdk.settings.recommended import PRODUCTION
 from tests.unit.command.commands.init.user_side import answers, written
 

@@ -47,7 +47,7 @@ def read_file(path: Path, cluster: str) -> SettingsFile:
         SettingsError: The file cannot be read, has invalid settings, or is for other clusters.
     """
     try:
-        context = _context(_load(path))
+        context = read_context(path)
         lacks_cluster_name = CLUSTERS_KEY not in context and context.get(f"{KEY_PREFIX}cluster_name") is None
         if lacks_cluster_name:
             context[f"{KEY_PREFIX}cluster_name"] = cluster
@@ -59,6 +59,15 @@ def read_file(path: Path, cluster: str) -> SettingsFile:
     flags = {key: value for key, value in context.items() if key.startswith(_CDK_FLAG_PREFIX)}
     misspelling_warnings = [str(lookalike) for lookalike in lookalikes(context)]
     return SettingsFile(settings, flags, misspelling_warnings)
+
+
+def read_context(path: Path) -> dict[str, Any]:
+    """Return a file's content as CDK context, without validating its settings.
+
+    Raises:
+        SettingsError: The file cannot be read.
+    """
+    return _context(_load(path))
 
 
 def _load(path: Path) -> object:

@@ -1,4 +1,4 @@
-"""The file of settings that ``etcd-aws template`` reads."""
+"""The file of settings that ``etcd-aws template`` and ``init`` read."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from etcd_aws.commands.template.settings_file import read_file
+from etcd_aws.settings_file import read_file
 from etcd_aws_cdk.settings.model import Settings, SettingsError
 
 

@@ -1,0 +1,127 @@
+"""Chooses the etcd release of the new settings. Only a new cluster gets one that was looked up (decision 0026)."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator, Mapping
+from concurrent.futures import Future
+from datetime import datetime, timedelta
+from typing import Any, NamedTuple
+
+from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED, TESTED
+from etcd_aws_cluster.core.facts.releases import defragmentation_warning, is_newer, minor_of, permissions_warning
+
+from ...errors import CommandError
+from .existing_stack import StackSearch
+from .next_steps import Route
+from .previous_settings import PreviousSettings
+from .questions import validate
+from .release_page import ReleasePage, ReleasePageError
+
+DEADLINE_S = 5.0
+_MIN_AGE = timedelta(weeks=1)
+"""Time for others to find a regression, or an archive that has been replaced."""
+_RELEASE_COUNT = 30
+"""About ten months of releases. GitHub describes each file of each release, so a longer list would be slow."""
+
+
+class ReleaseChoice(NamedTuple):
+    """The settings that select a release, which are empty for the newest listed one, and the reason."""
+
+    settings: Mapping[str, Any]
+    message: str
+
+
+def choose_release(
+    settings: Mapping[str, Any], previous: PreviousSettings | None, search: StackSearch, now: datetime
+) -> ReleaseChoice:
+    """Keep a pinned release, or else look up a current one, unless the cluster may be deployed.
+
+    Raises:
+        CommandError: The new settings do not work with the pinned release.
+    """
+    if previous and previous.pin:
+        return _keep_pin(settings, previous)
+
+    listed = f"etcd {TESTED[RECOMMENDED]} is the newest {RECOMMENDED} in this project's list."
+    if search.has_found(settings["cluster_name"]):
+        return ReleaseChoice({}, f"{listed} No newer one was looked up, because the cluster exists.")
+    if previous and not search.is_certain:
+        return ReleaseChoice({}, f"{listed} No newer one was looked up, because the cluster may exist.")
+
+    try:
+        choice = _look_up_in_time(now)
+    except ReleasePageError as error:
+        return ReleaseChoice({}, f"{listed} The lookup of a newer one failed: {error}.")
+    return choice or ReleaseChoice({}, f"{listed} etcd's release page has no newer one that is at least a week old.")
+
+
+def describe_defects(settings: Mapping[str, Any], route: Route) -> Iterator[str]:
+    """Yield the known defects of a new cluster's release, and how to avoid them."""
+    version = validate(settings).etcd_version
+    defects = [defect for defect in (permissions_warning(version), defragmentation_warning(version)) if defect]
+    for defect in defects:
+        yield f"Warning for etcd {version}: {defect}."
+    if defects:
+        yield (
+            f"Pin a newer release before the first deployment: in {route.file}, set {route.key('etcd_version')} to "
+            f"that release, and {route.key('etcd_sha256')} to its checksums. A later change replaces all members."
+        )
+
+
+def _keep_pin(settings: Mapping[str, Any], previous: PreviousSettings) -> ReleaseChoice:
+    try:
+        pinned = validate({**settings, **previous.pin})
+    except CommandError as error:
+        raise CommandError(
+            f"nothing was changed, because the new settings do not work with the pinned etcd release: {error}. "
+            "Change or delete the pin, and run this command again"
+        ) from error
+
+    message = f"etcd {pinned.etcd_version} stays, because the previous settings pinned it."
+    if pinned.single_checksum and pinned.instance_type != previous.instance_type:
+        message += (
+            f" Its checksum is for the processor of {previous.instance_type}. Set instance_type to that type again, "
+            "or use checksums by archive name (docs/patching.md#pin-a-release)."
+        )
+    return ReleaseChoice(previous.pin, message)
+
+
+def _look_up_in_time(now: datetime) -> ReleaseChoice | None:
+    """Look up a release within ``DEADLINE_S``. A socket's timeout covers neither DNS nor a response that trickles."""
+    page = ReleasePage.from_environment(DEADLINE_S)
+    result: Future[ReleaseChoice | None] = Future()
+
+    def run() -> None:
+        try:
+            result.set_result(_look_up(page, now))
+        except Exception as error:  # noqa: BLE001 - the waiting thread raises it
+            result.set_exception(error)
+
+    threading.Thread(target=run, daemon=True).start()  # Python would wait for an executor's thread before it exits
+    try:
+        return result.result(DEADLINE_S)
+    except TimeoutError:
+        raise ReleasePageError(f"{page.api_url} did not respond completely within {DEADLINE_S:g} s") from None
+
+
+def _look_up(page: ReleasePage, now: datetime) -> ReleaseChoice | None:
+    """Return the newest patch release that is old enough, or None if the project's list is as new."""
+    releases = page.releases(_RELEASE_COUNT)
+    patches = [version for version in releases if minor_of(version) == minor_of(RECOMMENDED)]
+    if not patches:
+        raise ReleasePageError(f"{page.api_url} lists no recent release of etcd {RECOMMENDED}")
+
+    chosen = TESTED[RECOMMENDED]
+    for version in patches:
+        if now - releases[version] >= _MIN_AGE and is_newer(version, chosen):
+            chosen = version
+    if chosen == TESTED[RECOMMENDED]:
+        return None
+
+    pin = {"etcd_version": chosen, "etcd_sha256": page.checksums(chosen)}
+    message = (
+        f"etcd {chosen} is the newest {RECOMMENDED} that is at least a week old. "
+        f"It is not in this project's list, so its checksums are from {page.checksums_url(chosen)}"
+    )
+    return ReleaseChoice(pin, message)
