@@ -1,0 +1,76 @@
+# Each week, and when you start this workflow by hand: the searches for new bugs (docs/contributing/lab.md).
+# It does not run for changes, so a failure blocks none.
+name: Searches
+
+on:
+  schedule:
+    - cron: "23 2 * * 6"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash # with pipefail, so that tee hides no failure
+
+jobs:
+  explore:
+    name: the explorer and the planted bugs
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with:
+          fetch-depth: 0 # some tests read earlier releases
+          persist-credentials: false
+      - uses: actions/setup-python@ece7cb06caefa5fff74198d8649806c4678c61a1 # v6.3.0
+        with:
+          python-version: "3.11"
+      - run: |
+          sudo apt-get update
+          sudo apt-get install --yes debian-archive-keyring # etcd 3.4 comes from Debian's packages
+      - run: make explore 2>&1 | tee explore.log
+      - if: failure() || cancelled()
+        uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: explore
+          path: explore.log
+
+  torture:
+    name: torture with ${{ matrix.kind }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - kind: faults
+            options: ""
+          - kind: commands
+            options: --commands
+    env:
+      SEEDS: 20
+      OPTIONS: ${{ matrix.options }}
+    steps:
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@ece7cb06caefa5fff74198d8649806c4678c61a1 # v6.3.0
+        with:
+          python-version: "3.11"
+      - run: |
+          sudo apt-get update
+          sudo apt-get install --yes strace # it makes etcd's disk slow
+      # Each run has the next seeds, and a repeated run has the same ones. Slow and full disks need root.
+      - run: |
+          first_seed=$((1000 + GITHUB_RUN_NUMBER * SEEDS))
+          sudo env "PATH=$PATH" make torture SEEDS="$SEEDS" ARGS="--first $first_seed $OPTIONS" 2>&1 | tee torture.log
+      - name: Collect the schedules and the logs of the failed seeds
+        if: failure() || cancelled()
+        run: sudo tar --create --gzip --ignore-failed-read --file failed-seeds.tar.gz torture.log .cache/torture/failed
+      - if: failure() || cancelled()
+        uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: torture-${{ matrix.kind }}
+          path: failed-seeds.tar.gz
