@@ -360,3 +360,41 @@ def test_a_lost_cluster_is_restored_automatically_with_its_last_changes(lab: Lab
     lab.wait_for(lambda: not lost & lab.instances().keys() and cluster.is_settled(3), SETTLE_S, "a new cluster")
 
     assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "in no snapshot"
+
+
+def test_with_versioning_suspended_an_undo_is_refused_and_succeeds_after_the_printed_remedy(
+    lab: Lab, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def run(*arguments: str, exit_code: int = 0) -> str:
+        capsys.readouterr()
+        assert main(list(arguments)) == exit_code
+        return "".join(capsys.readouterr())
+
+    def set_versioning(status: str) -> None:
+        lab.client("s3").put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": status})
+
+    bucket = lab.backup_bucket()
+    enable = f"aws s3api put-bucket-versioning --bucket {bucket} --versioning-configuration Status=Enabled"
+    set_versioning("Suspended")
+    lab.etcdctl.run("put", "orders", "in the backup")
+    taken = run("backup", "etcd")
+    assert enable in taken
+    (backup_time,) = re.findall(r"^(\S+) .* manual\.db$", taken, re.MULTILINE)
+
+    lab.etcdctl.run("put", "orders", "replaced by mistake")
+    restored = run("restore", "etcd", f"manual.db@{backup_time}", "--yes")
+    (replaced,) = re.findall(r"The replaced data is in (\S+)", restored)
+    main(["status", "etcd", "-o", "json"])
+    assert json.loads(capsys.readouterr().out)["backup"]["bucket_without_versioning"] == bucket
+
+    members = lab.etcdctl.voters()
+    refusal = run("restore", "etcd", replaced, "--yes", "--force", "--again", exit_code=2)
+    assert lab.etcdctl.voters() == members
+    assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "in the backup"
+
+    first_step, backup, undo = re.findall(r"^  \d\. (.*)", refusal, re.MULTILINE)
+    assert first_step == enable
+    set_versioning("Enabled")
+    assert enable not in run(*backup.split()[1:])
+    run(*undo.split()[1:], "--yes")
+    assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "replaced by mistake"

@@ -19,6 +19,8 @@ from ..core.errors import ClusterError
 _MAX_PARALLEL_READS = 10  # boto3's connection pool
 _READ_TIMEOUT_S = 60
 """A bucket without lifecycle rules may hold years of snapshots. The origins of the oldest ones then stay unknown."""
+_MAX_READ_OTHER_OBJECTS = 1000
+"""Of the objects under other keys than ours, only the newest get an origin. They may be any program's files."""
 _MAX_RESPONSE_BYTES = 5_000_000
 """Lambda fails a response above 6 MB: https://docs.aws.amazon.com/lambda/latest/dg/gettingstarted-limits.html"""
 
@@ -33,10 +35,8 @@ def list_with_origins(backups: SnapshotBucket) -> Sequence[ListedSnapshot]:
     has the number of snapshots that are ``omitted``.
     """
     snapshots = backups.list()
-    # Do not read the origins of objects that will not be listed. Only the origins show which of our kinds will be.
     kinds, other_objects = _split_by_kind(snapshots)
-    listable_objects = cut_to_fit(other_objects)
-    origins = _read_origins(backups, [*kinds, *listable_objects])
+    origins = _read_origins(backups, [*kinds, *other_objects[:_MAX_READ_OTHER_OBJECTS]])
 
     listed = [ListedSnapshot(**snapshot, origin=origins.get(_identity(snapshot))) for snapshot in snapshots]
     cutoff = as_time(time.time() - ALL_LISTED_S)

@@ -12,7 +12,7 @@ import requests
 
 from etcd_aws_cluster.buckets.metadata import Owner
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
-from etcd_aws_cluster.core.errors import EtcdError
+from etcd_aws_cluster.core.errors import EtcdError, SnapshotError
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login
 from etcd_aws_cluster.repair.function import RefusedError, Repair
@@ -116,6 +116,24 @@ def test_the_history_in_a_snapshot_is_counted_by_prefix_also_after_a_compaction(
         "is_whole": True,
     }
     assert count(-math.inf) == {"prefixes": [], "is_whole": False}
+
+
+def test_no_keys_are_read_from_a_snapshot_that_has_been_overwritten(database):
+    database.put("/users/1", "ann")
+    etcd = database.repair._etcd
+    clock = FakeClock()
+    s3 = FakeBuckets(clock)
+    s3.versioning["snapshots"] = "Suspended"
+    backups = SnapshotBucket(s3, "snapshots", Owner("orders"))
+    selected = backups.take(etcd, etcd.read(database.endpoint), "hourly.db")
+
+    database.put("/users/1", "wrong")
+    clock.sleep(60)
+    backups.take(etcd, etcd.read(database.endpoint), "hourly.db")
+
+    repair = Repair(etcd, [database.endpoint], math.inf, buckets=(backups, None))
+    with pytest.raises(SnapshotError, match="has overwritten"):
+        repair.lost(prefix="/users/1", before=1, snapshot=selected)
 
 
 def test_a_database_that_one_keys_history_has_filled_accepts_writes_again(database: SmallDatabase) -> None:

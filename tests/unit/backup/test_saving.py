@@ -88,6 +88,17 @@ def test_without_a_majority_a_restore_stores_each_variant_under_a_name_of_its_ow
     assert (final.stored_at, final.variants, final.unread) == (0, ("replaced.db@1", "replaced.db@2"), ())
 
 
+def test_without_versioning_no_variant_overwrites_the_final_snapshot_of_a_restore():
+    etcd = ScriptedMembers(*"abc")
+    take_version = etcd.take_unverified
+    etcd.take_unverified = lambda member, **_: take_version(member) | {"version": "null"}
+
+    final = etcd.save(Purpose.RESTORE)
+
+    assert etcd.unverified == [0]
+    assert (final.variants, final.unread) == ((), ("i-1", "i-2"))
+
+
 @pytest.mark.parametrize("checksums", ["abc", ("a", "b", None)])
 def test_without_a_majority_a_restore_reports_the_member_whose_data_it_lacks(checksums):
     etcd = ScriptedMembers(*checksums)

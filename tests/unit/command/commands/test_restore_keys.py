@@ -11,7 +11,7 @@ from etcd_aws.__main__ import main
 from etcd_aws.client.functions import FunctionFailedError
 from etcd_aws.commands import restore_keys
 from etcd_aws.errors import CommandError
-from etcd_aws_cluster.api.backup_operations import AssembleSnapshot, SelectRestorePoint, TakeSnapshot
+from etcd_aws_cluster.api.backup_operations import AssembleSnapshot, ListSnapshots, SelectRestorePoint, TakeSnapshot
 from etcd_aws_cluster.api.snapshots import choose, seconds_of
 from tests.fakes.fake_functions import key_names, lost_keys, restore_point
 
@@ -246,6 +246,20 @@ def test_nothing_is_written_without_consent(stack, monkeypatch):
 def test_a_snapshot_is_stored_before_the_first_write(stack):
     stack.run("/app/1", "--before", "71", "--yes")
     assert stack.calls == ["snapshot", "write"]
+
+
+def test_without_versioning_the_snapshot_before_the_first_write_does_not_overwrite_the_source(stack):
+    source = snapshot("03:30:07", "manual.db") | {"version": "null"}
+    stack._stored["null"] = data_of(OLD_CLUSTER, 75)
+    stack.functions.respond(SelectRestorePoint, restore_point(source, cluster=OLD_CLUSTER, revision=75))
+    stack.functions.respond(ListSnapshots, [source])
+    arguments = ("/app/1", "--at", "2026-01-17T03:40", "--yes")
+
+    assert "would overwrite manual.db@" in stack.run(*arguments, exit_code=2)
+    assert stack.calls == []
+
+    stack.run(*arguments, "--without-snapshot")
+    assert stack.written == {"/app/1": "c1@75"}
 
 
 def test_a_failed_snapshot_stops_the_command_unless_it_is_waived(stack):
