@@ -13,7 +13,7 @@ from ..core.observation.diagnosis import diagnose
 from ..core.observation.leaving import is_any_voter_held
 from ..core.observation.view import View
 from ..core.ports import Clock, InstanceGroup, RecordStore
-from ..core.rules.actions import Decision
+from ..core.rules.actions import Decision, Reason
 from ..runtime.observe import Observer
 from ..runtime.process_memory import ProcessMemory
 from ..runtime.telemetry import Telemetry
@@ -91,7 +91,10 @@ class RunMetrics:
     def publish_after_error(self, error: Exception) -> None:
         """Record what a failed run has observed. The alarms need the metrics most while a repair keeps failing."""
         if self._last_plan:
-            self.publish(*self._last_plan)
+            view, decision = self._last_plan
+            self.publish(view, decision)
+            if decision.reason is Reason.WRITES_RESUMED:
+                return  # etcd rejects writes for as long as this step fails, so ControllerNotRunning has to page
             if isinstance(error, AwsError | RecordError):  # any other error fails the function
                 # The alarm to fire is ReconcileErrors, not ControllerNotRunning.
                 self.telemetry.count(Metric.RUNS_COMPLETED)

@@ -13,6 +13,7 @@ from etcd_aws.client.status import parse_status
 from etcd_aws.commands.status import show, show_status
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.errors import AwsError, EtcdError, InvariantViolationError
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from tests.fakes.fake_clock import FakeClock
 from tests.support.wired_functions import WiredFunctions, deny
 
@@ -49,6 +50,21 @@ def test_a_run_that_fails_the_function_publishes_its_observation_but_does_not_co
 
     assert world.telemetry.gauges[Metric.DESIRED_MEMBERS] == 5
     assert Metric.RUNS_COMPLETED not in world.telemetry.counts
+
+
+def test_a_run_that_fails_to_let_writes_resume_does_not_count(functions, monkeypatch):
+    world = functions.world
+    world.etcd.alarms.add(write_fence(int(world.clock.now())))  # left from a cancelled stop
+    with monkeypatch.context() as patch:
+        deny(patch, world.store.ssm, "put_parameter")
+        functions.live(minutes=1)
+    assert not world.write()
+    assert Metric.RUNS_COMPLETED not in world.telemetry.counts
+
+    functions.live(minutes=1)
+
+    assert world.write()
+    assert world.telemetry.counts[Metric.RUNS_COMPLETED] == 1
 
 
 def test_a_run_that_cannot_read_aws_does_not_count_and_the_status_names_the_call(functions, monkeypatch):
