@@ -54,7 +54,11 @@ class AcceptanceSteps(ClusterDriver):
         """Deploy three members with etcd-aws init and cdk deploy."""
         self._support_stacks.create_roles()
         self._workspace.make_clone()
-        self._workspace.run("etcd-aws", "init", CLUSTER, "--production", f"--admin-role={OPERATOR_ROLE}", "--yes")
+        options = ("--production", f"--admin-role={OPERATOR_ROLE}", "--yes")
+        advice = self._workspace.output_of("etcd-aws", "init", CLUSTER, *options)
+        print(advice, flush=True)
+        (release,) = re.findall(r"^etcd \d.*", advice, re.MULTILINE)
+        yield f"init has chosen: {release}"
 
         production = self._workspace.read_cdk_context()
         self._settings = {

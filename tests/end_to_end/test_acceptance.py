@@ -75,6 +75,7 @@ def test_all_steps_pass_and_nothing_is_left(tmp_path: Path) -> None:
         assert done.returncode == 0, done.stdout
         assert "skipped" not in done.stdout.rpartition("Deploy three members")[2]
         assert "NOT TRIED" not in done.stdout
+        assert "init has chosen: etcd 3." in done.stdout
         assert "3 of 3 old instances are left" in done.stdout, "the rollback removed voters"
         assert not [each for each in lab.client("s3").list_buckets()["Buckets"] if CLUSTER in each["Name"]]
         assert not lab.client("ssm").get_parameters_by_path(Path="/etcd-aws-cluster", Recursive=True)["Parameters"]

@@ -13,7 +13,7 @@ import pytest
 
 from etcd_aws import cost
 from etcd_aws_cdk.settings.clusters import clusters_from_context
-from etcd_aws_cdk.settings.etcd_versions import TESTED
+from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
 from etcd_aws_cdk.settings.recommended import NEW_CLUSTER, PRODUCTION, TRIAL, for_administrator
 from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from tests.support.project_files import project_texts
@@ -103,9 +103,9 @@ def test_the_readme_has_the_prices_that_init_prints(size):
     assert "**{}**, or {} in your VPC".format(*prices) in (ROOT / "README.md").read_text("utf-8")
 
 
-def test_a_new_cluster_is_told_to_have_the_newest_etcd() -> None:
+def test_a_new_cluster_is_told_to_have_the_recommended_etcd() -> None:
     for name in ("docs/construct.md", "examples/app.py"):
-        assert f'etcd_version="{[*TESTED][-1]}"' in (ROOT / name).read_text(encoding="utf-8")
+        assert f'etcd_version="{RECOMMENDED}"' in (ROOT / name).read_text(encoding="utf-8")
 
 
 def test_every_program_that_a_page_names_exists() -> None:
