@@ -203,7 +203,7 @@ def start(session: Session, options: Namespace) -> None:
             say(notice)
 
 
-@command("refresh", "replace all instances one by one, without downtime", CLUSTER, YES)
+@command("refresh", "replace all instances one by one, keeping the quorum", CLUSTER, YES)
 def refresh(session: Session, options: Namespace) -> None:
     cluster = _Cluster(session, options.cluster, options.clock)
     size = cluster.group["DesiredCapacity"]
