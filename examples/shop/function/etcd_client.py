@@ -99,6 +99,9 @@ class Etcd:
             _, [(_, written)] = responses
             return Lease(self, key, written.lease_id, written.create_revision, ttl_s=ttl_s, expires_at=expires_at)
 
+        if ttl_s < 1:
+            raise ValueError(f"ttl_s must be a positive number of seconds, not {ttl_s}")
+
         deadline = time.monotonic() + wait_s
         while True:
             try:
@@ -198,7 +201,7 @@ def follow(secret_name: str, prefix: str) -> Iterator[dict[bytes, bytes]]:
 
 def _is_permanent(error: Exception) -> bool:
     if isinstance(error, grpc.RpcError):
-        return error.code() in _PERMANENT or any(text in error.details() for text in _INVALID)
+        return error.code() in _PERMANENT or any(text in str(error) for text in _INVALID)
     return isinstance(error, pyetcd.exceptions.RevisionCompactedError)
 
 

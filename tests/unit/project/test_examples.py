@@ -3,6 +3,8 @@
 import ast
 import json
 import re
+import subprocess
+import sys
 import textwrap
 
 import pytest
@@ -58,6 +60,15 @@ def test_the_python_of_a_page_is_that_of_the_examples(name):
     for block in blocks:
         for paragraph in re.sub(r"(?m)^ +", "", block).split("\n\n"):
             assert any(paragraph in example for example in examples), paragraph
+
+
+def test_mypy_accepts_the_python_client_and_the_code_of_its_page(tmp_path):
+    options = ["--strict", "--ignore-missing-imports", "--no-site-packages", "--python-version=3.10"]
+    command = [sys.executable, "-m", "mypy", *options, EXAMPLES / "shop/function"]
+
+    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
 def test_the_teams_production_has_the_settings_for_production():
