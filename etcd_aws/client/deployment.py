@@ -1,4 +1,4 @@
-"""Finds out whether a cluster's last deployment was rolled back, and why."""
+"""Finds out whether a cluster's stack is being created, or whether its last deployment was rolled back, and why."""
 
 from __future__ import annotations
 
@@ -19,11 +19,26 @@ QUICK = Config(connect_timeout=2, read_timeout=5, retries={"total_max_attempts":
 _MAX_EVENTS = 2000
 STACK_TAG = "aws:cloudformation:stack-id"
 _STARTS = {"CREATE_IN_PROGRESS", "UPDATE_IN_PROGRESS"}
+_CREATION_STEPS = {
+    "REVIEW_IN_PROGRESS": "is not created until its change set is executed",
+    "CREATE_IN_PROGRESS": "is being created",
+}
 _CANCELLED = re.compile("Resource (creation|update) cancelled")
 """When one resource fails, CloudFormation cancels the others."""
 _CUSTOM_RESOURCE = re.compile(r"^Received response status \[FAILED\] from custom resource\. Message returned: ")
 _MEMORY_LIMIT = re.compile(r"MemorySize.* less than or equal to (\d+)")
 """https://docs.aws.amazon.com/lambda/latest/dg/troubleshooting-deployment.html#troubleshooting-deployment-quotas"""
+
+
+def describe_creation(session: Session, cluster: str) -> str | None:
+    """Return that the cluster's stack is being created. None if it is not, or if that cannot be read."""
+    try:
+        stack = _find_stack(session, session.client("cloudformation", config=QUICK), cluster)
+    except (BotoCoreError, ClientError):
+        return None
+    if stack is None or stack["StackStatus"] not in _CREATION_STEPS:
+        return None
+    return f"the stack {stack['StackName']} {_CREATION_STEPS[stack['StackStatus']]}"
 
 
 def describe_rollback(session: Session, cluster: str) -> str | None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from enum import StrEnum
 
 from boto3.session import Session
@@ -58,6 +59,8 @@ class Status:
 
     Attributes:
         response: The function's response as it came, which ``-o json`` prints.
+        start_began_at: Since when the group has wanted members although it has no cluster. None in stacks up to 0.7.0.
+        has_failed_formation: Whether an attempt to form a cluster has ended without one, and none has formed since.
         failure_tolerance: How many more voters can fail. It is negative without a quorum.
         has_etcd_user: Whether the functions log in to etcd.
         can_leave_instances_behind: Whether a restore can finish before all old instances are terminated.
@@ -80,6 +83,8 @@ class Status:
     observed_at: str
     stack_version: str
     stage: StageName | None
+    start_began_at: str | None
+    has_failed_formation: bool
     plan: Plan
     pause: payloads.PauseReport | None
 
@@ -202,6 +207,8 @@ def parse_status(response: payloads.Status) -> Status:
         observed_at=response["observed_at"],
         stack_version=response.get("stack_version", "0.3.0 or earlier"),
         stage=_stage(response, plan),
+        start_began_at=response.get("start_began_at"),
+        has_failed_formation=response.get("formation_failed", False),
         plan=plan,
         pause=response["paused"],
         is_healthy=response["well"],
@@ -222,7 +229,7 @@ def parse_status(response: payloads.Status) -> Status:
         alarms_error=response.get("alarms_error", ""),
         etcd_alarms=response.get("etcd_alarms", ()),
         last_run_at=response.get("last_run_at"),
-        last_run_error=response.get("last_run_error"),
+        last_run_error=_last_run_error(response),
         log_group=response.get("log_group", ""),
         metrics=response.get("metrics", {}),
         quota_used_percent=response.get("quota_used_percent"),
@@ -328,6 +335,17 @@ def _stage(response: payloads.Status, plan: Plan) -> StageName | None:
         return StageName.SAVING
     has_shut_down = plan.decision is DecisionKind.SETTLED and plan.reason is Reason.GROUP_SHUTDOWN
     return StageName.STOPPED if has_shut_down and response["voters"] is None else None
+
+
+def _last_run_error(response: payloads.Status) -> str | None:
+    """Return the error of the controller's last run. In a first deployment, runs fail until the group is created."""
+    group = response.get("group")
+    last_run_at = response.get("last_run_at")
+    if group and "created_at" in group and last_run_at:
+        is_older_than_group = datetime.fromisoformat(last_run_at) <= datetime.fromisoformat(group["created_at"])
+        if is_older_than_group:
+            return None
+    return response.get("last_run_error")
 
 
 def _group_problems(response: payloads.Status) -> Sequence[GroupProblem]:

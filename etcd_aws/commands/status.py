@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import shutil
+import sys
 from argparse import Namespace
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -17,7 +19,8 @@ from etcd_aws_cdk.settings.text import printable
 from etcd_aws_cluster.api.version import VERSION
 
 from ..client.alarm_recipients import describe_missing_recipients
-from ..client.deployment import describe_rollback
+from ..client.deployment import describe_creation, describe_rollback
+from ..client.functions import FunctionFailedError
 from ..client.restore_requester import find_requester
 from ..client.status import Status, parse_status, status_reader
 from ..clock import Clock
@@ -31,15 +34,17 @@ from ..messages.group_problems import describe_group_problems
 from ..messages.headline import headline
 from ..messages.interventions import describe_interventions
 from ..messages.joining import describe_booting
-from ..messages.member_table import member_table
+from ..messages.member_table import describe_members
 from ..messages.member_warnings import describe_member_warnings, describe_slow_watchers
 from ..messages.outage import describe_alarms, describe_etcd_alarms, describe_outage
 from ..messages.patching import describe_patching
 from ..messages.restores import describe_lingering_instances, describe_recent_restart, describe_restore, recent_restore
 from ..messages.risks import describe_risks
+from ..messages.starting import describe_start
 from ..subcommand import CLUSTER, OUTPUT, command, switch
 
 _POLL_S = 2
+_CREATION_POLL_S = 5
 
 
 @command(
@@ -53,19 +58,21 @@ _POLL_S = 2
 def status_command(session: Session, options: Namespace) -> int:
     read_status = status_reader(session, options.cluster, options.clock)
     if options.watch:
-        return 0 if watch(read_status, options.clock).is_healthy else 1
+        return _watch_once_created(session, options.cluster, read_status, options.clock)
 
     try:
         status = read_status()
-    except NotFoundError as error:
-        if rollback := describe_rollback(session, options.cluster):  # the first deployment has failed
-            raise CommandError(rollback) from error
+    except (NotFoundError, FunctionFailedError) as error:  # the function is created before the group
+        if isinstance(error, NotFoundError):
+            _raise_if_rolled_back(session, options.cluster, error)
+        if creation := describe_creation(session, options.cluster):
+            raise CommandError(f"{creation}. To wait for it: etcd-aws status {options.cluster} --watch") from error
         raise
 
     if options.output == "json":
         say(json.dumps({**status.response, "command_version": VERSION}))
     else:
-        show(show_status(status))
+        show(show_status(status, _terminal_width()))
         restore = recent_restore(status)
         if restore and (requester := find_requester(session, options.cluster, restore["id"])):
             say(f"\nThe last restore was requested by {requester}")
@@ -83,10 +90,41 @@ def plan_command(session: Session, options: Namespace) -> int:
     return 0 if status.is_healthy else 1
 
 
+def _watch_once_created(session: Session, cluster: str, read_status: Callable[[], Status], clock: Clock) -> int:
+    """Watch the status, and return the exit code. While the stack is being created, first wait for the cluster."""
+    last_notice = None
+    try:
+        while True:
+            try:
+                return 0 if watch(read_status, clock).is_healthy else 1
+            except CommandError as error:
+                notice = describe_creation(session, cluster)
+                if notice is None:
+                    if last_notice or isinstance(error, NotFoundError):
+                        _raise_if_rolled_back(session, cluster, error)
+                    raise
+
+            if notice != last_notice:
+                say(f"Waiting: {notice}.")
+                last_notice = notice
+            clock.sleep(_CREATION_POLL_S)
+    except KeyboardInterrupt:
+        if last_notice is None:
+            raise
+        return 1
+
+
+def _raise_if_rolled_back(session: Session, cluster: str, error: CommandError) -> None:
+    """Report a failed first deployment instead of the part of the cluster that it has left missing."""
+    if rollback := describe_rollback(session, cluster):
+        raise CommandError(rollback) from error
+
+
 def watch(read_status: Callable[[], Status], clock: Clock) -> Status:
-    """Show the status until the operator presses Ctrl-C, and return the last one."""
+    """Show the status until the operator presses Ctrl-C, and return the last one. Only the first read must succeed."""
     status = read_status()
-    with Live(show_status(status), auto_refresh=False) as live:
+    console = Console() if sys.stdout.isatty() else _unlimited_console()
+    with Live(show_status(status, _terminal_width()), console=console, auto_refresh=False) as live:
         try:
             while True:
                 clock.sleep(_POLL_S)
@@ -95,23 +133,31 @@ def watch(read_status: Callable[[], Status], clock: Clock) -> Status:
                     status = read_status()
                 except (CommandError, BotoCoreError, ClientError) as error:
                     problem = f"This status is out of date: {error}"
-                live.update(Group(show_status(status), Text(printable(problem), style="bold red")), refresh=True)
+                content = show_status(status, _terminal_width())  # the operator may have resized the terminal
+                live.update(Group(content, Text(printable(problem), style="bold red")), refresh=True)
         except KeyboardInterrupt:
             return status
 
 
 def show(content: RenderableType) -> None:
     """Print formatted content, without truncating lines that are wider than the terminal."""
+    _unlimited_console().print(content, soft_wrap=True)
+
+
+def _unlimited_console() -> Console:
     # Without a height, rich ignores the width on a dumb terminal.
-    Console(width=1000, height=1000).print(content, soft_wrap=True)
+    return Console(width=1000, height=1000)
 
 
-def show_status(status: Status) -> Group:
-    """Return what ``etcd-aws status`` prints."""
+def _terminal_width() -> int | None:
+    """Return the terminal's number of columns, or None if the output goes to a pipe or a file."""
+    return shutil.get_terminal_size().columns if sys.stdout.isatty() else None
+
+
+def show_status(status: Status, width: int | None = None) -> Group:
+    """Return what ``etcd-aws status`` prints in a terminal of this width. Without a width, it has all columns."""
     status = parse_status(_escaped(status.response))
-    table = member_table(status)
-    members: list[RenderableType] = [table, ""] if table.rows else []
-    return Group(headline(status), "", *members, *_notes(status))
+    return Group(headline(status), "", *describe_members(status, width), *_notes(status))
 
 
 def _escaped(value: Any) -> Any:  # noqa: ANN401 - JSON
@@ -127,6 +173,7 @@ def _notes(status: Status) -> Iterator[Text]:
     """Yield the lines below the table, with the most urgent first."""
     yield from describe_alarms(status)
     yield from describe_outage(status)
+    yield from describe_start(status)
     yield from describe_booting(status)
     yield from describe_member_warnings(status)
     yield from describe_controller(status)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from rich.text import Text
 
 from etcd_aws_cluster.api.diagnosis import Service
+from etcd_aws_cluster.api.reasons import Reason
+from etcd_aws_cluster.api.stage import StageName
 
 from ..client.health import (
     health,
@@ -13,6 +15,7 @@ from ..client.health import (
 )
 from ..client.status import Status
 from .joining import is_adding_members
+from .starting import is_starting
 
 
 def headline(status: Status) -> Text:
@@ -27,6 +30,9 @@ def headline(status: Status) -> Text:
     if is_adding_members(status):
         verdict = "is adding members"
         style = "bold yellow"
+    elif is_starting(status):
+        verdict = "is starting"
+        style = "bold yellow"
 
     parts = [f"{status.cluster} {verdict}", quorum]
     if etcd_versions := versions(status):
@@ -40,8 +46,12 @@ def _describe_quorum(status: Status) -> str:
     if voters is None or tolerance is None:
         if status.is_restoring:
             return "a restore is running"
+        if status.plan.reason is Reason.UNRESPONSIVE_IN_SERVICE:
+            return "etcd cannot be read"  # there may be a cluster
         if status.members == []:  # None would mean that the members are unknown
             return "there is no cluster yet"
+        if status.stage is StageName.FORMING:
+            return "the cluster has not formed yet"
         return "it is unknown how many voters are healthy"
 
     if status.service is Service.STALLED:

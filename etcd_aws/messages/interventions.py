@@ -6,6 +6,8 @@ from collections.abc import Iterator
 
 from rich.text import Text
 
+from etcd_aws_cluster.api.payloads import RefreshReport
+
 from ..client.group import termination_blockers
 from ..client.progress import waiting_refresh_hint
 from ..client.status import Status
@@ -37,13 +39,26 @@ def describe_interventions(status: Status) -> Iterator[Text]:
         yield Text(f"By hand: {blocker}", style="yellow")
 
     yield from describe_failed_launch(status)
+    if refresh := group.get("failed_refresh"):
+        yield from _describe_failed_refresh(refresh)
     if refresh := group["refresh"]:
         since = f" since {to_minute(refresh['since'])}" if refresh["since"] else ""
-        reason = f". {refresh['reason']}" if refresh["reason"] else ""
-        yield Text(f"Instance refresh: {refresh['status']}{since}, {refresh['percent']} %{reason}")
+        yield Text(f"Instance refresh: {refresh['status']}{since}, {_progress(refresh)}")
     if hint := waiting_refresh_hint(status):
         yield Text(f"  {hint}")
     if group["is_deleting"]:
         yield Text(
             f"The group is being deleted. If that takes more than half an hour: etcd-aws destroy {status.cluster}"
         )
+
+
+def _describe_failed_refresh(refresh: RefreshReport) -> Iterator[Text]:
+    began = f" of {to_minute(refresh['since'])}" if refresh["since"] else ""
+    yield Text(f"The instance refresh{began} ended as {refresh['status']}, at {_progress(refresh)}", style="yellow")
+    yield Text("  If its new instances could not join, the replacement of a lost member may fail too")
+    yield Text("  Then:  etcd-aws explain docs/runbook.md#an-instance-refresh-did-not-finish")
+
+
+def _progress(refresh: RefreshReport) -> str:
+    reason = f". {refresh['reason']}" if refresh["reason"] else ""
+    return f"{refresh['percent']} %{reason}"

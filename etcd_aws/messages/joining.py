@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from rich.text import Text
 
 from etcd_aws_cluster.api.diagnosis import Service
-from etcd_aws_cluster.api.payloads import MemberRow
+from etcd_aws_cluster.api.payloads import InstanceRow, MemberRow
 from etcd_aws_cluster.api.reasons import Reason
 
 from ..client.health import lacks_healthy_majority, unhealthy_members
@@ -38,6 +38,17 @@ def is_adding_members(status: Status) -> bool:
     return not (has_other_alarms or status.alarms_in_cloudwatch or _is_overdue(status) or _needs_operator(status))
 
 
+def has_halted_launch(status: Status) -> bool:
+    """Whether a launching instance was stopped or terminated."""
+    launching = _launching_instances(status)
+    return any(is_halted(instance) for instance in status.instances if instance["id"] in launching)
+
+
+def is_halted(instance: InstanceRow) -> bool:
+    """Whether EC2 reports that an instance does not run and is not about to. EC2 may not show a new instance yet."""
+    return instance.get("state", "unknown") not in {"pending", "running", "unknown"}
+
+
 def describe_booting(status: Status) -> Iterator[Text]:
     """Yield the members that are joining, each with what keeps it from serving so far."""
     booting = [member for member in status.members or () if is_booting(status, member)]
@@ -60,4 +71,4 @@ def _needs_operator(status: Status) -> bool:
     has_setup_problems = status.setup and status.setup["problems"]
     has_unreliable_members = status.restarting or status.failing
     has_problems = has_setup_problems or status.group_problems or has_unreliable_members or has_failed_launch(status)
-    return bool(is_controller_stuck or has_problems or status.pause or status.is_restoring)
+    return bool(is_controller_stuck or has_problems or has_halted_launch(status) or status.pause or status.is_restoring)

@@ -79,12 +79,13 @@ def describe_outage(status: Status) -> Iterator[Text]:
         yield Text(f"The controller's last run ended with an error: {error}", style="red")
 
     members = status.members or ()
-    for names, cause in unhealthy_members(member for member in members if not is_booting(status, member)):
+    established_members = [member for member in members if not is_booting(status, member)]
+    for names, cause in unhealthy_members(established_members):
         yield Text(f"{names} unhealthy: {cause}", style="red")
     yield from describe_remedies(status)
     is_only_unconfirmed = may_have_unconfirmed_quorum(status) and all(member["running"] for member in members)
     # On an unreadable member, etcd responds but does not report its status.
-    if lacks_healthy_majority(status) and not is_only_unconfirmed and any(map(is_unreadable, members)):
+    if lacks_healthy_majority(status) and not is_only_unconfirmed and any(map(is_unreadable, established_members)):
         yield Text(
             "Do not terminate a member that is still running: it may hold writes that no backup has.", style="bold"
         )

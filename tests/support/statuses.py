@@ -9,9 +9,12 @@ import pytest
 
 from etcd_aws.client.status import parse_status
 from etcd_aws.commands.status import show, show_status
+from etcd_aws_cluster.api.diagnosis import Service
+from etcd_aws_cluster.buckets.snapshots import as_time
 from etcd_aws_cluster.core.facts.model import InstanceId, MemberStatus
 from etcd_aws_cluster.core.observation.view import View
 from etcd_aws_cluster.status.function import describe, observe
+from etcd_aws_cluster.status.start import find_start
 from tests.support.function_settings import read_settings
 from tests.world import World
 
@@ -58,7 +61,12 @@ def observed(world: World) -> View:
 
 def status(world: World, **settings: object) -> dict[str, Any]:
     """Return the response of a status function that has these settings."""
-    return {**describe(observed(world), read_settings(**settings)), "backup": BACKUP}
+    view = observed(world)
+    response = {**describe(view, read_settings(**settings)), "backup": BACKUP}
+    if response["service"] == Service.NO_CLUSTER:
+        began_at = find_start(view, world.store, world.group.interventions())
+        response["start_began_at"] = began_at and as_time(began_at)
+    return response
 
 
 def hang(world: World, *instance_ids: InstanceId) -> None:

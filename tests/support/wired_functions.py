@@ -15,11 +15,11 @@ from tests.world import POLL_INTERVALS, RUN_S, InlineExecutor, formed
 
 
 class WiredFunctions:
-    """The shipped controller and status function, connected to a world that has a cluster of three."""
+    """The shipped controller and status function, connected to a world. By default it has a cluster of three."""
 
-    def __init__(self, monkeypatch):
-        self.world = formed()
-        self._settings = read_settings()
+    def __init__(self, monkeypatch, world=None, **settings):
+        self.world = world or formed()
+        self._settings = read_settings(**settings)
 
         self._connect_to_world(monkeypatch)
         monkeypatch.setattr(wiring, "PollIntervals", POLL_INTERVALS._replace)
@@ -27,7 +27,8 @@ class WiredFunctions:
         self._prepare_status_function(monkeypatch)
 
         self.start_new_process()
-        self.live(minutes=1)
+        if world is None:
+            self.live(minutes=1)
 
     def _connect_to_world(self, monkeypatch):
         world = self.world
@@ -37,6 +38,7 @@ class WiredFunctions:
         monkeypatch.setattr(world.telemetry, "publish", lambda: None)
 
         connections = Connections(world.group, world.store, world.etcd, None, None, (), Mock())
+        monkeypatch.setattr(wiring, "BackupFunction", lambda *_: world.backups)
         for module in (wiring, status_function):
             monkeypatch.setattr(module, "connect", lambda *_: connections)
             monkeypatch.setattr(module, "SystemClock", lambda: world.clock)
@@ -48,7 +50,6 @@ class WiredFunctions:
         monkeypatch.setattr(status_function, "shared_session", MagicMock)
         monkeypatch.setattr(status_function, "has_authentication", lambda *_: False)
         monkeypatch.setattr(status_function, "oldest_image", lambda *_: None)
-        monkeypatch.setattr(self.world.group, "interventions", lambda: None)
 
     def start_new_process(self):
         self._controller = wiring.build(self._settings, MagicMock())

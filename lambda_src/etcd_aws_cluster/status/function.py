@@ -75,6 +75,7 @@ from .lifecycle import (
 )
 from .restarts import report_replacement, report_restarting
 from .retained import report_empty_retained_instances
+from .start import controller_idle_since, find_start, has_failed_formation
 from .window import report_window
 
 if TYPE_CHECKING:
@@ -112,11 +113,13 @@ def handle(_event: object, _context: LambdaContext) -> Status:
 
     s3 = session.client("s3", config=CLIENT_CONFIG)
     backup, changes = _report_backups(s3, cluster.store, view, settings)
-    last_run = _read(cluster.store.last_run)
+    last_run = _read(lambda: cluster.store.last_run() or 0)  # 0 if there was no run, and None if that is unknown
     last_failure = _read(cluster.store.last_failure)
+    group = _read(cluster.group.interventions)  # such as suspended processes and protected instances
 
     firing_in_cloudwatch, alarms_error = _firing_alarms(session.client("cloudwatch", config=_FAIL_FAST), settings)
-    detected_alarms = list(find_overdue(view, settings, last_run, backup, last_failure))
+    idle_since = controller_idle_since(view, last_run, group)
+    detected_alarms = list(find_overdue(view, settings, idle_since, backup, last_failure))
     if settings.auth and is_auth_enabled is False:
         detected_alarms.append("AuthenticationDisabled")
 
@@ -140,10 +143,11 @@ def handle(_event: object, _context: LambdaContext) -> Status:
         "password_clients": read_password_clients(ssm, settings),
         "alarms_in_cloudwatch": firing_in_cloudwatch,
         "alarms_error": alarms_error,
-        "last_run_at": _time(last_failure.at if last_failure else last_run),
+        "last_run_at": _time(last_failure.at if last_failure else last_run or None),
         "last_run_error": last_failure.error if last_failure else None,
         "log_group": settings.controller_log,
-        "group": _read(cluster.group.interventions),  # such as suspended processes and protected instances
+        "group": group,
+        "start_began_at": _time(_read(lambda: find_start(view, cluster.store, group))),
         "size_zero": STOP_OBSTACLES[stop_obstacle] if stop_obstacle else "",
         "size_zero_code": stop_obstacle,
         "backup": backup,
@@ -350,6 +354,7 @@ def describe(view: View, settings: FunctionSettings) -> Status:
         "well": diagnosis.is_healthy and not alarms and not running_restore(view) and not has_broken_hook,
         "service": diagnosis.service.value,
         "stage": report_stage(view),
+        "formation_failed": has_failed_formation(view, decision),
         "saving_for": report_purpose(view),
         "stop_error": report_stop_error(decision),
         "voters": measured.get(Metric.VOTERS),
@@ -409,7 +414,11 @@ def _group_problems(view: View) -> Sequence[GroupProblemRow]:
 def _instances(view: View) -> Sequence[InstanceRow]:
     return [
         InstanceRow(
-            id=instance.instance_id, zone=instance.zone, address=instance.private_ip, lifecycle=instance.lifecycle_raw
+            id=instance.instance_id,
+            zone=instance.zone,
+            address=instance.private_ip,
+            lifecycle=instance.lifecycle_raw,
+            state=view.group.ec2_state(instance.instance_id).value,
         )
         for instance in view.group.instances
     ]

@@ -4,6 +4,7 @@ They guarantee that no cluster forms while another one may exist. An unresponsiv
 EC2 can confirm that the previous cluster is gone. ``lingering.py`` has the exception for an operator's restore.
 """
 
+from collections.abc import Sequence
 from datetime import timedelta
 from urllib.parse import urlsplit
 
@@ -191,9 +192,9 @@ def form_cluster(view: View, policy: Policy) -> Decision | None:
     if record and not is_retired(record):
         return None
 
-    with_data = [instance.instance_id for instance in view.group.instances if can_have_data(instance)]
+    with_data = [instance for instance in view.group.instances if can_have_data(instance)]
     if with_data:  # they are unresponsive: an earlier rule handles every etcd that responds
-        return Refuse(reason=Reason.UNRESPONSIVE_IN_SERVICE, detail=", ".join(with_data))
+        return _refuse_unresponsive(view, with_data)
     terminating = view.waiting(Transition.TERMINATING)
     if terminating:
         return complete(terminating[0], Transition.TERMINATING, Result.CONTINUE, Reason.NOT_A_MEMBER)
@@ -251,18 +252,29 @@ def _give_up(view: View, record: ClusterRecord, survivor_count: int) -> Decision
     """
     member_instances = _member_instances(record)
     outsiders_with_data = [
-        instance.instance_id
+        instance
         for instance in view.group.instances
         if can_have_data(instance) and instance.instance_id not in member_instances
     ]
     if outsiders_with_data:
-        return Refuse(reason=Reason.UNRESPONSIVE_IN_SERVICE, detail=", ".join(outsiders_with_data))
+        return _refuse_unresponsive(view, outsiders_with_data)
 
     return Act(
         action=retire(record, record.next_snapshot),  # the next attempt starts from the same snapshot, if there is one
         reason=Reason.FORMATION_FAILED,
         detail=f"{survivor_count} of {len(record.members)} instances are alive",
     )
+
+
+def _refuse_unresponsive(view: View, instances: Sequence[Instance]) -> Refuse:
+    """Name the instances that may hold data, and the first error. etcd may run there, but with other settings."""
+    detail = ", ".join(instance.instance_id for instance in instances)
+    errors = {urlsplit(status.endpoint).hostname: status.error for status in view.statuses}
+    for instance in instances:
+        if error := errors.get(instance.private_ip):
+            detail += f". Reading {instance.instance_id} failed: {error}"
+            break
+    return Refuse(reason=Reason.UNRESPONSIVE_IN_SERVICE, detail=detail)
 
 
 def refuse_foreign_cluster(view: View, record: ClusterRecord) -> Refuse | None:

@@ -125,12 +125,12 @@ def test_status_before_a_cluster_has_formed(capsys: pytest.CaptureFixture[str]) 
         == """\
 etcd is UNAVAILABLE   there is no cluster yet
 
-INSTANCE  ZONE        ADDRESS   LIFECYCLE     MEMBER  ROLE  LAG  SYNC  UPTIME  DB SIZE  LIVE DATA  CERT EXPIRES
-i-0001    us-east-1a  10.0.0.4  Pending:Wait  -       -     -    -     -       -        -          -
-i-0002    us-east-1b  10.0.0.5  Pending:Wait  -       -     -    -     -       -        -          -
-i-0003    us-east-1c  ?         Pending:Wait  -       -     -    -     -       -        -          -
+INSTANCE  ZONE        ADDRESS   LIFECYCLE                 MEMBER  ROLE  LAG  SYNC  UPTIME  DB SIZE  LIVE DATA  CERT EXPIRES
+i-0001    us-east-1a  10.0.0.4  Pending:Wait              -       -     -    -     -       -        -          -
+i-0002    us-east-1b  10.0.0.5  Pending:Wait              -       -     -    -     -       -        -          -
+i-0003    us-east-1c  ?         Pending:Wait, terminated  -       -     -    -     -       -        -          -
 
-Next: complete lifecycle action: i-0003 in Pending:Wait, because the instance is terminated"""
+Next: complete lifecycle action: i-0003 in Pending:Wait, because the instance is terminated"""  # noqa: E501 - a table
     )
 
 
