@@ -12,6 +12,7 @@ from aws_cdk import aws_secretsmanager as secretsmanager
 from constructs import Construct
 
 from acceptance.names import CLIENT_ROLE, CLIENT_STACK, CLIENT_USER, EXAMPLE_USER, OPERATOR_ROLE
+from acceptance.workspace import ROOT
 from etcd_aws_cdk.parts.connect import connect_statements
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cdk.settings.rules import read_settings
@@ -116,6 +117,7 @@ class ClientStack(cdk.Stack):
         secret_name = user_secret_name(settings.cluster_name, EXAMPLE_USER)
         secret = secretsmanager.Secret.from_secret_name_v2(self, "ExampleSecret", secret_name)
         secret.grant_read(function)
+        function.add_to_role_policy(_denial_of_other_secrets(secret_name))
         function.add_environment("ETCD_SECRET", secret.secret_name)
         cdk.CfnOutput(self, "ExampleName", value=function.function_name)
 
@@ -146,6 +148,14 @@ class ClientStack(cdk.Stack):
 
         for statement in connect_statements(self, cluster):  # the same statements as grant_connect
             role.add_to_principal_policy(statement)
+
+
+def _denial_of_other_secrets(own_secret_name: str) -> iam.PolicyStatement:
+    """Return the manual's statement. Only AWS can show that its condition lets a client read its own secret."""
+    _, section = (ROOT / "docs" / "security.md").read_text("utf-8").split("### Protect the clients' secrets\n")
+    example = section.partition("```json")[2].partition("```")[0]
+    (statement,) = json.loads(example.replace(user_secret_name("orders", "shop"), own_secret_name))["Statement"]
+    return iam.PolicyStatement.from_json(statement)
 
 
 if __name__ == "__main__":

@@ -106,7 +106,8 @@ def _with_conditions(context: Callable[..., dict[str, Any]]) -> Callable[..., di
                     found.setdefault(f"{action}{key}", []).append(value)
         if action == "secretsmanager:GetSecretValue":
             request = json.loads(body)
-            found |= {f"secretsmanager:{key}": request[key] for key in ("VersionId", "VersionStage") if key in request}
+            keys = ("SecretId", "VersionId", "VersionStage")
+            found |= {f"secretsmanager:{key}": request[key] for key in keys if key in request}
         return found
 
     return conditions
