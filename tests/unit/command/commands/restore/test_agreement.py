@@ -146,6 +146,20 @@ def test_an_unresponsive_member_that_may_have_newer_data_needs_force(cluster):
     assert_restored(cluster, "restore etcd --yes --force", "replaced.db")
 
 
+def test_an_operator_gives_up_the_unresponsive_members_only_once(cluster, monkeypatch):
+    for instance_id in cluster.world.followers():
+        cluster.world.stop_for_good(instance_id)
+    questions = []
+    monkeypatch.setattr("builtins.input", lambda question: questions.append(question) or "etcd")
+
+    assert_restored(cluster, "restore etcd", "replaced.db")
+
+    assert questions == [
+        "Type the cluster's name to lose the data of these instances: ",
+        "Type the cluster's name to replace its data: ",
+    ]
+
+
 def test_an_unresponsive_member_whose_instance_is_gone_needs_no_force(cluster):
     lose_quorum(cluster)
     assert_restored(cluster, "restore etcd --yes", "replaced.db")

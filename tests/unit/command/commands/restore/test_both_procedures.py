@@ -9,6 +9,7 @@ import pytest
 
 from tests.support.operations import has_all_data, request_restore
 from tests.unit.command.command_harness import CommandHarness
+from tests.unit.command.commands.restore.outcomes import assert_refused
 
 
 @pytest.fixture(params=["by the controller", "by resizing"])
@@ -42,6 +43,16 @@ def test_a_restore_that_loses_a_race_during_the_prompt_changes_nothing(cluster, 
     assert cluster.world.store.read().restore_request.version == "other"
     cluster.world.live(minutes=3)
     assert cluster.generation == 2
+
+
+@pytest.mark.usefixtures("backup")
+def test_a_pause_that_begins_during_the_prompt_changes_nothing(cluster, monkeypatch):
+    def pause_meanwhile(_question):
+        cluster.world.pause(minutes=30)
+        return "etcd"
+
+    monkeypatch.setattr("builtins.input", pause_meanwhile)
+    assert_refused(cluster, "restore etcd", "first end the pause: etcd-aws resume etcd")
 
 
 @pytest.mark.usefixtures("backup")

@@ -3,9 +3,11 @@
 import re
 
 import pytest
+from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.restore import RestoreRequest
 from tests.support.operations import discard, has_all_data, keep_new_hosts_from_booting, request_restore, scale
+from tests.unit.command.commands.restore.outcomes import assert_refused
 
 USERS = {"taken_over": ["shop"], "unmanaged": ["bob"], "root_has_password": True, "root_lacks_role": True}
 
@@ -81,6 +83,18 @@ def test_a_stopped_cluster_is_restored_at_its_configured_size(cluster, backup):
     assert (exit_code, cluster.resizes[-1]) == (0, 3), output
     assert "The replaced data is in last.db@2001-" in output
     assert has_data_of(cluster, backup[1], lost=set(cluster.world.etcd.clusters[0].data))
+
+
+@pytest.mark.usefixtures("backup")
+def test_a_restore_that_may_not_start_a_stopped_cluster_leaves_no_request(cluster):
+    """The controller would follow it if somebody started the cluster in the next minutes."""
+
+    def deny(**_request):
+        raise ClientError({"Error": {"Code": "AccessDenied"}}, "UpdateAutoScalingGroup")
+
+    scale(cluster.world, 0)
+    cluster.update_auto_scaling_group = deny
+    assert_refused(cluster, "restore etcd --yes", "AccessDenied")
 
 
 @pytest.mark.usefixtures("backup")
