@@ -34,11 +34,15 @@ class ListedSnapshot(Snapshot):
 
     Attributes:
         origin: Where the snapshot came from. Empty if it is the cluster's own, and None if the origin was not read.
-        omitted: In the last entry of a list that was cut: how many snapshots did not fit into the response.
     """
 
     origin: str | None
-    omitted: NotRequired[int]
+
+
+class EndOfCutList(ListedSnapshot):
+    """The last entry of a list that was cut, with the number of snapshots that did not fit into the response."""
+
+    omitted: int
 
 
 class TakenSnapshot(TypedDict, total=False):

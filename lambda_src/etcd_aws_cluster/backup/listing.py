@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import TypeVar
 
-from ..api.payloads import ListedSnapshot, Snapshot
+from ..api.payloads import EndOfCutList, ListedSnapshot, Snapshot
 from ..api.snapshots import HOURLY, LISTED_KINDS, hour_of, one_per_hour
 from ..buckets.snapshots import ALL_LISTED_S, SnapshotBucket, as_time
 from ..core.errors import ClusterError
@@ -46,7 +46,7 @@ def list_with_origins(backups: SnapshotBucket) -> Sequence[ListedSnapshot]:
 
     response = cut_to_fit(complete_list)
     if omitted := len(complete_list) - len(response):
-        response[-1]["omitted"] = omitted
+        response[-1] = EndOfCutList(**response[-1], omitted=omitted)
     return response
 
 
