@@ -6,7 +6,10 @@ import re
 from typing import Final
 
 # "NO QUORUM CONFIRMED" leaves open whether clients can write, and so does "if one more voter fails, ...".
-_DENIAL: Final = re.compile(r"is UNAVAILABLE|NO QUORUM(?! CONFIRMED)|has no quorum|(?<!fails, )etcd accepts no writes")
+_DENIAL: Final = re.compile(
+    r"is UNAVAILABLE|Clients cannot connect yet|NO QUORUM(?! CONFIRMED)|has no quorum|"
+    r"(?<!fails, )etcd accepts no writes"
+)
 
 
 def denies_writes(status: str) -> bool:

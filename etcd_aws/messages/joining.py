@@ -9,6 +9,7 @@ from rich.text import Text
 from etcd_aws_cluster.api.diagnosis import Service
 from etcd_aws_cluster.api.payloads import InstanceRow, MemberRow
 from etcd_aws_cluster.api.reasons import Reason
+from etcd_aws_cluster.api.stage import StageName
 
 from ..client.health import lacks_healthy_majority, unhealthy_members
 from ..client.status import DecisionKind, Status
@@ -26,11 +27,19 @@ def is_booting(status: Status, member: MemberRow) -> bool:
 
 
 def is_adding_members(status: Status) -> bool:
-    """Whether the cluster is not healthy only because new instances have yet to join it.
+    """Whether the cluster is not healthy only because new instances have yet to join it."""
+    return status.service is Service.SERVING and lacks_only_new_members(status)
+
+
+def lacks_only_new_members(status: Status) -> bool:
+    """Whether the cluster is waiting for new instances, and no member needs a repair.
 
     The status detects QuorumAtRisk at once. CloudWatch raises it only when the controller has had its time.
     """
-    if status.is_healthy or status.service is not Service.SERVING or not _launching_instances(status):
+    # A cluster restores the write fence with a final snapshot, and the controller lifts it once there is a quorum.
+    is_lifting_fence = status.stage is StageName.RESUMING and status.service is Service.READ_ONLY
+    is_working = status.service is Service.SERVING or is_lifting_fence
+    if status.is_healthy or not is_working or not _launching_instances(status):
         return False
     if not all(member["healthy"] or is_booting(status, member) for member in status.members or ()):
         return False

@@ -22,7 +22,7 @@ from ..client.status import DecisionKind, Status
 from ..times import between, to_minute
 from .controller import first_step_for
 from .failed_launches import FIX_LAUNCHES_FIRST, has_failed_launch
-from .joining import is_adding_members, is_booting
+from .joining import is_booting, lacks_only_new_members
 from .member_warnings import describe_remedies
 
 _MAKE_VOTER_REACHABLE = (
@@ -41,7 +41,7 @@ def describe_alarms(status: Status) -> Iterator[Text]:
             continue  # the line "Refusing changes" further down is more specific
         if name == "QuorumAtRisk" and may_be_unavailable:
             continue  # the quorum is already lost
-        if name == "QuorumAtRisk" and is_adding_members(status):
+        if name == "QuorumAtRisk" and lacks_only_new_members(status):
             continue  # the headline says what is tolerated so far, and there is nothing to repair
 
         command = f"etcd-aws explain {name}"

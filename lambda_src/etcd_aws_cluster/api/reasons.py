@@ -125,7 +125,9 @@ class Reason(StrEnum):
     UNRESPONSIVE_IN_SERVICE = _Obstacle(
         "an instance in service is unresponsive and may hold data",
         Polling.ALWAYS,
-        remedy="Start etcd on this instance. Terminate it only if you do not need its data.",
+        remedy="If etcd runs on this instance, check its scheme, port, certificates and JSON gateway "
+        "(docs/attach.md#if-etcd-cannot-be-read). Otherwise start etcd. Terminate the instance only if you do not "
+        "need its data.",
     )
     LAST_VOTER = _Obstacle(
         "the last voter is never removed",

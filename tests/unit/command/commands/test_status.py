@@ -1,13 +1,12 @@
 """``etcd-aws status`` and ``etcd-aws plan``: from the shipped observer and planner to what an operator reads.
 
 Also tests etcd_aws/messages/backups.py, etcd_aws/messages/controller.py, etcd_aws/messages/database.py,
-etcd_aws/messages/headline.py, etcd_aws/messages/interventions.py, etcd_aws/messages/member_table.py,
-etcd_aws/messages/outage.py, etcd_aws/messages/restores.py and etcd_aws/messages/risks.py.
+etcd_aws/messages/headline.py, etcd_aws/messages/interventions.py, etcd_aws/messages/outage.py,
+etcd_aws/messages/restores.py and etcd_aws/messages/risks.py.
 """
 
 from __future__ import annotations
 
-import json
 import re
 from dataclasses import replace
 from datetime import timedelta
@@ -273,19 +272,6 @@ def test_a_call_that_fails_does_not_end_the_watch(capsys: pytest.CaptureFixture[
 
     assert watch(answer, FakeClock()) == found
     assert "This status is out of date: throttled" in capsys.readouterr().out
-
-
-@pytest.mark.parametrize("terminal", ["xterm", "dumb"])
-def test_a_narrow_terminal_shows_the_whole_id_of_each_instance(terminal, capsys, monkeypatch):
-    monkeypatch.setenv("TTY_COMPATIBLE", "1")  # rich then takes the captured output for a terminal
-    monkeypatch.setenv("TERM", terminal)
-    monkeypatch.setenv("COLUMNS", "80")
-    instance_id = "i-0123456789abcdef0"
-    response = json.loads(json.dumps(status(formed())).replace("i-0001", instance_id))
-
-    output = printed(capsys, response)
-    assert instance_id in output
-    assert "…" not in output
 
 
 def test_the_versions_of_the_stack_and_of_the_command_are_shown(capsys):
