@@ -12,7 +12,7 @@ from botocore.config import Config
 from etcd_aws_cluster.api.names import signer_name
 
 from ..clock import SYSTEM_CLOCK, Clock
-from ..errors import InconclusiveError
+from ..errors import CommandError, InconclusiveError
 from .credentials import current_keys
 from .retries import is_transient, retry
 
@@ -38,7 +38,10 @@ def get_certificate(
                 return super().client(service, region)
             # This client sends nothing: it signs the proof of identity, which the signer sends to STS's standard
             # endpoint. The signature covers the host name, so the profile must not select another endpoint.
-            return self._session.create_client("sts", region_name=region or self._region, config=_STANDARD_ENDPOINT)
+            try:
+                return self._session.create_client("sts", region or self._region, config=_STANDARD_ENDPOINT)
+            except ValueError as error:  # "Invalid endpoint", from AWS_ENDPOINT_URL and the like
+                raise CommandError(f"sts: {error}") from error
 
         def _reset_session(self) -> None:
             """The agent would look for credentials again, and so ask for a second MFA code."""

@@ -16,6 +16,7 @@ from botocore.awsrequest import AWSResponse
 from urllib3 import HTTPResponse
 
 from etcd_aws.client.certificate import get_certificate
+from etcd_aws.errors import CommandError
 
 SIGNERS_STS_HOST = "sts.us-east-2.amazonaws.com"
 PROFILE = """[profile operator]
@@ -100,3 +101,10 @@ def test_the_proof_is_for_the_signers_endpoint_and_is_sent_to_the_operators(
     (invocation,) = invocations
     assert urlsplit(invocation.url).hostname == lambda_host
     assert is_signed_for(SIGNERS_STS_HOST, **json.loads(invocation.body))
+
+
+def test_an_invalid_endpoint_is_named_in_the_error(config_file, invocations, monkeypatch):
+    monkeypatch.setenv("AWS_ENDPOINT_URL_STS", "not a URL")
+    with pytest.raises(CommandError, match="sts: Invalid endpoint: not a URL"):
+        get_certificate(Session(profile_name="operator"), "operator", "orders", config_file.parent / "pki")
+    assert not invocations
