@@ -113,7 +113,7 @@ def init(session: Session, options: Namespace) -> None:
 
         previous = read_previous(path, settings["cluster_name"])
         release = choose_release(settings, previous, search, datetime.fromtimestamp(options.clock.now(), UTC))
-        settings |= release.settings
+        settings = _with_release(settings, release.settings)
 
         if in_clone:
             other_context = {key: value for key, value in context.items() if not key.startswith(PREFIX)}
@@ -207,6 +207,12 @@ def _choose_settings(session: Session, options: Namespace, *, is_interactive: bo
             settings |= ask_for_production(settings, advice)
         advice = advice._replace(messages=[*recommendations(settings, advice), *advice.messages])
     return settings, advice
+
+
+def _with_release(settings: Mapping[str, Any], release_settings: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the settings with the release. Its checksums follow its version, because users edit them together."""
+    in_order = {"cluster_name": settings["cluster_name"], **release_settings}
+    return in_order | {name: value for name, value in settings.items() if name not in in_order}
 
 
 def _choose_recipients(

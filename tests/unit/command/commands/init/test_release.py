@@ -73,6 +73,7 @@ def test_init_pins_the_newest_final_patch_release_that_is_a_week_old(github, ini
     said = init()
 
     assert written() == UNPINNED | {"etcd_version": NEWER, "etcd_sha256": made_up_checksums(NEWER)}
+    assert list(written())[:3] == ["cluster_name", "etcd_version", "etcd_sha256"]
     assert read_file(Path("etcd.json"), "orders").settings.etcd_version == NEWER
     assert f"its checksums are from {github.url}{checksums_path(NEWER)}\n" in said
     assert "Warning" not in said
