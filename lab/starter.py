@@ -62,6 +62,8 @@ class Starter:
             "AWS_ACCESS_KEY_ID": ACCESS_KEY_ID,
             "AWS_SECRET_ACCESS_KEY": SECRET_ACCESS_KEY,
             "AUTH": str(self._state.enforce_iam).lower(),
+            # AWS's default. MiniStack would report less on a small machine, which init takes for a new account.
+            "LAMBDA_ACCOUNT_CONCURRENCY": "1000",
         }
         for_functions = {**self._clock(), "LAB_CUT_OFF": str(self._directory / CUT_OFF)}
         command: list[str | Path] = [
