@@ -19,6 +19,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 _REQUIREMENTS: Final = ROOT / "lab" / "requirements.txt"
+OLDER_BOTO3: Final = "1.40.4"
+"""Lambda's runtime brings its own boto3, which can be many months older than the newest."""
 _SOURCES: Final = (
     "app.py",
     "cdk.json",
@@ -63,6 +65,23 @@ def ministack_python() -> Path:
             _run(install, f"installing {_REQUIREMENTS.relative_to(ROOT)}")
             stamp.write_text(wanted, encoding="utf-8")
     return python
+
+
+def older_sdk() -> Path:
+    """Return a folder with ``OLDER_BOTO3`` and its botocore, and install them on first use.
+
+    Raises:
+        LabError: the installation failed; the message has the end of its output.
+    """
+    folder = CACHE / f"boto3-{OLDER_BOTO3}"
+    stamp = folder / ".installed"
+    with one_at_a_time(CACHE / "older-sdk.lock"):
+        if not stamp.exists():
+            install = [sys.executable, "-m", "uv", "pip", "install", "--python", str(ministack_python())]
+            packages = [f"boto3=={OLDER_BOTO3}", f"botocore=={OLDER_BOTO3}"]
+            _run([*install, "--target", str(folder), *packages], f"installing boto3 {OLDER_BOTO3}")
+            stamp.touch()
+    return folder
 
 
 def agent_bundle(sources: Path = ROOT) -> Path:

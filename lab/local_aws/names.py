@@ -59,6 +59,7 @@ _NAMES: Final[dict[str, tuple[str, ...]]] = {
     "ministack.services.iam": ("_IAM_HANDLERS", "_instance_profiles", "_roles"),
     "ministack.services.kms": ("_create_alias", "_create_key", "_describe_key", "_resolve_key"),
     "ministack.services.lambda_svc": (
+        "_acquire_execution_slot",
         "_add_permission",
         "_emit_lambda_logs",
         "_execute_function_warm",

@@ -7,6 +7,7 @@ from __future__ import annotations
 import functools
 import json
 import re
+import threading
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, cast
 
@@ -28,6 +29,7 @@ _RESERVED: Final = "ReservedConcurrentExecutions"
 _KEY: Final = "KmsKeyId"
 _AWS_KEY: Final = "alias/aws/ebs"
 _ELASTIC_IP_ADDRESSES: Final = 5
+_REDUCED_CONCURRENCY: Final = 10
 _FREE_TYPES: Final = frozenset({"t3.micro", "t3.small", "t4g.micro", "t4g.small", "c7i-flex.large", "m7i-flex.large"})
 """https://docs.aws.amazon.com/AWSEC2/latest/UserGuide/ec2-free-tier-usage.html"""
 _SCALING_ROLE: Final = "role/aws-service-role/autoscaling.amazonaws.com/AWSServiceRoleForAutoScaling"
@@ -41,6 +43,7 @@ class Limits:
         missing_types: The availability zones that do not offer an instance type, by that type.
         ebs_key: The default key for EBS.
         github: The address of a server that stands in for github.com. Without one, nothing downloads etcd.
+        function_sdk: A folder with the boto3 of Lambda's runtime, for processes that start later. Default: MiniStack's.
         refused_launches: Why EC2 has refused launches, each reason once.
     """
 
@@ -50,7 +53,16 @@ class Limits:
     missing_types: dict[str, list[str]] = field(default_factory=dict)
     ebs_key: str = _AWS_KEY
     github: str = ""
+    function_sdk: str = ""
     refused_launches: list[str] = field(default_factory=list)
+
+    @property
+    def has_reduced_concurrency(self) -> bool:
+        """Whether Lambda allows few concurrent invocations. New accounts get less of both concurrency and memory.
+
+        https://docs.aws.amazon.com/lambda/latest/dg/gettingstarted-limits.html
+        """
+        return self.function_memory_mib < Limits.function_memory_mib
 
 
 LIMITS: Final = Limits()
@@ -80,6 +92,7 @@ def install() -> None:
     )
     lambda_svc._update_config = _with_memory_limit(lambda_svc._update_config)
     lambda_svc._get_account_settings = _with_reduced_concurrency(lambda_svc._get_account_settings)
+    lambda_svc._acquire_execution_slot = _with_throttling(lambda_svc._acquire_execution_slot)
     kms._describe_key = _with_aws_keys(kms._describe_key)
     ssm._put_parameter = _without_downgrade(ssm._put_parameter)
 
@@ -175,17 +188,29 @@ def _with_memory_limit(update: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _with_reduced_concurrency(get_settings: Callable[[], Any]) -> Callable[[], Any]:
-    """Report a concurrency of 10 for an account with little memory, because new accounts get less of both.
-
-    https://docs.aws.amazon.com/lambda/latest/dg/gettingstarted-limits.html
-    """
+    """Report the account's reduced concurrency."""
 
     def get_reduced_settings() -> object:
-        if LIMITS.function_memory_mib >= Limits.function_memory_mib:
+        if not LIMITS.has_reduced_concurrency:
             return get_settings()
-        return json_response({"AccountLimit": {"ConcurrentExecutions": 10, "UnreservedConcurrentExecutions": 10}})
+        limit = {"ConcurrentExecutions": _REDUCED_CONCURRENCY, "UnreservedConcurrentExecutions": _REDUCED_CONCURRENCY}
+        return json_response({"AccountLimit": limit})
 
     return get_reduced_settings
+
+
+def _with_throttling(acquire_slot: Callable[..., Any]) -> Callable[..., Any]:
+    """Throttle an invocation if all functions together have reached the account's reduced concurrency."""
+    lock = threading.Lock()
+
+    def acquire_limited_slot(function: dict[str, Any], config: dict[str, Any]) -> object:
+        with lock:
+            running, _ = lambda_svc.executions_in_flight()
+            if LIMITS.has_reduced_concurrency and running >= _REDUCED_CONCURRENCY:
+                return None, "account"
+            return acquire_slot(function, config)
+
+    return acquire_limited_slot
 
 
 def _with_aws_keys(describe_key: Callable[[dict[str, Any]], Any]) -> Callable[[dict[str, Any]], Any]:

@@ -12,6 +12,8 @@ from typing import Final
 
 from ministack.core import lambda_runtime
 
+from .new_account import LIMITS
+
 _LOCK: Final = threading.Lock()
 _UNPACKED: Final[dict[str, Path]] = {}
 
@@ -31,3 +33,12 @@ class _SharedZipFile(zipfile.ZipFile):
                 _UNPACKED[digest] = folder
         for entry in _UNPACKED[digest].iterdir():
             Path(path, entry.name).symlink_to(entry)
+        if LIMITS.function_sdk:
+            _add_runtime_packages(Path(path), Path(LIMITS.function_sdk))
+
+
+def _add_runtime_packages(code: Path, packages: Path) -> None:
+    """Let the function import these packages instead of MiniStack's. As on Lambda, its own packages come first."""
+    for entry in packages.iterdir():
+        if not (code / entry.name).exists():
+            (code / entry.name).symlink_to(entry)

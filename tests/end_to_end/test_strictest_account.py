@@ -1,6 +1,7 @@
 """An account with all limits at once. A trial runs in its VPC, also without GitHub, and grows into production.
 
-The tests run in the order written. The hosts and the restore test download etcd here, unlike in other labs.
+The tests run in the order written. The hosts and the restore test download etcd here, unlike in other labs, and the
+functions have an older boto3.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from lab import Lab
 from lab.deployment import ACCOUNT, ZONES, aws_environment, function_platform
 from lab.paths import ROOT, LabError
 from lab.settings import without
-from lab.setup import python_path
+from lab.setup import older_sdk, python_path
 from tests.support.aws_cli import aws_cli
 from tests.support.lab_harness import SETTINGS, SETTLE_S, TIMEOUTS, LabHarness
 
@@ -61,6 +62,7 @@ def lab(tmp_path_factory):
     with Lab(tmp_path_factory.mktemp("strict")) as lab:
         missing = {"t4g.small": ZONES, "m7g.large": ZONES} | {FREE_TYPE: ZONES[:1]}  # so init chooses FREE_TYPE
         lab.control.tell("/account", function_memory_mib=512, vcpus=5, free_plan=True, missing_types=missing)
+        lab.control.tell("/account", function_sdk=str(older_sdk()))
         own_default_key(lab)
         lab._make_roles()
         trust = json.dumps({"Statement": [{"Effect": "Allow", "Principal": {"AWS": "*"}, "Action": "sts:AssumeRole"}]})

@@ -1,8 +1,11 @@
 """The lab enforces the limits of a new AWS account, which MiniStack alone does not."""
 
+import io
 import json
 import uuid
+import zipfile
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
@@ -11,9 +14,24 @@ from botocore.exceptions import ClientError
 from etcd_aws_cluster.deployment.archives import empty_bucket
 from lab import Lab
 from lab.deployment import ACCOUNT, IMAGE
+from lab.setup import OLDER_BOTO3, older_sdk
 from tests.lab.waiting import SETTLE_S, SOON
 
 ROOT = {"AWS": {"Fn::Sub": "arn:aws:iam::${AWS::AccountId}:root"}}
+
+WAIT_FOR_RELEASE = """
+import pathlib, time
+def f(event, context):
+    folder = pathlib.Path(event["folder"])
+    (folder / context.aws_request_id).touch()
+    while not (folder / "released").exists():
+        time.sleep(0.1)
+"""
+REPORT_SDK = """
+import boto3, botocore
+def f(event, context):
+    return [boto3.__version__, botocore.__version__]
+"""
 
 
 def key_and_secret(*actions: str) -> dict[str, Any]:
@@ -198,3 +216,62 @@ def test_a_functions_exception_is_reported_by_the_name_of_its_class(lab: Lab) ->
     response = lab.client("lambda").invoke(FunctionName="refuses")
 
     assert json.load(response["Payload"])["errorType"] == "RefusedError"
+
+
+def create_function(lab, source):
+    """Create a function with this source, and return its name."""
+    name = f"function-{uuid.uuid4().hex[:8]}"
+    trust = function()["Role"]["Properties"]["AssumeRolePolicyDocument"]
+    role = lab.client("iam").create_role(RoleName=name, AssumeRolePolicyDocument=json.dumps(trust))["Role"]
+    code = io.BytesIO()
+    with zipfile.ZipFile(code, "w") as archive:
+        archive.writestr("index.py", source)
+
+    functions = lab.client("lambda")
+    functions.create_function(
+        FunctionName=name,
+        Role=role["Arn"],
+        Code={"ZipFile": code.getvalue()},
+        Handler="index.f",
+        Runtime="python3.13",
+        Timeout=300,
+    )
+    functions.get_waiter("function_active_v2").wait(FunctionName=name)
+    return name
+
+
+@pytest.fixture
+def change_account(lab):
+    """Return a function that changes the account's limits until the test ends."""
+    original_limits = lab.control.tell("/account")
+    yield lambda **limits: lab.control.tell("/account", **limits)
+    lab.control.tell("/account", **original_limits)
+
+
+def test_an_account_with_reduced_quotas_throttles_the_eleventh_invocation(lab, change_account, tmp_path):
+    invocation = {
+        "FunctionName": create_function(lab, WAIT_FOR_RELEASE),
+        "Payload": json.dumps({"folder": str(tmp_path)}),
+    }
+    functions = lab.client("lambda", tries=1)
+    change_account(function_memory_mib=512)
+
+    with ThreadPoolExecutor(10) as pool:
+        running = [pool.submit(functions.invoke, **invocation) for _ in range(10)]
+        try:
+            lab.wait_for(lambda: len(list(tmp_path.iterdir())) == 10, SETTLE_S, "ten invocations to run")
+            with pytest.raises(ClientError, match="TooManyRequestsException"):
+                functions.invoke(**invocation)
+        finally:
+            (tmp_path / "released").touch()
+
+    assert [call.result()["Payload"].read() for call in running] == [b"null"] * 10
+    assert functions.invoke(**invocation)["Payload"].read() == b"null"
+
+
+def test_functions_can_have_an_older_boto3(lab, change_account):
+    change_account(function_sdk=str(older_sdk()))
+
+    response = lab.client("lambda").invoke(FunctionName=create_function(lab, REPORT_SDK))
+
+    assert json.load(response["Payload"]) == [OLDER_BOTO3, OLDER_BOTO3]
