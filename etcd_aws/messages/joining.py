@@ -9,7 +9,6 @@ from rich.text import Text
 from etcd_aws_cluster.api.diagnosis import Service
 from etcd_aws_cluster.api.payloads import InstanceRow, MemberRow
 from etcd_aws_cluster.api.reasons import Reason
-from etcd_aws_cluster.api.stage import StageName
 
 from ..client.health import lacks_healthy_majority, unhealthy_members
 from ..client.status import DecisionKind, Status
@@ -37,7 +36,7 @@ def lacks_only_new_members(status: Status) -> bool:
     The status detects QuorumAtRisk at once. CloudWatch raises it only when the controller has had its time.
     """
     # A cluster restores the write fence with a final snapshot, and the controller lifts it once there is a quorum.
-    is_lifting_fence = status.stage is StageName.RESUMING and status.service is Service.READ_ONLY
+    is_lifting_fence = status.plan.reason is Reason.WRITES_RESUMED and status.service is Service.READ_ONLY
     is_working = status.service is Service.SERVING or is_lifting_fence
     if status.is_healthy or not is_working or not _launching_instances(status):
         return False
