@@ -20,7 +20,7 @@ _MAX_EVENTS = 2000
 STACK_TAG = "aws:cloudformation:stack-id"
 _STARTS = {"CREATE_IN_PROGRESS", "UPDATE_IN_PROGRESS"}
 _CREATION_STEPS = {
-    "REVIEW_IN_PROGRESS": "is not created until its change set is executed",
+    "REVIEW_IN_PROGRESS": "has a change set to execute",
     "CREATE_IN_PROGRESS": "is being created",
 }
 _CANCELLED = re.compile("Resource (creation|update) cancelled")

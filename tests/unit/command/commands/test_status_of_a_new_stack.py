@@ -43,7 +43,7 @@ def test_a_watch_waits_for_the_function_and_for_the_group(aws, functions, capsys
 
     printed = capsys.readouterr()
     assert printed.out.splitlines()[:3] == [
-        f"Waiting: the stack {STACK} is not created until its change set is executed.",
+        f"Waiting: the stack {STACK} has a change set to execute.",
         f"Waiting: the stack {STACK} is being created.",
         "orders is healthy   3 of 3 voters healthy, tolerates 1 failure",
     ]
