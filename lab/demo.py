@@ -1,7 +1,7 @@
 """``make demo``: deploys the real stack into the lab, and takes its cluster through failures and routine operations.
 
 The exit code is 0 if every step passed. Times count from the start of each step. ``python -m lab.demo 3.5`` runs the
-demo with the newest etcd 3.5.
+demo with the newest etcd 3.5 in the list of checksums. An exact release, such as 3.7.5, need not be in that list.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import time
 from typing import TYPE_CHECKING, Final
 
 from etcd_aws_cdk.settings.etcd_versions import LISTED_MINORS, RECOMMENDED
-from etcd_aws_cdk.settings.known_releases import newest
+from etcd_aws_cdk.settings.known_releases import is_exact, known_sha256, newest
 from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cluster.api.parameters import Parameter
 from etcd_aws_cluster.core.facts.releases import permissions_problem
@@ -20,6 +20,7 @@ from lab.clients import Clients
 from lab.lab import Lab
 from lab.paths import CACHE, LabError
 from lab.progress_log import ProgressLog
+from tools.etcd import NotAtHandError, etcd
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
@@ -35,8 +36,15 @@ _SHOWN_HOST_EVENTS: Final = {"etcd-started": "etcd started", "etcd-ended": "etcd
 def main() -> int:
     """Run the demo, and return the exit code."""
     parser = argparse.ArgumentParser(prog="lab.demo", description="Show a cluster's life.")
-    parser.add_argument("etcd", nargs="?", default=RECOMMENDED, choices=LISTED_MINORS, help="etcd's minor version")
+    parser.add_argument("etcd", nargs="?", default=RECOMMENDED, help="etcd's minor version, or an exact release")
     options = parser.parse_args()
+    if is_exact(options.etcd):
+        try:
+            etcd(options.etcd)  # the hosts run only the releases that are in the cache
+        except NotAtHandError as error:
+            parser.error(str(error))
+    elif options.etcd not in LISTED_MINORS:
+        parser.error(f"etcd is {options.etcd!r}. Expected an exact release, or one of {', '.join(LISTED_MINORS)}")
 
     began_at = time.monotonic()
     try:
@@ -55,7 +63,7 @@ class Demo:
 
     Args:
         lab: A running lab.
-        etcd_version: The minor version of etcd, such as ``3.6``.
+        etcd_version: A minor version of etcd, such as ``3.6``, or an exact release.
     """
 
     def __init__(self, lab: Lab, etcd_version: str) -> None:
@@ -90,7 +98,10 @@ class Demo:
             "etcd:etcd_version": self._etcd_version,
             "etcd:alarm_email": "on-call@example.com",  # the lab sends no mail
         }
-        if permissions_problem(newest(self._etcd_version)):
+        release = self._etcd_version if is_exact(self._etcd_version) else newest(self._etcd_version)
+        if not known_sha256(release):
+            settings["etcd:etcd_sha256"] = "0" * 64  # a pin needs a checksum, but the lab's hosts download nothing
+        if permissions_problem(release):
             del settings["etcd:auth"]
 
         self._lab.deploy(settings, cdk_cli=True)

@@ -17,12 +17,17 @@ from typing import Final
 from rich.console import Console
 from rich.text import Text
 
+from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
+from etcd_aws_cdk.settings.known_releases import newest, release
+
 _ROOT: Final = Path(__file__).parents[1]
 _LOG: Final = _ROOT / "build" / "demo.log"
 _FIRST_LINES: Final = 2
 _LAST_LINES: Final = 6
 _COLUMNS: Final = 124
-"""Enough for the table of the status."""
+"""Longer lines are wrapped. The status is as wide as its table instead."""
+_ETCD: Final = max("3.7.5", newest(RECOMMENDED), key=release)
+"""A release without a known defect, as ``etcd-aws init`` would pin it for a new cluster."""
 _INDENT: Final = " " * 12
 
 
@@ -31,7 +36,7 @@ def main() -> int:
     _LOG.parent.mkdir(exist_ok=True)
     with _LOG.open("w", encoding="utf-8") as log:
         subprocess.run(
-            [sys.executable, "-m", "lab.demo"], env=os.environ | {"FORCE_COLOR": "1"}, stdout=log, check=True
+            [sys.executable, "-m", "lab.demo", _ETCD], env=os.environ | {"FORCE_COLOR": "1"}, stdout=log, check=True
         )
     draw_pictures(_LOG.read_text("utf-8"))
     return 0
@@ -40,10 +45,12 @@ def main() -> int:
 def draw_pictures(demo_output: str) -> None:
     """Write docs/demo.svg and docs/status.svg."""
     failures = [_shortened(_step(demo_output, title)) for title in ("A host dies", "All hosts die")]
-    _draw("demo", "make demo", "\n\n".join(failures))
+    _draw("demo", "make demo", "\n\n".join(failures), _COLUMNS)
 
-    _heading, *status = _step(demo_output, "How things stand")
-    _draw("status", "etcd-aws status orders", textwrap.dedent("\n".join(status)))
+    _heading, *lines = _step(demo_output, "How things stand")
+    status = textwrap.dedent("\n".join(lines))
+    _headline, table, _notes = Text.from_ansi(status).plain.split("\n\n", 2)
+    _draw("status", "etcd-aws status orders", status, max(map(len, table.splitlines())))
 
 
 def _step(demo_output: str, title: str) -> list[str]:
@@ -60,13 +67,13 @@ def _shortened(step: list[str]) -> str:
     return "\n".join(textwrap.fill(line, _COLUMNS, subsequent_indent=_INDENT) for line in lines)
 
 
-def _draw(name: str, title: str, output: str) -> None:
+def _draw(name: str, title: str, output: str, max_width: int) -> None:
     """Draw the output in a terminal, which wraps long lines."""
     text = Text.from_ansi(output)
     text.highlight_regex(r"(?m)^== .*", "bold cyan")
     text.highlight_regex(r"is InService|\d+ of \d+ writes found", "bold green")
     longest_line = max(map(len, text.plain.splitlines()))
-    console = Console(record=True, file=io.StringIO(), width=min(longest_line, _COLUMNS))
+    console = Console(record=True, file=io.StringIO(), width=min(longest_line, max_width))
     console.print(text)
 
     # Rich would load its font from another host.
