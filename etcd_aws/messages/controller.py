@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from rich.text import Text
 
@@ -12,6 +11,25 @@ from etcd_aws_cluster.core.observation.remedies import advice_for_stack
 
 from ..client.status import DecisionKind, Plan, Status
 from ..times import to_minute
+
+ACTIONS_IN_WORDS: Mapping[str, str] = {
+    "FormCluster": "form a new cluster",
+    "AdoptCluster": "start managing the running cluster",
+    "ConcludeFormation": "record whether the cluster has formed",
+    "PublishRecord": "update the cluster's state in Parameter Store",
+    "PublishInitialCluster": "write the member list to Parameter Store",
+    "AddMember": "add member",
+    "PromoteMember": "promote learner",
+    "RemoveMember": "remove member",
+    "MoveLeadership": "transfer leadership",
+    "Defragment": "defragment member",
+    "DisarmAlarm": "disarm etcd alarm",
+    "CompleteLifecycleAction": "complete lifecycle action",
+    "MarkUnhealthy": "mark instance unhealthy",
+    "TerminateInstance": "terminate instance",
+    "RequestLastSnapshot": "request a final snapshot",
+}
+"""The printed form of each action, by the name that the status's JSON and the log use."""
 
 
 def show_plan(plan: Plan) -> str:
@@ -71,5 +89,5 @@ def _next_action(plan: Plan) -> Iterator[Text]:
 
 
 def _action_in_words(action: str) -> str:
-    """Return an action's name as words: ``RemoveMember`` becomes "remove member"."""
-    return re.sub(r"(?<=[a-z])(?=[A-Z])", " ", action).lower()
+    """Return an action's printed form, or its name if the stack is newer than this command."""
+    return ACTIONS_IN_WORDS.get(action, action)

@@ -1,0 +1,24 @@
+from typing import get_args
+
+from etcd_aws.client.status import DecisionKind, Plan
+from etcd_aws.messages.controller import ACTIONS_IN_WORDS, show_plan
+from etcd_aws_cluster.api.reasons import Reason
+from etcd_aws_cluster.core.rules.actions import Action
+
+
+def plan_to(action, reason):
+    return Plan(decision=DecisionKind.ACT, action=action, reason=reason, because=reason.value, detail="")
+
+
+def test_every_action_has_a_printed_form():
+    assert set(ACTIONS_IN_WORDS) == {action.__name__ for action in get_args(Action)}
+
+
+def test_the_plan_prints_an_action_in_words():
+    assert show_plan(plan_to("ConcludeFormation", Reason.FORMED)) == (
+        "Would:    record whether the cluster has formed\nBecause:  a majority of the initial members is healthy"
+    )
+
+
+def test_an_action_of_a_newer_stack_is_printed_by_its_name():
+    assert show_plan(plan_to("RotateKeys", Reason.TIMERS)).startswith("Would:    RotateKeys\n")
