@@ -1,3 +1,5 @@
+"""What the status and the plan print about the controller's next action."""
+
 from typing import get_args
 
 from etcd_aws.client.status import DecisionKind, Plan
