@@ -125,7 +125,7 @@ def handle(_event: object, _context: LambdaContext) -> Status:
 
     setup = _read_setup(cluster.store, view)
     window = _report_window(session, view, settings)
-    stop_obstacle = problem_of_size_zero(settings) or obstacle_to_final_snapshot(view)
+    stop_obstacle = stop_obstacle_in_settings(settings) or obstacle_to_final_snapshot(view)
 
     status = describe(view, settings)
     status = add_alarms(status, [*detected_alarms, *firing_in_cloudwatch])
@@ -450,7 +450,7 @@ def _recent_recovery(view: View) -> float | None:
     return None
 
 
-def problem_of_size_zero(settings: FunctionSettings) -> StopObstacle | None:
+def stop_obstacle_in_settings(settings: FunctionSettings) -> StopObstacle | None:
     """Return why the group should not be scaled to 0, or None if the cluster would get its data back afterwards."""
     if not settings.policy.has_backups:
         return StopObstacle.NO_BACKUPS

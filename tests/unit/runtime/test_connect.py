@@ -36,7 +36,7 @@ def test_a_second_invocation_creates_no_session(monkeypatch, function):
     """Waiting commands call these functions again and again, so a warm function reuses its session."""
     stack = LambdaHarness(monkeypatch)
     stack.clients["cloudwatch"] = MagicMock()
-    monkeypatch.setattr(status_function, "problem_of_size_zero", lambda *_: "")
+    monkeypatch.setattr(status_function, "stop_obstacle_in_settings", lambda *_: "")
     monkeypatch.setattr(status_function, "_read", lambda _call: None)  # the optional facts from AWS
     monkeypatch.setattr(repair_function.Repair, "look", lambda *_: {})
     create_session = Mock(wraps=boto3.session.Session)

@@ -13,7 +13,7 @@ from tests.world import formed
 def test_the_status_function_reports_that_a_corrupt_cluster_must_not_be_stopped(monkeypatch):
     stack = LambdaHarness(monkeypatch)
     stack.clients["cloudwatch"] = MagicMock()
-    monkeypatch.setattr(status_function, "problem_of_size_zero", lambda *_: "")
+    monkeypatch.setattr(status_function, "stop_obstacle_in_settings", lambda *_: "")
     monkeypatch.setattr(status_function, "_read", lambda _call: None)  # the optional facts from AWS
     assert status_function.handle({}, stack.context)["size_zero"] == ""
 

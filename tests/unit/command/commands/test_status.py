@@ -28,7 +28,7 @@ from etcd_aws_cluster.status.backups import last_backup
 from etcd_aws_cluster.status.function import (
     add_alarms,
     find_overdue,
-    problem_of_size_zero,
+    stop_obstacle_in_settings,
 )
 from lab.paths import ROOT
 from tests.fakes.fake_clock import FakeClock
@@ -161,8 +161,8 @@ def test_status_warns_if_scaling_to_0_would_lose_the_data(capsys: pytest.Capture
         ({"policy": {"has_backups": False}}, "no-backups"),
         ({"hosts_can_restore": False}, "hosts-cannot-restore"),
     ):
-        assert problem_of_size_zero(read_settings(**settings)) == problem
-    assert problem_of_size_zero(read_settings()) is None
+        assert stop_obstacle_in_settings(read_settings(**settings)) == problem
+    assert stop_obstacle_in_settings(read_settings()) is None
     shown = printed(capsys, status(formed()) | {"size_zero": "the cluster has no backups"})
     assert "Do not set the group's size to 0: the cluster has no backups" in shown
 
