@@ -44,7 +44,7 @@ JOINING_BUGS = (
         "etcd before 3.4.24 and 3.5.7; kubeadm#3269",
         core(
             "rules/membership.py",
-            "is_ready = learner.is_started and learner.member_id in cluster.membership.answering",
+            "is_ready = learner.is_started and learner.member_id in cluster.membership.responding",
             "is_ready = True",
         ),
         "replace-3",

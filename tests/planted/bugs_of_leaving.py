@@ -53,7 +53,7 @@ LEAVING_BUGS = (
         core(
             "observation/view.py",
             "            and self.view.group.ec2_state(owner).is_ending\n"
-            "            and member.member_id not in self.membership.answering",
+            "            and member.member_id not in self.membership.responding",
             "            and getattr(self.view.group.find(owner), 'lifecycle', None) != 'InService'",
         ),
         "form-3",
@@ -86,7 +86,7 @@ LEAVING_BUGS = (
     Bug(
         "a member that answers is removed because of EC2's state",
         "cluster-etcd-operator: leaves a healthy member without a machine to a person",
-        core("observation/view.py", "            and member.member_id not in self.membership.answering\n", ""),
+        core("observation/view.py", "            and member.member_id not in self.membership.responding\n", ""),
         tests=(MEMBERSHIP,),
     ),
     Bug(

@@ -212,7 +212,7 @@ OTHER_BUGS = (
             "rules/formation.py",
             "    record = view.stored.record\n    if record and not is_retired(record):"
             "\n        return None\n\n    with_data",
-            "    record = view.stored.record\n    if record and view.answering():\n"
+            "    record = view.stored.record\n    if record and view.responding():\n"
             "        return None\n\n    with_data",
         ),
         "generations",

@@ -43,7 +43,7 @@ class DecisionLog:
         facts["record"] = f"{record.state}, generation {record.generation}" if record else "none"
         facts["desired"] = view.group.desired
         facts["instances"] = {instance.instance_id: instance.lifecycle_raw for instance in view.group.instances}
-        facts["members"] = {status.endpoint: _describe(status) for status in view.answering()}
+        facts["members"] = {status.endpoint: _describe(status) for status in view.responding()}
         facts["errors"] = {status.endpoint: status.error for status in view.statuses if status.error}
         self._telemetry.decision(type(decision).__name__, decision.reason.name, decision.detail, **facts)
 

@@ -192,9 +192,9 @@ def _endpoint_for_change(view: View, action: _EtcdAction, refusals: Mapping[str,
 
     if isinstance(action, actions.MoveLeadership):
         # Only the leader can hand over its leadership.
-        return membership.answering[action.leader].endpoint
+        return membership.responding[action.leader].endpoint
     if isinstance(action, actions.Defragment):
-        return membership.answering[action.member_id].endpoint
+        return membership.responding[action.member_id].endpoint
 
     candidates = membership.healthy
     if isinstance(action, actions.RemoveMember):
@@ -204,5 +204,5 @@ def _endpoint_for_change(view: View, action: _EtcdAction, refusals: Mapping[str,
     if isinstance(action, actions.PromoteMember):
         voters.sort(key=lambda voter: voter.member_id != membership.leader)  # moves the leader to the front
 
-    endpoints = [membership.answering[voter.member_id].endpoint for voter in voters]
+    endpoints = [membership.responding[voter.member_id].endpoint for voter in voters]
     return min(endpoints, key=lambda endpoint: refusals[endpoint])

@@ -109,7 +109,7 @@ def _is_unchanged_since(membership: Membership, snapshot: FinalSnapshot) -> bool
 def _check_forming(view: View, record: ClusterRecord) -> None:
     """Check that a new generation starts only after the previous one is gone, and only on waiting instances."""
     previous = view.stored.record
-    _require(not view.answering(), 1, "another cluster is responding")
+    _require(not view.responding(), 1, "another cluster is responding")
     _require(record.state is RecordState.NEW, 1, "the record of a new generation must have the state 'new'")
 
     if previous is None:
@@ -192,7 +192,7 @@ def _check_same_data(view: View, membership: Membership, replaced: MemberId | No
     ``replaced`` is the member that the change removes or replaces, if there is one.
     """
     record = view.stored.record
-    statuses = membership.answering.values()
+    statuses = membership.responding.values()
     replaces_corrupt_voter = record is not None and replaced in corrupt_voter_ids(record, statuses)
     if not replaces_corrupt_voter:
         _require(not _has_corruption_alarm(membership), 10, "the members' data differs")
@@ -364,7 +364,7 @@ def _check_replacing(view: View, previous: ClusterRecord, record: ClusterRecord)
     is_requested = restore is not None and restore.key == request.key and restore.version == request.version
     _require(is_requested, 12, "the new cluster would not start from the requested snapshot")
 
-    may_have_data = view.answering() or any(
+    may_have_data = view.responding() or any(
         can_have_data(instance) and not instance.ec2_state.is_ending
         for instance in view.group.instances
         if instance.instance_id not in previous.terminated_since
@@ -397,7 +397,9 @@ def _check_automatic_restore(view: View, previous: ClusterRecord, record: Cluste
         instance.instance_id not in previous.terminated_since and can_have_data(instance)
         for instance in view.group.instances
     )
-    is_all_data_gone = previous.are_all_members_terminated and not may_other_instance_have_data and not view.answering()
+    is_all_data_gone = (
+        previous.are_all_members_terminated and not may_other_instance_have_data and not view.responding()
+    )
     _require(is_all_data_gone, 11, "an instance may have newer data than the snapshot")
 
     interval_s = record.recovered_at - previous.recovered_at
@@ -445,7 +447,7 @@ def _check_transfer(view: View, action: actions.MoveLeadership) -> None:
         return
     _check_overwriting(view, actions.PublishRecord(action.record))
 
-    target = membership.answering[action.target]
+    target = membership.responding[action.target]
     _require(target in caught_up(membership.healthy_statuses()), 13, "the next leader has not caught up")
     _require(not target.slow_for_s, 13, "the next leader's disk is slow")
     _require(not view.is_paused, 13, "the controller is paused")
@@ -539,7 +541,7 @@ def _check_fault(view: View, record: ClusterRecord, instance_id: InstanceId) -> 
         return
 
     _require(any(voter.member_id == membership.leader for voter in others), 14, "the slow member may be the leader")
-    other_syncs_s = [membership.answering[voter.member_id].recent_sync_s for voter in others]
+    other_syncs_s = [membership.responding[voter.member_id].recent_sync_s for voter in others]
     are_others_fast = all(sync_s is not None and sync_s < SLOW_SYNC_S for sync_s in other_syncs_s)
     _require(are_others_fast, 14, "another voter's disk may be slow too")
     # A slow member may not have reported its ID. But the other voters are fast, so this reading is its own.
@@ -570,7 +572,7 @@ def _check_restarts(view: View, record: ClusterRecord, instance_id: InstanceId) 
         if membership.owners[voter.member_id] == instance_id:
             continue
         _require(voter.member_id in membership.healthy, 14, "another voter is unhealthy")
-        started_at = membership.answering[voter.member_id].started_at
+        started_at = membership.responding[voter.member_id].started_at
         _require(started_at is not None and started_at < first_start, 14, "another voter may have restarted too")
 
 
@@ -594,7 +596,7 @@ def _check_promotion(membership: Membership, change: actions.PromoteMember) -> N
     """Check that the learner has started and responds, and that one more voter is no risk to the quorum."""
     learner = next((member for member in membership.learners if member.member_id == change.member_id), None)
     _require(learner is not None and learner.is_started, 5, "the learner has not started")
-    _require(change.member_id in membership.answering, 5, "the learner is unresponsive")
+    _require(change.member_id in membership.responding, 5, "the learner is unresponsive")
     _require(_allows_another_voter(membership), 2, "the promotion could cost the quorum")
 
 
@@ -607,7 +609,7 @@ def _check_removal(view: View, membership: Membership, change: actions.RemoveMem
     # Removing a member that is gone, or a learner if all voters have the same data, cannot lose the correct data.
     instance_id = membership.owners[member.member_id]
     is_instance_ending = instance_id is not None and view.group.ec2_state(instance_id).is_ending
-    is_gone = is_instance_ending and member.member_id not in membership.answering
+    is_gone = is_instance_ending and member.member_id not in membership.responding
     is_expendable_learner = member.is_learner and have_same_data(membership)
     if not is_gone and not is_expendable_learner:
         _check_same_data(view, membership, member.member_id)

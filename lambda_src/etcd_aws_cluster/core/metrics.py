@@ -81,7 +81,7 @@ def measure_etcd(
 ) -> Mapping[Metric, float]:
     """Return the metrics that need only the members' responses, so that a run can publish them while AWS fails."""
     record = view.stored.record
-    statuses = tuple(status for status in view.answering() if record and status.cluster_id == record.cluster_id)
+    statuses = tuple(status for status in view.responding() if record and status.cluster_id == record.cluster_id)
 
     values: dict[Metric, float] = {Metric.QUORUM_LOST: is_recovering(record)}
     if has_cluster(record):

@@ -35,7 +35,7 @@ class PeerTraffic:
         if membership.leader in unreachable:
             return frozenset(unreachable.values())
 
-        leader = membership.answering.get(membership.leader)
+        leader = membership.responding.get(membership.leader)
         senders = self._recent_senders(leader.endpoint) if leader else frozenset()
         return frozenset(instance_id for member_id, instance_id in unreachable.items() if member_id in senders)
 

@@ -207,7 +207,7 @@ def has_authentication(etcd: EtcdClient, view: View) -> bool | None:
     for member_id in membership.healthy:
         try:
             # ``users_revision`` is positive only while authentication is enabled.
-            return etcd.users_revision(membership.answering[member_id].endpoint) > 0
+            return etcd.users_revision(membership.responding[member_id].endpoint) > 0
         except EtcdError as error:
             if error.message in auth_errors:
                 return True
@@ -477,7 +477,7 @@ def _etcd_alarms(view: View) -> Sequence[EtcdAlarmRow]:
     The write fence is the alarm that blocks writes for a final snapshot.
     """
     record = view.stored.record
-    statuses = (status for status in view.answering() if record and status.cluster_id == record.cluster_id)
+    statuses = (status for status in view.responding() if record and status.cluster_id == record.cluster_id)
     alarms = [(alarm.kind, alarm.member_id) for alarm in alarms_of(statuses) if not is_write_fence(alarm)]
 
     rows: list[EtcdAlarmRow] = []

@@ -28,7 +28,7 @@ def report_stage(view: View) -> StageName | None:
     if record and stage and not isinstance(stage, Replacing | Stopped):
         return stage.name if record.group_arn == view.group.arn else None
 
-    may_have_cluster = view.stored.error or view.answering() or any(map(can_have_data, view.group.instances))
+    may_have_cluster = view.stored.error or view.responding() or any(map(can_have_data, view.group.instances))
     if record is None and may_have_cluster:
         return None
     if view.group.desired == 0:
@@ -116,7 +116,7 @@ def obstacle_to_final_snapshot(view: View) -> StopObstacle | None:
     if discards_data(view):
         return None  # an operator has chosen not to keep the data
 
-    if any(is_corruption(alarm) for alarm in alarms_of(view.answering())):
+    if any(is_corruption(alarm) for alarm in alarms_of(view.responding())):
         # The instances would keep waiting for the snapshot, and would be unable to return to service.
         return StopObstacle.DATA_DIFFERS
     return _obstacle_in_group(view)

@@ -138,7 +138,7 @@ def diagnose(view: View) -> Diagnosis:
     record = view.stored.record
     if record is None:
         # The record may be invalid, or the controller may be about to adopt a running cluster.
-        may_have_cluster = view.stored.error or view.answering()
+        may_have_cluster = view.stored.error or view.responding()
         return Diagnosis(service=Service.UNKNOWN if may_have_cluster else Service.NO_CLUSTER)
     if is_retired(record):
         return Diagnosis(service=Service.NO_CLUSTER)
@@ -218,7 +218,7 @@ def _committed_index(status: MemberStatus) -> int:
 
 def _confirmed_member_lists(view: View, record: ClusterRecord) -> Sequence[Sequence[Member]]:
     """Return the different member lists that quorum reads have returned. They are newer than the record's list."""
-    statuses = (status for status in view.answering() if status.cluster_id == record.cluster_id)
+    statuses = (status for status in view.responding() if status.cluster_id == record.cluster_id)
     member_lists = {frozenset(status.members) for status in statuses if status.members is not None}
     return [sorted(members, key=lambda member: member.member_id) for members in member_lists]
 
@@ -284,7 +284,7 @@ def _response_of(
     view: View, record: ClusterRecord, member: Member | RecordedMember, instance_id: InstanceId | None
 ) -> MemberStatus:
     """Return the status with the member's ID, or else the result of the request to its address."""
-    for status in view.answering():
+    for status in view.responding():
         if status.cluster_id == record.cluster_id and status.member_id == member.member_id:
             return status
 

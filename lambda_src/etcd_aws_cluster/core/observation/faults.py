@@ -153,8 +153,8 @@ def _may_defragment_unnoticed(status: MemberStatus) -> bool:
 
 def _status_of(view: View, membership: Membership, voter: Member) -> MemberStatus:
     """Return a voter's status. If its login fails, it does not report its ID, and is found by its address."""
-    if voter.member_id in membership.answering:
-        return membership.answering[voter.member_id]
+    if voter.member_id in membership.responding:
+        return membership.responding[voter.member_id]
 
     instance = view.group.find(membership.owners[voter.member_id])
     for status in view.statuses:

@@ -65,7 +65,7 @@ def _start_times(view: View, membership: Membership) -> Mapping[InstanceId, int]
     """Return when each responding member has started. An instance on standby is left to its operator."""
     start_times = {}
     for member in membership.members:
-        status = membership.answering.get(member.member_id)
+        status = membership.responding.get(member.member_id)
         instance = view.group.find(membership.owners[member.member_id])
         if status and status.started_at and instance and instance.lifecycle is not Lifecycle.STANDBY:
             start_times[instance.instance_id] = int(status.started_at)

@@ -108,7 +108,7 @@ class View:
         """Whether the instance is leaving the cluster, to terminate or to return to the warm pool."""
         return instance.lifecycle in LEAVING | POOL or instance.instance_id in self.abandoned
 
-    def answering(self) -> tuple[MemberStatus, ...]:
+    def responding(self) -> tuple[MemberStatus, ...]:
         """Return the statuses of the endpoints at which etcd reported its cluster ID, with or without a quorum."""
         return tuple(status for status in self.statuses if status.cluster_id is not None)
 
@@ -125,7 +125,7 @@ class View:
             for instance in self.group.instances
             if instance.lifecycle in LAUNCHING | LEAVING and instance.instance_id not in member_instances
         }
-        statuses = self.answering()
+        statuses = self.responding()
         return tuple(status for status in statuses if urlsplit(status.endpoint).hostname not in ignored_addresses)
 
 
@@ -135,14 +135,14 @@ class Membership:
 
     Attributes:
         healthy: The voters that served a linearizable read.
-        answering: The status of each member that responded.
+        responding: The status of each member that responded.
         owners: The instance of each member; None if it is unknown.
     """
 
     cluster_id: ClusterId
     members: tuple[Member, ...]
     healthy: frozenset[MemberId]
-    answering: Mapping[MemberId, MemberStatus]
+    responding: Mapping[MemberId, MemberStatus]
     leader: MemberId | None
     owners: Mapping[MemberId, InstanceId | None]
     supports_learners: bool
@@ -159,7 +159,7 @@ class Membership:
 
     def healthy_statuses(self) -> list[MemberStatus]:
         """Return the statuses of the healthy voters."""
-        return [self.answering[member_id] for member_id in self.healthy]
+        return [self.responding[member_id] for member_id in self.healthy]
 
     def count_unresponsive(self, *, without: MemberId | None = None) -> int:
         """Return how many voters are not healthy. The member ``without`` is not counted."""
@@ -167,7 +167,7 @@ class Membership:
 
     def alarms(self) -> frozenset[EtcdAlarm]:
         """Return the alarms that etcd has raised. Each member reports the alarms of the whole cluster."""
-        return alarms_of(self.answering.values())
+        return alarms_of(self.responding.values())
 
     def of(self, instance_id: InstanceId) -> Member | None:
         """Return the member on an instance."""
@@ -199,7 +199,7 @@ class FormedCluster:
         return (
             owner is not None
             and self.view.group.ec2_state(owner).is_ending
-            and member.member_id not in self.membership.answering
+            and member.member_id not in self.membership.responding
         )
 
     def is_leaving(self, member: Member) -> bool:
@@ -210,7 +210,7 @@ class FormedCluster:
     def is_of_another_cluster(self, member: Member) -> bool:
         """Whether an etcd of another cluster responds at the member's address."""
         hosts = {urlsplit(url).hostname for url in member.peer_urls}
-        foreign = (status for status in self.view.answering() if status.cluster_id != self.membership.cluster_id)
+        foreign = (status for status in self.view.responding() if status.cluster_id != self.membership.cluster_id)
         return any(urlsplit(status.endpoint).hostname in hosts for status in foreign)
 
     def staying_voters(self) -> tuple[Member, ...]:
@@ -338,7 +338,7 @@ def owner_of(member: Member, view: View) -> InstanceId | None:
 def read_membership(view: View, cluster_id: ClusterId) -> Membership | None:
     """Return the membership of a cluster; None without a quorum, or if members report different member lists."""
     statuses = [
-        status for status in view.answering() if status.cluster_id == cluster_id and status.member_id is not None
+        status for status in view.responding() if status.cluster_id == cluster_id and status.member_id is not None
     ]
     member_lists = {_sorted_by_id(status.members) for status in statuses if status.members is not None}
     if len(member_lists) != 1:
@@ -377,7 +377,7 @@ def read_unstarted_voter(view: View, record: ClusterRecord) -> Membership | None
     the recorded voters reports it: they had to agree to the addition. Return None in any other situation.
     """
     recorded_ids = {member.member_id for member in record.members if not member.is_learner}
-    statuses = [status for status in view.answering() if status.cluster_id == record.cluster_id]
+    statuses = [status for status in view.responding() if status.cluster_id == record.cluster_id]
     if record.cluster_id is None or any(status.member_id not in recorded_ids for status in statuses):
         return None
     if len(statuses) < majority(len(recorded_ids)):
@@ -403,9 +403,9 @@ def _build_membership(
     view: View, cluster_id: ClusterId, members: tuple[Member, ...], statuses: list[MemberStatus]
 ) -> Membership:
     voter_ids = {member.member_id for member in members if not member.is_learner}
-    answering = {status.member_id: status for status in statuses if status.member_id is not None}
+    responding = {status.member_id: status for status in statuses if status.member_id is not None}
     healthy = frozenset(
-        member_id for member_id, status in answering.items() if status.is_linearizable and member_id in voter_ids
+        member_id for member_id, status in responding.items() if status.is_linearizable and member_id in voter_ids
     )
     leader = next((status.leader_id for status in statuses if status.is_linearizable and status.leader_id), None)
 
@@ -413,7 +413,7 @@ def _build_membership(
         cluster_id=cluster_id,
         members=members,
         healthy=healthy,
-        answering=answering,
+        responding=responding,
         leader=leader,
         owners={member.member_id: owner_of(member, view) for member in members},
         supports_learners=all(status.supports_learners for status in statuses),

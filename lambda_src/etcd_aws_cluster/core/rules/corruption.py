@@ -35,7 +35,7 @@ def repair_corruption(cluster: FormedCluster) -> Decision | None:
         disarm = Act(action=actions.DisarmAlarm(first_alarm), reason=Reason.DATA_SAME, detail=comparison)
         return give_up_learner(cluster) or disarm  # a learner is removed first: it may have copied corrupt data
 
-    corrupt_ids = corrupt_voter_ids(cluster.record, cluster.membership.answering.values())
+    corrupt_ids = corrupt_voter_ids(cluster.record, cluster.membership.responding.values())
     if corrupt_ids:
         repair = _replace_corrupt_voters(cluster, corrupt_ids)
         if repair:
@@ -98,7 +98,7 @@ def _has_own_data(record: ClusterRecord, status: MemberStatus) -> bool:
 
 
 def _hash_of(membership: Membership, member: Member) -> DataHash | None:
-    status = membership.answering.get(member.member_id)
+    status = membership.responding.get(member.member_id)
     return status.data_hash if status else None
 
 

@@ -21,7 +21,7 @@ _MIN_FREED_PERCENT = 10
 def disarm_no_space(cluster: FormedCluster) -> Decision | None:
     """Disarm a NOSPACE alarm once all members have room, so that etcd accepts writes again."""
     membership = cluster.membership
-    statuses = (membership.answering.get(member.member_id) for member in membership.members)
+    statuses = (membership.responding.get(member.member_id) for member in membership.members)
     if cluster.view.is_paused or not all(status and has_room(status) for status in statuses):
         return None
 
@@ -43,7 +43,7 @@ def defragment(cluster: FormedCluster) -> Decision | None:
 
     membership = cluster.membership
     defragmented = cluster.view.defragmented
-    statuses = {voter: membership.answering[voter.member_id] for voter in membership.voters}
+    statuses = {voter: membership.responding[voter.member_id] for voter in membership.voters}
     due_voters = [
         voter
         for voter, status in statuses.items()

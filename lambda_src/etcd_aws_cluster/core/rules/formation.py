@@ -156,7 +156,7 @@ def adopt_running_cluster(view: View, _policy: Policy) -> Decision | None:
     record = view.stored.record
     # established() leaves out launching and terminating instances that never joined, because they may run an unrelated
     # etcd. They count only if no other instance responds.
-    statuses = view.established() or view.answering()
+    statuses = view.established() or view.responding()
     if not statuses or (record and not is_retired(record)):
         return None
 
@@ -344,7 +344,7 @@ def conclude_if_formed(view: View, record: ClusterRecord) -> Decision | None:
 def _formed_membership(view: View, record: ClusterRecord) -> Membership | None:
     """Return the new cluster's membership once it has a leader and a healthy majority; until then, None."""
     quorum = majority(len(record.members))
-    for status in view.answering():
+    for status in view.responding():
         if status.cluster_id is None:
             continue
         membership = read_membership(view, status.cluster_id)

@@ -39,7 +39,7 @@ def relieve_slow_leader(cluster: FormedCluster) -> Decision | None:
     if leader is None or cluster.view.transfer_failed or _is_settling(cluster, cluster.record.leader_moves):
         return None
 
-    statuses = cluster.membership.answering
+    statuses = cluster.membership.responding
     status = statuses[leader.member_id]
     required_s = min(max(_grace_s(cluster), _MIN_SLOW_S), _MAX_SLOW_S)
     if status.slow_for_s <= required_s:
@@ -101,7 +101,7 @@ def _knows_no_leader(cluster: FormedCluster, instance_id: InstanceId) -> bool:
 
 def _target_for_cut_off_member(cluster: FormedCluster, leader: Member) -> Member | None:
     """Choose a voter whose disk is not slow. Prefer another zone than the leader's, because zones lose their links."""
-    slow = [member_id for member_id, status in cluster.membership.answering.items() if status.slow_for_s]
+    slow = [member_id for member_id, status in cluster.membership.responding.items() if status.slow_for_s]
     leader_zone = _zone(cluster, leader)
     in_leader_zone = [voter.member_id for voter in cluster.membership.voters if _zone(cluster, voter) == leader_zone]
     return next_leader(cluster, besides=[*slow, *in_leader_zone]) or next_leader(cluster, besides=slow)
@@ -127,7 +127,7 @@ def _leader_if_move_is_allowed(cluster: FormedCluster) -> Member | None:
         return None
 
     for voter in membership.voters:
-        status = membership.answering.get(voter.member_id)
+        status = membership.responding.get(voter.member_id)
         if voter.member_id == membership.leader and status and _can_hand_over(status.version):
             return voter
     return None

@@ -35,7 +35,7 @@ def recover_lost_cluster(view: View, policy: Policy, record: ClusterRecord) -> D
         instance.instance_id not in record.terminated_since and can_have_data(instance)
         for instance in view.group.instances
     )
-    if not record.are_all_members_terminated or may_have_data_left or view.answering():
+    if not record.are_all_members_terminated or may_have_data_left or view.responding():
         return None
     if view.is_paused or discards_data(view) or requested_restore(view):
         return None  # an operator is already handling the cluster

@@ -392,7 +392,7 @@ def _promote_when_ready(cluster: FormedCluster, learner: Member) -> Decision | N
     """
     # etcd itself rejects the promotion of a learner that lags, but allows it up to 7 s before the learner serves
     # clients. So also wait for the learner's response (decision 0010).
-    is_ready = learner.is_started and learner.member_id in cluster.membership.answering
+    is_ready = learner.is_started and learner.member_id in cluster.membership.responding
     was_added_by_hand = cluster.owner(learner) is None
     if not is_ready or was_added_by_hand:
         return _wait_for(learner, Reason.LEARNER_CATCHING_UP)
@@ -477,7 +477,7 @@ def next_leader(cluster: FormedCluster, besides: Collection[MemberId] = ()) -> M
     A voter that has a slow disk, or has restarted often, is the last choice.
     """
     voters = _healthy_staying_voters(cluster)
-    statuses = [cluster.membership.answering[voter.member_id] for voter in voters]
+    statuses = [cluster.membership.responding[voter.member_id] for voter in voters]
     caught_up_ids = {status.member_id for status in caught_up(statuses)}
 
     eligible_ids = caught_up_ids - {cluster.membership.leader, *besides}
@@ -489,7 +489,7 @@ def next_leader(cluster: FormedCluster, besides: Collection[MemberId] = ()) -> M
 
 
 def _is_reliable(cluster: FormedCluster, voter: Member) -> bool:
-    if cluster.membership.answering[voter.member_id].slow_for_s:
+    if cluster.membership.responding[voter.member_id].slow_for_s:
         return False
     instance_id = cluster.owner(voter)
     return instance_id is None or not has_restarted_often(cluster.view, cluster.current, instance_id)

@@ -108,5 +108,5 @@ def _is_steady(cluster: FormedCluster, voter: Member, since: int) -> bool:
     """Whether a voter is healthy, and is known to have run without a restart since that time."""
     if voter.member_id not in cluster.membership.healthy:
         return False
-    started_at = cluster.membership.answering[voter.member_id].started_at
+    started_at = cluster.membership.responding[voter.member_id].started_at
     return started_at is not None and started_at < since

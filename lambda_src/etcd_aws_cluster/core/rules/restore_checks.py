@@ -29,10 +29,10 @@ def restore_obstacle(view: View, record: ClusterRecord, request: RestoreRequest)
     return None
 
 
-def answering_voters(view: View, record: ClusterRecord) -> list[MemberStatus]:
+def responding_voters(view: View, record: ClusterRecord) -> list[MemberStatus]:
     """Return the statuses of the recorded voters that respond. The backup function reads only recorded voters too."""
     voters = {member.member_id for member in record.members if member.is_started and not member.is_learner}
-    statuses = view.answering()
+    statuses = view.responding()
     return [status for status in statuses if status.cluster_id == record.cluster_id and status.member_id in voters]
 
 
@@ -75,7 +75,7 @@ def _recovered_cluster(view: View, record: ClusterRecord, request: RestoreReques
     if request.saw_quorum:
         return None
 
-    voters = answering_voters(view, record)
+    voters = responding_voters(view, record)
     return recovery_obstacle(
         has_quorum=diagnose(view).service.has_quorum,
         revision=max((status.revision or 0 for status in voters), default=0),

@@ -38,7 +38,7 @@ from .final_snapshot import final_snapshot_error, final_snapshot_result, next_at
 from .formation import can_have_data, conclude_if_formed, refuse_foreign_cluster
 from .lost_cluster import known_state
 from .publish import publish_retired
-from .restore_checks import answering_voters, restore_obstacle
+from .restore_checks import responding_voters, restore_obstacle
 
 _USUAL_FORMATION_TIME = timedelta(minutes=2)
 """Less than ``MAX_WAIT_TO_BEGIN``, so that a request outlasts it."""
@@ -213,7 +213,7 @@ def _for_unseen_cluster(request: RestoreRequest) -> RestoreRequest:
 def _save_old_data(view: View, record: ClusterRecord, request: RestoreRequest, progress: RestoreProgress) -> Decision:
     """Request the final snapshot and wait for it. Then end the old cluster, if the operator accepts what is lost."""
     snapshot = final_snapshot_result(view)
-    if snapshot.key and _is_up_to_date(snapshot, answering_voters(view, record)):
+    if snapshot.key and _is_up_to_date(snapshot, responding_voters(view, record)):
         progress = replace(progress, replaced=_name_of(snapshot))  # tells the operator where the replaced data is
         loss, explanation = _possible_loss(view, record, snapshot)
         detail = f"{explanation} {snapshot.skipped_checks}".strip()
@@ -263,12 +263,12 @@ def _unread_instances(view: View, record: ClusterRecord, snapshot: FinalSnapshot
     """Return the running instances that may have writes that the snapshot lacks."""
     unread = set(snapshot.unread)  # the voters that the backup function was unable to read
 
-    voters = answering_voters(view, record)
+    voters = responding_voters(view, record)
     if not snapshot.is_fenced and not _is_corrupt(voters):
         # No alarm has blocked writes. So a voter that does not respond now may have accepted some after the snapshot.
-        answering = {status.member_id for status in voters}
+        responding = {status.member_id for status in voters}
         recorded = (member for member in record.members if member.is_started and not member.is_learner)
-        unread |= {member.instance for member in recorded if member.instance and member.member_id not in answering}
+        unread |= {member.instance for member in recorded if member.instance and member.member_id not in responding}
 
     states = {instance: known_state(view, record, InstanceId(instance)) for instance in unread}
     return possible_loss(states, has_snapshot=True).instances
@@ -365,7 +365,7 @@ def _describe_termination(instance: Instance) -> str:
 
 def _has_no_data_left(view: View, record: ClusterRecord) -> bool:
     """Whether all instances that could hold the old cluster's data are terminated."""
-    if view.answering() or any(member.instance is None for member in record.members):
+    if view.responding() or any(member.instance is None for member in record.members):
         return False
 
     unrecorded = [instance.instance_id for instance in _unrecorded_instances_with_data(view, record)]

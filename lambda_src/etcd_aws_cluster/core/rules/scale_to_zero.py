@@ -144,11 +144,11 @@ def _may_have_unrecorded_data(view: View) -> bool:
     record = view.stored.record
     if record is None:
         is_record_invalid = bool(view.stored.error)  # rather than missing, so it may describe a cluster
-        return is_record_invalid or bool(view.answering())
+        return is_record_invalid or bool(view.responding())
 
     # A cluster that never formed has no ID in the record, so the recorded members are recognized by address too.
     recorded_hosts = {urlsplit(url).hostname for member in record.members for url in member.peer_urls}
-    unrecorded = (status for status in view.answering() if urlsplit(status.endpoint).hostname not in recorded_hosts)
+    unrecorded = (status for status in view.responding() if urlsplit(status.endpoint).hostname not in recorded_hosts)
     # A cluster at revision 1 was never written to, so it has no data to lose.
     return any(status.cluster_id != record.cluster_id and status.revision != 1 for status in unrecorded)
 

@@ -34,7 +34,7 @@ def without_quorum():
 
 def with_unreadable_survivor():
     view = observed(without_quorum())
-    (survivor,) = view.answering()
+    (survivor,) = view.responding()
     others = [member for member in view.statuses if member is not survivor]
     unreadable = MemberStatus(endpoint=survivor.endpoint, version="3.7.4", error=NO_LOGIN, reports_no_leader=True)
     return describe(replace(view, statuses=(unreadable, *others)), read_settings())

@@ -161,9 +161,9 @@ def test_a_quorum_confirms_the_member_list() -> None:
     assert membership is not None
     assert membership.members == THREE
     assert membership.healthy == {mid(1), mid(2)}
-    assert set(membership.answering) == {mid(1), mid(2), mid(3)}
+    assert set(membership.responding) == {mid(1), mid(2), mid(3)}
     assert membership.leader == mid(1)
-    assert {m: r.endpoint for m, r in membership.answering.items()} == {
+    assert {m: r.endpoint for m, r in membership.responding.items()} == {
         mid(n): f"http://10.0.0.{n}:2379" for n in (1, 2, 3)
     }
     assert membership.owners == {mid(n): iid(n) for n in (1, 2, 3)}
