@@ -15,7 +15,7 @@ class NotFoundError(CommandError):
 
 
 class InconclusiveError(CommandError):
-    """The command has got no answer: a call has failed, or a wait has timed out. That proves nothing about the cluster.
+    """The command got no response: a call has failed, or a wait has timed out. That proves nothing about the cluster.
 
     Attributes:
         is_transient: Whether another attempt may succeed.

@@ -28,7 +28,7 @@ USUAL_READ_LAG_S = 10
 """The limit for a value that is only suspicious, and is often right, so that the operator would wait in vain."""
 
 FAILED_CALL = (BotoCoreError, ClientError, InconclusiveError)
-"""The errors of a call that has returned no answer."""
+"""The errors of a call that has returned no response."""
 
 _MAX_DELAY_S = 10
 _REREAD_INTERVAL_S = 1

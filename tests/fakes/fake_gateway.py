@@ -16,7 +16,7 @@ from etcd_aws_cluster.core.facts.model import Member, MemberStatus
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import Login, User
 from etcd_aws_cluster.etcd.protobuf import encode
-from etcd_aws_cluster.etcd.transport import Answer
+from etcd_aws_cluster.etcd.transport import EtcdResponse
 from tests.fakes.etcd_rules import NOT_FOR_LEARNERS
 from tests.fakes.fake_membership import READ_TIMEOUT_S, FakeEtcd, refusal
 
@@ -62,11 +62,11 @@ class FakeGateway:
         headers: Mapping[str, str] | None = None,
         read_timeout: timedelta | None = None,
         **_limits: int,
-    ) -> Answer:
+    ) -> EtcdResponse:
         """Respond in place of ``Transport``."""
         timeout_s = (read_timeout or _READ_TIMEOUT).total_seconds()
         response = self._respond(endpoint, path, timeout_s, has_token=bool(headers))
-        return Answer(path, {}, json.dumps(response).encode())
+        return EtcdResponse(path, {}, json.dumps(response).encode())
 
     def certificate_ends_at(self, _endpoint: str) -> None:
         """Report no expiry, in place of ``Transport``."""

@@ -44,7 +44,7 @@ class BeforeChange:
     is_rolling_back: Callable[[], bool | None]
     upgrade_test: str = "none"
 
-    def answer(self, event: Mapping[str, Any]) -> None:
+    def respond(self, event: Mapping[str, Any]) -> None:
         """Take a snapshot if this type of request needs one, and report success or failure to CloudFormation."""
         failure = (
             "No snapshot could be taken before the upgrade of etcd or the machine image, so no member is upgraded."

@@ -1,4 +1,4 @@
-"""Answers the controller's request for a final snapshot (docs/contributing/decisions/0036)."""
+"""Responds to the controller's request for a final snapshot (docs/contributing/decisions/0036)."""
 
 from __future__ import annotations
 

@@ -115,7 +115,7 @@ def _carry_out(  # noqa: C901, PLR0912 - one case for each operation
             LAST_RECORD.forget()  # the cluster may be about to end
             report_final(cluster.store, partial(_find_final, restores, cluster, settings), backups.has, now=time.time())
         case operations.CustomResourceRequest(request):
-            _answer_cloudformation(request, restores, changes, cluster, settings)
+            _respond_to_cloudformation(request, restores, changes, cluster, settings)
 
         case operations.TakeScheduledSnapshot():
             record = record_for_scheduled_backup(cluster, settings.policy, backups)
@@ -194,7 +194,7 @@ def _has_quorum(cluster: Connections, settings: FunctionSettings) -> bool:
     return diagnose(view).service.has_quorum
 
 
-def _answer_cloudformation(
+def _respond_to_cloudformation(
     event: Mapping[str, Any],
     restores: Restores,
     changes: ChangeBucket | None,
@@ -222,7 +222,7 @@ def _answer_cloudformation(
         inspect=restores.inspector.stored,
         is_older_template=cluster.group.is_older_template,
         is_rolling_back=is_rolling_back,
-    ).answer(event)
+    ).respond(event)
 
 
 def _store_changes(

@@ -30,7 +30,7 @@ STREAM_READ_TIMEOUT = timedelta(seconds=30)
 _ACCEPT = {"Accept": "*/*"}
 
 
-class Answer(NamedTuple):
+class EtcdResponse(NamedTuple):
     """A successful response.
 
     Attributes:
@@ -82,7 +82,7 @@ class Transport:
         headers: Mapping[str, str] | None = None,
         read_timeout: timedelta | None = None,
         max_bytes: int = MAX_BODY_BYTES,
-    ) -> Answer:
+    ) -> EtcdResponse:
         """Send a request and return the response.
 
         The timeouts of ``requests`` restart with each byte, so a slow response could take hours. The request therefore
@@ -96,13 +96,13 @@ class Transport:
         read_timeout = read_timeout or self._read_timeout
         # Getting a certificate can be slow, and must not count against the time limit.
         adapter = self._adapter(endpoint)
-        future: Future[Answer] = Future()
+        future: Future[EtcdResponse] = Future()
 
         def send_in_thread() -> None:
             try:
                 with self._open(endpoint, adapter, request, read_timeout) as response:
                     content = _read_body(response, max_bytes)
-                    future.set_result(Answer(f"{method} {endpoint}{path}", response.headers, content))
+                    future.set_result(EtcdResponse(f"{method} {endpoint}{path}", response.headers, content))
             except BaseException as error:  # noqa: BLE001 - raised again in the calling thread
                 future.set_exception(error)
 

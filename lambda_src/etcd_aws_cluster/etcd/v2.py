@@ -10,7 +10,7 @@ from ..core.errors import EtcdError
 from ..core.facts.model import ClusterId, Member, MemberId, MemberStatus
 from . import wire
 from .login import Login
-from .transport import Answer, Transport
+from .transport import EtcdResponse, Transport
 
 ELECTION_WAIT_S = 6.0
 """A removed leader runs for another second. By default each round of the election takes up to two more."""
@@ -82,11 +82,11 @@ class V2Api:
             if not error.message.startswith(_ALREADY_REMOVED):
                 raise
 
-    def _send(self, method: str, endpoint: str, path: str, body: Mapping[str, object] | None = None) -> Answer:
+    def _send(self, method: str, endpoint: str, path: str, body: Mapping[str, object] | None = None) -> EtcdResponse:
         return self._transport.send(method, endpoint, path, body, headers=self._login.basic_auth_header())
 
 
-def _own_id(endpoint: str, stats: Answer, members: tuple[Member, ...]) -> MemberId:
+def _own_id(endpoint: str, stats: EtcdResponse, members: tuple[Member, ...]) -> MemberId:
     """Return the ID of the member at this endpoint."""
     if stats.body:
         return MemberId(int(stats.json()["id"], 16))
@@ -105,7 +105,7 @@ def _own_id(endpoint: str, stats: Answer, members: tuple[Member, ...]) -> Member
     return matches[0].member_id
 
 
-def _was_leader_removed(stats: Answer, members: tuple[Member, ...]) -> bool:
+def _was_leader_removed(stats: EtcdResponse, members: tuple[Member, ...]) -> bool:
     """Whether the last leader that a member has heard from is missing from its member list."""
     leader = stats.json()["leaderInfo"]["leader"] if stats.body else ""
     return bool(leader) and int(leader, 16) not in {member.member_id for member in members}

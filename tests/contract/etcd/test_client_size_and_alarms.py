@@ -15,7 +15,7 @@ from urllib3 import HTTPResponse
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberStatus
 from etcd_aws_cluster.etcd.client import EtcdClient
-from etcd_aws_cluster.etcd.transport import Answer, Transport
+from etcd_aws_cluster.etcd.transport import EtcdResponse, Transport
 from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
 QUOTA = 2 * 1024**2
@@ -37,7 +37,7 @@ class Member:
     def read(self) -> MemberStatus:
         return self.client.read(self.endpoint)
 
-    def ask(self, path: str, body: dict[str, object]) -> Answer:
+    def ask(self, path: str, body: dict[str, object]) -> EtcdResponse:
         return self.transport.send("POST", self.endpoint, path, body)
 
     def alarms(self) -> set[tuple[str, str]]:

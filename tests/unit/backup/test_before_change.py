@@ -56,7 +56,7 @@ class Deployment:
         event["ResourceProperties"] |= more[1]
         calls = {"versions": self._versions, "take": self._take, "inspect": self._inspect}
         calls["is_rolling_back"] = lambda: None  # the stack's status is unknown
-        BeforeChange(settings=read_settings(**settings), is_older_template=str.__lt__, **calls).answer(event)
+        BeforeChange(settings=read_settings(**settings), is_older_template=str.__lt__, **calls).respond(event)
         return self._problems.pop()
 
 
