@@ -36,7 +36,8 @@ pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout
 
 MEMBERS = "legacy-etcd"
 PROXIES = "proxies"
-INSTALL, CHECK, DEPLOY_CAUTIOUSLY, STATUS, DEPLOY, DOWNLOAD, UPLOAD, REFRESH = attach_guide.blocks("Steps", "sh")
+COMMANDS = attach_guide.blocks("Steps", "sh")
+INSTALL, CHECK, MAKE_ROOM, DEPLOY_CAUTIOUSLY, STATUS, DEPLOY, DOWNLOAD, UPLOAD, REFRESH = COMMANDS
 SOME_INSTANCE = "i-0123456789abcdef0"
 
 
@@ -125,9 +126,8 @@ def terminal(lab, tmp_path):
 
 
 def check_group_and_paste_settings(terminal):
-    check, make_room = CHECK.splitlines()
-    report = terminal.run(check)
-    terminal.run(make_room.replace("--max-size N", re.search(r"--max-size \d+", report)[0]))
+    report = terminal.run(CHECK)
+    terminal.run(MAKE_ROOM.replace("--max-size N", re.search(r"--max-size \d+", report)[0]))
 
     ids = {
         "vpc-0123456789abcdef0": re.search(r"^VPC +(.*)", report, re.MULTILINE)[1],
@@ -287,7 +287,7 @@ def test_a_group_moves_from_the_bash_container_without_losing_a_write_and_recove
         proxy_variables = attach_guide.PROXY_VARIABLES.replace(MEMBERS, NAME_TAG)
         replace_container(lab, terminal, MEMBERS, member_lines)
         replace_container(lab, terminal, PROXIES, member_lines.replace(f"CLUSTER_NAME={MEMBERS}\n", proxy_variables))
-        assert not re.search("runs the container|does not contain the agent", terminal.run(CHECK.splitlines()[0]))
+        assert not re.search("runs the container|does not contain the agent", terminal.run(CHECK))
 
         replace_instances(lab, terminal, MEMBERS)
         wait_for_another_write(lab, acknowledged)  # the container's proxy has followed

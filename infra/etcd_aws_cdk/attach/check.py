@@ -227,7 +227,7 @@ def warn_of_spot_instances(group: ExistingGroup) -> Iterator[str]:
         yield (
             f"the group uses Spot Instances ({'; '.join(sources)}). EC2 can reclaim most members at once, and no "
             "lifecycle hook delays that. Change to On-Demand Instances, but only after new instances have the agent, "
-            "because the change can replace members (docs/attach.md#before-you-start)"
+            "because the change can replace members (docs/attach.md#requirements)"
         )
 
 
