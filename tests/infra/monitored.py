@@ -262,7 +262,7 @@ class MonitoredCluster(ExitStack):
 
         world.store.parameters.now = self.now
         with suppress(AwsError):
-            world.store.note_run(world.process_memory.for_next_process())
+            world.store.write_last_run(world.process_memory.for_next_process())
         return report
 
     # The backup function

@@ -48,11 +48,11 @@ def parse_settings(context: Mapping[str, Any]) -> Settings:
     if problems:
         raise SettingsError("\n".join(problems))
 
-    _note_how_values_were_typed(settings, raw_values, values)
+    _keep_facts_of_raw_values(settings, raw_values, values)
     return settings
 
 
-def _note_how_values_were_typed(settings: Settings, raw_values: Mapping[str, Any], values: Mapping[str, Any]) -> None:
+def _keep_facts_of_raw_values(settings: Settings, raw_values: Mapping[str, Any], values: Mapping[str, Any]) -> None:
     """Keep the facts that validation has dropped, and that the checks of the stack need."""
     # normalize() has reduced role ARNs to names. Keep their account IDs, so that the stack can refuse other accounts.
     for key in marked(Role):

@@ -279,12 +279,12 @@ class SsmRecordStore:
             return datetime.fromisoformat(day).replace(tzinfo=UTC).timestamp()
         return parameter["LastModifiedDate"].timestamp()
 
-    def note_run(self, metrics: Mapping[str, float] | None = None) -> None:
+    def write_last_run(self, metrics: Mapping[str, float] | None = None) -> None:
         """Store that the controller has just run, with the latency and load that it has measured."""
         self._overwrite(Parameter.LAST_RUN, json.dumps(metrics or {}))
 
     def last_metrics(self) -> Mapping[str, float]:
-        """Return the metrics that ``note_run`` stored last. Releases up to 0.3.0 store none."""
+        """Return the metrics that ``write_last_run`` stored last. Releases up to 0.3.0 store none."""
         (parameter,) = self._read(Parameter.LAST_RUN)
         return _numbers(parameter)
 
@@ -293,12 +293,12 @@ class SsmRecordStore:
         (parameter,) = self._read(Parameter.LAST_RUN)
         return parameter["LastModifiedDate"].timestamp() if parameter else None
 
-    def note_failure(self, error: str) -> None:
+    def write_last_failure(self, error: str) -> None:
         """Store the error with which a run of the controller has just ended."""
         self._overwrite(Parameter.LAST_FAILURE, error[:_MAX_ERROR_CHARS])
 
     def last_failure(self) -> RunFailure | None:
-        """Return what ``note_failure`` stored last, or None if a later run has completed without an error."""
+        """Return what ``write_last_failure`` stored last, or None if a later run has completed without an error."""
         failure, run = self._read(Parameter.LAST_FAILURE, Parameter.LAST_RUN)
         if failure is None or (run and run["LastModifiedDate"] > failure["LastModifiedDate"]):
             return None

@@ -130,7 +130,7 @@ def _take_if_changed(
     if previous and not needs_copy and due_kind(metadata, newest_by_kind, now, min_interval_s=0) is None:
         logger.info("nothing has changed since the newest snapshot")
         if not run.is_quick:
-            _note_unchanged(cluster, since=previous.taken_at, until=now)
+            _record_unchanged(cluster, since=previous.taken_at, until=now)
         return {"bytes": previous.snapshot["bytes"]}
 
     in_own_zone = same_zone(cluster.group, voters)
@@ -156,7 +156,7 @@ def _take_if_changed(
     return None
 
 
-def _note_unchanged(cluster: Connections, *, since: float, until: float) -> None:
+def _record_unchanged(cluster: Connections, *, since: float, until: float) -> None:
     """Store that the data has not changed, so that the old snapshot counts as current."""
     try:
         cluster.store.write_unchanged(since, until)

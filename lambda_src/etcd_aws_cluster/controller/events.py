@@ -27,7 +27,7 @@ class EventFilter:
         self._own_instances: set[str] = set()  # the cluster's instances, as last observed
         self._last_run_at = -math.inf
 
-    def note_instances(self, view: View) -> None:
+    def remember_instances(self, view: View) -> None:
         """Remember the cluster's instances, including members outside the group, so that their events start a run."""
         in_group = [instance.instance_id for instance in view.group.instances]
         self._own_instances = {*in_group, *view.group.elsewhere}

@@ -70,13 +70,13 @@ class ActionExecutor:
             case actions.RequestLastSnapshot(attempt):
                 self._request_final_snapshot(view, attempt)
             case actions.MoveLeadership(record=ClusterRecord() as record):
-                self._note_move(record)
+                self._record_move(record)
                 return self._change_etcd(view, action)
             case _:
                 return self._change_etcd(view, action)
         return None
 
-    def _note_move(self, record: ClusterRecord) -> None:
+    def _record_move(self, record: ClusterRecord) -> None:
         """Store a move of the leadership before it is attempted, so that it counts even if this run then crashes."""
         try:
             self._remember(self.store.write(record))

@@ -81,7 +81,7 @@ def build(settings: FunctionSettings, session: boto3.session.Session) -> Control
 
     cluster_tasks, setup = _cluster_tasks(settings, session, cluster, telemetry)
     tasks = [
-        BackgroundTask("event filter", events.note_instances),
+        BackgroundTask("event filter", events.remember_instances),
         BackgroundTask("metrics", metrics_reader.run, run_blind=metrics_reader.run),
         *cluster_tasks,
     ]
@@ -118,13 +118,13 @@ def build(settings: FunctionSettings, session: boto3.session.Session) -> Control
             # If Lambda stopped the function during this call, the run's metrics would be lost.
             if time_left() > settings.shutdown_margin.total_seconds():
                 with _storing_outcome(telemetry):
-                    cluster.store.note_failure(str(error))
+                    cluster.store.write_last_failure(str(error))
             raise
 
         with _storing_outcome(telemetry):
-            cluster.store.note_run({**performance.values, **process_memory.for_next_process()})
+            cluster.store.write_last_run({**performance.values, **process_memory.for_next_process()})
             if report.error:
-                cluster.store.note_failure(report.error)
+                cluster.store.write_last_failure(report.error)
         return report
 
     return Controller(run, telemetry, events)

@@ -240,8 +240,8 @@ def _check_overwriting(view: View, action: actions.ConcludeFormation | actions.P
     _check_beginning(view, record)
     if previous:
         _check_lingering(view, previous, record)
-        _check_noted_replacement(view, previous, record)
-        _check_noted_fault_replacement(view, previous, record)
+        _check_recorded_replacement(view, previous, record)
+        _check_recorded_fault_replacement(view, previous, record)
     if not _changes_only_restore_progress(previous, record):
         _check_record(view, record)
 
@@ -298,7 +298,7 @@ def _check_record(view: View, record: ClusterRecord) -> None:
         membership = read_unstarted_voter(view, previous)
         notes_terminations = bool(record.terminated_since) and record.members == previous.members
         if membership is None and notes_terminations:
-            _check_noted_terminations(view, previous, record)
+            _check_recorded_terminations(view, previous, record)
             return
     if membership is None:
         raise InvariantViolationError("INV-7: no quorum has confirmed the member list")
@@ -308,7 +308,7 @@ def _check_record(view: View, record: ClusterRecord) -> None:
     _require(recorded_ids == listed_ids, 7, "the members in the record would differ from etcd's member list")
 
 
-def _check_noted_terminations(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
+def _check_recorded_terminations(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
     """Check that EC2 confirms each termination that the record adds."""
     for instance_id in record.terminated_since.keys() - previous.terminated_since.keys():
         is_terminated = view.group.ec2_state(instance_id) is Ec2State.TERMINATED
@@ -509,7 +509,7 @@ def _check_replacing_working_voter(view: View, membership: Membership, instance_
         _check_fault(view, record, instance_id)
 
 
-def _check_noted_fault_replacement(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
+def _check_recorded_fault_replacement(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
     """Check a record that notes a new replacement of a voter that fails its clients."""
     note = record.fault_replacement
     if note is None or note == previous.fault_replacement:
@@ -549,7 +549,7 @@ def _check_fault(view: View, record: ClusterRecord, instance_id: InstanceId) -> 
     _require(is_slow, 14, "the member's disk is not known to be slow now")
 
 
-def _check_noted_replacement(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
+def _check_recorded_replacement(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
     """Check a record that notes a new replacement for restarts. The member may be running or down at this moment."""
     note = record.restart_replacement
     earlier = previous.restart_replacement

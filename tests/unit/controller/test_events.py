@@ -20,7 +20,7 @@ LAUNCHING = json.dumps({"source": "aws.autoscaling", "detail": {"EC2InstanceId":
 def test_a_batch_is_skipped_only_if_all_its_messages_are_about_other_instances(other: str) -> None:
     events = EventFilter(FakeClock())
     assert events.admits(batch(SCHEDULED))
-    events.note_instances(a_view(elsewhere={4: "running"}))
+    events.remember_instances(a_view(elsewhere={4: "running"}))
 
     assert not events.admits(batch(terminated("i-0e"), terminated("i-0f")))
     assert events.admits(batch(terminated("i-0e"), other))

@@ -16,7 +16,7 @@ RUNNING = a_record([a_member(n) for n in (1, 2, 3)])
 SNAPSHOT = Restore(key="hourly.db", version="v1", requested_at=SAVING)
 STOPPED = stage.retire(RUNNING, SNAPSHOT)
 REPLACING = stage.begin_replacing(RUNNING, RestoreProgress(id="a1", phase=Phase.SAVING, requested_at=SAVING), SNAPSHOT)
-LOST = stage.note_terminations(RUNNING, {iid(n): SAVING for n in (1, 2, 3)})
+LOST = stage.mark_terminated(RUNNING, {iid(n): SAVING for n in (1, 2, 3)})
 STOPPING = a_view([an_instance(n, "Terminating:Wait") for n in (1, 2, 3)], desired=0)
 
 

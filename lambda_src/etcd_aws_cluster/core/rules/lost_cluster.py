@@ -7,7 +7,7 @@ from ..facts.model import Ec2State, InstanceId
 from ..facts.policy import Policy
 from ..observation.view import View
 from ..stored.record import ClusterRecord, Restore
-from ..stored.stage import note_terminations, recover
+from ..stored.stage import mark_terminated, recover
 from . import actions
 from .actions import Act, Decision, Reason, Refuse, Wait
 from .final_snapshot import final_snapshot_error, final_snapshot_result, request_final_snapshot
@@ -66,7 +66,7 @@ def _record_terminations(view: View, record: ClusterRecord) -> Act | None:
     if not unrecorded:
         return None
 
-    updated = note_terminations(record, terminated)
+    updated = mark_terminated(record, terminated)
     detail = ", ".join(sorted(unrecorded))
     return Act(action=actions.PublishRecord(updated), reason=Reason.INSTANCE_TERMINATED, detail=detail)
 

@@ -278,7 +278,7 @@ def announce_resume(record: ClusterRecord, attempt: int) -> ClusterRecord:
     return replace(record, unfencing_attempt=attempt)
 
 
-def note_terminations(record: ClusterRecord, terminated_since: Mapping[InstanceId, int]) -> ClusterRecord:
+def mark_terminated(record: ClusterRecord, terminated_since: Mapping[InstanceId, int]) -> ClusterRecord:
     """Note that these members' instances are terminated. If they are all the members, the cluster is lost.
 
     An attempt at a final snapshot ends, because it began before this was known. The other timers are dropped, because

@@ -219,7 +219,7 @@ def test_an_automatic_restore_is_shown_for_a_day(capsys: pytest.CaptureFixture[s
 def test_a_disabled_controller_is_reported_with_its_remedy(capsys: pytest.CaptureFixture[str]) -> None:
     world = formed()
     world.store.parameters.now = world.clock.now()
-    world.store.note_run()
+    world.store.write_last_run()
     hang(world, world.group.in_service()[0])
     for minutes, is_off in ((4, False), (2, True)):
         world.clock.advance(timedelta(minutes=minutes))
@@ -297,7 +297,9 @@ def test_the_notes_on_authentication_reflect_etcds_actual_state(capsys, enabled,
 
 def test_the_status_shows_the_endpoint_the_quota_the_latency_and_the_restore_points(capsys):
     world = formed()
-    world.store.note_run({Metric.WAL_SYNC_LATENCY: 3.94, Metric.PEER_LATENCY: 1.5, Metric.READS: 40, Metric.WRITES: 7})
+    world.store.write_last_run(
+        {Metric.WAL_SYNC_LATENCY: 3.94, Metric.PEER_LATENCY: 1.5, Metric.READS: 40, Metric.WRITES: 7}
+    )
     first, last = ({"time": f"2026-12-{day}T03:00:00+00:00", "bytes": 1} for day in ("01", "20"))
     found = status(world) | {
         "endpoint": "https://orders.etcd.internal:2379",

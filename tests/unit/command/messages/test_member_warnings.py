@@ -36,7 +36,7 @@ def test_each_member_is_shown_with_the_sync_time_that_the_controller_measured_an
     slow, *others = view.statuses
     performance = Performance(Mock(), Mock())
     performance.measure(replace(view, statuses=(replace(slow, recent_sync_s=0.8), *others)), {})
-    world.store.note_run(performance.values)
+    world.store.write_last_run(performance.values)
 
     found = add_metrics(status(world), world.store.last_metrics())
 

@@ -36,7 +36,7 @@ FORMING = a_cohort_record([1, 2])
 RUNNING = a_record([a_member(1), a_member(2)])
 STOPPING = stage.begin_saving(RUNNING, SAVING, Purpose.STOP)
 RESUMING = stage.announce_resume(RUNNING, SAVING)
-LOST = stage.note_terminations(RUNNING, ALL_TERMINATED)
+LOST = stage.mark_terminated(RUNNING, ALL_TERMINATED)
 STOPPED = stage.retire(RUNNING, SNAPSHOT)
 REPLACING = stage.begin_replacing(RUNNING, PROGRESS, SNAPSHOT)
 FORMING_FOR_RESTORE = replace(FORMING, next_snapshot=SNAPSHOT, restore_progress=REPLACING.restore_progress)
@@ -55,11 +55,11 @@ TRANSITIONS = {
         [RUNNING, STOPPING],
         [lambda record: stage.announce_resume(stage.mark_running(record, CLUSTER), SAVING)],
     ),
-    "note_terminations": (
+    "mark_terminated": (
         [RUNNING, RESUMING, STOPPING, begin_restore(RESUMING)],
         [
-            lambda record: stage.note_terminations(record, ALL_TERMINATED),
-            lambda record: stage.note_terminations(record, {iid(1): SAVING}),
+            lambda record: stage.mark_terminated(record, ALL_TERMINATED),
+            lambda record: stage.mark_terminated(record, {iid(1): SAVING}),
         ],
     ),
     "retire": ([FORMING, FORMING_FOR_RESTORE, STOPPING, *NOT_SAVING], [lambda record: stage.retire(record, SNAPSHOT)]),
@@ -115,7 +115,7 @@ def test_the_purpose_and_the_timer_of_a_stop_end_with_the_attempt():
     ended = [
         stage.mark_running(STOPPING, CLUSTER),
         stage.fail_restore(begin_restore(STOPPING), PROGRESS),
-        stage.note_terminations(STOPPING, ALL_TERMINATED),
+        stage.mark_terminated(STOPPING, ALL_TERMINATED),
         stage.retire(STOPPING, None),
     ]
     for record in ended:
