@@ -202,7 +202,7 @@ def _disabled_parts(session: Session, function: str) -> Iterator[_Disabled]:
     if not rules:
         raise CommandError(
             f"somebody has deleted the triggers of the function {function}. To recreate them, see "
-            "docs/change-a-setting.md#undo-manual-changes"
+            "docs/runbook.md#undo-manual-changes"
         )
     for rule in rules:
         if disabled := _disabled_rule(events, rule):

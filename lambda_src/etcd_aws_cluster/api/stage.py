@@ -51,7 +51,7 @@ STOP_OBSTACLES: Mapping[StopObstacle, str] = {
     ),
     StopObstacle.INSTANCES_NOT_RETAINED: (
         "the Auto Scaling group does not retain instances, so AWS would terminate the instances even if the final "
-        "snapshot failed (docs/change-a-setting.md#undo-manual-changes)"
+        "snapshot failed (docs/runbook.md#undo-manual-changes)"
     ),
     StopObstacle.RESTORE_RUNNING: "a restore is replacing the data",
     StopObstacle.DATA_DIFFERS: (

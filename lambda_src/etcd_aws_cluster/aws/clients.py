@@ -42,6 +42,6 @@ def read_clients(ssm: SSMClient, cluster_name: str, ids: str) -> Sequence[Client
     if missing:
         raise AwsError(
             f"the parameter {missing[0]}, which defines a client, is missing. See "
-            "docs/change-a-setting.md#undo-manual-changes"
+            "docs/runbook.md#undo-manual-changes"
         )
     return [from_known(Client, json.loads(values[name])) for name in names]

@@ -65,7 +65,7 @@ class Voter(NamedTuple):
 
 _RESTORE = Remedy("Terminate nothing, and restore the newest data.", "etcd-aws restore {cluster}")
 
-_EXPLAIN_MANUAL_CHANGES = "etcd-aws explain docs/change-a-setting.md#undo-manual-changes"
+_EXPLAIN_MANUAL_CHANGES = "etcd-aws explain docs/runbook.md#undo-manual-changes"
 
 
 def _without_terminate_hook(loss: str) -> Remedy:
