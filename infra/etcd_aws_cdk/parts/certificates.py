@@ -13,7 +13,7 @@ from aws_cdk import aws_secretsmanager as secretsmanager
 from constructs import Construct
 
 from etcd_aws_cluster.api.handlers import Handler
-from etcd_aws_cluster.api.names import ca_notes_prefix, domain, signer_name
+from etcd_aws_cluster.api.names import ca_markers_prefix, domain, signer_name
 
 from ..settings.model import Settings
 from ..support.encryption import allow_key, encrypt
@@ -118,7 +118,7 @@ class Certificates(Construct):
         signer.add_to_role_policy(iam.PolicyStatement(actions=[read, write], resources=[secret.secret_arn]))
 
         generation_parameters = Stack.of(self).format_arn(
-            service="ssm", resource="parameter", resource_name=f"{ca_notes_prefix(self._settings.cluster_name)[1:]}/*"
+            service="ssm", resource="parameter", resource_name=f"{ca_markers_prefix(self._settings.cluster_name)[1:]}/*"
         )
         reason = "There is one parameter for each generation of the CA."
         allow_wildcard(signer, ["ssm:GetParameters", "ssm:PutParameter"], generation_parameters, reason)

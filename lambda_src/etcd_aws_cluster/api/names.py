@@ -34,7 +34,7 @@ def parameter_prefix(cluster_name: str) -> str:
     return f"/etcd-aws-cluster/{cluster_name}"
 
 
-def ca_notes_prefix(cluster_name: str) -> str:
+def ca_markers_prefix(cluster_name: str) -> str:
     """Path of the SSM parameters that record each CA that the cluster has had."""
     return f"{parameter_prefix(cluster_name)}/ca"
 

@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from ..api.findings import NOT_VISIBLE_YET
-from ..api.names import ca_notes_prefix
+from ..api.names import ca_markers_prefix
 from ..aws.errors import aws_call, expect
 from ..core.errors import AwsError, CertificateError
 
@@ -187,7 +187,7 @@ class CaSecret:
             self._cache[number] = CaGeneration.from_text(number, text)
         return self._cache[number]
 
-    def note_if_it_exists(self, number: int) -> None:
+    def write_marker_if_it_exists(self, number: int) -> None:
         """If the secret has this CA generation, record that in Parameter Store, so that it is never created again.
 
         Errors are ignored, because this is called again whenever an instance launches.
@@ -198,21 +198,21 @@ class CaSecret:
 
     def _note(self, number: int) -> None:
         """Record in Parameter Store that a CA generation exists. Errors are ignored: each launch tries again."""
-        name = self._note_name(number)
+        name = self._marker_name(number)
         purpose = "Records that this CA has existed, so that a lost CA is never silently replaced. Do not delete it."
         with suppress(AwsError), aws_call("PutParameter", name), expect("ParameterAlreadyExists"):
             self._ssm().put_parameter(
                 Name=name, Value=self._secret, Description=purpose, Type="String", Tier="Standard"
             )
 
-    def _note_name(self, number: int) -> str:
+    def _marker_name(self, number: int) -> str:
         """Return the name of the parameter that records that this CA generation exists."""
         # A secret's ARN ends with six random characters, so an earlier stack of the same name had other parameters.
-        return f"{ca_notes_prefix(self._cluster)}/{self._secret[-6:]}-{number}"
+        return f"{ca_markers_prefix(self._cluster)}/{self._secret[-6:]}-{number}"
 
     def _has_existed(self, number: int) -> bool:
         """Whether a signer has recorded in Parameter Store that this CA generation exists."""
-        name = self._note_name(number)
+        name = self._marker_name(number)
         with aws_call("GetParameters", name):
             return bool(self._ssm().get_parameters(Names=[name])["Parameters"])
 

@@ -213,7 +213,7 @@ class Signer:
         self._ec2()
         self._member_role()
         for number in self._settings.ca_generations:
-            self._ca.note_if_it_exists(number)
+            self._ca.write_marker_if_it_exists(number)
 
     def run_preflight(self) -> Sequence[str]:
         """Try the AWS calls that only a member's certificate needs, and return the problems."""

@@ -223,7 +223,7 @@ def test_a_lost_generation_is_not_recreated_but_a_rotation_or_a_new_stack_create
     a_secret(client, None if is_of_earlier_release else notes).generation(1)
     if is_of_earlier_release:
         for number in (1, 2):
-            a_secret(client, notes).note_if_it_exists(number)
+            a_secret(client, notes).write_marker_if_it_exists(number)
     del client.versions["certificate-authority-generation-0001"]
 
     with pytest.raises(CertificateError, match=r"generation 1 of the CA is missing in ca\. See docs/runbook"):
@@ -238,7 +238,7 @@ def test_a_generation_that_was_stored_with_update_secret_is_never_used():
     client, notes = FakeSecretsManager(), set()
     client.versions["certificate-authority-generation-0002"] = CA.to_text()
 
-    a_secret(client, notes).note_if_it_exists(2)
+    a_secret(client, notes).write_marker_if_it_exists(2)
     with pytest.raises(CertificateError, match="generation 2 of the CA in ca was not created by the signer"):
         a_secret(client, notes).generation(2)
     assert a_secret(client, notes).generation(3).number == 3
