@@ -63,7 +63,7 @@ def test_the_last_backup_is_read_with_its_metadata():
     snapshot = store.last_backup()
 
     assert (snapshot["key"], snapshot["version"]) == ("hourly.db", "v8")
-    assert store.last_backup_metadata(snapshot["version"]) == {"cluster-id": "c1", "revision": "42"}
+    assert store.last_backup_metadata(snapshot) == {"cluster-id": "c1", "revision": "42"}
 
 
 def test_the_guard_reads_the_bucket_and_the_secret_of_the_etcd_user():
