@@ -66,7 +66,7 @@ _IN_CLUSTER = (
     # These rules may be waiting for a later rule to act, for example to replace an unresponsive voter.
     _Rule(membership.refuse_promotion, is_blocking=False),
     _Rule(membership.remove_leaving_voters, is_blocking=False),
-    _Rule(leadership.relieve_slow_leader),
+    _Rule(leadership.transfer_from_slow_leader),
     _Rule(leadership.move_or_replace, is_blocking=False),
     _Rule(membership.publish_remaining_changes),
     _Rule(replace_restarting_instance, is_blocking=False),

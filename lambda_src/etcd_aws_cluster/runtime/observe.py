@@ -28,7 +28,7 @@ from ..core.observation.view import View, add_recorded_addresses, alarms_of, end
 from ..core.ports import Clock, EtcdApi, InstanceGroup, RecordStore
 from ..core.rules.defragmentation import is_due, is_full, may_need_defragmentation
 from ..core.rules.formation import can_host
-from ..core.rules.restoring import may_end_cluster
+from ..core.rules.restoring import may_retire_cluster
 from ..core.stored.record import Stored
 from .defragmentation import host_memory, needs_recount, with_metrics, with_recounted_size
 from .group_checker import GroupChecker
@@ -160,7 +160,7 @@ class Observer:
         # Without learners, a new member votes at once, so its host may have to pass EC2's status checks first.
         if not all(status.supports_learners for status in view.statuses):
             view = self._with_hosts_up(view)
-        if may_end_cluster(view) or (view.out_of_reach and view.waiting(Transition.LAUNCHING)):
+        if may_retire_cluster(view) or (view.out_of_reach and view.waiting(Transition.LAUNCHING)):
             view = self._with_refresh(view)
         return view
 

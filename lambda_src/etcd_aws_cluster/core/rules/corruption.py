@@ -12,7 +12,7 @@ from ..stored.record import ClusterRecord
 from . import actions
 from .actions import Act, Decision, Reason, Refuse, Wait
 from .final_snapshot import final_snapshot_error, final_snapshot_result, request_final_snapshot
-from .membership import give_up_learner, is_being_replaced, next_leader
+from .membership import is_being_replaced, next_leader, remove_suspect_learner
 
 
 def repair_corruption(cluster: FormedCluster) -> Decision | None:
@@ -33,7 +33,7 @@ def repair_corruption(cluster: FormedCluster) -> Decision | None:
     # Disarm the alarm if all voters have the same checksum. An alarm of an unknown kind is never disarmed.
     if len(groups) == 1 and not unhashed and first_alarm.kind == "CORRUPT":
         disarm = Act(action=actions.DisarmAlarm(first_alarm), reason=Reason.DATA_SAME, detail=comparison)
-        return give_up_learner(cluster) or disarm  # a learner is removed first: it may have copied corrupt data
+        return remove_suspect_learner(cluster) or disarm  # a learner is removed first: it may have copied corrupt data
 
     corrupt_ids = corrupt_voter_ids(cluster.record, cluster.membership.responding.values())
     if corrupt_ids:

@@ -12,7 +12,7 @@ from ..observation.view import FormedCluster
 from ..stored.record import ClusterRecord, Replacement
 from . import actions
 from .actions import Act, Decision, Reason
-from .restarting_members import NOTE_VALIDITY_S, REPLACEMENT_INTERVAL_S, obstacle_to_sparing
+from .restarting_members import NOTE_VALIDITY_S, REPLACEMENT_INTERVAL_S, obstacle_to_losing_voter
 
 
 def replace_failing_instance(cluster: FormedCluster) -> Decision | None:
@@ -45,7 +45,7 @@ def obstacle_to_replacing(cluster: FormedCluster, instance_id: InstanceId) -> st
     if cluster.view.is_paused:
         return "the controller is paused"
     return (
-        obstacle_to_sparing(cluster, instance_id)
+        obstacle_to_losing_voter(cluster, instance_id)
         or _obstacle_in_other_voters(cluster, instance_id)
         or _obstacle_in_record(cluster, instance_id)
         or _obstacle_in_duration(cluster, instance_id)

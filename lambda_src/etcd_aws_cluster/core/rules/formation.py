@@ -27,7 +27,7 @@ from ..stored.record import ClusterRecord
 from ..stored.stage import Replacing, has_cluster, is_forming, is_retired, stage_of
 from . import actions
 from .actions import Act, Decision, Reason, Refuse, Wait
-from .lingering import is_termination_accepted, may_form_early, time_shutdowns
+from .lingering import is_termination_accepted, may_form_early, update_shutdown_timers
 from .publish import adoption_record, current_record, initial_record, requested_restore, retire, unfulfilled_request
 
 _CAN_HAVE_DATA = frozenset(
@@ -142,7 +142,7 @@ def _wait_for_terminations(view: View, record: ClusterRecord, survivors: tuple[s
         return wait
     if may_form_early(view, record):
         return None
-    return time_shutdowns(view, record) or wait
+    return update_shutdown_timers(view, record) or wait
 
 
 def adopt_running_cluster(view: View, _policy: Policy) -> Decision | None:
@@ -236,7 +236,7 @@ def check_formation(view: View, policy: Policy) -> Decision | None:
     is_overdue = view.seconds_since(record.created_at) >= timeout.total_seconds()
     survivor_count = len(_survivors(view, record))
     if is_overdue or survivor_count < majority(len(record.members)):
-        return _give_up(view, record, survivor_count)
+        return _abandon_formation(view, record, survivor_count)
 
     member_instances = _member_instances(record)
     for instance in view.waiting(Transition.TERMINATING):
@@ -245,7 +245,7 @@ def check_formation(view: View, policy: Policy) -> Decision | None:
     return Wait(reason=Reason.FORMING)
 
 
-def _give_up(view: View, record: ClusterRecord, survivor_count: int) -> Decision:
+def _abandon_formation(view: View, record: ClusterRecord, survivor_count: int) -> Decision:
     """Shut down a cluster that did not form, unless an instance outside that cluster may hold data.
 
     Such an instance may belong to an unresponsive cluster whose record was deleted.

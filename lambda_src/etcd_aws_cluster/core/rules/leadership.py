@@ -33,7 +33,7 @@ _SETTLING_S = 30
 """The time for a transfer, and for a member to hear from the new leader. etcd needs a few seconds."""
 
 
-def relieve_slow_leader(cluster: FormedCluster) -> Decision | None:
+def transfer_from_slow_leader(cluster: FormedCluster) -> Decision | None:
     """Move the leadership if the leader's disk has been slow for minutes, and another voter's is clearly faster."""
     leader = _leader_if_move_is_allowed(cluster)
     if leader is None or cluster.view.transfer_failed or _is_settling(cluster, cluster.record.leader_moves):
@@ -128,12 +128,12 @@ def _leader_if_move_is_allowed(cluster: FormedCluster) -> Member | None:
 
     for voter in membership.voters:
         status = membership.responding.get(voter.member_id)
-        if voter.member_id == membership.leader and status and _can_hand_over(status.version):
+        if voter.member_id == membership.leader and status and _supports_leadership_transfer(status.version):
             return voter
     return None
 
 
-def _can_hand_over(version: str) -> bool:
+def _supports_leadership_transfer(version: str) -> bool:
     minor = minor_of(version)
     return minor is not None and minor >= _TRANSFER_SINCE
 

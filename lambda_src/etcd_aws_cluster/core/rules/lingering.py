@@ -43,7 +43,7 @@ def may_form_early(view: View, record: ClusterRecord) -> bool:
     return are_all_accepted and _are_minority(record, members)
 
 
-def time_shutdowns(view: View, record: ClusterRecord) -> Act | None:
+def update_shutdown_timers(view: View, record: ClusterRecord) -> Act | None:
     """Start the timers once all old instances are shutting down and unresponsive. A response cancels its timer."""
     members = _unterminated_members(view, record)
     responding = {member.instance for member in members if _responds(view, member)}

@@ -132,7 +132,7 @@ def promote_or_remove_learner(cluster: FormedCluster) -> Decision | None:
     return None
 
 
-def give_up_learner(cluster: FormedCluster) -> Decision | None:
+def remove_suspect_learner(cluster: FormedCluster) -> Decision | None:
     """Remove the learner after a corruption alarm, because it may have copied corrupt data.
 
     The launch of its instance is abandoned first, so that the instance does not join again. A learner without a known

@@ -43,13 +43,13 @@ def replace_restarting_instance(cluster: FormedCluster) -> Decision | None:
 def obstacle_to_replacing(cluster: FormedCluster, instance_id: InstanceId) -> str | None:
     """Return why the controller does not start to replace a restarting instance now; None if it does."""
     return (
-        obstacle_to_sparing(cluster, instance_id)
+        obstacle_to_losing_voter(cluster, instance_id)
         or _obstacle_in_other_voters(cluster, instance_id)
         or _obstacle_in_record(cluster, instance_id)
     )
 
 
-def obstacle_to_sparing(cluster: FormedCluster, instance_id: InstanceId) -> str | None:
+def obstacle_to_losing_voter(cluster: FormedCluster, instance_id: InstanceId) -> str | None:
     """Return why the cluster cannot do without an instance's voter now, whatever the voter's fault; None if it can."""
     instance = cluster.view.group.find(instance_id)
     if instance is None or instance.lifecycle is not Lifecycle.IN_SERVICE:

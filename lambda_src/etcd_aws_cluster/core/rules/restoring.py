@@ -65,7 +65,7 @@ def carry_out_restore(view: View, _policy: Policy) -> Decision | None:
     if progress is None:
         return None
     if progress.phase is Phase.SAVING:
-        return _end_old_cluster(view, record, progress)
+        return _retire_when_saved(view, record, progress)
     return _terminate_old_instances(view, record)
 
 
@@ -113,7 +113,7 @@ def running_restore(view: View) -> RestoreProgress | None:
     return progress if progress and progress.is_running else None
 
 
-def may_end_cluster(view: View) -> bool:
+def may_retire_cluster(view: View) -> bool:
     """Whether a restore is requested or saving, and so has yet to pass its last checks."""
     progress = running_restore(view)
     is_saving = progress is not None and progress.phase is Phase.SAVING
@@ -183,7 +183,7 @@ def _begin_without_cluster(view: View, record: ClusterRecord, request: RestoreRe
     return Act(action=publish_retired(record, replacing), reason=Reason.RESTORE_REQUESTED, detail=request.id)
 
 
-def _end_old_cluster(view: View, record: ClusterRecord, progress: RestoreProgress) -> Decision:
+def _retire_when_saved(view: View, record: ClusterRecord, progress: RestoreProgress) -> Decision:
     """End the old cluster for good once its data is saved, or fail the restore."""
     request = view.stored.restore_request
     if request is None or request.id != progress.id:

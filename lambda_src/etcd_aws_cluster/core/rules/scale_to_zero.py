@@ -50,7 +50,7 @@ def is_saved(membership: Membership, snapshot: FinalSnapshot) -> bool:
     return all(fence in (status.alarms or ()) and status.revision == snapshot.revision for status in statuses)
 
 
-def is_unwritten(membership: Membership) -> bool:
+def has_no_writes(membership: Membership) -> bool:
     """Whether nothing was ever written to the cluster. A new cluster starts at revision 1."""
     return all(status.revision == 1 for status in membership.healthy_statuses())
 
@@ -112,7 +112,7 @@ def _save_data(view: View, policy: Policy, record: ClusterRecord, membership: Me
         error = "something was written after the snapshot"
     else:
         error = final_snapshot_error(view, snapshot)
-    if error and is_unwritten(membership):
+    if error and has_no_writes(membership):
         return Act(action=retire(record, None), reason=Reason.NOTHING_TO_SAVE)
 
     # With an obstacle no attempt can succeed. The first attempt is still recorded, to note when the waiting began.

@@ -185,7 +185,7 @@ def test_the_rule_yields_to_other_procedures_wherever_the_planner_lists_it(view,
     current = current_record(view, record, membership)
     cluster = FormedCluster(view=view, policy=POLICY, record=record, current=current, membership=membership)
 
-    assert leadership.relieve_slow_leader(cluster) is None
+    assert leadership.transfer_from_slow_leader(cluster) is None
 
 
 @pytest.mark.parametrize("view", [slow_leader(), cut_off()], ids=["slow", "cut off"])
