@@ -20,7 +20,7 @@ from etcd_aws_cluster.api.restore import Phase
 from etcd_aws_cluster.api.snapshots import FINAL
 from etcd_aws_cluster.api.stage import StageName, StopObstacle
 from etcd_aws_cluster.api.symptoms import Symptom
-from etcd_aws_cluster.core.observation.majorities import is_majority_out
+from etcd_aws_cluster.core.observation.majorities import is_majority_unavailable
 
 from ..clock import Clock
 from .functions import Function
@@ -307,7 +307,7 @@ def _service(response: payloads.Status, members: Sequence[payloads.MemberRow] | 
         return Service.SLOW if any(voter.get("symptom") == Symptom.SLOW for voter in voters) else Service.SERVING
     if response["voters"] is None:
         return Service.NO_CLUSTER
-    return Service.DOWN if is_majority_out([state_of(voter) for voter in voters]) else Service.UNKNOWN
+    return Service.DOWN if is_majority_unavailable([state_of(voter) for voter in voters]) else Service.UNKNOWN
 
 
 def _has_etcd_alarm(response: payloads.Status) -> bool:

@@ -18,7 +18,7 @@ from ..runtime.observe import Observer
 from ..runtime.process_memory import ProcessMemory
 from ..runtime.telemetry import Telemetry
 from .blindness import can_judge_cluster, is_tolerated
-from .slow_failures import is_start_stuck, time_start, with_unrecorded_restarts
+from .slow_failures import is_start_stuck, track_start_time, with_unrecorded_restarts
 from .worst_health import WorstHealth
 
 _OUTAGES = {
@@ -61,7 +61,7 @@ class RunMetrics:
     def note(self, view: View, planned: Decision) -> None:
         """Take an observation into account, and what the planner has decided on it."""
         self._worst.note(view, planned)
-        time_start(view, self.process_memory, self.store)
+        track_start_time(view, self.process_memory, self.store)
         self._last_plan = view, planned
 
     def publish(self, view: View, decision: Decision) -> None:

@@ -16,13 +16,13 @@ from ..core.stored.stage import is_recovering
 from ..runtime.process_memory import ProcessMemory
 
 
-def time_start(view: View, memory: ProcessMemory, store: RecordStore) -> None:
+def track_start_time(view: View, memory: ProcessMemory, store: RecordStore) -> None:
     """Note since when the group has wanted members although no cluster has formed."""
     wants_members = view.group.desired > 0 and not view.group.is_deleting
     if not wants_members or diagnose(view).service is not Service.NO_CLUSTER:
         memory.start_began_at = None
     elif memory.start_began_at is None:
-        memory.start_began_at = _find_beginning(view, store)
+        memory.start_began_at = _find_start_time(view, store)
 
 
 def is_start_stuck(view: View, memory: ProcessMemory) -> bool:
@@ -32,7 +32,7 @@ def is_start_stuck(view: View, memory: ProcessMemory) -> bool:
     return view.observed_at - memory.start_began_at >= STUCK_AFTER.total_seconds()
 
 
-def _find_beginning(view: View, store: RecordStore) -> float:
+def _find_start_time(view: View, store: RecordStore) -> float:
     """Return when the start began. An earlier process may have seen it, even without being able to store that."""
     with suppress(AwsError):
         if stored_time := store.last_metrics().get(START_KEY):

@@ -35,7 +35,7 @@ from .tasks.hook_check import report_broken_hooks
 from .tasks.image_age import ImageAge
 from .tasks.member_metrics import MetricsReader
 from .tasks.performance import Performance
-from .tasks.setup import Missing, SetupReporter
+from .tasks.setup import SetupReporter, UnfinishedSetup
 from .tasks.users import UserSync
 
 # Background tasks run before membership changes, so their calls must fail fast. The second attempt covers a
@@ -143,7 +143,7 @@ def _cluster_tasks(
     settings: FunctionSettings, session: boto3.session.Session, cluster: Connections, telemetry: Telemetry
 ) -> tuple[list[BackgroundTask], SetupReporter]:
     """Return the background tasks that set up and maintain the cluster, and the reporter of the setup's progress."""
-    checks: list[Callable[[View], Missing]] = []
+    checks: list[Callable[[View], UnfinishedSetup]] = []
     tasks = [BackgroundTask("old parameters", lambda view: cluster.store.delete_old_generations(view.stored.record))]
     tasks.append(BackgroundTask("hook check", report_broken_hooks))
 

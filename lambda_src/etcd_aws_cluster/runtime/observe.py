@@ -149,7 +149,7 @@ class Observer:
         self._remember(view)
         view = replace(view, quorum_age_s=self.process_memory.recovery.age_s(view, self._clock.monotonic()))
         view = self._with_member_metrics(view)
-        view = replace(view, out_of_reach=self._peer_traffic.working_out_of_reach(view))
+        view = replace(view, out_of_reach=self._peer_traffic.unreachable_but_active(view))
         view = self._with_leaving_in_grace(view)
 
         # The following details are expensive to read, so they are added only when a decision may depend on them.

@@ -23,7 +23,7 @@ class PeerTraffic:
         self._senders: frozenset[MemberId] = frozenset()
         self._sampled_at: float | None = None
 
-    def working_out_of_reach(self, view: View) -> frozenset[InstanceId]:
+    def unreachable_but_active(self, view: View) -> frozenset[InstanceId]:
         """Return the instances to which no connection opens, but whose members take part in the cluster."""
         membership = recorded_membership(view)
         unreachable = _unreachable_members(view, membership) if membership else {}

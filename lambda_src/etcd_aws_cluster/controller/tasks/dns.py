@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from ...aws.route53 import Domain, wanted_records, write_records
 from ...core.errors import ClusterError, NameTakenError
 from ...core.observation.view import View
-from .setup import Missing
+from .setup import UnfinishedSetup
 
 if TYPE_CHECKING:
     from mypy_boto3_route53.client import Route53Client
@@ -50,15 +50,17 @@ class DnsSync:
         self._next_sync_at = float("-inf")
         self._error: ClusterError | None = None
 
-    def missing(self, view: View) -> Missing:
+    def missing(self, view: View) -> UnfinishedSetup:
         """Report a problem or pending work if the DNS records do not point to the current voters."""
         if self._written == wanted_records(view, self._domain, self._schemes, self._port):
-            return Missing()
+            return UnfinishedSetup()
         if isinstance(self._error, NameTakenError):
-            return Missing(problems=[str(self._error)])
+            return UnfinishedSetup(problems=[str(self._error)])
         if self._error:  # the records may be correct, even if a write has failed
-            return Missing(pending=[f"the DNS name {self._domain.name} may not point to the members: {self._error}"])
-        return Missing(pending=[f"the DNS name {self._domain.name} does not point to the members yet"])
+            return UnfinishedSetup(
+                pending=[f"the DNS name {self._domain.name} may not point to the members: {self._error}"]
+            )
+        return UnfinishedSetup(pending=[f"the DNS name {self._domain.name} does not point to the members yet"])
 
     def run(self, view: View) -> None:
         """Write the records if the voters have changed, or if a retry or a periodic check is due."""

@@ -22,7 +22,7 @@ _MAX_LINE_CHARS = 400
 """With these two limits, the report fits into a standard parameter."""
 
 
-class Missing(NamedTuple):
+class UnfinishedSetup(NamedTuple):
     """What one background task has not set up.
 
     Attributes:
@@ -45,7 +45,7 @@ class SetupReporter:
 
     def __init__(
         self,
-        checks: Sequence[Callable[[View], Missing]],
+        checks: Sequence[Callable[[View], UnfinishedSetup]],
         read: Callable[[int], SetupReport | None],
         write: Callable[[int, SetupReport], None],
     ) -> None:
@@ -94,7 +94,7 @@ class SetupReporter:
         return bool(report["pending"]) and not report["problems"]  # waiting does not solve a problem
 
 
-def _build_report(missing: Sequence[Missing]) -> SetupReport:
+def _build_report(missing: Sequence[UnfinishedSetup]) -> SetupReport:
     """Merge the tasks' findings into one report. If they do not all fit, problems take priority over pending work."""
     problems = [line[:_MAX_LINE_CHARS] for task in missing for line in task.problems]
     pending = [line[:_MAX_LINE_CHARS] for task in missing for line in task.pending]

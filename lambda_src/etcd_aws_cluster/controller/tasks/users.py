@@ -21,7 +21,7 @@ from ...core.stored.record import ClusterRecord
 from ...core.stored.stage import is_forming, is_retired, is_saving
 from ...etcd.users import RootApi, UserApi
 from ...runtime.telemetry import Telemetry, logger
-from .setup import Missing
+from .setup import UnfinishedSetup
 
 if TYPE_CHECKING:
     from ...core.ports import Clock
@@ -70,14 +70,14 @@ class UserSync:
         record = view.stored.record
         return record is not None and self._generation_with_auth == record.generation
 
-    def missing(self, view: View) -> Missing:
+    def missing(self, view: View) -> UnfinishedSetup:
         """Report the users that are not as declared, and whether authentication is still disabled."""
         pending = list(self._failures)
         if not self._is_applied:
             pending.append("the stack's etcd users and roles are not set up yet")
         if not self.is_protected(view):
             pending.append("authentication is not enabled yet")
-        return Missing(pending=pending, problems=self._problems)
+        return UnfinishedSetup(pending=pending, problems=self._problems)
 
     def run(self, view: View) -> None:
         """Make etcd's users match the declared clients, through a healthy voter.

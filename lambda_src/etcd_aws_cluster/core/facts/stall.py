@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import NamedTuple, Self
 
 _KEYS = ("StallGeneration", "StallIndex", "StallSeenAt")
-_BELIEVED_FOR_S = 180
+_VALIDITY_S = 180
 """The controller renews its note in each run, once a minute. A cold start costs it one run."""
 
 
@@ -17,7 +17,7 @@ class Stall(NamedTuple):
 
     def persists(self, *, generation: int, committed_index: int, now: float) -> bool:
         """Whether the stall was seen recently in this cluster, and nothing has been committed since."""
-        is_recent = abs(now - self.seen_at) <= _BELIEVED_FOR_S
+        is_recent = abs(now - self.seen_at) <= _VALIDITY_S
         return is_recent and generation == self.generation and committed_index <= self.committed_index
 
     def to_numbers(self) -> Mapping[str, float]:

@@ -17,7 +17,7 @@ from ..facts.stall import Stall
 from ..stored.record import ClusterRecord, RecordedMember
 from ..stored.stage import has_cluster, is_retired
 from .faults import fault_of, track_faults
-from .majorities import is_majority_out, is_majority_restarting
+from .majorities import is_majority_restarting, is_majority_unavailable
 from .restarts import count_starts, restarting_instances
 from .view import Membership, View, alarms_of, owner_of, recorded_membership
 
@@ -182,7 +182,7 @@ def is_unrecorded_quorum_lost(view: View) -> bool:
 
 def _service(voters: Sequence[MemberHealth], alarms: Collection[EtcdAlarm], stall: Stall | None) -> Service:
     if not any(voter.serves_reads for voter in voters):
-        return Service.DOWN if is_majority_out([voter.state for voter in voters]) else Service.UNKNOWN
+        return Service.DOWN if is_majority_unavailable([voter.state for voter in voters]) else Service.UNKNOWN
 
     if stall:
         return Service.STALLED

@@ -6,7 +6,7 @@ from ...api.diagnosis import MemberState
 from ..facts.quorum import survives
 
 
-def is_majority_out(voter_states: Sequence[MemberState]) -> bool:
+def is_majority_unavailable(voter_states: Sequence[MemberState]) -> bool:
     """Whether so many voters are known to be out of service that the others cannot have a quorum."""
     out = sum(not state.may_serve for state in voter_states)
     return not survives(voters=len(voter_states), unresponsive=out)

@@ -160,26 +160,26 @@ def adopt_running_cluster(view: View, _policy: Policy) -> Decision | None:
     if not statuses or (record and not is_retired(record)):
         return None
 
-    sightings = sorted({_cluster_at_endpoint(status) for status in statuses})
+    clusters_at_endpoints = sorted({_cluster_at_endpoint(status) for status in statuses})
     cluster_ids = {status.cluster_id for status in statuses}
     was_shut_down = record is not None  # only a retired record gets here, and then no cluster should be running
     if was_shut_down or len(cluster_ids) > 1:
-        return Refuse(reason=Reason.FOREIGN_CLUSTER, detail=", ".join(sightings))
+        return Refuse(reason=Reason.FOREIGN_CLUSTER, detail=", ".join(clusters_at_endpoints))
 
     if all(_is_being_terminated(view, status) for status in statuses):
         # A restore may have replaced this cluster, and the record that said so may have been deleted.
-        return Wait(reason=Reason.GENERATION_ENDING, detail=", ".join(sightings))
+        return Wait(reason=Reason.GENERATION_ENDING, detail=", ".join(clusters_at_endpoints))
 
     cluster_id = statuses[0].cluster_id
     membership = read_membership(view, cluster_id) if cluster_id is not None else None
     if membership is None:
-        return Refuse(reason=Reason.QUORUM_LOST, detail=", ".join(sightings))
+        return Refuse(reason=Reason.QUORUM_LOST, detail=", ".join(clusters_at_endpoints))
     refusal = _refuse_unknown_hosts(view, membership)
     if refusal:
         return refusal
 
     action = actions.AdoptCluster(adoption_record(view, membership))
-    return Act(action=action, reason=Reason.CLUSTER_FOUND, detail=sightings[0])
+    return Act(action=action, reason=Reason.CLUSTER_FOUND, detail=clusters_at_endpoints[0])
 
 
 def form_cluster(view: View, policy: Policy) -> Decision | None:

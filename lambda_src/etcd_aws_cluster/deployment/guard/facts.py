@@ -73,7 +73,7 @@ class Facts:
         view = view_without_group(self.stored, (_with_start_time(etcd, status) for status in statuses), time.time())
         with suppress(GroupGoneError):
             view = replace(view, group=add_recorded_addresses(self._group.read(record.member_instances), record))
-        return diagnose(replace(view, out_of_reach=PeerTraffic(etcd, SystemClock()).working_out_of_reach(view)))
+        return diagnose(replace(view, out_of_reach=PeerTraffic(etcd, SystemClock()).unreachable_but_active(view)))
 
     def versions(self, endpoint: str) -> Versions:
         """Return a member's versions, or raise an EtcdError if it is not healthy."""

@@ -6,7 +6,7 @@ import pytest
 
 from etcd_aws_cluster.aws.route53 import wanted_records
 from etcd_aws_cluster.controller.tasks.dns import DnsSync
-from etcd_aws_cluster.controller.tasks.setup import Missing
+from etcd_aws_cluster.controller.tasks.setup import UnfinishedSetup
 from etcd_aws_cluster.core.errors import AwsError, NameTakenError
 from etcd_aws_cluster.core.observation.view import View
 from tests.builders import a_cohort_record, a_member, a_view, an_instance
@@ -102,7 +102,7 @@ def test_a_new_cluster_gets_its_name_only_once_it_is_protected_and_later_changes
 
 
 def test_the_name_is_missing_until_it_points_to_the_current_voters():
-    pending = Missing(pending=[f"the DNS name {NAME} does not point to the members yet"])
+    pending = UnfinishedSetup(pending=[f"the DNS name {NAME} does not point to the members yet"])
     is_protected = [False, True]
     with scripted(ROUTE53) as route53:
         facts = {"schemes": ("https",), "port": 2379, "clock": FakeClock(), "may_begin": lambda _: is_protected.pop(0)}
@@ -116,7 +116,7 @@ def test_the_name_is_missing_until_it_points_to_the_current_voters():
         expect_listing(route53)
         expect_changes(route53, *(("CREATE", each) for each in records_of(1, 2, 3)))
         sync.run(a_view())
-        assert sync.missing(a_view()) == Missing()
+        assert sync.missing(a_view()) == UnfinishedSetup()
         assert sync.missing(a_view([an_instance(1), an_instance(2), an_instance(3, LEAVING)])) == pending
 
 
@@ -135,7 +135,7 @@ def test_a_failed_call_is_reported_as_pending_and_a_taken_name_as_a_problem():
         expect_listing(route53, a_record_set(NAME, "A", "10.1.1.1"))
         with pytest.raises(NameTakenError) as taken:
             sync.run(a_view())
-        assert sync.missing(a_view()) == Missing(problems=[str(taken.value)])
+        assert sync.missing(a_view()) == UnfinishedSetup(problems=[str(taken.value)])
 
         clock.sleep(30)
         expect_listing(route53, *records_of(1, 2, 3))

@@ -8,7 +8,7 @@ import pytest
 
 from etcd_aws_cluster.api.payloads import SetupReport
 from etcd_aws_cluster.controller.reconcile import BackgroundTask
-from etcd_aws_cluster.controller.tasks.setup import Missing, SetupReporter
+from etcd_aws_cluster.controller.tasks.setup import SetupReporter, UnfinishedSetup
 from etcd_aws_cluster.controller.wiring import build
 from etcd_aws_cluster.core.stored.record import Pause
 from tests.builders import NOW, SAVING, a_cohort_record, a_member, a_record, a_view
@@ -30,7 +30,7 @@ class Process:
 
     def __init__(self, store=None):
         self.store = store or FakeStore()
-        self.missing = [Missing(), Missing()]
+        self.missing = [UnfinishedSetup(), UnfinishedSetup()]
         self.write = Mock(wraps=self.store.write_setup)
         checks = [lambda _: self.missing[0], lambda _: self.missing[1]]
         self.reporter = SetupReporter(checks, self.store.setup, self.write)
@@ -46,11 +46,11 @@ def paused(view):
 
 def test_the_report_has_what_each_task_lacks_and_is_written_only_when_it_changes():
     process = Process()
-    process.missing = [Missing(problems=["a conflict"]), Missing(pending=["DNS"])]
+    process.missing = [UnfinishedSetup(problems=["a conflict"]), UnfinishedSetup(pending=["DNS"])]
     process.reporter.run(new_cluster())
     assert process.store.setup(1) == SetupReport(pending=["DNS"], problems=["a conflict"])
 
-    process.missing = [Missing(), Missing()]
+    process.missing = [UnfinishedSetup(), UnfinishedSetup()]
     for seconds in (0, 1, 600):
         process.reporter.run(replace(new_cluster(), observed_at=NOW + seconds))
     assert process.store.setup(1) == READY
@@ -71,7 +71,7 @@ def test_a_solved_conflict_that_another_process_has_reported_is_cleared():
     first = Process()
     first.reporter.run(new_cluster())
     second = Process(first.store)
-    second.missing[0] = Missing(problems=["a conflict"])
+    second.missing[0] = UnfinishedSetup(problems=["a conflict"])
     second.reporter.run(new_cluster())
 
     first.reporter.run(replace(new_cluster(), observed_at=NOW + 600))
@@ -82,7 +82,7 @@ def test_a_solved_conflict_that_another_process_has_reported_is_cleared():
 @pytest.mark.parametrize("conflicts", [0, 1, 35])
 def test_a_report_about_all_clients_fits_into_a_parameter_and_begins_with_the_conflicts(conflicts):
     process = Process()
-    process.missing[0] = Missing(pending=["failed " * 100] * 35, problems=["conflict " * 100] * conflicts)
+    process.missing[0] = UnfinishedSetup(pending=["failed " * 100] * 35, problems=["conflict " * 100] * conflicts)
 
     process.reporter.run(new_cluster())
 
@@ -112,11 +112,13 @@ def test_nothing_is_reported_or_awaited_while_the_tasks_cannot_work(view):
 @pytest.mark.parametrize(
     ("missing", "view", "continues"),
     [
-        pytest.param(Missing(pending=["DNS"]), new_cluster(), True, id="pending"),
-        pytest.param(Missing(), new_cluster(), False, id="ready"),
-        pytest.param(Missing(pending=["DNS"], problems=["a conflict"]), new_cluster(), False, id="needs a person"),
-        pytest.param(Missing(pending=["DNS"]), new_cluster(age_s=3601), False, id="an old cluster"),
-        pytest.param(Missing(pending=["DNS"]), new_cluster(run_age_s=31), False, id="a long run"),
+        pytest.param(UnfinishedSetup(pending=["DNS"]), new_cluster(), True, id="pending"),
+        pytest.param(UnfinishedSetup(), new_cluster(), False, id="ready"),
+        pytest.param(
+            UnfinishedSetup(pending=["DNS"], problems=["a conflict"]), new_cluster(), False, id="needs a person"
+        ),
+        pytest.param(UnfinishedSetup(pending=["DNS"]), new_cluster(age_s=3601), False, id="an old cluster"),
+        pytest.param(UnfinishedSetup(pending=["DNS"]), new_cluster(run_age_s=31), False, id="a long run"),
     ],
 )
 def test_a_run_continues_only_for_a_new_cluster_and_only_while_waiting_can_help(missing, view, continues):

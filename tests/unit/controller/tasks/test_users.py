@@ -16,7 +16,7 @@ import pytest
 from etcd_aws_cluster.api.clients import Client
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.restore import Phase, RestoreProgress, RestoreRequest
-from etcd_aws_cluster.controller.tasks.setup import Missing
+from etcd_aws_cluster.controller.tasks.setup import UnfinishedSetup
 from etcd_aws_cluster.controller.tasks.users import UserSync
 from etcd_aws_cluster.core.access.users import prefix_range
 from etcd_aws_cluster.core.errors import AwsError, EtcdError, UserError
@@ -324,7 +324,7 @@ def run_after_restore(
 def test_an_import_takes_over_the_users_that_the_operator_has_agreed_to(moment):
     controller = imported(is_enabled=False)
 
-    assert run_after_restore(controller, **moment) == Missing(pending=[], problems=[])
+    assert run_after_restore(controller, **moment) == UnfinishedSetup(pending=[], problems=[])
 
     assert controller.rights_of("shop") == {"exists", "password of shop", "READ /config/", "READWRITE /shop/"}
     assert controller.rights_of("bank") == {"exists", "READWRITE /bank/"}
