@@ -15,7 +15,7 @@ from ..core.ports import EtcdApi
 from ..core.rules.corruption import are_comparable
 from ..core.stored.record import ClusterRecord
 from .divergence import find_divergence
-from .unfenced import best_remaining
+from .unfenced import best_surviving_member
 
 _NO_QUORUM = (
     "There was no quorum, so the final snapshot is from the responding member with the newest data. If a quorum "
@@ -34,7 +34,7 @@ class Comparison:
     Attributes:
         members: The members that were read, with their checksums if those are known.
         sources: The members with the best data. Any one of them can send the final snapshot.
-        doubt: Why other members' data may be the correct data. None if nothing suggests that.
+        ambiguity: Why other members' data may be the correct data. None if nothing suggests that.
         warning: What the operator should know about the comparison.
         fence_error: Why a cluster with a quorum has no fence. None if it has one, or needs none.
     """
@@ -42,7 +42,7 @@ class Comparison:
     members: Sequence[MemberStatus]
     sources: Sequence[MemberStatus]
     is_fenced: bool
-    doubt: str | None = None
+    ambiguity: str | None = None
     warning: str | None = None
     fence_error: str | None = None
 
@@ -59,7 +59,7 @@ class Comparison:
 
     def unsaved(self, voters: Sequence[str], stored: Sequence[MemberStatus]) -> set[str]:
         """Return the client URLs of the voters that may have better data than any stored snapshot."""
-        if self.doubt:
+        if self.ambiguity:
             checksums = {member.data_hash for member in stored if member.data_hash}
             saved = [*stored, *(member for member in self.members if member.data_hash in checksums)]
         elif any(member.is_linearizable for member in self.sources):
@@ -90,7 +90,7 @@ def compare_fenced(etcd: EtcdApi, statuses: Sequence[MemberStatus], voter_count:
     if len(groups) > 1:
         group_names = [", ".join(member.endpoint for member in group) for group in groups]
         differences = " differs from ".join(sorted(group_names))
-        return replace(comparison, doubt=f"no majority of the members has the same data: {differences}")
+        return replace(comparison, ambiguity=f"no majority of the members has the same data: {differences}")
     return replace(comparison, warning=_NOT_COMPARED)
 
 
@@ -105,12 +105,12 @@ def compare_unfenced(etcd: EtcdApi, statuses: Sequence[MemberStatus], record: Cl
         return Comparison(members=divergence.members, sources=divergence.correct, is_fenced=False)
 
     members = divergence.members if divergence else statuses
-    source = best_remaining(members)
+    source = best_surviving_member(members)
     return Comparison(
         members=members,
         sources=[source],
         is_fenced=False,
-        doubt=_CORRECT_DATA_UNKNOWN if divergence else None,
+        ambiguity=_CORRECT_DATA_UNKNOWN if divergence else None,
         warning=None if source.is_linearizable else _NO_QUORUM,
     )
 

@@ -46,7 +46,7 @@ _OVERHEAD_BYTES = 300 * _MIB
 """The overhead on disk (etcd's binaries and write-ahead log), and also in memory (Python and an empty etcd)."""
 _ENTRY_BYTES = 500
 """What etcd needs in memory for each entry of its database."""
-_BYTES_A_SECOND = 5 * 10**6
+_BYTES_PER_SECOND = 5 * 10**6
 """A low estimate of the inspection's speed with 1 GiB of memory or more. With 512 MiB, Lambda is half as fast."""
 _FULL_SPEED_MEMORY_BYTES = 1024 * _MIB
 _MAX_MEMORY_BYTES = 10240 * _MIB
@@ -56,7 +56,7 @@ _LOGIN_REMEDY = (
     "Set etcd:auth. Or choose a user in the snapshot who has the role root, and set etcd:etcd_user_secret_arn "
     "to a secret with that user's credentials (docs/restore.md#restore-a-snapshot-that-has-other-users)"
 )
-_HAND_MADE_FUNCTIONS_USER = (
+_MANUALLY_CREATED_FUNCTIONS_USER = (
     f"it has authentication enabled and a hand-made user {FUNCTIONS_USER}. The Lambda functions need that name for "
     "their own user, so they would be unable to log in. Delete the hand-made user in the old cluster and take "
     "another snapshot. Or choose a user in the snapshot who has the role root, and set "
@@ -157,7 +157,7 @@ class Inspector:
         if size > quota + _GROWTH_BYTES:  # it might not fit on the hosts' disks, which are sized for the quota
             return Findings(problem=_over_quota(size, quota))
 
-        reason = self._why_only_checksum(size)
+        reason = self._reason_to_skip_inspection(size)
         if reason is None:
             return self.written(lambda file: self.backups.download(snapshot, file))
 
@@ -186,7 +186,7 @@ class Inspector:
         Raises:
             UnusableSnapshotError: The snapshot is corrupt, or etcd does not start on it. Nothing was stored.
         """
-        if reason := self._why_only_checksum(member.database_bytes or 0):
+        if reason := self._reason_to_skip_inspection(member.database_bytes or 0):
             return self.backups.take(etcd, member, key), [f"Only its checksum was verified, because {reason}."]
 
         skipped_checks: list[str] = []
@@ -204,7 +204,7 @@ class Inspector:
         Raises:
             UnusableSnapshotError: The snapshot is corrupt, or etcd does not start on it.
         """
-        reason = self._why_only_checksum(snapshot["bytes"])
+        reason = self._reason_to_skip_inspection(snapshot["bytes"])
         if reason is None:
             with work_folder() as folder, Path(folder, "snapshot.db").open("w+b") as file:
                 try:
@@ -222,12 +222,12 @@ class Inspector:
             raise UnusableSnapshotError(f"the snapshot of {endpoint} cannot be restored: {findings.problem}")
         return findings.skipped
 
-    def _why_only_checksum(self, size: int) -> str | None:
+    def _reason_to_skip_inspection(self, size: int) -> str | None:
         """Return why a snapshot of this size cannot be fully inspected, or None if it can."""
         if size + _GROWTH_BYTES > shutil.disk_usage(tempfile.gettempdir()).free:
             return "it does not fit on the backup function's disk"
 
-        estimated_s = size / _BYTES_A_SECOND
+        estimated_s = size / _BYTES_PER_SECOND
         if self.memory_bytes < _FULL_SPEED_MEMORY_BYTES:  # Lambda gives less CPU to a function with less memory
             estimated_s *= 2
         if time.monotonic() + estimated_s > self.backups.deadline:
@@ -342,7 +342,7 @@ class Inspector:
         # With these settings, the controller normally recreates its etcd user, so ``cause`` would not matter. The only
         # possible obstacle is then a hand-made user with the same name.
         if self.settings.can_recover_login:
-            return _HAND_MADE_FUNCTIONS_USER
+            return _MANUALLY_CREATED_FUNCTIONS_USER
         return f"{cause}. {_LOGIN_REMEDY}"
 
     def _can_recover_login(self, database: Database) -> bool:

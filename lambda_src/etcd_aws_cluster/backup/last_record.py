@@ -76,15 +76,15 @@ def _confirmed_last_record(error: AwsError, etcd: EtcdApi, policy: Policy, backu
 
     backups.owner = backups.owner._replace(record=lambda: record)  # or it would read Parameter Store too
     endpoints = voter_endpoints(record, policy)
-    objection = _objection_of_etcd(etcd, endpoints, record) or _objection_of_bucket(backups, record)
-    if objection:
-        raise AwsError(f"{error}. The record of an earlier run is not used, because {objection}") from error
+    mismatch = _mismatch_with_etcd(etcd, endpoints, record) or _mismatch_with_bucket(backups, record)
+    if mismatch:
+        raise AwsError(f"{error}. The record of an earlier run is not used, because {mismatch}") from error
 
     logger.warning("the record cannot be read, so an earlier run's record is used", extra={"error": str(error)})
     return record
 
 
-def _objection_of_etcd(etcd: EtcdApi, endpoints: Collection[str], record: ClusterRecord) -> str | None:
+def _mismatch_with_etcd(etcd: EtcdApi, endpoints: Collection[str], record: ClusterRecord) -> str | None:
     """Return why the members do not confirm that the record's cluster is running, or None if they do."""
     first_statuses = read_members(etcd, endpoints)
     # A member reports its alarms before it serves the linearizable read, so only a second status is certain to have all
@@ -103,7 +103,7 @@ def _objection_of_etcd(etcd: EtcdApi, endpoints: Collection[str], record: Cluste
     return None
 
 
-def _objection_of_bucket(backups: SnapshotBucket, record: ClusterRecord) -> str | None:
+def _mismatch_with_bucket(backups: SnapshotBucket, record: ClusterRecord) -> str | None:
     """Return which snapshot shows that the cluster may have ended since its record was read, or None.
 
     A cluster without a quorum is ended without a write fence, and may regain its quorum before it is terminated.

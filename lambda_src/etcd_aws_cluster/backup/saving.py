@@ -156,8 +156,8 @@ class Saver:
 
         The controller repeats a failed attempt, so store nothing before it is clear that the attempt can succeed.
         """
-        if comparison.doubt:
-            raise SnapshotError(comparison.doubt)
+        if comparison.ambiguity:
+            raise SnapshotError(comparison.ambiguity)
         if comparison.is_fenced:
             source, snapshot, skipped = self._take_verified(comparison.sources, FINAL)
             variants = self._try_variants(comparison)
@@ -186,7 +186,7 @@ class Saver:
 
         variants = None
         for source in sources:
-            snapshot = self._take_unverified(source, is_fenced=not comparison.doubt)
+            snapshot = self._take_unverified(source, is_fenced=not comparison.ambiguity)
             if variants is None:
                 variants = self._try_variants(comparison)
             report = self._report(comparison, source, snapshot, variants)
@@ -250,7 +250,7 @@ class Saver:
 
     def _warnings(self, comparison: Comparison, source: MemberStatus, variants: _Variants) -> Iterator[str]:
         """Yield what the operator needs to know about the snapshots."""
-        if comparison.doubt:
+        if comparison.ambiguity:
             instance = self._instance_at(source.endpoint)
             yield f"The members had different data. The final snapshot is from {instance}, and may be corrupt."
         elif comparison.variants:

@@ -12,7 +12,7 @@ from ..runtime.telemetry import logger
 from .divergence import data_differs
 
 
-def best_remaining(statuses: Sequence[MemberStatus], near: Collection[str] = ()) -> MemberStatus:
+def best_surviving_member(statuses: Sequence[MemberStatus], near: Collection[str] = ()) -> MemberStatus:
     """Return a healthy member or, without a quorum, the surviving member with the newest data.
 
     Raises:
@@ -47,7 +47,7 @@ def take_with_fallback(
     return last, take(last)
 
 
-def take_of_best_remaining(
+def take_from_best_survivor(
     statuses: Sequence[MemberStatus],
     voters: Mapping[str, InstanceId | None],
     take: Callable[[MemberStatus], TakenSnapshot],
@@ -66,7 +66,7 @@ def take_of_best_remaining(
     Raises:
         NoQuorumError: No member can be read.
     """
-    best = best_remaining(statuses, near)
+    best = best_surviving_member(statuses, near)
     member, snapshot = take_with_fallback(best, statuses, take)
     if best.is_linearizable:
         if data_differs(statuses):

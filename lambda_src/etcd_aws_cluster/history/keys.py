@@ -41,7 +41,7 @@ COMPACTED = "etcdserver: mvcc: required revision has been compacted"
 """etcd's error message for a revision that is no longer in its history."""
 
 
-class Watched(NamedTuple):
+class WatchResult(NamedTuple):
     """The matching events of a watch, and the size of all events that the member had to load for it."""
 
     events: Sequence[Event]
@@ -124,7 +124,7 @@ class Keys:
             return False
         return True
 
-    def events(self, patterns: Sequence[KeyPattern], start: int, end: int) -> Watched:
+    def events(self, patterns: Sequence[KeyPattern], start: int, end: int) -> WatchResult:
         """Return the matching events after the revision ``start`` up to ``end``, and the size of all events read.
 
         ``end`` must already exist. Only an event at ``end`` shows that the watch has reached that revision, so the
@@ -140,7 +140,7 @@ class Keys:
                 matching.append(event)
             total_count += 1
             total_bytes += _EVENT_OVERHEAD_BYTES + len(event.key) + _value_bytes(raw_event["kv"])
-        return Watched(matching, total_bytes, mean_bytes=total_bytes / max(1, total_count))
+        return WatchResult(matching, total_bytes, mean_bytes=total_bytes / max(1, total_count))
 
     def values(self, keys: Sequence[bytes], revision: int) -> Iterator[Value]:
         """Yield the value of each key at a revision."""

@@ -182,7 +182,7 @@ def test_a_check_that_cannot_run_is_reported_as_skipped(cluster, lack, monkeypat
     elif lack == "memory":
         checks = replace(checks, memory_bytes=1)
     elif lack == "time":
-        monkeypatch.setattr("etcd_aws_cluster.backup.inspection._BYTES_A_SECOND", 1e-9)
+        monkeypatch.setattr("etcd_aws_cluster.backup.inspection._BYTES_PER_SECOND", 1e-9)
         cluster.backups.deadline = time.monotonic() + 10**6
     else:
         monkeypatch.setattr("shutil.disk_usage", lambda _path: SimpleNamespace(free=1000))
@@ -198,7 +198,7 @@ def test_a_check_that_cannot_run_is_reported_as_skipped(cluster, lack, monkeypat
 
 def test_a_function_with_less_memory_allows_itself_more_time(cluster, monkeypatch):
     snapshot = cluster.snapshot()
-    monkeypatch.setattr("etcd_aws_cluster.backup.inspection._BYTES_A_SECOND", snapshot["bytes"] / 10**6)
+    monkeypatch.setattr("etcd_aws_cluster.backup.inspection._BYTES_PER_SECOND", snapshot["bytes"] / 10**6)
     cluster.backups.deadline = time.monotonic() + 1.5 * 10**6
     assert not inspector(cluster, memory_bytes=1024**3).stored(snapshot).skipped
     assert "time out" in inspector(cluster, memory_bytes=512 * 1024**2).stored(snapshot).skipped[0]

@@ -18,7 +18,7 @@ CHANGES = {"stored_at": None, "proven_until": None, "doubts": [], "error": ""}
 
 
 def test_the_size_limit_of_the_restore_test_follows_from_its_speed_and_lambdas_timeout():
-    assert inspection._BYTES_A_SECOND * (900 - function._MARGIN_S) == MAX_TESTED_BYTES
+    assert inspection._BYTES_PER_SECOND * (900 - function._MARGIN_S) == MAX_TESTED_BYTES
 
 
 @pytest.mark.parametrize(

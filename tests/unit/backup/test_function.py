@@ -298,7 +298,7 @@ def test_a_restore_test_that_no_setting_enables_is_reported_as_skipped_and_raise
 
 
 def test_a_restore_test_without_enough_time_fails_only_if_more_memory_would_help(backup, monkeypatch):
-    monkeypatch.setattr("etcd_aws_cluster.backup.inspection._BYTES_A_SECOND", 1)
+    monkeypatch.setattr("etcd_aws_cluster.backup.inspection._BYTES_PER_SECOND", 1)
     backup.add_snapshot("daily.db")
     with pytest.raises(CannotRunError, match="needs a higher etcd:function_memory_mib"):
         backup.invoke({"drill": True})

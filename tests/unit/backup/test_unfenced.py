@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from etcd_aws_cluster.backup.unfenced import best_remaining, take_of_best_remaining
+from etcd_aws_cluster.backup.unfenced import best_surviving_member, take_from_best_survivor
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.model import MemberStatus
 
@@ -13,7 +13,7 @@ def test_the_survivor_with_the_highest_revision_is_chosen():
     behind = SimpleNamespace(is_linearizable=False, raft_index=90, revision=40)
     ahead = SimpleNamespace(is_linearizable=False, raft_index=90, revision=41)
 
-    assert best_remaining([behind, ahead], ()) is ahead
+    assert best_surviving_member([behind, ahead], ()) is ahead
 
 
 def take_beside_hanging_disk(other_revision):
@@ -25,7 +25,7 @@ def take_beside_hanging_disk(other_revision):
             raise EtcdError("timed out")
         return {"version": member.endpoint}
 
-    return take_of_best_remaining([hanging, other], {"hanging": "i-1", "other": "i-2"}, take)
+    return take_from_best_survivor([hanging, other], {"hanging": "i-1", "other": "i-2"}, take)
 
 
 def test_a_survivor_with_the_same_revision_stands_in_for_one_that_sends_no_snapshot():

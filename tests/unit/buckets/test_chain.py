@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from etcd_aws_cluster.backup.continuous.capture import why_snapshot
+from etcd_aws_cluster.backup.continuous.capture import reason_for_snapshot
 from etcd_aws_cluster.buckets.chain import Segment, chain_of, end_of
 from etcd_aws_cluster.buckets.metadata import SnapshotInfo
 from etcd_aws_cluster.buckets.snapshots import as_time
@@ -41,7 +41,7 @@ CHAINS = {
 @pytest.mark.parametrize(("segments", "end"), CHAINS.values(), ids=CHAINS)
 def test_a_chain_ends_where_changes_are_missing_or_belong_to_other_data(segments: list[Segment], end: int) -> None:
     assert end_of(BASE, chain_of(BASE, segments)) == end
-    assert bool(why_snapshot(BASE, segments[::-1], "1")) == (end < segments[-1].until)
+    assert bool(reason_for_snapshot(BASE, segments[::-1], "1")) == (end < segments[-1].until)
 
 
 def test_the_key_of_format_1_is_read_and_written() -> None:

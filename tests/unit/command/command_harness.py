@@ -26,7 +26,7 @@ from etcd_aws_cluster.api.parameters import Parameter
 from etcd_aws_cluster.api.payloads import SetupReport
 from etcd_aws_cluster.api.snapshots import IMPORTED, NoSuchSnapshotError, choose, is_overwriting
 from etcd_aws_cluster.api.stage import STOP_OBSTACLES
-from etcd_aws_cluster.backup.unfenced import take_of_best_remaining
+from etcd_aws_cluster.backup.unfenced import take_from_best_survivor
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.stored.record import RecordState
 from etcd_aws_cluster.core.stored.stage import has_cluster
@@ -256,7 +256,7 @@ class CommandHarness:
 
     def _store_snapshot(self, key):
         statuses, voters = self._read_voters()
-        return take_of_best_remaining(statuses, voters, lambda member: self.world.backups.take(member, key))
+        return take_from_best_survivor(statuses, voters, lambda member: self.world.backups.take(member, key))
 
     def _read_voters(self):
         """Return the voters' statuses and their endpoints."""

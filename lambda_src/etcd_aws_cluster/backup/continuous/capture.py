@@ -21,7 +21,7 @@ from ...runtime.telemetry import logger
 from ..divergence import data_differs
 from ..interval import interval_s, price
 from .lease_ttls import LEASE_TTLS
-from .limits import MAX_BYTES, WriteCounters, Written, has_survived
+from .limits import MAX_BYTES, WriteCounters, WriteEstimate, has_same_lineage
 
 if TYPE_CHECKING:
     from ...buckets.changes import ChangeBucket
@@ -38,7 +38,7 @@ QUICK_FAILURE_S = 20.0
 _ALL_KEYS = {"key": "AA==", "range_end": "AA=="}  # a zero byte in base64
 _ANY_KEY = {"key": "AA==", "count_only": True}
 _CALL_TIMEOUT = timedelta(seconds=10)
-_SAVINGS_S = 6 * 3600
+_MAX_ACCUMULATION_S = 6 * 3600
 """Extra snapshots are rate-limited by their cost. Unused allowance accumulates for up to this long."""
 _MIN_BYTES_PER_SECOND = 8 * 10**6
 
@@ -102,7 +102,7 @@ def capture(
         segments.insert(0, segment)
         counters.store()
 
-    reason = why_snapshot(newest_snapshot, segments, auth_revision_of(metadata))
+    reason = reason_for_snapshot(newest_snapshot, segments, auth_revision_of(metadata))
     if reason is None:
         return True
 
@@ -112,7 +112,7 @@ def capture(
     return False
 
 
-def why_snapshot(base: SnapshotInfo | None, segments: Sequence[Segment], auth_revision: str) -> str | None:
+def reason_for_snapshot(base: SnapshotInfo | None, segments: Sequence[Segment], auth_revision: str) -> str | None:
     """Return why a full snapshot is needed, or None if the newest snapshot and the stored changes have all data.
 
     Args:
@@ -176,7 +176,7 @@ def _store_segment(
     empty_segment: Segment,
     earlier_segments: Sequence[Segment],
     *,
-    written: Written,
+    written: WriteEstimate,
 ) -> Segment:
     """Store the changes since the previous run as a *segment* (one S3 object), and return that segment.
 
@@ -305,7 +305,7 @@ def _within_limits(
     except EtcdError as error:
         # If the read was slow or the member has crashed, the changes may be the cause: etcd can need a minute to send
         # a revision with very many keys. Skip them, or every later run would overload the member again.
-        if time.monotonic() - began > QUICK_FAILURE_S or not has_survived(etcd, endpoint, lineage):
+        if time.monotonic() - began > QUICK_FAILURE_S or not has_same_lineage(etcd, endpoint, lineage):
             raise GapError(str(error)) from error
         raise
 
@@ -328,8 +328,8 @@ def _take_snapshot(
         )
         return
 
-    # Unused allowance accumulates for up to ``_SAVINGS_S``.
-    paid_until = max(state.get("paid_until", 0), now - _SAVINGS_S) + every_s
+    # Unused allowance accumulates for up to ``_MAX_ACCUMULATION_S``.
+    paid_until = max(state.get("paid_until", 0), now - _MAX_ACCUMULATION_S) + every_s
     busy_until = now + (member.database_bytes or 0) / _MIN_BYTES_PER_SECOND
     changes.write_state("snapshots", {"paid_until": paid_until, "busy_until": busy_until})
     try:

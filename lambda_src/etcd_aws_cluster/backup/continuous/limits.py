@@ -20,7 +20,7 @@ _SMALL_TOTAL_BYTES = 16 * 1024**2
 _STATE = "written"
 
 
-class Written(NamedTuple):
+class WriteEstimate(NamedTuple):
     """What is known about the changes since the last segment, before they are read.
 
     Attributes:
@@ -66,16 +66,16 @@ class WriteCounters:
                 self._bytes[process] = metrics.written_bytes
                 self._writes[process] = metrics.writes
 
-    def since_last_segment(self) -> Written:
+    def since_last_segment(self) -> WriteEstimate:
         """Estimate how much was written to etcd since ``store`` last saved the counters."""
         state = self._changes.read_state(_STATE)
         written_bytes = _increase(self._bytes, state)
         if written_bytes is None:  # no counter can be compared, so assume that the whole database was written
-            return Written(max_bytes=self._database_bytes, mean_bytes=None)
+            return WriteEstimate(max_bytes=self._database_bytes, mean_bytes=None)
 
         write_count = _increase(self._writes, state.get("writes", {}))
         mean_bytes = written_bytes / write_count if write_count else None
-        return Written(max_bytes=min(self._database_bytes, written_bytes), mean_bytes=mean_bytes)
+        return WriteEstimate(max_bytes=min(self._database_bytes, written_bytes), mean_bytes=mean_bytes)
 
     def store(self) -> None:
         """Save the counters in S3 for the next run to compare with. Call this after the changes have been stored."""
@@ -89,7 +89,7 @@ def _increase(counts: Mapping[str, float], earlier: Mapping[str, float]) -> floa
     return max(increases, default=None)
 
 
-def has_survived(etcd: EtcdClient, endpoint: str, lineage: str) -> bool:
+def has_same_lineage(etcd: EtcdClient, endpoint: str, lineage: str) -> bool:
     """Whether a member still responds with the same lineage, an ID that changes if the member restarts."""
     try:
         return etcd.read_metrics(endpoint).lineage == lineage

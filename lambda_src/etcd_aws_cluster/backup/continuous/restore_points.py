@@ -16,7 +16,7 @@ from ...buckets.metadata import SnapshotInfo
 from ...buckets.snapshots import as_time
 from ...core.errors import AwsError, SnapshotError
 from ...snapshot.mvcc import Database, Event
-from .verify import suspects_among
+from .verify import failed_objects_among
 
 if TYPE_CHECKING:
     from ...buckets.changes import ChangeBucket
@@ -203,7 +203,7 @@ class RestorePoints:
 
     def suspects(self, point: RestorePoint) -> Sequence[str]:
         """Return the names of those S3 objects of a restore point that failed verification."""
-        return suspects_among(self._changes, point.base, point.chain) if self._changes else ()
+        return failed_objects_among(self._changes, point.base, point.chain) if self._changes else ()
 
     def describe(self, point: RestorePoint) -> RestorePointReport:
         """Return the summary that ``etcd-aws restore`` shows before it asks for confirmation.

@@ -29,7 +29,7 @@ _REMEMBER_FAILURES_S = 7 * 24 * 3600
 """Failures are remembered for as long as changes are kept."""
 _MAX_FAILURES = 100
 _MAX_ENTRIES = 20
-_MAX_DONE = 400
+_MAX_DONE_VERSIONS = 400
 
 
 class VerificationError(Exception):
@@ -48,7 +48,7 @@ class VerificationError(Exception):
         self.entries = entries
 
 
-class NotYetError(Exception):
+class ChangesNotStoredError(Exception):
     """The last changes before a snapshot are not stored yet."""
 
 
@@ -72,7 +72,7 @@ def verify(backups: SnapshotBucket, changes: ChangeBucket) -> Mapping[str, int]:
     """
     state = changes.read_state(VERIFICATION)
     now = time.time()
-    done_versions = state.get("done", [])[-_MAX_DONE:]
+    done_versions = state.get("done", [])[-_MAX_DONE_VERSIONS:]
     forget_before = as_time(now - _REMEMBER_FAILURES_S)
     failures = [failure for failure in state.get("doubts", ()) if failure["found_at"] > forget_before]
     # The loop modifies both lists in place, which updates the state.
@@ -86,7 +86,7 @@ def verify(backups: SnapshotBucket, changes: ChangeBucket) -> Mapping[str, int]:
         try:
             is_verified = verifier.compare(old, new)  # False if they cannot be compared; a difference raises
             _close_resolved_failures(failures, new, verifier)
-        except NotYetError:  # the changes up to this snapshot are not stored yet
+        except ChangesNotStoredError:  # the changes up to this snapshot are not stored yet
             continue
         except VerificationError as error:
             failures.append(_report_failure(error, new, now))
@@ -121,7 +121,7 @@ def _report_failure(error: VerificationError, new: SnapshotInfo, now: float) -> 
     return failure
 
 
-def suspects_among(changes: ChangeBucket, base: SnapshotInfo, chain: Sequence[Segment]) -> Sequence[str]:
+def failed_objects_among(changes: ChangeBucket, base: SnapshotInfo, chain: Sequence[Segment]) -> Sequence[str]:
     """Return the names of those S3 objects of a restore point that failed verification.
 
     Args:
@@ -182,7 +182,7 @@ class _Verifier:
 
         Raises:
             VerificationError: It does not, or a snapshot or some changes are corrupt or missing.
-            NotYetError: The changes are not all stored yet.
+            ChangesNotStoredError: The changes are not all stored yet.
         """
         if not old.cluster or old.cluster != new.cluster:
             return False
@@ -236,7 +236,7 @@ class _Verifier:
         Return None if there is a known gap: the backup was unable to store some changes, and started again after them.
 
         Raises:
-            NotYetError: The segments that reach the revision are not stored yet.
+            ChangesNotStoredError: The segments that reach the revision are not stored yet.
             VerificationError: A segment is missing, and no known gap explains it.
         """
         if old.cluster not in self._segments:
@@ -251,7 +251,7 @@ class _Verifier:
         later_segments = [segment for segment in segments if segment.until > chain_end]
         next_segment = min(later_segments, default=None)  # the oldest
         if next_segment is None:
-            raise NotYetError
+            raise ChangesNotStoredError
         # After a known gap, the backup stores an empty segment (``is_start``), at which ``chain_of`` stops. That is
         # also the only reason why ``chain_of`` would omit a segment that begins at or before the chain's end.
         is_beyond_known_gap = next_segment.is_start or next_segment.after <= chain_end

@@ -20,7 +20,7 @@ pytestmark = pytest.mark.real_etcd
 @each_etcd
 @pytest.mark.parametrize("asks_for_fragments", [True, False])
 def test_a_revision_that_comes_in_fragments_is_stored_whole(cluster, asks_for_fragments, monkeypatch):
-    monkeypatch.setattr(limits.Written, "needs_fragments", asks_for_fragments)
+    monkeypatch.setattr(limits.WriteEstimate, "needs_fragments", asks_for_fragments)
     for number in range(6):
         cluster.put(b"%d" % number * 1_000_000)
     cluster.begin_backup()
