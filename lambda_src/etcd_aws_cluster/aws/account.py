@@ -35,7 +35,7 @@ _AUTO_SCALING_ROLE = "AWSServiceRoleForAutoScaling"
 _KEY_POLICY_DOCS = "https://docs.aws.amazon.com/autoscaling/ec2/userguide/key-policy-requirements-EBS-encryption.html"
 _DENIAL_RETRY_S = 30
 """The function's permissions are only seconds old, and may not work yet."""
-_PAUSE_S = 3
+_RETRY_DELAY_S = 3
 
 _CheckFunction = Callable[[], Iterator[Finding]]
 
@@ -159,7 +159,7 @@ class Account:
             is_denied = re.search("AccessDenied|Unauthorized", reason)
             if not is_denied or time.monotonic() >= self._retry_until:
                 raise _NotCheckedError(reason)
-            time.sleep(_PAUSE_S)
+            time.sleep(_RETRY_DELAY_S)
 
     def _check_role(self, arn: str) -> Iterator[Finding]:
         """Check that the role exists, and under exactly this ARN, which includes the role's path."""

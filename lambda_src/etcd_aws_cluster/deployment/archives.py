@@ -29,7 +29,7 @@ _TIMEOUTS_S = (5, 20)  # to connect, and to read
 _DOWNLOAD_S = 60
 _RETRY_S = 60
 """How long to retry each archive. The function's permission for the bucket is new, and may not work yet."""
-_PAUSE_S = 5
+_RETRY_DELAY_S = 5
 _CHUNK_BYTES = 64 * 1024
 _TRANSIENT = (BotoCoreError, ClientError, TimeoutError, requests.RequestException, urllib3.exceptions.HTTPError)
 
@@ -85,7 +85,7 @@ def _copy_with_retries(s3: S3Client, bucket: str, url: str, sha256: str) -> str 
             logger.warning("etcd's archive was not copied", extra={"url": url, "reason": str(error)})
             if time.monotonic() >= deadline:
                 return _short_reason(error)
-            time.sleep(_PAUSE_S)
+            time.sleep(_RETRY_DELAY_S)
         else:
             return None
 

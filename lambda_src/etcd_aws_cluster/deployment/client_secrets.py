@@ -6,7 +6,7 @@ from typing import Any
 import boto3
 
 from ..api.payloads import RENEW_SECRETS_REQUEST
-from .function_checks import ONE_LONG_CALL, invoke_function, retry_check
+from .function_checks import LONG_TIMEOUT_NO_RETRIES, invoke_function, retry_check
 
 
 def fill_secrets(event: Mapping[str, Any]) -> str | None:
@@ -18,7 +18,7 @@ def fill_secrets(event: Mapping[str, Any]) -> str | None:
     if event["RequestType"] == "Delete":
         return None
 
-    functions = boto3.client("lambda", config=ONE_LONG_CALL)
+    functions = boto3.client("lambda", config=LONG_TIMEOUT_NO_RETRIES)
     signer = event["ResourceProperties"]["Signer"]
     problems = retry_check(lambda: invoke_function(functions, signer, RENEW_SECRETS_REQUEST))
     if problems and event["RequestType"] == "Create":

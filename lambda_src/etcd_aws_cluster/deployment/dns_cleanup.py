@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 _RETRY_S = 30
 """The function's policy names the new zone, so it is only seconds old, and may not work yet."""
-_PAUSE_S = 5
+_RETRY_DELAY_S = 5
 _logger = Logger()
 
 
@@ -54,7 +54,7 @@ def lower_negative_ttl(route53: Route53Client, domain: Domain) -> None:
             _logger.exception("could not lower the TTL of the zone's SOA record")
             if time.monotonic() >= deadline:
                 return
-            time.sleep(_PAUSE_S)
+            time.sleep(_RETRY_DELAY_S)
         else:
             return
 

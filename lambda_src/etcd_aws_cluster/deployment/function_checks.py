@@ -18,7 +18,7 @@ from ..runtime.telemetry import logger
 if TYPE_CHECKING:
     from mypy_boto3_lambda.client import LambdaClient
 
-ONE_LONG_CALL = Config(read_timeout=150, retries={"total_max_attempts": 1})
+LONG_TIMEOUT_NO_RETRIES = Config(read_timeout=150, retries={"total_max_attempts": 1})
 _REMEDIES = {
     "AccessDenied|Unauthorized": (
         "Allow the call in your organization's service control policies, in the roles' permissions boundary, and in "
@@ -34,7 +34,7 @@ _REMEDIES = {
 }
 """The error codes of problems that may be transient, such as with new permissions, and what to do if they persist."""
 _RETRY_S = 180
-_PAUSE_S = 5
+_RETRY_DELAY_S = 5
 _MAX_PROBLEMS = 3
 
 
@@ -70,7 +70,7 @@ def retry_check(check: Callable[[], Sequence[Finding]]) -> Sequence[Finding]:
             return with_remedies(problems)
         messages = [problem.message for problem in problems]
         logger.info("the check failed and will be retried", extra={"problems": messages})
-        time.sleep(_PAUSE_S)
+        time.sleep(_RETRY_DELAY_S)
 
 
 def with_remedies(problems: Iterable[Finding]) -> list[Finding]:

@@ -26,7 +26,14 @@ from ..runtime.connect import CLIENT_CONFIG, shared_session
 from ..runtime.rollback import is_rolling_back
 from ..runtime.telemetry import logger
 from .archives import S3_CONFIG, copy_archives, empty_bucket
-from .function_checks import ONE_LONG_CALL, as_sentence, invoke_function, may_be_transient, retry_check, with_remedies
+from .function_checks import (
+    LONG_TIMEOUT_NO_RETRIES,
+    as_sentence,
+    invoke_function,
+    may_be_transient,
+    retry_check,
+    with_remedies,
+)
 
 if TYPE_CHECKING:
     from mypy_boto3_autoscaling.client import AutoScalingClient
@@ -325,7 +332,7 @@ def is_forward_update_while_stopped(session: boto3.session.Session, group_name: 
 def _findings_of_functions(event: Mapping[str, Any], session: boto3.session.Session) -> Iterator[Finding]:
     """Invoke the egress check and the other functions that the resource's properties name, and yield their findings."""
     properties = event["ResourceProperties"]
-    functions = session.client("lambda", config=ONE_LONG_CALL)
+    functions = session.client("lambda", config=LONG_TIMEOUT_NO_RETRIES)
     if "WayOut" in properties:  # the name of the egress check's function
         # The egress check tests access to S3 with the bucket to which custom resources send their responses.
         response_bucket_url = urljoin(event["ResponseURL"], "/")

@@ -20,7 +20,7 @@ from ..core.stored.record import ClusterRecord
 from ..etcd.login import CREDENTIALS_RETRY_DELAY
 
 _ELECTION_S = 5
-_PAUSE_S = 0.2
+_RETRY_DELAY_S = 0.2
 _T = TypeVar("_T")
 
 _MAX_QUICK_SNAPSHOT_BYTES = 128 * 1024**2
@@ -76,7 +76,7 @@ def retry_while(should_retry: Callable[[_T], bool], read: Callable[[], _T], cloc
     result = read()
     deadline = timer.monotonic() + _ELECTION_S
     while should_retry(result) and timer.monotonic() < deadline:
-        timer.sleep(_PAUSE_S)
+        timer.sleep(_RETRY_DELAY_S)
         result = read()
     return result
 

@@ -34,7 +34,7 @@ MISSING = ("get_object", "NoSuchKey")
 
 @pytest.mark.parametrize("before", [[MISSING], [("get_object", b"corrupt")], [("get_object", "AccessDenied"), MISSING]])
 def test_an_archive_is_copied_unless_the_bucket_has_it_intact(mirror, monkeypatch, before):
-    monkeypatch.setattr(archives, "_PAUSE_S", 0)
+    monkeypatch.setattr(archives, "_RETRY_DELAY_S", 0)
     assert copy_with(f"{mirror}/302?/200", *before, ("put_object", ARCHIVE)) == []
 
 

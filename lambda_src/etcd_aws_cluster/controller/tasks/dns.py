@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from ...core.ports import Clock
 
-_READ_AGAIN_S = 600
+_REREAD_INTERVAL_S = 600
 _RETRY_S = 30
 
 
@@ -85,6 +85,6 @@ class DnsSync:
         self._error = None
         if is_written:
             self._written = records
-            self._next_sync_at = now + _READ_AGAIN_S
+            self._next_sync_at = now + _REREAD_INTERVAL_S
         else:
             self._next_sync_at = now  # creating the first records is not allowed yet, so check in the next call

@@ -8,7 +8,7 @@ from ...core.errors import AwsError
 from ...core.observation.view import View
 from ...runtime.telemetry import Telemetry, logger
 
-_READ_AGAIN_S = 600
+_REREAD_INTERVAL_S = 600
 _DAY_S = 24 * 3600
 
 
@@ -30,7 +30,7 @@ class EtcdAge:
         if not view.group.instances:
             return
 
-        if self._released_at is None or view.observed_at - self._read_at >= _READ_AGAIN_S:
+        if self._released_at is None or view.observed_at - self._read_at >= _REREAD_INTERVAL_S:
             self._read_at = view.observed_at
             try:
                 self._released_at = self._read()

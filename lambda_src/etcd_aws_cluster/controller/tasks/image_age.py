@@ -10,7 +10,7 @@ from ...core.errors import AwsError
 from ...core.observation.view import View
 from ...runtime.telemetry import Telemetry, logger
 
-_READ_AGAIN_S = 3600
+_REREAD_INTERVAL_S = 3600
 _CONFIRM_S = 300
 """A missing image is looked up again sooner, so that a single wrong response cannot raise the alarm."""
 _DAY_S = 24 * 3600
@@ -40,7 +40,7 @@ class ImageAge:
             return
 
         is_missing = self._image is not None and not self._image["created_at"]
-        interval_s = _CONFIRM_S if is_missing else _READ_AGAIN_S
+        interval_s = _CONFIRM_S if is_missing else _REREAD_INTERVAL_S
         if view.observed_at - self._read_at >= interval_s:
             self._read_at = view.observed_at
             self._image = None  # so that no outdated age is published if the read fails

@@ -15,7 +15,7 @@ from ...core.stored.stage import has_cluster, is_saving
 
 _NEW_CLUSTER_S = 3600
 _MAX_EXTRA_RUN_S = 30
-_READ_AGAIN_S = 600
+_REREAD_INTERVAL_S = 600
 """Lambda can alternate between processes, so another process may have overwritten the report."""
 _MAX_LINES = 8
 _MAX_LINE_CHARS = 400
@@ -73,7 +73,7 @@ class SetupReporter:
         if has_changed or self._read(generation) != report:
             self._write(generation, report)
         self._written = generation, report
-        self._read_due = view.observed_at + _READ_AGAIN_S
+        self._read_due = view.observed_at + _REREAD_INTERVAL_S
 
     def is_unfinished(self, view: View) -> bool:
         """Whether a new cluster is still being set up. The run then continues, so that clients can connect sooner."""

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from ...core.ports import Clock
     from ...etcd.client import EtcdClient
 
-_COMPARE_AGAIN_S = 900
+_COMPARE_INTERVAL_S = 900
 """Changes in etcd are noticed at once. This interval is for noticing a new password in a secret."""
 _RETRY_S = 30
 _TIME_LIMIT_S = 6
@@ -148,7 +148,7 @@ class UserSync:
             if not self._is_applied:
                 self._compared_state = None  # time ran out, so continue after the next observation
             elif not (self._problems or self._failures):
-                self._next_comparison_at = self.clock.monotonic() + _COMPARE_AGAIN_S
+                self._next_comparison_at = self.clock.monotonic() + _COMPARE_INTERVAL_S
 
         is_auth_enabled = users_revision > 0  # our client negates the revision while authentication is disabled
         self._generation_with_auth = generation if is_auth_enabled else None
