@@ -26,14 +26,14 @@ _CLIENT_CODE = """
 import json, os, sys, time, urllib.error, urllib.request
 import boto3
 sys.path.append("/opt")  # the layer
-from etcd_aws_cluster.runtime.client_tls import ClientTls, context_of, given_credentials, signed_credentials
+from etcd_aws_cluster.runtime.client_tls import ClientTls, context_of, supplied_credentials, signed_credentials
 
 tls = ClientTls(lambda: signed_credentials(boto3.session.Session(), os.environ["SIGNER"]), now=time.time)
 
 def handle(event, _):
     secret = boto3.client("secretsmanager").get_secret_value(SecretId=os.environ["SECRET"])["SecretString"]
     if event["from_secret"]:
-        context = context_of(given_credentials("secret", secret, time.time()))
+        context = context_of(supplied_credentials("secret", secret, time.time()))
     else:
         context = tls()
 

@@ -40,7 +40,7 @@ def credentials(ca: CaGeneration, *, now: float, subject: Subject | None = None)
     key = new_key()
     certificate = ca.issue(subject or Subject(), key.public_key(), valid_for=timedelta(hours=24), now=now)
     return TlsCredentials(
-        source="signer", ca=pem(ca.certificate), certificate=pem(certificate), key=key_pem(key), is_given=False
+        source="signer", ca=pem(ca.certificate), certificate=pem(certificate), key=key_pem(key), is_supplied=False
     )
 
 

@@ -42,14 +42,14 @@ class TlsCredentials:
     Attributes:
         source: Where the credentials come from, for error messages.
         certificate: The client's own certificate, then any intermediate ones.
-        is_given: Whether an operator provides and renews them.
+        is_supplied: Whether an operator provides and renews them.
     """
 
     source: str
     ca: str
     certificate: str
     key: str = field(repr=False)
-    is_given: bool
+    is_supplied: bool
 
     def leaf_certificate(self) -> x509.Certificate:
         """Return the client's own certificate."""
@@ -61,7 +61,7 @@ class TlsCredentials:
         cas = [*x509.load_pem_x509_certificates(self.ca.encode()), *intermediates]
         ca_expiry = min(ca.not_valid_after_utc for ca in cas).timestamp()
         # A certificate from the signer is renewed automatically, so its expiry needs no alarm.
-        client_expiry = leaf.not_valid_after_utc.timestamp() if self.is_given else None
+        client_expiry = leaf.not_valid_after_utc.timestamp() if self.is_supplied else None
         return CertificateEnds(cas=ca_expiry, client=client_expiry)
 
 
@@ -99,7 +99,7 @@ def signed_credentials(session: boto3.session.Session, signer: str, *, as_root: 
     if "refused" in result:
         raise CertificateError(f"{signer} refused to issue a certificate: {result['refused']}")
     return TlsCredentials(
-        source=signer, ca=result["ca"], certificate=result["certificate"], key=key_pem.decode(), is_given=False
+        source=signer, ca=result["ca"], certificate=result["certificate"], key=key_pem.decode(), is_supplied=False
     )
 
 
@@ -118,7 +118,7 @@ def proof(session: boto3.session.Session, csr: str) -> str:
     return urlsplit(url).query
 
 
-def given_credentials(source: str, text: str, now: float) -> TlsCredentials:
+def supplied_credentials(source: str, text: str, now: float) -> TlsCredentials:
     """Read and check the JSON object with ca, cert and key (PEM) that an operator provides.
 
     Raises:
@@ -153,7 +153,7 @@ def given_credentials(source: str, text: str, now: float) -> TlsCredentials:
 
     # Encoding the CAs again removes any comments between them, which OpenSSL accepts only in ASCII.
     ca_bundle = "".join(ca.public_bytes(serialization.Encoding.PEM).decode() for ca in cas)
-    return TlsCredentials(source=source, ca=ca_bundle, certificate=fields["cert"], key=fields["key"], is_given=True)
+    return TlsCredentials(source=source, ca=ca_bundle, certificate=fields["cert"], key=fields["key"], is_supplied=True)
 
 
 def _check_validity_period(source: str, certificate: x509.Certificate, now: float) -> None:

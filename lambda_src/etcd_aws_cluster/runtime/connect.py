@@ -151,6 +151,6 @@ def _client_tls(
     def fetch() -> client_tls.TlsCredentials:
         if settings.signer:
             return client_tls.signed_credentials(session, settings.signer)
-        return client_tls.given_credentials(settings.tls_source, secrets.read(settings.tls_source), time.time())
+        return client_tls.supplied_credentials(settings.tls_source, secrets.read(settings.tls_source), time.time())
 
     return client_tls.ClientTls(fetch, now=time.time, warn=warn)

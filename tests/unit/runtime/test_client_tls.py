@@ -21,7 +21,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from etcd_aws_cluster.certificates.ca import CaGeneration, Subject, key_pem, member, new_key, pem
 from etcd_aws_cluster.core.errors import AwsError, CertificateError, ClusterError
 from etcd_aws_cluster.core.metrics import CertificateEnds
-from etcd_aws_cluster.runtime.client_tls import ClientTls, TlsCredentials, given_credentials, signed_credentials
+from etcd_aws_cluster.runtime.client_tls import ClientTls, TlsCredentials, signed_credentials, supplied_credentials
 from tests.fakes.fake_clock import FakeClock
 from tests.support.pki import credentials
 
@@ -42,7 +42,7 @@ def given(*, subject: Subject = CLIENT, at: float = NOW, **changed: object) -> s
 
 @pytest.mark.parametrize("text", [given(), given(subject=member("i-0a", "10.0.0.4"))], ids=["client", "both"])
 def test_an_operators_certificate_for_clients_is_used(text: str) -> None:
-    read = given_credentials("ssm:/tls", text, NOW)
+    read = supplied_credentials("ssm:/tls", text, NOW)
     ClientTls(lambda: read, now=lambda: NOW)()
 
 
@@ -64,12 +64,12 @@ def test_an_operators_certificate_for_clients_is_used(text: str) -> None:
 )
 def test_a_bad_certificate_of_an_operator_is_refused_with_source_and_field(text: str, problem: str) -> None:
     with pytest.raises(CertificateError, match=f"^ssm:/tls.*{problem}") as error:
-        given_credentials("ssm:/tls", text, NOW)
+        supplied_credentials("ssm:/tls", text, NOW)
     assert "BEGIN" not in str(error.value)
 
 
 def test_a_certificate_without_extended_key_usage_is_accepted() -> None:
-    given_credentials("ssm:/tls", given(cert=BUNDLE, key=key_pem(CA.key)), NOW)
+    supplied_credentials("ssm:/tls", given(cert=BUNDLE, key=key_pem(CA.key)), NOW)
 
 
 def test_a_servers_certificate_is_refused() -> None:
@@ -81,14 +81,14 @@ def test_a_servers_certificate_is_refused() -> None:
     builder = builder.add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
     cert = pem(builder.sign(CA.key, hashes.SHA256()))
     with pytest.raises(CertificateError, match="expected the extended key usage clientAuth"):
-        given_credentials("ssm:/tls", given(cert=cert, key=key_pem(key)), NOW)
+        supplied_credentials("ssm:/tls", given(cert=cert, key=key_pem(key)), NOW)
 
 
 @pytest.mark.parametrize("field", ["ca", "cert", "key"])
 def test_text_around_the_pem_is_ignored(field: str) -> None:
     fields = json.loads(given())
     fields[field] = f"\ufeff# für etcd\r\n\n{fields[field]}\n  "
-    read = given_credentials("ssm:/tls", json.dumps(fields), NOW)
+    read = supplied_credentials("ssm:/tls", json.dumps(fields), NOW)
     ClientTls(lambda: read, now=lambda: NOW)()
 
 
@@ -98,7 +98,7 @@ def test_an_openssl_error_names_the_source_of_the_certificate() -> None:
     key = weak.private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
-    read = given_credentials("ssm:/tls", given(cert=pem(issued), key=key.decode()), NOW)
+    read = supplied_credentials("ssm:/tls", given(cert=pem(issued), key=key.decode()), NOW)
     with pytest.raises(CertificateError, match=r"ssm:/tls cannot be used: .*too small"):
         ClientTls(lambda: read, now=lambda: NOW)()
 
@@ -112,7 +112,7 @@ def test_only_an_operators_own_certificate_needs_manual_renewal() -> None:
     tls()
 
     assert tls.ends() == CertificateEnds(cas=NOW - 3600 + TEN_YEARS_S)
-    assert given_credentials("ssm:/tls", given(), NOW).ends() == CertificateEnds(
+    assert supplied_credentials("ssm:/tls", given(), NOW).ends() == CertificateEnds(
         cas=NOW + TEN_YEARS_S, client=NOW + 3600
     )
 
@@ -121,7 +121,7 @@ def test_an_intermediate_certificate_that_expires_first_counts_as_a_ca() -> None
     chained = json.loads(given())
     between = CA.issue(Subject("intermediate"), new_key().public_key(), valid_for=timedelta(days=9), now=NOW)
     chained["cert"] += pem(between)
-    read = given_credentials("ssm:/tls", json.dumps(chained), NOW)
+    read = supplied_credentials("ssm:/tls", json.dumps(chained), NOW)
     assert read.ends() == CertificateEnds(cas=NOW + 9 * 86400, client=NOW + 3600)
 
 
