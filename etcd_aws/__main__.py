@@ -10,7 +10,7 @@ from collections.abc import Sequence
 import boto3.session
 from botocore.exceptions import BotoCoreError, ClientError
 
-from .client.clusters import why_not_found
+from .client.clusters import not_found_message
 from .clock import SYSTEM_CLOCK, Clock
 from .commands import (
     backup,
@@ -98,7 +98,7 @@ def _run(options: Namespace) -> int | None:
     try:
         exit_code: int | None = options.run(session, options)
     except NotFoundError as error:
-        raise CommandError(why_not_found(session, options.cluster) or str(error)) from error
+        raise CommandError(not_found_message(session, options.cluster) or str(error)) from error
     return exit_code
 
 

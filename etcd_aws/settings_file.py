@@ -12,8 +12,8 @@ from etcd_aws_cdk.settings.model import KEY_PREFIX, Settings, SettingsError, pro
 
 PARAMETER = "parameter"
 """The value of ``vpc_id`` that turns the VPC and its subnets into parameters of the template."""
-SOME_VPC = f"vpc-{'0' * 17}"
-SOME_SUBNET = f"subnet-{'0' * 17}"
+PLACEHOLDER_VPC = f"vpc-{'0' * 17}"
+PLACEHOLDER_SUBNET = f"subnet-{'0' * 17}"
 """Placeholders that CDK gets instead of these parameters."""
 _MAX_BYTES = 1024**2
 _CDK_FLAG_PREFIX = "@aws-cdk"
@@ -53,7 +53,9 @@ def read_file(path: Path, cluster: str) -> SettingsFile:
             context[f"{KEY_PREFIX}cluster_name"] = cluster
         settings = _select_cluster(clusters_from_context(context), cluster)
     except SettingsError as error:
-        lines = str(error).replace(SOME_VPC, PARAMETER).splitlines()  # show what the user wrote, not our placeholder
+        lines = (
+            str(error).replace(PLACEHOLDER_VPC, PARAMETER).splitlines()
+        )  # show what the user wrote, not our placeholder
         raise SettingsError("\n".join(f"{path}: {line}" for line in lines)) from error
 
     flags = {key: value for key, value in context.items() if key.startswith(_CDK_FLAG_PREFIX)}
@@ -126,7 +128,7 @@ def _build_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
         if key in values and values[key] != value:
             raise SettingsError(f"{key}: got {values[key]!r} and {value!r}, expected this key once")
         is_parameter = key.removeprefix(KEY_PREFIX) == "vpc_id" and str(value).strip().lower() == PARAMETER
-        values[key] = SOME_VPC if is_parameter else value
+        values[key] = PLACEHOLDER_VPC if is_parameter else value
     return values
 
 
@@ -156,7 +158,7 @@ def _select_cluster(clusters: tuple[Settings, ...], cluster: str) -> Settings:
         raise SettingsError(problem("cluster_name", ", ".join(by_name), f"{cluster}, the name on the command line"))
 
     settings = by_name[cluster]
-    vpc_is_parameter = settings.vpc_id == SOME_VPC
+    vpc_is_parameter = settings.vpc_id == PLACEHOLDER_VPC
     for key in ("subnet_ids", "create_vpc_endpoints", "attach"):
         if vpc_is_parameter and getattr(settings, key):
             expected = (

@@ -11,7 +11,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from etcd_aws_cluster.api.alarms import cluster_marker
 from etcd_aws_cluster.api.names import stack_name
 
-from .deployment import QUICK, group_tags
+from .deployment import SHORT_TIMEOUTS, group_tags
 
 _STACK_NAME_TAG = "aws:cloudformation:stack-name"
 _UNCONFIRMED = "PendingConfirmation"
@@ -35,7 +35,7 @@ def describe_missing_recipients(session: Session, cluster: str) -> str | None:
 
 def _find_alarms(session: Session, cluster: str) -> Sequence[Mapping[str, Any]]:
     """Return the cluster's alarms. CloudFormation names them after their stack, which may be the user's own."""
-    paginator = session.client("cloudwatch", config=QUICK).get_paginator("describe_alarms")
+    paginator = session.client("cloudwatch", config=SHORT_TIMEOUTS).get_paginator("describe_alarms")
 
     def alarms_in(stack: str) -> Sequence[Mapping[str, Any]]:
         pages = paginator.paginate(AlarmNamePrefix=f"{stack}-")
@@ -67,7 +67,7 @@ def _describe(session: Session, alarms: Sequence[Mapping[str, Any]]) -> str | No
 
 def _describe_topics(session: Session, topics: Sequence[str]) -> str | None:
     """Return why these SNS topics notify nobody, or None if one of them has a confirmed subscription."""
-    sns = session.client("sns", config=QUICK)
+    sns = session.client("sns", config=SHORT_TIMEOUTS)
     paginator = sns.get_paginator("list_subscriptions_by_topic")
     existing_topics = []
     subscription_arns: list[str] = []

@@ -32,7 +32,7 @@ def _names_with_records(session: Session) -> list[str]:
     return sorted(path.removeprefix(prefix).removesuffix(suffix) for path in paths if path.endswith(suffix))
 
 
-def why_not_found(session: Session, cluster: str) -> str | None:
+def not_found_message(session: Session, cluster: str) -> str | None:
     """Return an error message with a suggestion if a cluster does not exist. None if it exists, or if AWS fails."""
     try:
         groups = find_clusters(session)

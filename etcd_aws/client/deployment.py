@@ -15,7 +15,7 @@ from etcd_aws_cluster.api.names import stack_name
 
 from ..times import to_minute
 
-QUICK = Config(connect_timeout=2, read_timeout=5, retries={"total_max_attempts": 2})
+SHORT_TIMEOUTS = Config(connect_timeout=2, read_timeout=5, retries={"total_max_attempts": 2})
 _MAX_EVENTS = 2000
 STACK_TAG = "aws:cloudformation:stack-id"
 _STARTS = {"CREATE_IN_PROGRESS", "UPDATE_IN_PROGRESS"}
@@ -33,7 +33,7 @@ _MEMORY_LIMIT = re.compile(r"MemorySize.* less than or equal to (\d+)")
 def describe_creation(session: Session, cluster: str) -> str | None:
     """Return that the cluster's stack is being created. None if it is not, or if that cannot be read."""
     try:
-        stack = _find_stack(session, session.client("cloudformation", config=QUICK), cluster)
+        stack = _find_stack(session, session.client("cloudformation", config=SHORT_TIMEOUTS), cluster)
     except (BotoCoreError, ClientError):
         return None
     if stack is None or stack["StackStatus"] not in _CREATION_STEPS:
@@ -47,7 +47,7 @@ def describe_rollback(session: Session, cluster: str) -> str | None:
     This is only extra information, so errors such as a missing permission are ignored.
     """
     try:
-        cloudformation = session.client("cloudformation", config=QUICK)
+        cloudformation = session.client("cloudformation", config=SHORT_TIMEOUTS)
         stack = _find_stack(session, cloudformation, cluster)
     except (BotoCoreError, ClientError):
         return None
@@ -89,7 +89,9 @@ def _find_stack(session: Session, cloudformation: Any, cluster: str) -> Mapping[
 
 def group_tags(session: Session, cluster: str) -> Mapping[str, str]:
     """Return the tags of the cluster's Auto Scaling group. They are empty if there is no such group."""
-    groups = session.client("autoscaling", config=QUICK).describe_auto_scaling_groups(AutoScalingGroupNames=[cluster])
+    groups = session.client("autoscaling", config=SHORT_TIMEOUTS).describe_auto_scaling_groups(
+        AutoScalingGroupNames=[cluster]
+    )
     return {tag["Key"]: tag["Value"] for group in groups["AutoScalingGroups"] for tag in group.get("Tags", ())}
 
 

@@ -73,7 +73,7 @@ class Function:
 
     def query(self, **event: object) -> Any:  # noqa: ANN401 - JSON
         """Invoke the function with an event that is safe to repeat, and retry briefly if AWS or the network fails."""
-        return retry(lambda: self.invoke(**event), self._clock, timeout_s=_QUERY_TIMEOUT_S, may_retry=_is_fault_of_aws)
+        return retry(lambda: self.invoke(**event), self._clock, timeout_s=_QUERY_TIMEOUT_S, may_retry=_is_aws_failure)
 
     def invoke(self, **event: object) -> Any:  # noqa: ANN401 - JSON
         """Invoke the function, and return its decoded response.
@@ -133,7 +133,7 @@ class Function:
                 return response
 
 
-def _is_fault_of_aws(error: Exception) -> bool:
+def _is_aws_failure(error: Exception) -> bool:
     """Whether an invocation has failed because of AWS or the network. The function's own errors would only recur."""
     if isinstance(error, FunctionFailedError):
         return error.error_type in {None, "AwsError"}

@@ -165,7 +165,7 @@ class Transfers:
             with progress_bar("Storing", staged.bytes) as advance:
                 self._s3.copy(source, bucket, IMPORTED, ExtraArgs=extra, Callback=advance)
             source_identity = head["Metadata"][UPLOAD]
-            return self._just_stored(bucket, IMPORTED, source_identity)
+            return self._find_stored_version(bucket, IMPORTED, source_identity)
 
     def _stage(self, bucket: str, source: _Source) -> Snapshot:
         """Copy an import's source to a temporary key in the cluster's bucket, where it can be verified."""
@@ -176,7 +176,7 @@ class Transfers:
             metadata["revision"] = f"{source.point.revision}"
         with progress_bar("Copying", source.size) as advance:
             source.send(bucket, _TEMPORARY_KEY, metadata=metadata, Callback=advance)
-        return self._just_stored(bucket, _TEMPORARY_KEY, source.identity)
+        return self._find_stored_version(bucket, _TEMPORARY_KEY, source.identity)
 
     def _earlier_copy(self, bucket: str, identity: str) -> Snapshot | None:
         """Return the copy that an earlier import has made of the same source, if any."""
@@ -190,7 +190,7 @@ class Transfers:
                     raise
         return None
 
-    def _just_stored(self, bucket: str, key: str, identity: str) -> Snapshot:
+    def _find_stored_version(self, bucket: str, key: str, identity: str) -> Snapshot:
         """Look up the object version that this command has just written, because boto3's transfers do not return it.
 
         ``identity`` is the hash in the object's metadata that identifies the import's source.

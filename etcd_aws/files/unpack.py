@@ -67,7 +67,7 @@ def checksum_of(file: IO[bytes]) -> str | None:
     file.seek(0)
     while chunk := file.read(_CHUNK_BYTES):
         checksum.update(chunk)
-    return checksum.last_bytes.hex() if checksum.is_right else None
+    return checksum.last_bytes.hex() if checksum.is_valid else None
 
 
 @contextmanager
@@ -128,7 +128,7 @@ class _TrailingChecksum:
         self.last_bytes = pending[-DIGEST_BYTES:]
 
     @property
-    def is_right(self) -> bool:
+    def is_valid(self) -> bool:
         return self.last_bytes == self._digest.digest()
 
 
@@ -233,7 +233,7 @@ def _write_snapshot(name: str, content: IO[bytes], output: IO[bytes]) -> LocalSn
 
     _require_all_pages(name, meta, bytes_read)
     has_checksum = bytes_read % meta.page_bytes != 0  # without a checksum, the file consists of whole pages
-    if has_checksum and not old_checksum.is_right:
+    if has_checksum and not old_checksum.is_valid:
         raise _wrong_checksum(name)
 
     output.write(new_checksum.digest())

@@ -12,7 +12,7 @@ from etcd_aws import cost
 from etcd_aws.commands.template.content import count_resources
 from etcd_aws.commands.template.lookups import Lookups
 from etcd_aws.commands.template.synth import FLAGS, synthesize
-from etcd_aws.settings_file import SOME_SUBNET, SOME_VPC, SettingsFile
+from etcd_aws.settings_file import PLACEHOLDER_SUBNET, PLACEHOLDER_VPC, SettingsFile
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cdk.support.resource_counts import count_stack_resources
 from lab.paths import ROOT
@@ -29,14 +29,16 @@ def test_the_plain_template_uses_the_same_feature_flags_and_cdk_version_as_a_clo
 
 
 def test_a_template_with_the_vpc_as_a_parameter_is_valid_and_does_not_depend_on_cdk(tmp_path: Path) -> None:
-    settings = Settings(vpc_id=SOME_VPC, ami_id="ami-0123456789abcdef0")
+    settings = Settings(vpc_id=PLACEHOLDER_VPC, ami_id="ami-0123456789abcdef0")
     template = synthesize(
         SettingsFile(settings, UNBUNDLED), PLACE, Lookups(ScriptedSession(), settings, []), tmp_path
     ).template
     lint(template, tmp_path)
     assert only(template, "AWS::AutoScaling::AutoScalingGroup")["VPCZoneIdentifier"] == {"Ref": "SubnetIds"}
     text = json.dumps(template)
-    assert [each for each in (SOME_VPC, SOME_SUBNET, "cdk-bootstrap", "eu-west-1a", str(ROOT)) if each in text] == []
+    assert [
+        each for each in (PLACEHOLDER_VPC, PLACEHOLDER_SUBNET, "cdk-bootstrap", "eu-west-1a", str(ROOT)) if each in text
+    ] == []
     assert text.count('"S3Bucket": ') == text.count('"S3Bucket": "files"') > 0
     # A role with a name would need CAPABILITY_NAMED_IAM.
     assert '"RoleName": "' not in text

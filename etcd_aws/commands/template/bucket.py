@@ -86,7 +86,7 @@ class Bucket:
                 raise
             rules = []
 
-        if rule := next(filter(takes_files_away, rules), None):
+        if rule := next(filter(may_delete_or_archive_files, rules), None):
             raise self._refusal(
                 f"a bucket that keeps the files in {PREFIX}, because each new instance downloads the agent from "
                 f"there. Change the lifecycle rule {rule.get('ID', '')!r}, which deletes or archives these files"
@@ -126,7 +126,7 @@ class Bucket:
         return CommandError(f"--bucket: got {self._place.bucket!r}, expected {expected}")
 
 
-def takes_files_away(rule: Mapping[str, Any]) -> bool:
+def may_delete_or_archive_files(rule: Mapping[str, Any]) -> bool:
     """Whether a lifecycle rule may delete or archive our files, which have no tags."""
     # The conditions are in the rule itself (the old format), in its filter, or in the filter's "And".
     conditions = rule.get("Filter", rule)

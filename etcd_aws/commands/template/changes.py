@@ -12,7 +12,7 @@ from etcd_aws_cluster.core.facts.releases import Minor, minor_change_obstacle, m
 
 from .content import GROUP, GUARD, LAUNCH_TEMPLATE, Template, of_type, own_metadata
 
-_WHAT_IS_LOST = {
+_LOSS_BY_RESOURCE_TYPE = {
     GROUP: "the members and their data",
     "AWS::S3::Bucket": "the backups",
     "AWS::SecretsManager::Secret": "a key of the CA, or a user's credentials",
@@ -114,13 +114,13 @@ def _resource_table(resources: _ResourceNames) -> Iterator[str]:
 def _loss_warnings(resources: _ResourceNames) -> Iterator[str]:
     """Warn if the update removes, replaces or may replace a resource that cannot simply be created again."""
     for (action, resource_type), names in resources.items():
-        if resource_type not in _WHAT_IS_LOST or action in {"add", "change"}:
+        if resource_type not in _LOSS_BY_RESOURCE_TYPE or action in {"add", "change"}:
             continue
         # ArchivesBucket holds only a copy of etcd's release, which can be downloaded again.
         at_risk = [name for name in names if name != "ArchivesBucket"]
         if at_risk:
             verb = action if action == "may replace" else f"will {action}"
-            yield f"CAREFUL: this update {verb} {', '.join(at_risk)}. At risk: {_WHAT_IS_LOST[resource_type]}."
+            yield f"CAREFUL: this update {verb} {', '.join(at_risk)}. At risk: {_LOSS_BY_RESOURCE_TYPE[resource_type]}."
 
 
 def _setting_changes(old: Template, new: Template) -> Iterator[str]:

@@ -7,7 +7,7 @@ from pathlib import Path
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cluster.api.names import stack_name
 
-from ...settings_file import SOME_VPC
+from ...settings_file import PLACEHOLDER_VPC
 from .bucket import Place
 from .content import Template
 from .deployed import Deployed
@@ -84,7 +84,7 @@ class Instructions:
         """Return the parameters to pass. For a new stack, their values are placeholders that the user replaces."""
         if self._is_update:
             return self._deployed.new_parameters(template)
-        vpc_is_parameter = self._settings.vpc_id == SOME_VPC
+        vpc_is_parameter = self._settings.vpc_id == PLACEHOLDER_VPC
         if vpc_is_parameter:
             return {"VpcId": "VPC", "SubnetIds": "SUBNETS"}
         return {}

@@ -8,7 +8,7 @@ import boto3.session
 from etcd_aws_cdk.settings.model import Settings, SettingsError, problem
 from etcd_aws_cdk.support.subnets import read_subnets
 
-from ...settings_file import SOME_SUBNET, SOME_VPC
+from ...settings_file import PLACEHOLDER_SUBNET, PLACEHOLDER_VPC
 from .content import Template, existing_subnets, of_type, own_metadata
 
 
@@ -87,11 +87,11 @@ class Lookups:
         vpc_id = self._settings.vpc_id
         region = query["region"]
 
-        vpc_is_parameter = vpc_id == SOME_VPC
+        vpc_is_parameter = vpc_id == PLACEHOLDER_VPC
         if vpc_is_parameter:
             subnet_type = "Private" if self._settings.egress == "nat" else "Isolated"
             owner = query["account"]
-            groups = [_subnet_group(SOME_SUBNET, subnet_type, zone=f"{region}a", table_id="unknown")]
+            groups = [_subnet_group(PLACEHOLDER_SUBNET, subnet_type, zone=f"{region}a", table_id="unknown")]
         else:
             vpcs = self._ec2.describe_vpcs(Filters=[{"Name": "vpc-id", "Values": [vpc_id]}])["Vpcs"]
             if not vpcs:

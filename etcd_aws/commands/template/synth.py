@@ -13,7 +13,7 @@ from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cdk.stack import EtcdClusterStack
 from etcd_aws_cluster.api.names import stack_name
 
-from ...settings_file import PARAMETER, SOME_SUBNET, SOME_VPC, SettingsFile
+from ...settings_file import PARAMETER, PLACEHOLDER_SUBNET, PLACEHOLDER_VPC, SettingsFile
 from .bucket import PREFIX, Place
 from .content import NOTES, Template
 from .lookups import Lookups
@@ -72,7 +72,7 @@ def synthesize(settings_file: SettingsFile, place: Place, lookups: Lookups, fold
     # which is how Terraform notices that the update has failed.
     template["Parameters"] = {**template.get("Parameters", {}), "Revision": _REVISION}
     template["Outputs"]["Revision"] = {"Value": {"Ref": "Revision"}, "Description": _REVISION["Description"]}
-    vpc_is_parameter = settings_file.settings.vpc_id == SOME_VPC
+    vpc_is_parameter = settings_file.settings.vpc_id == PLACEHOLDER_VPC
     if vpc_is_parameter:
         template["Parameters"] |= _NETWORK_PARAMETERS
 
@@ -100,7 +100,7 @@ def _settings_for_metadata(settings: Settings) -> dict[str, Any]:
     # A template may not contain null.
     values = {name: "" if value is None else value for name, value in settings.model_dump().items()}
     values["clients"] = [client.user or client.role for client in settings.clients]
-    if settings.vpc_id == SOME_VPC:  # record what the user wrote, not the placeholder that stands for it
+    if settings.vpc_id == PLACEHOLDER_VPC:  # record what the user wrote, not the placeholder that stands for it
         values["vpc_id"] = PARAMETER
     return values
 
@@ -112,7 +112,7 @@ def _run_app(
     # synthesize() adds these parameters to the template afterwards. The app needs their names already, because the
     # stack update in a maintenance window has to list each parameter to keep its value.
     added_parameters = ["Revision"]
-    vpc_is_parameter = settings_file.settings.vpc_id == SOME_VPC
+    vpc_is_parameter = settings_file.settings.vpc_id == PLACEHOLDER_VPC
     if vpc_is_parameter:
         added_parameters.extend(_NETWORK_PARAMETERS)
 
@@ -142,9 +142,9 @@ def _with_references(value: Any) -> Any:  # noqa: ANN401 - any JSON
 
     CDK cannot use these parameters itself, because it has to know how many subnets there are.
     """
-    if value == SOME_VPC:
+    if value == PLACEHOLDER_VPC:
         return {"Ref": "VpcId"}
-    if value == [SOME_SUBNET]:
+    if value == [PLACEHOLDER_SUBNET]:
         return {"Ref": "SubnetIds"}
     if isinstance(value, dict):
         return {key: _with_references(item) for key, item in value.items()}

@@ -159,7 +159,7 @@ class Clients(Construct):
             self._allow_credentials(identity.arn, role, permission_id, secret_user)
             self._check_signer_policy(permission_id, identity, source)
 
-        self._warn_of_surprises(client, key, role_id, source)
+        self._warn_of_pitfalls(client, key, role_id, source)
         self._add_notices(client, source)
         self._configure_functions()
         return secret
@@ -179,7 +179,7 @@ class Clients(Construct):
         account = client.role.split(":")[4] if is_arn else ""  # arn:partition:service:region:account:resource
         return _RoleIdentity(name, name_with_path, arn, account)
 
-    def _warn_of_surprises(self, client: Client, key: str, role_id: str, source: str) -> None:
+    def _warn_of_pitfalls(self, client: Client, key: str, role_id: str, source: str) -> None:
         """Warn if a client's declaration is valid, but may not do what its author expects.
 
         Args:

@@ -12,7 +12,7 @@ _BOOLEAN = "1|t|T|true|TRUE|True|0|f|F|false|FALSE|False"
 _NUMBER = r"0[xX][0-9a-fA-F_]+|0[bB][01_]+|0[oO]?[0-7_]*|[1-9][0-9_]{0,18}"
 _DURATION = r"[+-]?(0|(([0-9]+\.?[0-9]*|\.[0-9]+)(ns|us|ms|s|m|h))+)"
 _URL = r"(https?|unixs?)://[^,/]*:[0-9]+|unixs?:[^,]+"
-_SWITCHES = (
+_BOOLEAN_FLAGS = (
     "debug|enable-.*|.*-enabled|initial-corrupt-check|initial-election-tick-advance|memory-mlock|pre-vote"
     "|peer-skip-client-san-verification|socket-reuse-.*|stop-grpc-service-on-defrag|strict-reconfig-check"
     "|txn-mode-write-with-shared-buffer|unsafe-no-fsync|next-cluster-version-compatible"
@@ -21,7 +21,7 @@ _SWITCHES = (
 # Each entry has a pattern for flag names without "experimental-", a pattern for their values, and a description of
 # these values. The first entry that matches a flag applies.
 _TYPES = (
-    (_SWITCHES, _BOOLEAN, "true or false"),
+    (_BOOLEAN_FLAGS, _BOOLEAN, "true or false"),
     ("election-timeout|heartbeat-interval", _NUMBER, "milliseconds without a unit, such as 1000"),
     (".*-(interval|time|timeout|duration)", _DURATION, "a duration with a unit, such as 500ms, 10s or 5m"),
     (".*-batch-limit|.*-sampling-rate|max-learners", f"[+-]?({_NUMBER})", "a whole number"),

@@ -9,7 +9,7 @@ from aws_cdk import assertions
 from etcd_aws.commands.template.bucket import Place
 from etcd_aws.commands.template.lookups import Lookups
 from etcd_aws.commands.template.synth import synthesize as plain_template
-from etcd_aws.settings_file import SOME_VPC, SettingsFile
+from etcd_aws.settings_file import PLACEHOLDER_VPC, SettingsFile
 from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
@@ -68,7 +68,7 @@ def test_without_the_setting_there_is_no_window_but_a_snapshot_before_a_new_imag
 
 
 def test_the_window_of_a_plain_template_keeps_all_its_parameters(tmp_path):
-    settings = Settings(vpc_id=SOME_VPC, maintenance_window="Sun 3:00")
+    settings = Settings(vpc_id=PLACEHOLDER_VPC, maintenance_window="Sun 3:00")
     place, lookups = Place(ACCOUNT, REGION, "files"), Lookups(ScriptedSession(), settings, [])
     template = plain_template(SettingsFile(settings, UNBUNDLED), place, lookups, tmp_path).template
     request = json.loads(text(only(template, "AWS::Scheduler::Schedule")["Target"]["Input"]))

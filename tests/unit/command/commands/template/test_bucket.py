@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from etcd_aws.commands.template.bucket import Bucket, takes_files_away
+from etcd_aws.commands.template.bucket import Bucket, may_delete_or_archive_files
 from etcd_aws.errors import CommandError
 from tests.fakes.fake_session import PLACE, ScriptedSession
 
@@ -26,7 +26,7 @@ from tests.fakes.fake_session import PLACE, ScriptedSession
 def test_only_lifecycle_rules_that_affect_the_agents_files_are_refused(
     rule: dict[str, Any], *, is_refused: bool
 ) -> None:
-    assert takes_files_away({"Status": "Enabled", "Expiration": {"Days": 30}} | rule) is is_refused
+    assert may_delete_or_archive_files({"Status": "Enabled", "Expiration": {"Days": 30}} | rule) is is_refused
 
 
 def test_a_bucket_that_cannot_serve_the_cluster_is_refused(aws: ScriptedSession) -> None:
