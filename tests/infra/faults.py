@@ -127,6 +127,10 @@ def lose_host(incident, member):
     incident.world.group.lose(member)
 
 
+def stop_instance(incident, member):
+    incident.world.group.instances.set_state(member, "stopped")
+
+
 def stop_etcd(incident, member):
     incident.world.stop_for_good(member)
 
@@ -243,6 +247,10 @@ def run_out_of_capacity(incident, _member):
     group.desired -= 1
 
 
+def suspend_launches(incident, _member):
+    incident.world.group.suspend_launches()
+
+
 def break_image(incident, _member):
     """Let no new host boot."""
     world = incident.world
@@ -289,9 +297,11 @@ OF_AWS: Mapping[str, IncidentFault] = {
     "unwritable_record": IncidentFault(fail_parameter_writes, None, Trait.OF_AWS | Trait.STOPS_CONTROLLER),
     "no_capacity": IncidentFault(run_out_of_capacity, None, Trait.OF_AWS | Trait.STOPS_LAUNCHES),
     "broken_image": IncidentFault(break_image, None, Trait.OF_AWS | Trait.STOPS_LAUNCHES),
+    "launch_suspended": IncidentFault(suspend_launches, None, Trait.OF_AWS | Trait.STOPS_LAUNCHES),
     "cold_starts": IncidentFault(start_cold, None, Trait.OF_AWS),
 }
 VARIANTS: Mapping[str, IncidentFault] = {
+    "stopped_instance": IncidentFault(stop_instance, "follower", Trait.CURABLE | Trait.KNOWN_TO_GROUP),
     "sluggish_leader": IncidentFault(slow_disk(0.2), "leader", _LOAD),
     "sluggish_follower": IncidentFault(slow_disk(0.2), "follower", _LOAD),
     "slow_replacements": IncidentFault(slow_disk_and_replacement, "follower", Trait.RATIONED | Trait.SLOWS),
@@ -327,6 +337,8 @@ def situations() -> Iterator[Situation]:
     yield from (Situation([name], size=5) for name in OF_MEMBERS)
     yield from map(Situation, itertools.combinations([*OF_MEMBERS, *OF_AWS], 2))
     yield from map(Situation, itertools.product(OF_CLUSTER, OF_AWS))
+    for name in ("follower_half_down", "barely_working_follower", "all_hidden"):
+        yield Situation([name, "launch_suspended"])
     # A new process that cannot read AWS knows least.
     for name in ("auto_scaling_errors", "parameter_errors"):
         yield Situation(["lost_quorum", name, "cold_starts"])

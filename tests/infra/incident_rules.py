@@ -147,6 +147,14 @@ def working_voters_stay(timeline: IncidentTimeline) -> Iterator[str]:
             yield "a working voter was removed, although another one was missing already"
 
 
+def no_vote_is_given_up_without_a_replacement(timeline: IncidentTimeline) -> Iterator[str]:
+    """A voter that fails its clients still counts for the quorum, and the group shows that no other can come."""
+    situation = timeline.situation
+    still_votes = situation.has_only(Trait.OF_AWS | Trait.SLOWS | Trait.RESTARTS | Trait.LEAKS)
+    if "launch_suspended" in situation.names and still_votes and timeline.members - timeline.minutes[-1].voters:
+        yield "a voter was given up while Launch is suspended"
+
+
 def replacements_are_rationed(timeline: IncidentTimeline) -> Iterator[str]:
     all_voters = timeline.members.union(*(minute.voters for minute in timeline.minutes))
     if timeline.situation.has_only(Trait.SLOWS) and len(all_voters - timeline.minutes[-1].voters) > 1:
@@ -250,14 +258,20 @@ def a_healthy_cluster_can_be_updated(timeline: IncidentTimeline) -> Iterator[str
 
 
 def a_restore_spares_a_working_cluster(timeline: IncidentTimeline) -> Iterator[str]:
-    """While launches fail, ending a cluster that accepts writes needs --force. Ending one that is down does not."""
-    if "no_capacity" not in timeline.situation.names:
+    """While no instance can launch, a cluster that accepts writes is not simply ended. One that is down is."""
+    if "launch_suspended" in timeline.situation.names:
+        if "hidden_majority" in timeline.situation.names:
+            return  # the leader confirms the quorum, so the command leaves the refusal to the controller
+        remedy = "resume-processes"
+    elif "no_capacity" in timeline.situation.names:
+        remedy = "--force"
+    else:
         return
 
     is_down = "lost_quorum" in timeline.situation.names or "stall" in timeline.situation.names
     for elapsed_min, report in timeline.reports.items():
-        if report.can_write and "--force" not in report.restore:
-            yield "restore --yes ends a working cluster, although launches fail"
+        if report.can_write and remedy not in report.restore:
+            yield "restore --yes ends a working cluster, although no instance can launch"
         is_known_down = is_down and elapsed_min >= _OUTAGE_PAGE_MIN
         if is_known_down and report.restore:
             yield "restore --yes refuses a cluster that is down"
@@ -271,6 +285,7 @@ RULES = (
     failing_members_are_replaced,
     failing_clients_are_reported,
     working_voters_stay,
+    no_vote_is_given_up_without_a_replacement,
     replacements_are_rationed,
     nothing_denies_working_writes,
     the_status_admits_failures,

@@ -1,8 +1,9 @@
 """Checks before the question that the Auto Scaling group can replace the cluster's instances.
 
 A cluster that accepts writes is not ended if its successor may be unable to start. If the cluster is down anyway, the
-same facts are only warnings. If its state is unknown, failed launches need ``--force``, but nothing is refused, because
-dead hosts look like unreachable ones. The controller repeats the checks that it can (``core/rules/restore_checks.py``).
+same facts are only warnings. If its state is unknown, failed launches and suspended processes need ``--force``, but
+nothing is refused, because dead hosts look like unreachable ones. The controller repeats the checks that it can
+(``core/rules/restore_checks.py``).
 """
 
 from datetime import datetime, timedelta
@@ -38,6 +39,14 @@ def check_group(
     is_working = accepts_writes and not may_be_stalled
 
     _check_replacement(target, status, may_be_suspended=is_by_controller and not is_working)
+
+    # Without a confirmed quorum, the controller does not refuse a suspension either.
+    is_unconfirmed = status is not None and not point.live_cluster_has_quorum and _may_serve_clients(status)
+    if is_unconfirmed and (suspension := suspension_blocker(target.group())):
+        consent.accept(
+            "end a cluster that may still serve its clients",
+            f"The cluster may still serve its clients, and {suspension}\nResume them first, or add --force",
+        )
 
     if status is None or status.group is None:
         return

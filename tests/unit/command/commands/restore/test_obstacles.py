@@ -71,6 +71,17 @@ def test_failed_launches_need_force_however_few_members_can_be_reached(cluster, 
     assert_refused(cluster, "restore etcd --yes", "although no new instance may start, add --force")
 
 
+def test_suspended_launches_need_force_if_unreachable_members_may_serve_clients(cluster):
+    world = cluster.world
+    snapshot, _ = cluster.back_up()
+    for instance in world.voters():
+        world.etcd.cut(instance, CONTROLLER)
+    report_suspended_launches(world)
+
+    assert_refused(cluster, f"restore etcd {snapshot} --yes", "Resume them first, or add --force")
+    assert cluster.run(f"restore etcd {snapshot} --yes --force")[0] == 0
+
+
 @pytest.mark.parametrize(
     ("report", "needs_force"),
     [
