@@ -156,6 +156,11 @@ def force_termination_command(instance_ids: Iterable[str]) -> str:
     return f"aws ec2 terminate-instances --force --skip-os-shutdown --instance-ids {' '.join(instance_ids)}"
 
 
+def start_instances_command(instance_ids: Iterable[str]) -> str:
+    """Return the command that starts stopped instances."""
+    return f"aws ec2 start-instances --instance-ids {' '.join(instance_ids)}"
+
+
 def termination_blockers(
     group: Mapping[str, Any],
     processes: Collection[str] = LAUNCH_AND_TERMINATE,

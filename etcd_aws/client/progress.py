@@ -12,12 +12,14 @@ from typing import TypeVar
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from etcd_aws_cluster.api.group_remedies import cancel_refresh_command
+from etcd_aws_cluster.api.group_remedies import cancel_refresh_command, suspension_obstacle
+from etcd_aws_cluster.api.names import LAUNCH_AND_TERMINATE
 from etcd_aws_cluster.api.stage import StageName
 
 from ..clock import Clock
 from ..console import say
 from ..errors import CommandError, InconclusiveError, TentativeError
+from .group import start_instances_command
 from .health import unhealthy_members
 from .retries import FAILED_CALL, MAX_READ_LAG_S, retry
 from .status import Status
@@ -155,13 +157,32 @@ def waiting_refresh_hint(status: Status) -> str | None:
     )
 
 
+def stopped_instances_hint(status: Status) -> str | None:
+    """Return how to start the stopped instances that the cluster waits for; None if there are none.
+
+    The controller replaces a stopped instance only while there is a quorum. Otherwise nothing ends the wait.
+    """
+    needed = {instance["id"] for instance in status.instances if instance["lifecycle"] == "Pending:Wait"}
+    if status.has_lost_quorum and not status.is_restoring:  # a restore must not get the old cluster's quorum back
+        needed |= {member["instance"] for member in status.members or ()}
+
+    stopped = [instance["id"] for instance in status.instances if instance.get("state") == "stopped"]
+    instance_ids = [instance_id for instance_id in stopped if instance_id and instance_id in needed]
+    if not instance_ids:
+        return None
+    return (
+        "Instances that the cluster needs are stopped. Exclude them from any instance scheduler, and start them: "
+        f"{start_instances_command(instance_ids)}"
+    )
+
+
 def _poll_interval_s(elapsed_s: float) -> float:
     """Poll often at first, and less often as the wait gets longer."""
     return min(max(elapsed_s / 16, _MIN_POLL_INTERVAL_S), _MAX_POLL_INTERVAL_S)
 
 
 def _reasons(status: Status) -> Iterator[str]:
-    """Yield what delays the cluster: the controller's current step, a failed launch, and unhealthy members."""
+    """Yield what delays the cluster: the controller's current step, obstacles to launches, and unhealthy members."""
     plan = status.plan
     if not status.is_controller_running:
         name = status.cluster
@@ -178,6 +199,10 @@ def _reasons(status: Status) -> Iterator[str]:
     group = status.group
     if group and group["launch_error"]:
         yield f"AWS could not launch an instance: {group['launch_error']}"
+    if group and (suspended := set(group["suspended"]).intersection(LAUNCH_AND_TERMINATE)):
+        yield f"By hand: {suspension_obstacle(status.cluster, suspended)}"
+    if hint := stopped_instances_hint(status):
+        yield hint
     if hint := waiting_refresh_hint(status):
         yield hint
     for members_are, cause in unhealthy_members(status.members or ()):

@@ -9,7 +9,7 @@ from rich.text import Text
 from etcd_aws_cluster.api.payloads import RefreshReport
 
 from ..client.group import termination_blockers
-from ..client.progress import waiting_refresh_hint
+from ..client.progress import stopped_instances_hint, waiting_refresh_hint
 from ..client.status import Status
 from ..times import to_minute
 from .failed_launches import describe_failed_launch
@@ -17,6 +17,9 @@ from .failed_launches import describe_failed_launch
 
 def describe_interventions(status: Status) -> Iterator[Text]:
     """Yield manual changes to the group with the commands that undo them, and the group's current operations."""
+    if hint := stopped_instances_hint(status):
+        yield Text(hint, style="yellow")
+
     group = status.group
     if group is None:
         return

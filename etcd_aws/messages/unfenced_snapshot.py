@@ -13,7 +13,7 @@ from etcd_aws_cluster.api.payloads import MemberRow
 from etcd_aws_cluster.api.restore import AcceptedLoss
 
 from ..client.backups import BackupClient, ReplacedData
-from ..client.group import is_launched_and_staying
+from ..client.group import is_launched_and_staying, start_instances_command
 from ..client.health import SAVE_BY_HAND
 from ..client.status import Status, status_reader
 from ..clock import Clock
@@ -119,6 +119,8 @@ class UnfencedSnapshot:
             self._say(f"{instance} is running, but its data could not be read. It may hold writes that no backup has.")
         for instance in unsaved.others:
             self._say(f"The data of {instance} could not be read. Its disk may hold writes that no backup has.")
+        if stopped := _stopped_voters_of_a_majority(members):
+            self._say(f"The quorum may return if you start the stopped instances: {start_instances_command(stopped)}")
         if unsaved.running or unsaved.others:
             self._say(SAVE_BY_HAND)
         return unsaved
@@ -145,6 +147,18 @@ def _are_all_terminated(group: Mapping[str, Any], members: Mapping[str, MemberRo
     staying = [instance["InstanceId"] for instance in group["Instances"] if is_launched_and_staying(instance)]
     states = _states([*members, *staying], members)
     return possible_loss(states, has_snapshot=False).needs is AcceptedLoss.LATER_WRITES
+
+
+def _stopped_voters_of_a_majority(members: Mapping[str, MemberRow]) -> list[str]:
+    """Return the stopped voters' instances, if a quorum needs them and they would complete one.
+
+    Starting fewer saves nothing, because an etcd that starts without a quorum sends no snapshot.
+    """
+    states = {instance: member["instance_state"] for instance, member in members.items() if member["role"] != "learner"}
+    stopped = sorted(instance for instance, state in states.items() if state == "stopped")
+    running_count = sum(state == "running" for state in states.values())
+    majority = len(states) // 2 + 1
+    return stopped if running_count < majority <= running_count + len(stopped) else []
 
 
 def _classify(instances: list[str], members: Mapping[str, MemberRow]) -> Unsaved:

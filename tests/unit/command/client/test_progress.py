@@ -12,7 +12,10 @@ from botocore.exceptions import (
     ReadTimeoutError,
 )
 
+from etcd_aws.client.progress import stopped_instances_hint
+from etcd_aws.client.status import parse_status
 from tests.fakes.fake_session import aws_error
+from tests.support.operations import request_restore
 from tests.unit.command.command_harness import CommandHarness
 from tests.unit.command.scenarios import SCENARIOS
 
@@ -78,3 +81,35 @@ def test_missing_credentials_and_permissions_end_a_wait_at_once(monkeypatch, cap
     assert exit_code == 2
     assert "The restore continues" in output
     assert remedy in output
+
+
+def stop_members(cluster, count):
+    stopped = sorted(cluster.world.in_service())[:count]
+    for instance_id in stopped:
+        cluster.world.group.instances.set_state(instance_id, "stopped")
+    cluster.world.let_hosts_act()
+    return stopped
+
+
+def test_the_status_prints_the_command_that_starts_a_stopped_majority(cluster):
+    stopped = stop_members(cluster, 2)
+
+    _, output = cluster.run("status etcd")
+
+    assert f"aws ec2 start-instances --instance-ids {' '.join(stopped)}\n" in output
+
+
+def test_a_stopped_member_is_left_to_the_controller_while_there_is_a_quorum(cluster):
+    stop_members(cluster, 1)
+    assert stopped_instances_hint(parse_status(cluster.status())) is None
+
+
+def test_nobody_is_told_to_start_the_members_that_a_restore_replaces(cluster):
+    stop_members(cluster, 2)
+    without_quorum = cluster.status()
+    request_restore(cluster.world)
+
+    restoring = without_quorum | {"restore": cluster.status()["restore"]}
+
+    assert stopped_instances_hint(parse_status(without_quorum))
+    assert stopped_instances_hint(parse_status(restoring)) is None

@@ -132,3 +132,18 @@ def test_restore_is_a_remedy_for_corruption_and_only_warns_of_its_final_snapshot
     stack.final_snapshot = {"members_differ": True}
     assert stack.restore() == "backup"
     assert any("may be corrupt" in line for line in stack.messages)
+
+
+@each_command
+@pytest.mark.parametrize(("terminated", "is_advised"), [(1, True), (2, False)])
+def test_starting_stopped_members_is_advised_only_if_they_can_form_a_quorum(cluster, command, terminated, is_advised):
+    cluster.back_up()
+    stopped = sorted(cluster.world.in_service())[terminated:]
+    for instance_id in stopped:
+        cluster.world.group.instances.set_state(instance_id, "stopped")
+    cluster.lose_instances(terminated)
+
+    exit_code, output = cluster.run(f"{command} etcd --yes")
+
+    assert exit_code == 2
+    assert (f"aws ec2 start-instances --instance-ids {' '.join(stopped)}\n" in output) == is_advised
