@@ -229,8 +229,8 @@ class MonitoredCluster(ExitStack):
 
         metrics = MetricsReader([self.performance.measure, world.compare_hashes, self.performance.measure_memory])
         return [
-            BackgroundTask("metrics", metrics.run, run_blind=metrics.run),
-            BackgroundTask("users", users.run, run_blind=users.measure),
+            BackgroundTask("metrics", metrics.run, run_without_aws=metrics.run),
+            BackgroundTask("users", users.run, run_without_aws=users.measure),
             BackgroundTask("image age", ImageAge(world.telemetry, self._image).run),
             BackgroundTask("etcd age", EtcdAge(world.telemetry, lambda: self.etcd_released_at).run),
         ]

@@ -275,7 +275,7 @@ def test_a_member_that_responds_between_its_crashes_pages_if_it_cannot_be_replac
     assert pages(cluster) == {"QuorumAtRisk"}
 
 
-def test_errors_of_aws_open_a_ticket_and_page_only_if_the_controller_stays_blind(cluster):
+def test_errors_of_aws_open_a_ticket_and_page_only_if_aws_stays_unreadable(cluster):
     with aws_errors(cluster):
         cluster.run_minutes(90)
         assert "ReconcileErrors" in cluster.fired

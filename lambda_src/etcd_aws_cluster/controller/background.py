@@ -14,18 +14,21 @@ class BackgroundTask(NamedTuple):
     A task that fails does not block membership changes. The next run tries it again.
 
     Attributes:
-        run_blind: What the task does in a run that cannot read AWS. It may publish metrics, but must change nothing.
+        run_without_aws: What the task does in a run that cannot read AWS. It may publish metrics, but must change
+            nothing.
     """
 
     name: str
     run: Callable[[View], None]
-    run_blind: Callable[[View], None] = lambda _: None
+    run_without_aws: Callable[[View], None] = lambda _: None
 
 
-def run_tasks(tasks: Iterable[BackgroundTask], view: View, telemetry: Telemetry, *, is_blind: bool = False) -> None:
+def run_tasks(
+    tasks: Iterable[BackgroundTask], view: View, telemetry: Telemetry, *, is_aws_unreadable: bool = False
+) -> None:
     """Run each task, and report the tasks that fail."""
     for task in tasks:
-        run = task.run_blind if is_blind else task.run
+        run = task.run_without_aws if is_aws_unreadable else task.run
         try:
             run(view)
         except Exception as error:  # noqa: BLE001 - not even a bug in a task may block membership changes

@@ -41,7 +41,7 @@ from .run_metrics import RunMetrics
 
 _MAX_PARALLEL_READS = 32
 _HEARTBEAT_INTERVAL_S = 60
-_BLIND_OBSERVATION_TIME = timedelta(seconds=20)
+_OBSERVATION_TIME_WITHOUT_AWS = timedelta(seconds=20)
 """The time for reading etcd after AWS has failed. Members and the call for credentials may hang too."""
 _SETUP_PAUSE = timedelta(milliseconds=500)
 
@@ -141,7 +141,9 @@ class Reconciler:
                 raise
             except AwsError as error:
                 consecutive_failures += 1
-                has_time = self._has_time_to_retry(step_began_at, time_left, is_blind=metrics.is_blind)
+                has_time = self._has_time_to_retry(
+                    step_began_at, time_left, is_aws_unreadable=metrics.is_aws_unreadable
+                )
                 if consecutive_failures == MAX_ATTEMPTS or not has_time:
                     raise
                 self.telemetry.warning("AWS call failed, trying again", error, Metric.RECONCILE_ERRORS)
@@ -180,17 +182,21 @@ class Reconciler:
         run_tasks(self.background_tasks, view, self.telemetry)
         return _SETUP_PAUSE if self.is_setup_unfinished(view) else None
 
-    def _has_time_to_retry(self, attempt_began_at: float, time_left: Callable[[], float], *, is_blind: bool) -> bool:
+    def _has_time_to_retry(
+        self, attempt_began_at: float, time_left: Callable[[], float], *, is_aws_unreadable: bool
+    ) -> bool:
         """Whether a retry would finish before the shutdown margin if it took as long as the failed attempt."""
         attempt_s = self.clock.monotonic() - attempt_began_at
         reserved = self.poll_intervals.shutdown_margin + self.poll_intervals.aws_cache_time
-        if is_blind:
-            reserved += _BLIND_OBSERVATION_TIME
+        if is_aws_unreadable:
+            reserved += _OBSERVATION_TIME_WITHOUT_AWS
         return time_left() > reserved.total_seconds() + attempt_s
 
-    def _run_tasks_if_time_allows(self, view: View, time_left: Callable[[], float], *, is_blind: bool = False) -> None:
+    def _run_tasks_if_time_allows(
+        self, view: View, time_left: Callable[[], float], *, is_aws_unreadable: bool = False
+    ) -> None:
         if time_left() > self.poll_intervals.shutdown_margin.total_seconds():
-            run_tasks(self.background_tasks, view, self.telemetry, is_blind=is_blind)
+            run_tasks(self.background_tasks, view, self.telemetry, is_aws_unreadable=is_aws_unreadable)
 
     def _create_observer(self, pool: Executor) -> Observer:
         return Observer(
@@ -226,7 +232,7 @@ class Reconciler:
             process_memory=self.process_memory,
             quota_bytes=self.quota_bytes,
             certificates=self.certificates,
-            run_blind_tasks=partial(self._run_tasks_if_time_allows, time_left=time_left, is_blind=True),
+            run_tasks_without_aws=partial(self._run_tasks_if_time_allows, time_left=time_left, is_aws_unreadable=True),
         )
 
 

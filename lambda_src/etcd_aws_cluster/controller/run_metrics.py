@@ -17,7 +17,7 @@ from ..core.rules.actions import Decision, Reason
 from ..runtime.observe import Observer
 from ..runtime.process_memory import ProcessMemory
 from ..runtime.telemetry import Telemetry
-from .blindness import can_judge_cluster, is_tolerated
+from .aws_outage import can_measure_cluster, is_outage_tolerated
 from .slow_failures import is_start_stuck, track_start_time, with_unrecorded_restarts
 from .worst_health import WorstHealth
 
@@ -37,7 +37,7 @@ class RunMetrics:
     Attributes:
         quota_bytes: The quota of etcd's database, for members that do not report theirs.
         certificates: Returns when the controller's own certificates expire.
-        run_blind_tasks: Lets the background tasks publish their metrics in a run that cannot read AWS.
+        run_tasks_without_aws: Lets the background tasks publish their metrics in a run that cannot read AWS.
     """
 
     observer: Observer
@@ -49,12 +49,12 @@ class RunMetrics:
     process_memory: ProcessMemory
     quota_bytes: int
     certificates: Callable[[], CertificateEnds]
-    run_blind_tasks: Callable[[View], None]
+    run_tasks_without_aws: Callable[[View], None]
     _worst: WorstHealth = field(default_factory=WorstHealth, init=False)
     _last_plan: tuple[View, Decision] | None = field(default=None, init=False)
 
     @property
-    def is_blind(self) -> bool:
+    def is_aws_unreadable(self) -> bool:
         """Whether the run has not been able to observe the cluster and make a plan."""
         return self._last_plan is None
 
@@ -107,13 +107,13 @@ class RunMetrics:
         if view is None:
             return
 
-        if can_judge_cluster(view):
+        if can_measure_cluster(view):
             view = with_unrecorded_restarts(view, self.process_memory)
             values = measure_etcd(view, diagnose(view), quota_bytes=self.quota_bytes, certificates=self.certificates())
             self._record(values, current=values)
-            self.run_blind_tasks(view)
+            self.run_tasks_without_aws(view)
 
-        if is_tolerated(view, self.process_memory, self.store, self.group):
+        if is_outage_tolerated(view, self.process_memory, self.store, self.group):
             self.telemetry.gauge(Metric.TOLERATED_BLIND_RUNS, 1)
 
     def _record(self, values: Mapping[Metric, float], *, current: Mapping[Metric, float]) -> None:

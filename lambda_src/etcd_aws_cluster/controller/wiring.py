@@ -82,7 +82,7 @@ def build(settings: FunctionSettings, session: boto3.session.Session) -> Control
     cluster_tasks, setup = _cluster_tasks(settings, session, cluster, telemetry)
     tasks = [
         BackgroundTask("event filter", events.remember_instances),
-        BackgroundTask("metrics", metrics_reader.run, run_blind=metrics_reader.run),
+        BackgroundTask("metrics", metrics_reader.run, run_without_aws=metrics_reader.run),
         *cluster_tasks,
     ]
     if settings.newest_image:
@@ -149,7 +149,7 @@ def _cluster_tasks(
 
     users = _user_sync(settings, session, cluster, telemetry)
     if settings.manages_users:
-        tasks.append(BackgroundTask("users", users.run, run_blind=users.measure))
+        tasks.append(BackgroundTask("users", users.run, run_without_aws=users.measure))
         checks.append(users.missing)
 
     # If authentication is required, the first DNS records and the first snapshot wait until it is enabled (may_begin).

@@ -84,7 +84,7 @@ def test_a_run_ends_in_time_if_both_aws_and_the_members_hang(functions, monkeypa
     assert world.clock.monotonic() - began_at < RUN_S, "Lambda would have discarded the metrics"
 
 
-def test_a_blind_run_publishes_the_metrics_that_need_only_etcd(functions, monkeypatch):
+def test_a_run_without_aws_publishes_the_metrics_that_need_only_etcd(functions, monkeypatch):
     world = functions.world
     usual_metrics = set(world.telemetry.gauges)
     break_service(world, monkeypatch, "Auto Scaling")
@@ -114,7 +114,7 @@ def test_missing_credentials_are_no_lost_quorum_and_withhold_no_page(functions, 
     assert not world.telemetry.gauges
 
 
-def test_a_new_process_continues_the_count_of_blind_minutes(functions, monkeypatch):
+def test_a_new_process_continues_the_count_of_minutes_without_aws(functions, monkeypatch):
     break_service(functions.world, monkeypatch, "Auto Scaling")
     for is_tolerated in (True, False):
         functions.world.clock.advance(timedelta(hours=1))

@@ -1,6 +1,7 @@
-"""What a run that cannot read AWS still finds out, and whether that spares a page.
+"""Decides whether a run that cannot read AWS has to page the operator.
 
-docs/contributing/decisions/0035-pages.md explains the trade-off.
+The metric ToleratedBlindRuns counts the runs that do not. docs/contributing/decisions/0035-pages.md explains the
+trade-off.
 """
 
 from contextlib import suppress
@@ -17,24 +18,24 @@ from ..core.stored.stage import Forming, Replacing, has_cluster, is_recovering, 
 from ..runtime.process_memory import ProcessMemory
 
 
-def can_judge_cluster(view: View) -> bool:
+def can_measure_cluster(view: View) -> bool:
     """Whether there is a cluster to measure. Without the controller's credentials, a healthy one would look lost."""
     lacks_credentials = any(status.symptom is Symptom.NO_CREDENTIALS for status in view.statuses)
     return has_cluster(view.stored.record) and not lacks_credentials
 
 
-def is_tolerated(view: View, memory: ProcessMemory, store: RecordStore, group: InstanceGroup) -> bool:
+def is_outage_tolerated(view: View, memory: ProcessMemory, store: RecordStore, group: InstanceGroup) -> bool:
     """Whether ControllerNotRunning is held back, because AWS's errors may end before clients notice them.
 
     Args:
         view: What the members have reported in this run.
     """
     with suppress(AwsError):  # what cannot be checked is not assumed
-        return _needs_nobody(view, memory, store, group) and _has_read_aws_recently(view, memory, store)
+        return _is_serving_or_stopped(view, memory, store, group) and _has_read_aws_recently(view, memory, store)
     return False
 
 
-def _needs_nobody(view: View, memory: ProcessMemory, store: RecordStore, group: InstanceGroup) -> bool:
+def _is_serving_or_stopped(view: View, memory: ProcessMemory, store: RecordStore, group: InstanceGroup) -> bool:
     """Whether the cluster serves its clients, or is not meant to."""
     if not has_cluster(view.stored.record):
         return not _is_starting(view, memory, store) and group.is_scaled_to_zero()
