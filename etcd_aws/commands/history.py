@@ -58,7 +58,7 @@ def history(session: Session, options: Namespace) -> None:
 
     for line in describe_selection(options.at or "", selection, now):
         say(line)
-    lines = [*_table(result["changes"]), *_search_extent(options, result), "", *_how_to_restore(options, result)]
+    lines = [*_table(result["changes"]), *_search_extent(options, result), "", *_restore_instructions(options, result)]
     say("\n".join(lines))
 
 
@@ -118,7 +118,7 @@ def _search_extent(options: Namespace, result: History) -> Iterator[str]:
         yield "There is no earlier backup that can be searched."
 
 
-def _how_to_restore(options: Namespace, result: History) -> Iterator[str]:
+def _restore_instructions(options: Namespace, result: History) -> Iterator[str]:
     if result.get("is_discarded"):
         yield (
             "These changes were made before the cluster's data was discarded, so their revision numbers no "

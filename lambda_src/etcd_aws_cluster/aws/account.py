@@ -243,7 +243,7 @@ class Account:
         yield Finding(
             f"{size} instances of {self._instance_type} need {cluster_vcpus} vCPUs, and each update needs "
             f"{instance_vcpus} more. The account's quota is {quota}{usage}. Choose a smaller "
-            f"etcd:instance_type or etcd:size, or {self._how_to_raise(_VCPU_QUOTA_CODE, needed_to_update)}",
+            f"etcd:instance_type or etcd:size, or {self._quota_increase_step(_VCPU_QUOTA_CODE, needed_to_update)}",
             severity,
         )
 
@@ -264,7 +264,7 @@ class Account:
             yield Finding(
                 f"Each NAT gateway needs an Elastic IP address, so the VPC needs {gateways} more. The account's quota "
                 f"is {quota}, of which {len(used)} are in use. Release unused addresses, or "
-                f"{self._how_to_raise(_ADDRESS_QUOTA_CODE, needed)}"
+                f"{self._quota_increase_step(_ADDRESS_QUOTA_CODE, needed)}"
             )
 
     def _addresses(self) -> list[Mapping[str, Any]]:
@@ -279,7 +279,7 @@ class Account:
         response = self._client("service-quotas").get_service_quota(ServiceCode="ec2", QuotaCode=code)
         return int(response["Quota"]["Value"])
 
-    def _how_to_raise(self, quota_code: str, value: int) -> str:
+    def _quota_increase_step(self, quota_code: str, value: int) -> str:
         return (
             "raise the quota with `aws service-quotas request-service-quota-increase "
             f"--region {self._ec2.meta.region_name} --service-code ec2 "

@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 _CREATION_REFUSAL = "The cluster would not work in this account or network, so no instance is launched."
 _STOPPED_REFUSAL = "The cluster is stopped, and would fail to start after this deployment."
 _UPDATE_REFUSAL = "The cluster would not work after this deployment."
-_HOW_TO_SKIP = "If this check is wrong, set etcd:preflight=false."
+_SKIP_INSTRUCTIONS = "If this check is wrong, set etcd:preflight=false."
 _UNTESTED_SETTINGS = (
     "The instances' settings were changed while the cluster was stopped, so no instance has tried them. If the next "
     "start fails, CloudFormation will not roll them back. Start the cluster now to try them "
@@ -85,12 +85,12 @@ def _respond_with_findings(event: Mapping[str, Any]) -> None:
             return None
         if "Archives" in properties:  # a failed copy has a complete message of its own
             return " ".join(problems)
-        return " ".join([_refusal_headline(event), *problems, _HOW_TO_SKIP])
+        return " ".join([_refusal_headline(event), *problems, _SKIP_INSTRUCTIONS])
 
     def attributes() -> Mapping[str, str]:
         return {"Warnings": " ".join(warnings)[:_MAX_WARNING_CHARACTERS] or _NO_WARNINGS}
 
-    respond_to(event, run_step, on_error=f"The preflight check failed. {_HOW_TO_SKIP}", attributes=attributes)
+    respond_to(event, run_step, on_error=f"The preflight check failed. {_SKIP_INSTRUCTIONS}", attributes=attributes)
 
 
 def _refusal_headline(event: Mapping[str, Any]) -> str:
