@@ -35,7 +35,7 @@ class Lookups:
         self.newer_image = ""
         self.vpc_ranges: list[str] = []
 
-    def answer(self, provider: str, query: Mapping[str, Any]) -> object:
+    def look_up(self, provider: str, query: Mapping[str, Any]) -> object:
         """Look up a value that CDK has requested from the account: the image, the zones or the VPC."""
         lookups = {"ssm": self._image, "availability-zones": self._zones, "vpc-provider": self._vpc}
         return lookups[provider](query)

@@ -52,7 +52,9 @@ def synthesize(settings_file: SettingsFile, place: Place, lookups: Lookups, fold
     first_run_folder = folder / "questions"
     _run_app(settings_file, place, {"aws:cdk:bundling-stacks": []}, first_run_folder)
     manifest = json.loads((first_run_folder / "manifest.json").read_bytes())
-    context = {query["key"]: lookups.answer(query["provider"], query["props"]) for query in manifest.get("missing", ())}
+    context = {
+        query["key"]: lookups.look_up(query["provider"], query["props"]) for query in manifest.get("missing", ())
+    }
     stack = _run_app(settings_file, place, {**context, VPC_RANGES: lookups.vpc_ranges}, folder)
 
     errors = []

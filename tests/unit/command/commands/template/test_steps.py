@@ -90,7 +90,7 @@ class Account:
 def synthesize(_settings_file, place, lookups, _folder):
     """Make each lookup that CDK can request, without the seconds that CDK needs."""
     for provider in ("ssm", "availability-zones", "vpc-provider"):
-        lookups.answer(provider, {"parameterName": "/image", "region": place.region})
+        lookups.look_up(provider, {"parameterName": "/image", "region": place.region})
     return SimpleNamespace(template=NEW_TEMPLATE, files={"agent": Path("etcd.json")}, warnings=[])
 
 
