@@ -498,27 +498,27 @@ def _check_replacing_working_voter(view: View, membership: Membership, instance_
     if _has_corruption_alarm(membership) or view.group.ec2_state(instance_id).is_ending:
         return
     record = view.stored.record
-    notes = (record.restart_replacement, record.fault_replacement) if record else ()
-    own_notes = [note for note in notes if note and note.instance == instance_id]
-    if record is None or not own_notes:
+    entries = (record.restart_replacement, record.fault_replacement) if record else ()
+    own_entries = [entry for entry in entries if entry and entry.instance == instance_id]
+    if record is None or not own_entries:
         raise InvariantViolationError("INV-14: the record does not note the replacement of a working voter")
 
-    if max(own_notes, key=lambda note: note.at) == record.restart_replacement:
+    if max(own_entries, key=lambda entry: entry.at) == record.restart_replacement:
         _check_restarts(view, record, instance_id)
     else:
         _check_fault(view, record, instance_id)
 
 
 def _check_recorded_fault_replacement(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
-    """Check a record that notes a new replacement of a voter that fails its clients."""
-    note = record.fault_replacement
-    if note is None or note == previous.fault_replacement:
+    """Check a record with a new replacement of a voter that fails its clients."""
+    recorded = record.fault_replacement
+    if recorded is None or recorded == previous.fault_replacement:
         return
     for earlier in (previous.restart_replacement, previous.fault_replacement):
-        if earlier and earlier.instance != note.instance:
+        if earlier and earlier.instance != recorded.instance:
             has_waited = view.observed_at - earlier.at >= REPLACEMENT_INTERVAL_S
             _require(has_waited, 14, "another working member was replaced less than six hours ago")
-    _check_fault(view, previous, note.instance)
+    _check_fault(view, previous, recorded.instance)
 
 
 def _check_fault(view: View, record: ClusterRecord, instance_id: InstanceId) -> None:
@@ -550,15 +550,15 @@ def _check_fault(view: View, record: ClusterRecord, instance_id: InstanceId) -> 
 
 
 def _check_recorded_replacement(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
-    """Check a record that notes a new replacement for restarts. The member may be running or down at this moment."""
-    note = record.restart_replacement
+    """Check a record with a new replacement for restarts. The member may be running or down at this moment."""
+    recorded = record.restart_replacement
     earlier = previous.restart_replacement
-    if note is None or note == earlier:
+    if recorded is None or recorded == earlier:
         return
-    if earlier and earlier.instance != note.instance:
+    if earlier and earlier.instance != recorded.instance:
         has_waited = view.observed_at - earlier.at >= REPLACEMENT_INTERVAL_S
         _require(has_waited, 14, "another member was replaced for restarts less than six hours ago")
-    _check_restarts(view, record, note.instance)
+    _check_restarts(view, record, recorded.instance)
 
 
 def _check_restarts(view: View, record: ClusterRecord, instance_id: InstanceId) -> None:

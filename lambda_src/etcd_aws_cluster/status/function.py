@@ -395,10 +395,10 @@ def _predict_decision(view: View, policy: Policy) -> tuple[View, Decision]:
     view = replace(view, run_age_s=math.inf)
     decision = plan(view, policy)
 
-    # These notes in the record are only bookkeeping, so show the decision that follows them.
-    for note in (Reason.INSTANCE_TERMINATED, Reason.TIMERS, Reason.KEEPS_RESTARTING, Reason.FAILS_CLIENTS):
+    # These updates of the record are only bookkeeping, so show the decision that follows them.
+    for reason in (Reason.INSTANCE_TERMINATED, Reason.TIMERS, Reason.KEEPS_RESTARTING, Reason.FAILS_CLIENTS):
         match decision:
-            case Act(action=PublishRecord(record)) if decision.reason is note:
+            case Act(action=PublishRecord(record)) if decision.reason is reason:
                 view = replace(view, stored=replace(view.stored, record=record))
                 decision = plan(view, policy)
     return view, decision

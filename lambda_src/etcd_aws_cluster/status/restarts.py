@@ -33,11 +33,11 @@ def report_restarting(view: View, policy: Policy) -> Sequence[RestartingRow]:
     ]
 
 
-def report_replacement(view: View, note: Replacement | None) -> ReplacementReport | None:
-    """Report a replacement that the record notes, once its member is removed and while it prevents another one."""
+def report_replacement(view: View, recorded: Replacement | None) -> ReplacementReport | None:
+    """Report a recorded replacement, once its member is removed and while it prevents another one."""
     record = view.stored.record
-    if record is None or note is None or note.instance in record.member_instances:
+    if record is None or recorded is None or recorded.instance in record.member_instances:
         return None
-    if view.observed_at - note.at >= REPLACEMENT_INTERVAL_S:
+    if view.observed_at - recorded.at >= REPLACEMENT_INTERVAL_S:
         return None
-    return ReplacementReport(instance=note.instance, at=as_time(note.at))
+    return ReplacementReport(instance=recorded.instance, at=as_time(recorded.at))

@@ -204,11 +204,13 @@ def _stall(view: View, record: ClusterRecord, voters: Sequence[MemberHealth]) ->
         return Stall(record.generation, committed_index, seen_at=int(view.observed_at))
 
     has_history = any(verdict is not None for verdict in verdicts)
-    noted = view.stored.stall
-    if has_history or noted is None:
+    stored_stall = view.stored.stall
+    if has_history or stored_stall is None:
         return None
-    persists = noted.persists(generation=record.generation, committed_index=committed_index, now=view.observed_at)
-    return noted if persists else None
+    persists = stored_stall.persists(
+        generation=record.generation, committed_index=committed_index, now=view.observed_at
+    )
+    return stored_stall if persists else None
 
 
 def _committed_index(status: MemberStatus) -> int:

@@ -12,13 +12,13 @@ from ..observation.view import FormedCluster
 from ..stored.record import ClusterRecord, Replacement
 from . import actions
 from .actions import Act, Decision, Reason
-from .restarting_members import NOTE_VALIDITY_S, REPLACEMENT_INTERVAL_S, obstacle_to_losing_voter
+from .restarting_members import REPLACEMENT_INTERVAL_S, REPLACEMENT_VALIDITY_S, obstacle_to_losing_voter
 
 
 def replace_failing_instance(cluster: FormedCluster) -> Decision | None:
     """Make the group replace an instance whose voter has a failing disk, or is out of connections.
 
-    The replacement is noted in the record first, so that the limit holds even if the run ends right after the call.
+    The replacement is recorded first, so that the limit holds even if the run ends right after the call.
     The rule never waits, because a wait of hours would also hold up the recovery of a full database.
     """
     if not cluster.current.faults:
@@ -32,11 +32,15 @@ def replace_failing_instance(cluster: FormedCluster) -> Decision | None:
             continue
 
         detail = f"{instance_id} {FAULT_DESCRIPTIONS[voter.fault]}"
-        note = cluster.record.fault_replacement
-        if note and note.instance == instance_id and cluster.view.observed_at - note.at < NOTE_VALIDITY_S:
+        recorded = cluster.record.fault_replacement
+        if (
+            recorded
+            and recorded.instance == instance_id
+            and cluster.view.observed_at - recorded.at < REPLACEMENT_VALIDITY_S
+        ):
             return Act(action=actions.MarkUnhealthy(instance_id), reason=Reason.FAILS_CLIENTS, detail=detail)
-        noted = _with_note(cluster, instance_id).as_stored()
-        return Act(action=actions.PublishRecord(noted), reason=Reason.FAILS_CLIENTS, detail=detail)
+        new_record = _with_replacement(cluster, instance_id).as_stored()
+        return Act(action=actions.PublishRecord(new_record), reason=Reason.FAILS_CLIENTS, detail=detail)
     return None
 
 
@@ -65,18 +69,18 @@ def _can_take_more_clients(cluster: FormedCluster, voter: MemberHealth) -> bool:
 
 
 def _obstacle_in_record(cluster: FormedCluster, instance_id: InstanceId) -> str | None:
-    own_note = cluster.record.fault_replacement
-    is_retry = own_note is not None and own_note.instance == instance_id
-    notes = [cluster.record.restart_replacement] if is_retry else [cluster.record.restart_replacement, own_note]
-    latest = max(filter(None, notes), key=lambda note: note.at, default=None)
+    own_entry = cluster.record.fault_replacement
+    is_retry = own_entry is not None and own_entry.instance == instance_id
+    entries = [cluster.record.restart_replacement] if is_retry else [cluster.record.restart_replacement, own_entry]
+    latest = max(filter(None, entries), key=lambda entry: entry.at, default=None)
     if latest:
-        allowed_at = latest.at + NOTE_VALIDITY_S + REPLACEMENT_INTERVAL_S
+        allowed_at = latest.at + REPLACEMENT_VALIDITY_S + REPLACEMENT_INTERVAL_S
         if cluster.view.observed_at < allowed_at:
             until = datetime.fromtimestamp(allowed_at, UTC)
             return f"{latest.instance} was replaced recently. The next one must wait until {until:%H:%M} UTC"
 
     has_dropped_timer = instance_id not in cluster.current.faults
-    if has_dropped_timer or not _with_note(cluster, instance_id).has_room():
+    if has_dropped_timer or not _with_replacement(cluster, instance_id).has_room():
         return Reason.RECORD_FULL.value
     return None
 
@@ -97,5 +101,5 @@ def _is_confirmed_now(cluster: FormedCluster, instance_id: InstanceId) -> bool:
     return voter is not None and bool(has_failing_disk(cluster.view, cluster.membership, voter))
 
 
-def _with_note(cluster: FormedCluster, instance_id: InstanceId) -> ClusterRecord:
+def _with_replacement(cluster: FormedCluster, instance_id: InstanceId) -> ClusterRecord:
     return replace(cluster.current, fault_replacement=Replacement(instance_id, int(cluster.view.observed_at)))

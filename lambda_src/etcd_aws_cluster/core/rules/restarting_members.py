@@ -16,14 +16,14 @@ from .membership import is_being_replaced
 
 REPLACEMENT_INTERVAL_S = 6 * 3600
 """The cause may be the load or the machine image. Then each replacement would copy all data, and crash too."""
-NOTE_VALIDITY_S = 300
-"""How long after its note in the record a replacement may begin. A later attempt writes a new note."""
+REPLACEMENT_VALIDITY_S = 300
+"""How long after it was recorded a replacement may begin. A later attempt records it again."""
 
 
 def replace_restarting_instance(cluster: FormedCluster) -> Decision | None:
     """Make the group replace an instance whose etcd keeps restarting.
 
-    The replacement is noted in the record first, so that the limit holds even if the run ends right after the call.
+    The replacement is recorded first, so that the limit holds even if the run ends right after the call.
     """
     for instance_id in restarting_instances(cluster.view, cluster.current):
         if obstacle_to_replacing(cluster, instance_id):
@@ -31,12 +31,12 @@ def replace_restarting_instance(cluster: FormedCluster) -> Decision | None:
 
         detail = f"{instance_id} {TOO_MANY_STARTS}"
         now = int(cluster.view.observed_at)
-        note = cluster.record.restart_replacement
-        if note and note.instance == instance_id and now - note.at < NOTE_VALIDITY_S:
+        recorded = cluster.record.restart_replacement
+        if recorded and recorded.instance == instance_id and now - recorded.at < REPLACEMENT_VALIDITY_S:
             return Act(action=actions.MarkUnhealthy(instance_id), reason=Reason.KEEPS_RESTARTING, detail=detail)
 
-        noted = replace(cluster.current, restart_replacement=Replacement(instance_id, now)).as_stored()
-        return Act(action=actions.PublishRecord(noted), reason=Reason.KEEPS_RESTARTING, detail=detail)
+        new_record = replace(cluster.current, restart_replacement=Replacement(instance_id, now)).as_stored()
+        return Act(action=actions.PublishRecord(new_record), reason=Reason.KEEPS_RESTARTING, detail=detail)
     return None
 
 
@@ -82,12 +82,14 @@ def _obstacle_in_other_voters(cluster: FormedCluster, instance_id: InstanceId) -
 
 
 def _obstacle_in_record(cluster: FormedCluster, instance_id: InstanceId) -> str | None:
-    note = cluster.record.restart_replacement
-    if note and note.instance != instance_id:
-        allowed_at = note.at + NOTE_VALIDITY_S + REPLACEMENT_INTERVAL_S
+    recorded = cluster.record.restart_replacement
+    if recorded and recorded.instance != instance_id:
+        allowed_at = recorded.at + REPLACEMENT_VALIDITY_S + REPLACEMENT_INTERVAL_S
         if cluster.view.observed_at < allowed_at:
             until = datetime.fromtimestamp(allowed_at, UTC)
-            return f"{note.instance} was replaced for the same reason. The next one must wait until {until:%H:%M} UTC"
+            return (
+                f"{recorded.instance} was replaced for the same reason. The next one must wait until {until:%H:%M} UTC"
+            )
 
     if not cluster.current.has_room():
         return Reason.RECORD_FULL.value
