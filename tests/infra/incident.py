@@ -29,7 +29,7 @@ from etcd_aws_cluster.api.backup_operations import SelectRestorePoint
 from etcd_aws_cluster.api.snapshots import Selection
 from etcd_aws_cluster.aws.route53 import Domain, wanted_records
 from etcd_aws_cluster.backup import function as backup_function
-from etcd_aws_cluster.controller.reconcile import BackgroundTask
+from etcd_aws_cluster.controller.background import BackgroundTask
 from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.core.facts.model import Transition
 from etcd_aws_cluster.deployment import guard

@@ -27,8 +27,8 @@ from etcd_aws_cluster.backup.restores import Restores
 from etcd_aws_cluster.backup.schedule import Backoff
 from etcd_aws_cluster.buckets.metadata import MEMBER, Owner, SnapshotInfo, metadata_of
 from etcd_aws_cluster.buckets.snapshots import as_time
+from etcd_aws_cluster.controller.background import BackgroundTask
 from etcd_aws_cluster.controller.function import reconcile
-from etcd_aws_cluster.controller.reconcile import BackgroundTask
 from etcd_aws_cluster.controller.tasks.etcd_age import EtcdAge
 from etcd_aws_cluster.controller.tasks.image_age import ImageAge
 from etcd_aws_cluster.controller.tasks.member_metrics import MetricsReader

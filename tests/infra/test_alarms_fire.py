@@ -17,7 +17,7 @@ from unittest.mock import Mock, patch
 import pytest
 
 from etcd_aws_cluster.api.alarms import ALARMS
-from etcd_aws_cluster.controller.reconcile import BackgroundTask
+from etcd_aws_cluster.controller.background import BackgroundTask
 from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.core.facts.model import EtcdAlarm
 from etcd_aws_cluster.core.metrics import CertificateEnds

@@ -12,7 +12,7 @@ from datetime import timedelta
 import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
-from etcd_aws_cluster.controller.reconcile import BackgroundTask
+from etcd_aws_cluster.controller.background import BackgroundTask
 from etcd_aws_cluster.core.errors import AwsError, InvariantViolationError
 from etcd_aws_cluster.core.facts.model import Transition
 from etcd_aws_cluster.core.observation.view import View

@@ -13,7 +13,7 @@ import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.restore import Phase
-from etcd_aws_cluster.controller.reconcile import BackgroundTask
+from etcd_aws_cluster.controller.background import BackgroundTask
 from etcd_aws_cluster.controller.tasks.hook_check import report_broken_hooks
 from tests.support.manual_changes import (
     BROKEN_HOOK,

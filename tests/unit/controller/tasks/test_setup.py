@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import pytest
 
 from etcd_aws_cluster.api.payloads import SetupReport
-from etcd_aws_cluster.controller.reconcile import BackgroundTask
+from etcd_aws_cluster.controller.background import BackgroundTask
 from etcd_aws_cluster.controller.tasks.setup import SetupReporter, UnfinishedSetup
 from etcd_aws_cluster.controller.wiring import build
 from etcd_aws_cluster.core.stored.record import Pause
