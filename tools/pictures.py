@@ -28,6 +28,8 @@ _COLUMNS: Final = 124
 """Longer lines are wrapped. The status is as wide as its table instead."""
 _ETCD: Final = max("3.7.5", newest(RECOMMENDED), key=release)
 """A release without a known defect, as ``etcd-aws init`` would pin it for a new cluster."""
+_MARGIN: Final = 2
+"""Spare columns. With a slightly wider font, some viewers would cut off the end of a line."""
 _INDENT: Final = " " * 12
 
 
@@ -73,8 +75,9 @@ def _draw(name: str, title: str, output: str, max_width: int) -> None:
     text.highlight_regex(r"(?m)^== .*", "bold cyan")
     text.highlight_regex(r"is InService|\d+ of \d+ writes found", "bold green")
     longest_line = max(map(len, text.plain.splitlines()))
-    console = Console(record=True, file=io.StringIO(), width=min(longest_line, max_width))
-    console.print(text)
+    width = min(longest_line, max_width)
+    console = Console(record=True, file=io.StringIO(), width=width + _MARGIN)
+    console.print(text, width=width)
 
     # Rich would load its font from another host.
     picture = re.sub(r"@font-face \{.*?\}\s*", "", console.export_svg(title=title), flags=re.DOTALL)
