@@ -109,7 +109,7 @@ def write_parameter(ssm: Any, cluster: str, parameter: Parameter, value: str, cl
 
 
 def reread(read: Callable[[], T], clock: Clock, *, may_be_late: Callable[[T], bool], for_s: float) -> T:
-    """Read a value again while it may be a late read of the previous value. After ``for_s``, believe it."""
+    """Read a value again while it may be a late read of the previous value. After ``for_s``, accept it."""
     deadline = clock.monotonic() + for_s
     value = read()
     while may_be_late(value) and clock.monotonic() < deadline:

@@ -1,4 +1,4 @@
-"""Tells a member that is joining from one that has failed, so that a normal state asks for no repair."""
+"""Distinguishes a joining member from a failed one, so that the status recommends no repair for a normal state."""
 
 from __future__ import annotations
 

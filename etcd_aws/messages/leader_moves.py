@@ -19,7 +19,7 @@ _CAUSES: Mapping[str, tuple[str, str]] = {
 
 
 def describe_leader_moves(status: Status) -> Iterator[Text]:
-    """Yield a line for each move. The record notes a move before the call to etcd, so the move may have failed."""
+    """Yield a line for each move. A move is recorded before the call to etcd, so the move may have failed."""
     sections = []
     for move in status.leader_moves:
         if move["reason"] not in _CAUSES:

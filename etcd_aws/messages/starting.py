@@ -1,4 +1,4 @@
-"""Tells a cluster that is starting from one that fails to start, in a first deployment, a start or a restore."""
+"""Distinguishes a starting cluster from one that fails to start, in a first deployment, a start or a restore."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ def is_starting(status: Status) -> bool:
     if status.start_began_at is None or _is_overdue(status):
         return False
 
-    is_controller_hindered = status.last_run_error or status.pause or status.plan.decision is DecisionKind.REFUSE
+    is_controller_blocked = status.last_run_error or status.pause or status.plan.decision is DecisionKind.REFUSE
     # This includes ControllerNotRunning.
     has_alarm = not all(name in ALARMS and ALARMS[name].is_advisory for name in status.alarms)
-    return not (_has_failure(status) or is_controller_hindered or has_alarm or status.group_problems)
+    return not (_has_failure(status) or is_controller_blocked or has_alarm or status.group_problems)
 
 
 def describe_start(status: Status) -> Iterator[Text]:

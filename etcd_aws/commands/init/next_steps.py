@@ -90,7 +90,7 @@ def next_steps(settings: Mapping[str, Any], stack: ExistingStack | None, route: 
 
 def _update_instructions(settings: Mapping[str, Any], stack: ExistingStack, route: Route) -> Iterator[str]:
     name = stack.cluster_name
-    if stack.status not in UPDATABLE_STATES:  # the template may be that of a deployment that is being rolled back
+    if stack.status not in UPDATABLE_STATES:  # the template may belong to a deployment that is being rolled back
         yield (
             f"It is {stack.status}, and cannot be updated now. Wait for it, or repair it "
             f"(docs/runbook.md#a-deployment-failed). To keep {name}, then repeat this command with --force."

@@ -1,4 +1,4 @@
-"""The states that ``core/observation/diagnosis.py`` tells apart.
+"""The states that ``core/observation/diagnosis.py`` distinguishes.
 
 The status reports these codes, so they must not change.
 """

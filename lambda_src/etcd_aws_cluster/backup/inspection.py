@@ -192,7 +192,7 @@ class Inspector:
         skipped_checks: list[str] = []
 
         def check() -> None:
-            """Raise if the downloaded snapshot fails the inspection. Otherwise note which checks were skipped."""
+            """Raise if the downloaded snapshot fails the inspection. Otherwise record which checks were skipped."""
             skipped_checks.extend(self._require_usable(file, member.endpoint))
 
         with work_folder() as folder, Path(folder, "snapshot.db").open("w+b") as file:

@@ -157,7 +157,7 @@ class CaSecret:
     The secret's current version is never read.
     https://docs.aws.amazon.com/secretsmanager/latest/apireference/API_PutSecretValue.html
 
-    For each generation that has existed there is a note in Parameter Store. Without it, a lost generation would be
+    For each generation that has existed a marker is in Parameter Store. Without it, a lost generation would be
     created again, and no running member would trust the new one.
     """
 

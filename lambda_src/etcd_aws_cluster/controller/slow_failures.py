@@ -17,7 +17,7 @@ from ..runtime.process_memory import ProcessMemory
 
 
 def track_start_time(view: View, memory: ProcessMemory, store: RecordStore) -> None:
-    """Note since when the group has wanted members although no cluster has formed."""
+    """Track since when the group has wanted members although no cluster has formed."""
     wants_members = view.group.desired > 0 and not view.group.is_deleting
     if not wants_members or diagnose(view).service is not Service.NO_CLUSTER:
         memory.start_began_at = None

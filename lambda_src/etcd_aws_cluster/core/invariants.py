@@ -283,7 +283,7 @@ def _changes_only_restore_progress(previous: ClusterRecord | None, record: Clust
 def _check_record(view: View, record: ClusterRecord) -> None:
     """Check that the new record lists exactly etcd's members.
 
-    Two kinds of record have their own checks instead: one that shuts the cluster down for good (RETIRED), and one that
+    Two kinds of record have their own checks instead: one that retires the cluster (RETIRED), and one that
     adds terminated instances while there is no quorum.
     """
     if record.state is RecordState.RETIRED:
@@ -316,7 +316,7 @@ def _check_recorded_terminations(view: View, previous: ClusterRecord, record: Cl
 
 
 def _check_retiring(view: View, record: ClusterRecord) -> None:
-    """Check a record that shuts a cluster down for good: its instances must be leaving, and no needed data is lost."""
+    """Check a record that retires a cluster: its instances must be leaving, and no needed data is lost."""
     previous = view.stored.record
     if previous is None or record.members != previous.members:
         raise InvariantViolationError("INV-7: the record that shuts the cluster down would change its members")
@@ -494,7 +494,7 @@ def _check_change(
 
 
 def _check_replacing_working_voter(view: View, membership: Membership, instance_id: InstanceId) -> None:
-    """Check that the voter keeps restarting or fails its clients, unless it is corrupt or its instance is ending."""
+    """Check that the voter keeps restarting or fails its clients, unless it is corrupt or is being terminated."""
     if _has_corruption_alarm(membership) or view.group.ec2_state(instance_id).is_ending:
         return
     record = view.stored.record

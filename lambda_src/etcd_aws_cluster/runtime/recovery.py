@@ -13,7 +13,7 @@ class QuorumRecovery:
         self._returned_at = -math.inf
 
     def age_s(self, view: View, now: float) -> float:
-        """Note an observation, and return the seconds since the quorum returned; 0 while there is none.
+        """Take in an observation, and return the seconds since the quorum returned; 0 while there is none.
 
         Args:
             now: The monotonic time at the observation's end.

@@ -1,4 +1,4 @@
-"""Tells a launching instance that somebody has stopped from one that only looks stopped."""
+"""Distinguishes a launching instance that somebody has stopped from one that only looks stopped."""
 
 from ..core.facts.model import Ec2State, Group, InstanceId, Lifecycle
 
@@ -18,7 +18,7 @@ class StoppedLaunches:
         self._stopped_since: dict[InstanceId, float] = {}
 
     def note(self, group: Group, read_at: float) -> None:
-        """Note a read of the group, with its monotonic time."""
+        """Remember a read of the group, with its monotonic time."""
         self._stopped_since = {
             instance.instance_id: self._stopped_since.get(instance.instance_id, read_at)
             for instance in group.instances

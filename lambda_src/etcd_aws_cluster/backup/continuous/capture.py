@@ -287,7 +287,7 @@ def _within_limits(
     """Pass on ``lines``, which reads the changes from a member, unless the changes are too large or too slow to read.
 
     Raises:
-        GapError: The changes are skipped for good, which leaves a gap in the backup.
+        GapError: The changes are skipped permanently, which leaves a gap in the backup.
     """
     if max_written_bytes > MAX_BYTES:
         raise GapError(

@@ -131,7 +131,7 @@ class UserSync:
     def _sync(self, member: MemberStatus, generation: int, takes_over: Collection[str], *, may_change: bool) -> None:
         """Apply the declared users if etcd's users have changed, or if a retry or a periodic comparison is due.
 
-        Also note whether authentication is enabled, and raise UserError as long as some users are not as declared.
+        Also track whether authentication is enabled, and raise UserError as long as some users are not as declared.
         """
         users_revision = self.etcd.users_revision(member.endpoint)
         state = (member.cluster_id, users_revision)  # the revision changes whenever a user or a role does

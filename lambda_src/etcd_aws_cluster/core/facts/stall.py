@@ -5,7 +5,7 @@ from typing import NamedTuple, Self
 
 _KEYS = ("StallGeneration", "StallIndex", "StallSeenAt")
 _VALIDITY_S = 180
-"""The controller renews its note in each run, once a minute. A cold start costs it one run."""
+"""The controller stores a stall again in each run, once a minute. A cold start costs it one run."""
 
 
 class Stall(NamedTuple):

@@ -36,7 +36,7 @@ class MemberHealth:
         address: The host of the member's peer URL.
         keeps_restarting: A flag instead of a state, because such a member alternates between states.
         fault: How a voter fails its clients although it takes part in the cluster; None if it is not known to.
-        status: What the member reported, or why it did not. Empty if it was not asked, or another etcd responded.
+        status: What the member reported, or why it did not. Empty if it was not queried, or another etcd responded.
     """
 
     member_id: MemberId | None
@@ -290,7 +290,7 @@ def _response_of(
         if status.cluster_id == record.cluster_id and status.member_id == member.member_id:
             return status
 
-    # A peer URL can contain a DNS name, and then only the instance's address was asked.
+    # A peer URL can contain a DNS name, and then only the instance's address was queried.
     hosts = {urlsplit(url).hostname for url in member.peer_urls}
     instance = view.group.find(instance_id)
     if instance and instance.private_ip:

@@ -51,7 +51,7 @@ class View:
             by then.
         requested_attempt: The attempt for which this run has requested a final snapshot; 0 if there is none.
         matching_lineages: The new value for the record's ``matching_lineages``; empty if nothing new is known.
-        is_refreshing: Whether an instance refresh is known to run. Only read before a restore ends the cluster, and
+        is_refreshing: Whether an instance refresh is known to run. Only read before a restore retires a cluster, and
             while an instance is launching and one is out of reach.
         dns_name: The cluster's DNS name; empty if it has none.
     """

@@ -220,7 +220,7 @@ def form_cluster(view: View, policy: Policy) -> Decision | None:
 def check_formation(view: View, policy: Policy) -> Decision | None:
     """Record that the cluster has formed, wait for it, or give it up.
 
-    The cluster is given up after the timeout, or once too few of its instances are left for a quorum. While it is
+    The cluster is abandoned after the timeout, or once too few of its instances are left for a quorum. While it is
     forming, instances that are not its members may terminate.
     """
     record = view.stored.record

@@ -1,6 +1,6 @@
 """The planner's rules that move the leadership to cure a partial failure (docs/contributing/decisions/0038).
 
-A move costs the clients a moment, and destroys nothing. Each move is noted in the record before etcd is called, so the
+A move costs the clients a moment, and destroys nothing. Each move is recorded before etcd is called, so the
 limit holds even if the call fails or Lambda starts a new process.
 """
 
@@ -76,7 +76,7 @@ def _postpone_replacement(cluster: FormedCluster, instance_id: InstanceId) -> De
     if attempts:
         return None
 
-    # If Parameter Store rejects writes, no attempt can be noted. That must not delay the replacement for ever.
+    # If Parameter Store rejects writes, no attempt can be recorded. That must not block the replacement.
     is_overdue = cluster.view.seconds_since(since) >= 2 * _grace_s(cluster)
     if cluster.view.transfer_failed and is_overdue:
         return None
@@ -167,7 +167,7 @@ def _grace_s(cluster: FormedCluster) -> float:
 def _move(
     cluster: FormedCluster, leader: Member, target: Member, reason: Reason, instance_id: InstanceId | None
 ) -> Act | None:
-    """Return the move, with the record that notes it. Return None if the record has no room for the note."""
+    """Return the move, with the record that includes it. Return None if the record has no room for the move."""
     move = LeaderMove(at=int(cluster.view.observed_at), reason=reason.name, instance=instance_id)
     record = replace(cluster.current, leader_moves=(*_recent_moves(cluster), move))
     if not record.can_store_leader_moves():

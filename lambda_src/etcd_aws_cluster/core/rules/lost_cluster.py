@@ -22,7 +22,7 @@ def recover_lost_cluster(view: View, policy: Policy, record: ClusterRecord) -> D
     """Restore a cluster automatically, if the settings allow it and no instance can still hold its data (INV-11).
 
     Only the EC2 state "terminated" proves that the data is gone. EC2 shows that state for less than an hour, so the
-    controller notes it in the record. It does that whatever the settings, because an operator's restore needs it too.
+    controller records it. It does that whatever the settings, because an operator's restore needs it too.
     https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_DescribeInstances.html
     """
     update = _record_terminations(view, record)
@@ -43,7 +43,7 @@ def recover_lost_cluster(view: View, policy: Policy, record: ClusterRecord) -> D
 
 
 def known_state(view: View, record: ClusterRecord, instance_id: InstanceId) -> Ec2State:
-    """Return an instance's state. A termination that the record has noted counts even after EC2 has forgotten it."""
+    """Return an instance's state. A recorded termination counts even after EC2 has forgotten it."""
     if instance_id in record.terminated_since:
         return Ec2State.TERMINATED
     return view.group.ec2_state(instance_id)
@@ -55,7 +55,7 @@ def is_recent_recovery(view: View, record: ClusterRecord) -> bool:
 
 
 def _record_terminations(view: View, record: ClusterRecord) -> Act | None:
-    """Note in the record which members' instances are terminated. Return None if it already lists them all."""
+    """Record which members' instances are terminated. Return None if it already lists them all."""
     instance_ids = [member.instance for member in record.members if member.instance]
     terminated = {
         instance_id: int(view.observed_at)

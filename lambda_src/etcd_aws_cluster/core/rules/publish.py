@@ -199,7 +199,7 @@ def _abandoned_request_time(view: View) -> int | None:
 
 
 def retire(record: ClusterRecord, next_snapshot: Restore | None) -> actions.ConcludeFormation | actions.PublishRecord:
-    """Return the action that ends a generation for good. The next one starts from ``next_snapshot``, or else empty."""
+    """Return the action that retires a generation. The next one starts from ``next_snapshot``, or else empty."""
     return publish_retired(record, stage.retire(record, next_snapshot))
 
 

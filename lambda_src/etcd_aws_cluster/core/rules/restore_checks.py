@@ -1,4 +1,4 @@
-"""The last checks before a restore ends the old cluster for good (docs/contributing/decisions/0032).
+"""The last checks before a restore permanently shuts down the old cluster (docs/contributing/decisions/0032).
 
 Minutes can pass between what the operator saw and the point of no return. So the controller runs these checks on every
 observation until it retires the record. A failed check fails the restore, and the old cluster's writes resume.

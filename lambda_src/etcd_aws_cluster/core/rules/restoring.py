@@ -1,7 +1,7 @@
 """The rules that carry out an operator's request to restore a snapshot (docs/contributing/decisions/0032).
 
-1. Note in the record that the request has begun. From then on it does not expire.
-2. Have the final snapshot taken. If that or a check in ``restore_checks.py`` fails, note the failure, and the usual
+1. Record that the request has begun. From then on it does not expire.
+2. Have the final snapshot taken. If that or a check in ``restore_checks.py`` fails, record the failure, and the usual
    rules let writes resume.
 3. Retire the record with the requested snapshot, and terminate the old instances.
 
@@ -127,7 +127,7 @@ def is_stuck(view: View) -> bool:
 
 
 def old_instances(record: ClusterRecord) -> frozenset[str]:
-    """Return the instances that a restore may terminate. There are none until it has ended the old cluster for good.
+    """Return the instances that a restore may terminate. There are none until it has retired the old cluster.
 
     They are the members' instances, and the ``strays``: instances that may hold data but have no recorded member.
     """
@@ -136,7 +136,7 @@ def old_instances(record: ClusterRecord) -> frozenset[str]:
 
 
 def _begin(view: View, record: ClusterRecord, request: RestoreRequest) -> Decision | None:
-    """Note in the record that the restore has begun, and start an attempt to take the final snapshot."""
+    """Record that the restore has begun, and start an attempt to take the final snapshot."""
     if not has_cluster(record):
         return _begin_without_cluster(view, record, request)
     if record.group_arn != view.group.arn or record.cluster_id is None:
@@ -184,7 +184,7 @@ def _begin_without_cluster(view: View, record: ClusterRecord, request: RestoreRe
 
 
 def _retire_when_saved(view: View, record: ClusterRecord, progress: RestoreProgress) -> Decision:
-    """End the old cluster for good once its data is saved, or fail the restore."""
+    """Retire the old cluster once its data is saved, or fail the restore."""
     request = view.stored.restore_request
     if request is None or request.id != progress.id:
         return _fail(record, progress, "the restore request in Parameter Store was overwritten or deleted")
@@ -211,7 +211,7 @@ def _for_unseen_cluster(request: RestoreRequest) -> RestoreRequest:
 
 
 def _save_old_data(view: View, record: ClusterRecord, request: RestoreRequest, progress: RestoreProgress) -> Decision:
-    """Request the final snapshot and wait for it. Then end the old cluster, if the operator accepts what is lost."""
+    """Request the final snapshot and wait for it. Then retire the old cluster, if the operator accepts the loss."""
     snapshot = final_snapshot_result(view)
     if snapshot.key and _is_up_to_date(snapshot, responding_voters(view, record)):
         progress = replace(progress, replaced=_name_of(snapshot))  # tells the operator where the replaced data is
@@ -307,7 +307,7 @@ def _retire_if_loss_accepted(
     loss: AcceptedLoss,
     detail: str,
 ) -> Act:
-    """End the old cluster if the operator has accepted this loss. Otherwise fail, and note which consent is needed."""
+    """Retire the old cluster if the operator has accepted this loss. Otherwise fail, and record the missing consent."""
     if request.accepted_loss.includes(loss):
         return _retire_old_cluster(view, request, progress, detail=detail)
     return _fail(record, replace(progress, needs=loss), detail)

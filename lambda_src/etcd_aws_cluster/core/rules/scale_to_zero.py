@@ -68,7 +68,7 @@ def _release_next_instance(view: View) -> Act | None:
 
 
 def _retire_cluster(view: View, policy: Policy, record: ClusterRecord) -> Decision | None:
-    """Mark the cluster as shut down for good, so that its instances can terminate.
+    """Mark the cluster as permanently shut down, so that its instances can terminate.
 
     A running cluster needs a final snapshot first, unless its data is discarded or replaced by a requested restore.
     Without a quorum, no final snapshot can be taken. A later rule then refuses, and the instances keep waiting.
@@ -115,7 +115,7 @@ def _save_data(view: View, policy: Policy, record: ClusterRecord, membership: Me
     if error and has_no_writes(membership):
         return Act(action=retire(record, None), reason=Reason.NOTHING_TO_SAVE)
 
-    # With an obstacle no attempt can succeed. The first attempt is still recorded, to note when the waiting began.
+    # With an obstacle no attempt can succeed. The first attempt is still recorded, to show when the waiting began.
     if not attempt or not obstacle:
         current = current_record(view, record, membership)
         next_step = request_final_snapshot(view, current, Purpose.STOP, error)

@@ -44,7 +44,7 @@ T = TypeVar("T")
 
 
 class RecordState(StrEnum):
-    """NEW: the cluster is forming. EXISTING: the cluster exists. RETIRED: the cluster is shut down for good."""
+    """NEW: the cluster is forming. EXISTING: the cluster exists. RETIRED: the cluster is permanently shut down."""
 
     NEW = "new"
     EXISTING = "existing"

@@ -90,7 +90,7 @@ class Lost:
 
 @dataclass(frozen=True, slots=True)
 class Replacing:
-    """An operator's restore has ended the cluster for good.
+    """An operator's restore has permanently shut down the cluster.
 
     The controller terminates ``old_instances``, and then forms the next generation from the requested snapshot.
     """
@@ -101,7 +101,7 @@ class Replacing:
 
 @dataclass(frozen=True, slots=True)
 class Stopped:
-    """The generation has ended for good: it was stopped, it was lost, or it failed to form.
+    """The generation is permanently shut down: it was stopped, it was lost, or it failed to form.
 
     The controller lets its instances terminate. Once new instances wait, it forms the next generation from
     ``next_snapshot``, or else empty.
@@ -169,7 +169,7 @@ def has_cluster(record: ClusterRecord | None) -> TypeGuard[ClusterRecord]:
 
 
 def is_retired(record: ClusterRecord | None) -> TypeGuard[ClusterRecord]:
-    """Whether the generation has ended for good: the stage is Replacing or Stopped."""
+    """Whether the generation is permanently shut down: the stage is Replacing or Stopped."""
     return record is not None and record.state is RecordState.RETIRED
 
 
@@ -228,7 +228,7 @@ def adopt(cluster_id: ClusterId, *, group_arn: str, now: int) -> ClusterRecord:
 
 
 def mark_running(record: ClusterRecord, cluster_id: ClusterId) -> ClusterRecord:
-    """Note that the cluster has a quorum and needs no final snapshot. A restore that was waiting for it is done."""
+    """Record that the cluster has a quorum and needs no final snapshot. A restore that was waiting for it is done."""
     restored_at = record.next_snapshot.requested_at if record.next_snapshot else record.restored_at
     progress = record.restore_progress
     if progress and progress.phase is Phase.REPLACING:
@@ -279,7 +279,7 @@ def announce_resume(record: ClusterRecord, attempt: int) -> ClusterRecord:
 
 
 def mark_terminated(record: ClusterRecord, terminated_since: Mapping[InstanceId, int]) -> ClusterRecord:
-    """Note that these members' instances are terminated. If they are all the members, the cluster is lost.
+    """Record that these members' instances are terminated. If they are all the members, the cluster is lost.
 
     An attempt at a final snapshot ends, because it began before this was known. The other timers are dropped, because
     only one timer per member is sure to fit into the record.
@@ -289,7 +289,7 @@ def mark_terminated(record: ClusterRecord, terminated_since: Mapping[InstanceId,
 
 
 def retire(record: ClusterRecord, next_snapshot: Restore | None) -> ClusterRecord:
-    """End the generation for good. The next one starts from ``next_snapshot``, or else empty."""
+    """Shut the generation down permanently. The next one starts from ``next_snapshot``, or else empty."""
     return replace(
         _without_attempt(record).without_timers(),
         state=RecordState.RETIRED,

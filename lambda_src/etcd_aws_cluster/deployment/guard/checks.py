@@ -285,7 +285,7 @@ def _data_version_problems(
     # Another version of etcd gets a new launch template, so only a rollback proposes an older template.
     if autoscaling.is_older_template(proposed.launch_template, deployed.launch_template):
         yield _rollback_refusal(proposed_version, data_version)
-    elif not _members(group, stored):  # running members are asked for their versions instead
+    elif not _members(group, stored):  # running members report their versions instead
         yield (
             f"The cluster's data is in the format of etcd {data_version}, and {proposed_version} cannot read it. Start "
             f"the cluster with {data_version}, and then downgrade as in docs/patching.md#go-back-to-an-older-etcd."

@@ -36,7 +36,7 @@ from .rules import GuardedSettings
 
 
 class Facts:
-    """What the checks of one request can ask about the cluster. Nothing is read until a check needs it."""
+    """What the checks of one request can read about the cluster. Nothing is read until a check needs it."""
 
     def __init__(self, settings: FunctionSettings, cluster: Connections, group: AutoScalingInstanceGroup) -> None:
         self._settings = settings
@@ -140,7 +140,7 @@ def _with_start_time(etcd: EtcdApi, status: MemberStatus) -> MemberStatus:
 
 
 def has_stuck_restore(stored: Stored) -> bool:
-    """Whether a restore has ended the old cluster, and has taken too long to form the new one."""
+    """Whether a restore has retired the old cluster, and has taken too long to form the new one."""
     progress = stored.record.restore_progress if stored.record else None
     return progress is not None and progress.phase is Phase.REPLACING and progress.is_overdue(time.time())
 
