@@ -35,7 +35,7 @@ LEAVING_BUGS = (
     Bug(
         "an unreachable member counts as gone",
         "bash container L85, L102; etcd-bootstrap; crewjam",
-        core("observation/view.py", "            and self.view.group.ec2_state(owner).is_ending\n", ""),
+        core("observation/view.py", "            and self.view.group.ec2_state(owner).has_begun_terminating\n", ""),
         "replace-3-faults",
         (MEMBERSHIP,),
         without_check=True,
@@ -43,7 +43,7 @@ LEAVING_BUGS = (
     Bug(
         "an unreachable member counts as gone, and the second check notices",
         "the same bug",
-        core("observation/view.py", "            and self.view.group.ec2_state(owner).is_ending\n", ""),
+        core("observation/view.py", "            and self.view.group.ec2_state(owner).has_begun_terminating\n", ""),
         "replace-3-faults",
         (MEMBERSHIP,),
     ),
@@ -52,7 +52,7 @@ LEAVING_BUGS = (
         "bash container L67: each instance that is not InService is a bad peer",
         core(
             "observation/view.py",
-            "            and self.view.group.ec2_state(owner).is_ending\n"
+            "            and self.view.group.ec2_state(owner).has_begun_terminating\n"
             "            and member.member_id not in self.membership.responding",
             "            and getattr(self.view.group.find(owner), 'lifecycle', None) != 'InService'",
         ),
@@ -292,7 +292,7 @@ LEAVING_BUGS = (
     Bug(
         "an instance that EC2 does not show is replaced as if it were terminated",
         "AWS is eventually consistent",
-        core("rules/membership.py", "and group.ec2_state(instance.instance_id).is_", "and instance.ec2_state.is_"),
+        core("rules/membership.py", "and group.ec2_state(instance.instance_id).has_", "and instance.ec2_state.has_"),
         "impaired-3",
         (DEAD,),
     ),

@@ -140,7 +140,9 @@ OTHER_BUGS = (
         "an instance that EC2 does not know counts as terminated",
         "etcd-cloud-operator: forms a new cluster automatically",
         core(
-            "rules/lost_cluster.py", "ec2_state(instance_id) is Ec2State.TERMINATED", "ec2_state(instance_id).has_ended"
+            "rules/lost_cluster.py",
+            "ec2_state(instance_id) is Ec2State.TERMINATED",
+            "ec2_state(instance_id).is_terminated",
         ),
         "lost-1",
         (LOST,),
@@ -164,8 +166,8 @@ OTHER_BUGS = (
         "etcd can still run while its instance shuts down",
         core(
             "rules/formation.py",
-            "elif not view.group.ec2_state(member.instance).has_ended",
-            "elif not view.group.ec2_state(member.instance).is_ending",
+            "elif not view.group.ec2_state(member.instance).is_terminated",
+            "elif not view.group.ec2_state(member.instance).has_begun_terminating",
         ),
         "generations",
         (FORMATION,),
@@ -235,8 +237,8 @@ OTHER_BUGS = (
         "a stale read is believed",
         core(
             "rules/scale_to_zero.py",
-            "return all(instance_id and group.ec2_state(instance_id).is_ending for instance_id in unlisted_ids)",
-            "return True",
+            "all(instance_id and group.ec2_state(instance_id).has_begun_terminating for instance_id in unlisted_ids)",
+            "True",
         ),
         tests=(ZERO,),
     ),

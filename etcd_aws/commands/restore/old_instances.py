@@ -11,7 +11,7 @@ from etcd_aws_cluster.core.facts.model import Ec2State
 from ...client.group import force_termination_command
 from ...client.status import Status
 
-_ENDED = {state.value for state in Ec2State if state.has_ended}
+_TERMINATED = {state.value for state in Ec2State if state.is_terminated}
 _LAUNCH_FIRST_PERCENTAGE = 100
 
 
@@ -74,7 +74,7 @@ def _unresponsive_members(status: Status | None) -> list[MemberRow]:
     return [
         member
         for member in members or ()
-        if member["instance"] and not member["running"] and member.get("instance_state") not in _ENDED
+        if member["instance"] and not member["running"] and member.get("instance_state") not in _TERMINATED
     ]
 
 

@@ -80,7 +80,11 @@ def _voter_addresses(view: View) -> dict[InstanceId, str]:
     all_addresses = {}
     staying_addresses = {}
     for instance in view.group.instances:
-        if instance.instance_id not in voter_instance_ids or instance.ec2_state.is_ending or not instance.private_ip:
+        if (
+            instance.instance_id not in voter_instance_ids
+            or instance.ec2_state.has_begun_terminating
+            or not instance.private_ip
+        ):
             continue
         all_addresses[instance.instance_id] = instance.private_ip
         if not view.is_leaving(instance):  # a leaving instance still runs, but its member is about to be removed

@@ -132,7 +132,7 @@ def _check_previous_instances(view: View, previous: ClusterRecord, record: Clust
     still_running = "a member of the previous generation may still be running"
     instance_ids = [member.instance for member in previous.members if member.instance]
     _require(len(instance_ids) == len(previous.members), 1, still_running)
-    remaining = [instance_id for instance_id in instance_ids if not view.group.ec2_state(instance_id).has_ended]
+    remaining = [instance_id for instance_id in instance_ids if not view.group.ec2_state(instance_id).is_terminated]
     if not remaining:
         return
 
@@ -153,7 +153,7 @@ def _check_lingering(view: View, previous: ClusterRecord, record: ClusterRecord)
     """Check that instances of earlier generations stay in the record until they are terminated, and never join."""
     for instance_id in previous.lingering_instances:
         is_remembered = instance_id in record.lingering_instances
-        is_terminated = view.group.ec2_state(instance_id).has_ended
+        is_terminated = view.group.ec2_state(instance_id).is_terminated
         _require(is_remembered or is_terminated, 1, "an old instance that may still run would be forgotten")
 
     for instance_id in record.member_instances & (record.lingering_since.keys() - previous.lingering_since.keys()):
@@ -171,7 +171,7 @@ def _is_terminating(view: View, instance_id: InstanceId) -> bool:
     """Whether AWS has terminated the instance, or has accepted its termination."""
     instance = view.group.find(instance_id)
     has_passed_hooks = instance is not None and instance.lifecycle_raw == Lifecycle.TERMINATING_PROCEED
-    return has_passed_hooks or view.group.ec2_state(instance_id).is_ending
+    return has_passed_hooks or view.group.ec2_state(instance_id).has_begun_terminating
 
 
 def _check_resuming(view: View, alarm: EtcdAlarm) -> None:
@@ -347,7 +347,7 @@ def _is_leaving_or_terminated(view: View, instance_id: InstanceId | None) -> boo
     instance = view.group.find(instance_id)
     if instance is not None and view.is_leaving(instance):
         return True
-    return instance_id is not None and view.group.ec2_state(instance_id).is_ending
+    return instance_id is not None and view.group.ec2_state(instance_id).has_begun_terminating
 
 
 def _check_replacing(view: View, previous: ClusterRecord, record: ClusterRecord) -> None:
@@ -365,7 +365,7 @@ def _check_replacing(view: View, previous: ClusterRecord, record: ClusterRecord)
     _require(is_requested, 12, "the new cluster would not start from the requested snapshot")
 
     may_have_data = view.responding() or any(
-        can_have_data(instance) and not instance.ec2_state.is_ending
+        can_have_data(instance) and not instance.ec2_state.has_begun_terminating
         for instance in view.group.instances
         if instance.instance_id not in previous.terminated_since
     )
@@ -495,7 +495,7 @@ def _check_change(
 
 def _check_replacing_working_voter(view: View, membership: Membership, instance_id: InstanceId) -> None:
     """Check that the voter keeps restarting or fails its clients, unless it is corrupt or is being terminated."""
-    if _has_corruption_alarm(membership) or view.group.ec2_state(instance_id).is_ending:
+    if _has_corruption_alarm(membership) or view.group.ec2_state(instance_id).has_begun_terminating:
         return
     record = view.stored.record
     entries = (record.restart_replacement, record.fault_replacement) if record else ()
@@ -608,8 +608,8 @@ def _check_removal(view: View, membership: Membership, change: actions.RemoveMem
 
     # Removing a member that is gone, or a learner if all voters have the same data, cannot lose the correct data.
     instance_id = membership.owners[member.member_id]
-    is_instance_ending = instance_id is not None and view.group.ec2_state(instance_id).is_ending
-    is_gone = is_instance_ending and member.member_id not in membership.responding
+    is_instance_terminating = instance_id is not None and view.group.ec2_state(instance_id).has_begun_terminating
+    is_gone = is_instance_terminating and member.member_id not in membership.responding
     is_expendable_learner = member.is_learner and have_same_data(membership)
     if not is_gone and not is_expendable_learner:
         _check_same_data(view, membership, member.member_id)
@@ -634,7 +634,7 @@ def _check_removal(view: View, membership: Membership, change: actions.RemoveMem
     if instance is not None and not may_voter_be_faulty:
         has_desired_size = len(membership.healthy) >= view.group.desired
         # Only the planner knows the hook's deadline, at which a group that retains nothing terminates the instance.
-        may_end_anyway = is_instance_ending or instance.is_replacing_root_volume or not view.group.retains
+        may_end_anyway = is_instance_terminating or instance.is_replacing_root_volume or not view.group.retains
         _require(has_desired_size or may_end_anyway, 4, "a healthy voter would leave a cluster that is too small")
 
 

@@ -99,7 +99,7 @@ def longest_wait(view: View) -> float:
     launch_times = {
         instance.instance_id: instance.launched_at
         for instance in view.group.instances
-        if instance.lifecycle in LAUNCHING and not instance.ec2_state.is_ending
+        if instance.lifecycle in LAUNCHING and not instance.ec2_state.has_begun_terminating
     }
     # A learner's wait counts from its instance's launch, or from when it was recorded if the instance is not launching.
     recorded = view.stored.record.members if view.stored.record else ()
@@ -139,7 +139,7 @@ def _mismatch_metric(view: View, membership: Membership | None) -> dict[Metric, 
     retained = [
         instance
         for instance in group.instances
-        if instance.lifecycle is Lifecycle.TERMINATING_RETAINED and not instance.ec2_state.has_ended
+        if instance.lifecycle is Lifecycle.TERMINATING_RETAINED and not instance.ec2_state.is_terminated
     ]
     retained_without_voter = sum(instance not in voter_instances for instance in retained)
     unreliable = sum(_is_unreliable(view, instance) for instance in voter_instances if instance)

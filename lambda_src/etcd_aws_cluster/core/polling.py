@@ -81,7 +81,7 @@ def _is_polling_due(view: View, polling: Polling) -> bool:
 def _has_unready_launch(view: View) -> bool:
     """Whether a launching instance cannot run a member yet, usually because EC2 does not show it or its address."""
     unready = (instance for instance in view.waiting(Transition.LAUNCHING) if not can_host(instance))
-    return any(not view.group.ec2_state(instance.instance_id).is_ending for instance in unready)
+    return any(not view.group.ec2_state(instance.instance_id).has_begun_terminating for instance in unready)
 
 
 def _is_any_member_restarting(view: View) -> bool:

@@ -68,7 +68,11 @@ def _unreachable_members(view: View, membership: Membership) -> Mapping[MemberId
     unreachable = {}
     for instance in view.group.instances:
         member = membership.of(instance.instance_id)
-        is_staying = instance.is_healthy_in_group and not view.is_leaving(instance) and not instance.ec2_state.is_ending
+        is_staying = (
+            instance.is_healthy_in_group
+            and not view.is_leaving(instance)
+            and not instance.ec2_state.has_begun_terminating
+        )
         if member and is_staying and instance.private_ip in addresses:
             unreachable[member.member_id] = instance.instance_id
     return unreachable

@@ -83,7 +83,7 @@ def report_lingering_instances(view: View) -> list[str]:
     """Return the old instances beside which a restore has formed its cluster, as long as they may run."""
     record = view.stored.record
     lingering = record.lingering_instances if record else frozenset()
-    return sorted(instance_id for instance_id in lingering if not view.group.ec2_state(instance_id).has_ended)
+    return sorted(instance_id for instance_id in lingering if not view.group.ec2_state(instance_id).is_terminated)
 
 
 def report_final_snapshot(view: View) -> FinalSnapshotReport | None:

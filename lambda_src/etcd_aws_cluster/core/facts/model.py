@@ -87,14 +87,14 @@ class Ec2State(StrEnum):
     UNKNOWN = "unknown"
 
     @property
-    def has_ended(self) -> bool:
+    def is_terminated(self) -> bool:
         """Whether the instance can never run again. A stopped instance can, and still holds its member's data."""
         return self in {Ec2State.TERMINATED, Ec2State.ABSENT}
 
     @property
-    def is_ending(self) -> bool:
+    def has_begun_terminating(self) -> bool:
         """Whether the instance is terminated, absent or being terminated."""
-        return self.has_ended or self is Ec2State.SHUTTING_DOWN
+        return self.is_terminated or self is Ec2State.SHUTTING_DOWN
 
 
 class Transition(StrEnum):

@@ -241,7 +241,7 @@ def _diagnose_member(
     is_joining = not (is_voter and member.is_started) and not status.is_linearizable
 
     ec2_state = view.group.ec2_state(instance_id) if instance_id else Ec2State.UNKNOWN
-    is_terminated = ec2_state.is_ending or instance_id in record.terminated_since
+    is_terminated = ec2_state.has_begun_terminating or instance_id in record.terminated_since
     has_responded = status.is_running or status.cluster_id is not None or status.symptom in _SYMPTOMS_OF_RUNNING
 
     if is_terminated and not has_responded:

@@ -26,8 +26,8 @@ def must_stay(view: View, policy: Policy, membership: Membership, voter: Member)
         return False
 
     has_desired_size = len(membership.healthy | {voter.member_id}) >= view.group.desired
-    is_ending = view.group.ec2_state(instance.instance_id).is_ending
-    return not (has_desired_size or is_ending or is_about_to_be_terminated(view, policy, instance))
+    has_begun_terminating = view.group.ec2_state(instance.instance_id).has_begun_terminating
+    return not (has_desired_size or has_begun_terminating or is_about_to_be_terminated(view, policy, instance))
 
 
 def is_any_voter_held(view: View, policy: Policy) -> bool:

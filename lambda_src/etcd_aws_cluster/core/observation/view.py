@@ -198,7 +198,7 @@ class FormedCluster:
         owner = self.owner(member)
         return (
             owner is not None
-            and self.view.group.ec2_state(owner).is_ending
+            and self.view.group.ec2_state(owner).has_begun_terminating
             and member.member_id not in self.membership.responding
         )
 
@@ -290,7 +290,7 @@ def _possible_etcd_hosts(view: View) -> set[str | None]:
 
     hosts: set[str | None] = set()
     for instance in group.instances:
-        if instance.ec2_state.has_ended or instance.lifecycle in POOL:  # the warm pool
+        if instance.ec2_state.is_terminated or instance.lifecycle in POOL:  # the warm pool
             continue
         if instance.instance_id in lingering:  # its etcd belongs to a cluster that a restore has replaced
             continue
@@ -300,7 +300,7 @@ def _possible_etcd_hosts(view: View) -> set[str | None]:
         hosts.add(instance.private_ip)
 
     for member in members:
-        is_terminated = member.instance and group.ec2_state(member.instance).has_ended
+        is_terminated = member.instance and group.ec2_state(member.instance).is_terminated
         if member.peer_urls and not is_terminated:
             hosts.add(urlsplit(member.peer_urls[0]).hostname)
     return hosts
@@ -310,7 +310,7 @@ def _hosts_of_listed_voters(view: View) -> set[str | None]:
     """Return the addresses of the group's instances that etcd lists as voters."""
     voters = {member for status in view.statuses for member in status.members or () if not member.is_learner}
     voter_hosts = {urlsplit(url).hostname for voter in voters for url in voter.peer_urls}
-    group_hosts = {instance.private_ip for instance in view.group.instances if not instance.ec2_state.has_ended}
+    group_hosts = {instance.private_ip for instance in view.group.instances if not instance.ec2_state.is_terminated}
     return voter_hosts & group_hosts
 
 

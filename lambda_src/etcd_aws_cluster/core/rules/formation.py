@@ -87,7 +87,7 @@ def abandon_dead_launches(view: View, _policy: Policy) -> Decision | None:
     """
     member_instances = _member_instances(view.stored.record)
     for instance in view.waiting(Transition.LAUNCHING):
-        if view.group.ec2_state(instance.instance_id).is_ending:
+        if view.group.ec2_state(instance.instance_id).has_begun_terminating:
             return complete(instance, Transition.LAUNCHING, Result.ABANDON, Reason.INSTANCE_TERMINATED)
         if view.group.desired == 0 and instance.instance_id not in member_instances:
             return complete(instance, Transition.LAUNCHING, Result.ABANDON, Reason.GROUP_SHUTDOWN)
@@ -302,7 +302,7 @@ def can_have_data(instance: Instance) -> bool:
         return False
     # An instance whose member was not removed in time is "retained". The group can list such an instance for much
     # longer, even after EC2 has forgotten it.
-    if instance.lifecycle is Lifecycle.TERMINATING_RETAINED and instance.ec2_state.has_ended:
+    if instance.lifecycle is Lifecycle.TERMINATING_RETAINED and instance.ec2_state.is_terminated:
         return False
     return instance.lifecycle in _CAN_HAVE_DATA
 
@@ -359,7 +359,7 @@ def _survivors(view: View, record: ClusterRecord) -> tuple[str, ...]:
     for member in record.members:
         if member.instance is None:
             survivors.append(f"the member at {member.peer_urls[0]}")
-        elif not view.group.ec2_state(member.instance).has_ended:
+        elif not view.group.ec2_state(member.instance).is_terminated:
             survivors.append(member.instance)
     return tuple(survivors)
 

@@ -70,14 +70,14 @@ def lingering_after(view: View, previous: ClusterRecord | None) -> Mapping[Insta
 
 def without_terminated(view: View, timers: Mapping[InstanceId, int]) -> Mapping[InstanceId, int]:
     """Return the timers of the instances that may still run."""
-    return {instance: since for instance, since in timers.items() if not view.group.ec2_state(instance).has_ended}
+    return {instance: since for instance, since in timers.items() if not view.group.ec2_state(instance).is_terminated}
 
 
 def _unterminated_members(view: View, record: ClusterRecord) -> list[RecordedMember]:
     return [
         member
         for member in record.members
-        if member.instance is None or not view.group.ec2_state(member.instance).has_ended
+        if member.instance is None or not view.group.ec2_state(member.instance).is_terminated
     ]
 
 

@@ -99,7 +99,11 @@ def replace_terminated_instances(cluster: FormedCluster) -> Decision | None:
     group = cluster.view.group
     for instance in group.instances:
         is_in_service = instance.lifecycle is Lifecycle.IN_SERVICE
-        if is_in_service and instance.is_healthy_in_group and group.ec2_state(instance.instance_id).is_ending:
+        if (
+            is_in_service
+            and instance.is_healthy_in_group
+            and group.ec2_state(instance.instance_id).has_begun_terminating
+        ):
             action = actions.MarkUnhealthy(instance.instance_id)
             return Act(action=action, reason=Reason.INSTANCE_TERMINATED, detail=instance.instance_id)
     return None
@@ -466,7 +470,7 @@ def _has_reached_terminate_hook(cluster: FormedCluster, member: Member) -> bool:
 
 def is_being_replaced(cluster: FormedCluster, instance: Instance) -> bool:
     """Whether Auto Scaling has marked an instance in service as unhealthy, but is not terminating it yet."""
-    is_terminating = cluster.view.group.ec2_state(instance.instance_id).is_ending
+    is_terminating = cluster.view.group.ec2_state(instance.instance_id).has_begun_terminating
     return not instance.is_healthy_in_group and instance.lifecycle is Lifecycle.IN_SERVICE and not is_terminating
 
 

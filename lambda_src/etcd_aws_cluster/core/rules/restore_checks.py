@@ -104,7 +104,7 @@ def _unterminable_instance(view: View, record: ClusterRecord, _request: RestoreR
     for member in record.members:
         if member.instance is None:
             return f"the member at {member.peer_urls[0]} runs on an unknown instance, which cannot be terminated"
-        if known_state(view, record, member.instance).is_ending:
+        if known_state(view, record, member.instance).has_begun_terminating:
             continue
         if view.group.find(member.instance) is None:
             return f"the instance {member.instance} has a member but is not in the group, so it cannot be terminated"

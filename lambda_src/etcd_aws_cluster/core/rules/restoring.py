@@ -342,7 +342,7 @@ def _terminate_old_instances(view: View, record: ClusterRecord) -> Decision | No
         if instance.instance_id not in old_ids or instance.lifecycle not in _TERMINABLE or view.is_leaving(instance):
             continue
         # Auto Scaling can list an instance as Terminating:Retained long after EC2 has terminated it.
-        if instance.lifecycle is Lifecycle.TERMINATING_RETAINED and instance.ec2_state.has_ended:
+        if instance.lifecycle is Lifecycle.TERMINATING_RETAINED and instance.ec2_state.is_terminated:
             continue
         action = actions.TerminateInstance(instance.instance_id)
         return Act(action=action, reason=Reason.RESTORE_REPLACING, detail=_describe_termination(instance))

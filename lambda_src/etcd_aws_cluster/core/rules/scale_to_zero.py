@@ -171,11 +171,11 @@ def _is_shutting_down(view: View) -> bool:
         return False
 
     for instance in group.instances:
-        if instance.lifecycle not in LEAVING and not group.ec2_state(instance.instance_id).is_ending:
+        if instance.lifecycle not in LEAVING and not group.ec2_state(instance.instance_id).has_begun_terminating:
             return False
 
     # Auto Scaling can return an outdated, empty list of instances. So if it does not list a recorded member's instance,
     # EC2 has to confirm that the instance is terminated.
     members = view.stored.record.members if view.stored.record else ()
     unlisted_ids = [member.instance for member in members if group.find(member.instance) is None]
-    return all(instance_id and group.ec2_state(instance_id).is_ending for instance_id in unlisted_ids)
+    return all(instance_id and group.ec2_state(instance_id).has_begun_terminating for instance_id in unlisted_ids)

@@ -264,7 +264,7 @@ def _changes_template_of_leaving_members(
     running_templates = set()
     for member in record.members:
         instance = group.find(member.instance)
-        if instance and not group.ec2_state(instance.instance_id).is_ending:
+        if instance and not group.ec2_state(instance.instance_id).has_begun_terminating:
             running_templates.add(instance.launch_template)
 
     return deployed.launch_template in running_templates and proposed.launch_template not in running_templates

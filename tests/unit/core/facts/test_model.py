@@ -35,7 +35,7 @@ def test_an_unknown_lifecycle_state_is_not_an_error(raw: str, expected: Lifecycl
 
 
 @pytest.mark.parametrize(
-    ("state", "has_ended", "is_ending"),
+    ("state", "is_terminated", "has_begun_terminating"),
     [
         (Ec2State.PENDING, False, False),
         (Ec2State.RUNNING, False, False),
@@ -47,8 +47,8 @@ def test_an_unknown_lifecycle_state_is_not_an_error(raw: str, expected: Lifecycl
         (Ec2State.UNKNOWN, False, False),
     ],
 )
-def test_only_a_terminated_or_absent_instance_has_ended(state: Ec2State, has_ended: bool, is_ending: bool) -> None:  # noqa: FBT001
-    assert (state.has_ended, state.is_ending) == (has_ended, is_ending)
+def test_only_a_terminated_or_absent_instance_is_terminated(state, is_terminated, has_begun_terminating):
+    assert (state.is_terminated, state.has_begun_terminating) == (is_terminated, has_begun_terminating)
 
 
 @pytest.mark.parametrize("state", Lifecycle)
