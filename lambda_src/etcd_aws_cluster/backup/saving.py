@@ -102,8 +102,8 @@ class Saver:
 
     def _save(self, *, needs_fence: bool) -> FinalSnapshot:
         statuses = read_members(self.etcd, self.voters, credentials_wait=_CREDENTIALS_WAIT)
-        # One quorum read proves that a fence can be committed, even if this function reaches only that member.
-        # The diagnosis would confirm no quorum then, because it needs responses from a majority.
+        # The diagnosis confirms a quorum only if a majority responds. Here one quorum read is enough: clients may be
+        # writing although this function reaches only that member, so the snapshot needs a fence.
         has_quorum = any(status.is_linearizable for status in statuses)
         accepts_unverified = self.stage.purpose is Purpose.RESTORE
         if not has_quorum and not accepts_unverified:
