@@ -47,7 +47,7 @@ class Agreement(NamedTuple):
     survivor_revision: int = 0
 
 
-class Negotiation:
+class ConfirmationDialog:
     """Obtains the operator's confirmations for one restore.
 
     Attributes:

@@ -23,7 +23,7 @@ from ...client.retries import USUAL_READ_LAG_S, make_change, reread
 from ...client.status import Status
 from ...console import Consent
 from ...errors import CommandError, OperationFailedError, TentativeError
-from .agreement import Negotiation
+from .agreement import ConfirmationDialog
 from .choice import PreviousRestore
 from .target import FormationWatch, Target
 
@@ -130,7 +130,7 @@ class ControllerRestore:
         self._start_if_stopped()
         _Watch(self._target, self._status, self._previous).wait_until_usable(self._record.generation)
 
-    def carry_out(self, negotiation: Negotiation, point: RestorePoint, record: ClusterRecord | None) -> Status | None:
+    def carry_out(self, dialog: ConfirmationDialog, point: RestorePoint, record: ClusterRecord | None) -> Status | None:
         """Have the operator agree, request the restore, and watch it. Return the restored cluster's status.
 
         Args:
@@ -140,7 +140,7 @@ class ControllerRestore:
         if not group["DesiredCapacity"]:
             self._target.size_to_start_with(self._status)  # if the size is unknown, fail before prompting
 
-        agreement = negotiation.agree(point)
+        agreement = dialog.agree(point)
         request = RestoreRequest(
             id=secrets.token_hex(_ID_BYTES),
             key=agreement.snapshot.key,
@@ -152,7 +152,7 @@ class ControllerRestore:
             saw_quorum=point.live_cluster_has_quorum,
             saw_revision=agreement.survivor_revision,
             takes_over=agreement.takes_over,
-            typed=negotiation.typed_point,
+            typed=dialog.typed_point,
             source=agreement.point.source,
             data_time=agreement.point.time,
         )
@@ -214,7 +214,7 @@ class ControllerRestore:
         while True:
             watch = _Watch(self._target, self._status, stored)
             try:
-                with unfinished(watch.describe_what_follows):
+                with unfinished(watch.describe_outcome_if_interrupted):
                     return watch.run()
             except _NeedsConsentError as failure:
                 record = self._target.record()
@@ -259,7 +259,7 @@ class _Watch:
                 raise
             raise self._target.failure_with_undo(error, self._progress_at_old_cluster_end.replaced) from error
 
-    def describe_what_follows(self) -> str:
+    def describe_outcome_if_interrupted(self) -> str:
         """Return what becomes of the restore if the command ends now."""
         name = self._target.name
         if self._has_begun:
@@ -293,7 +293,7 @@ class _Watch:
         if progress.phase is Phase.SAVING:
             return "taking the final snapshot"
 
-        self._note_end_of_old_cluster(progress)
+        self._report_old_cluster_retired(progress)
         if progress.phase is Phase.DONE:
             self._restored_generation = record.generation
             return _FORMED
@@ -362,7 +362,7 @@ class _Watch:
             return _NeedsConsentError(reason, progress.needs)
         return CommandError(f"nothing was changed, because {reason}")
 
-    def _note_end_of_old_cluster(self, progress: RestoreProgress) -> None:
+    def _report_old_cluster_retired(self, progress: RestoreProgress) -> None:
         """Remember that the old cluster has ended, and print where its data is. Later calls do nothing."""
         if self._progress_at_old_cluster_end:
             return

@@ -26,7 +26,7 @@ from ...client.record import read_parameter
 from ...client.retries import FAILED_CALL, write_parameter
 from ...client.status import Status
 from ...errors import CommandError, OperationFailedError, TentativeError
-from .agreement import Agreement, Negotiation
+from .agreement import Agreement, ConfirmationDialog
 from .choice import PreviousRestore
 from .target import FormationWatch, Target
 
@@ -93,20 +93,20 @@ class ResizingRestore:
         new_cluster_is_forming = is_forming(record)
         # The controller copies a request's time to restored_at when it carries out that request.
         is_carried_out = record is not None and record.restored_at == request.written_at
-        return self._finish(request, record, old_cluster_has_ended=new_cluster_is_forming or is_carried_out)
+        return self._finish(request, record, is_old_cluster_retired=new_cluster_is_forming or is_carried_out)
 
     def wait_for_completed(self) -> None:
         """Wait until the cluster of a completed restore is ready."""
         self.attach()
 
-    def carry_out(self, negotiation: Negotiation, point: RestorePoint, record: ClusterRecord | None) -> Status | None:
+    def carry_out(self, dialog: ConfirmationDialog, point: RestorePoint, record: ClusterRecord | None) -> Status | None:
         """Have the operator agree, and replace the cluster. Return the restored cluster's status.
 
         Args:
             record: The record of the cluster that the operator is asked about.
         """
         size = self._size_after_restore()
-        agreement = negotiation.take_final_snapshot(negotiation.agree(point))
+        agreement = dialog.take_final_snapshot(dialog.agree(point))
         if not agreement.point.live_cluster_has_quorum:
             self._require_no_recovery(agreement.survivor_revision)
 
@@ -118,11 +118,11 @@ class ResizingRestore:
         group = self._target.group()
         self._target.require_permission_to_resize()  # a leftover request would apply at the next stop
 
-        version = self._write_request(agreement, size, negotiation.typed_point, group["AutoScalingGroupARN"])
+        version = self._write_request(agreement, size, dialog.typed_point, group["AutoScalingGroupARN"])
         with unfinished("The restore is unfinished. To finish it, run this command again."):
             request = self._target.progress.observe(lambda: self._require_request(version))
             self._target.resize(Size(0, 0))
-        return self._finish(request, record_before_stop, old_cluster_has_ended=False)
+        return self._finish(request, record_before_stop, is_old_cluster_retired=False)
 
     def _require_hooks(self) -> None:
         """Raise an error if a lifecycle hook is missing by now. If the status cannot be read, the restore continues."""
@@ -174,20 +174,22 @@ class ResizingRestore:
         target = self._target
         return write_parameter(target.ssm, target.name, Parameter.RESTORE, json.dumps(document), target.clock)
 
-    def _finish(self, request: _Request, record: ClusterRecord | None, *, old_cluster_has_ended: bool) -> Status | None:
+    def _finish(
+        self, request: _Request, record: ClusterRecord | None, *, is_old_cluster_retired: bool
+    ) -> Status | None:
         """Wait until the old cluster has stopped, scale the group back up, and wait for the new cluster.
 
         Args:
             record: The record as the caller has just read it.
-            old_cluster_has_ended: Whether ``record`` already describes the new cluster instead of the old one.
+            is_old_cluster_retired: Whether ``record`` already describes the new cluster instead of the old one.
         """
-        old_record = None if old_cluster_has_ended else record
+        old_record = None if is_old_cluster_retired else record
         name = self._target.name
         with unfinished(
             f"The restore is unfinished, and {name} will have no instances. To finish it, run this command again "
             "within an hour."
         ):
-            if not old_cluster_has_ended:
+            if not is_old_cluster_retired:
                 self._wait_for_old_cluster(old_record)
             if not self._target.progress.observe(self._target.group)["DesiredCapacity"]:
                 self._target.resize(request.size)
@@ -212,9 +214,9 @@ class ResizingRestore:
             record = self._target.record()
             if old_record is None or record is None:
                 return "stopped"  # without a record, there is no cluster to wait for
-            old_cluster_has_ended = is_retired(record)
+            is_old_cluster_retired = is_retired(record)
             next_cluster_has_begun = record.generation != old_record.generation
-            if old_cluster_has_ended or next_cluster_has_begun:
+            if is_old_cluster_retired or next_cluster_has_begun:
                 return "stopped"
             if self._target.group()["DesiredCapacity"]:
                 raise TentativeError(

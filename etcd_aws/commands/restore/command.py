@@ -27,7 +27,7 @@ from ...console import Consent, say
 from ...errors import CommandError, NotFoundError, with_remedy
 from ...messages.restart_notice import restart_notice
 from ...times import describe_selection, read_selection
-from .agreement import Negotiation
+from .agreement import ConfirmationDialog
 from .by_controller import ControllerRestore
 from .by_resizing import ResizingRestore
 from .choice import is_repetition, is_same_restore
@@ -119,7 +119,7 @@ class RestoreCommand:
         for line in describe_waits(self._target.group(), status, is_by_controller=is_by_controller):
             self._say(line)
         notice = restart_notice(status) if status else None
-        negotiation = Negotiation(
+        dialog = ConfirmationDialog(
             self._session,
             self._target,
             self._consent,
@@ -129,7 +129,7 @@ class RestoreCommand:
             can_recreate_users=is_by_controller,
             split_brain_warning=describe_split_brain(status, is_by_controller=is_by_controller),
         )
-        self._report_success(procedure.carry_out(negotiation, find_point(), record), began)
+        self._report_success(procedure.carry_out(dialog, find_point(), record), began)
 
     def _read_arguments(self, when: str, *, with_changes: bool, source: str) -> tuple[Selection, str]:
         """Parse the arguments that select the restore point, and print how the time was understood.
