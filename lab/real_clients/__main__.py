@@ -39,7 +39,18 @@ def _run(names: list[str], outages: dict[str, dict[str, Outage]]) -> None:
             for event in (_ALL_EVENTS[name] for name in names):
                 _say(f"Event: {event.title}")
                 outages[event.title] = measure(clients, event)
+            _finish_python_clients(clients)
             clients.python.require_no_key_in_logs(clients.folder)
+
+
+def _finish_python_clients(clients: RunningClients) -> None:
+    _say(f"The counter equals the number of markers, {clients.counter.check()}, and no acknowledged one is missing.")
+    failure = clients.counter.require_failure_with_library_lock()
+    _say(f"With the library's own lock, that check fails as it should: {failure}")
+
+    clients.service.kill()
+    for sentence in clients.service.times:
+        _say(sentence)
 
 
 def main(arguments: list[str] | None = None) -> int:

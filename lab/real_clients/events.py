@@ -13,6 +13,7 @@ from lab.paths import LabError
 from lab.real_clients.applications import LOCK_HOLDER
 from lab.real_clients.outages import Outage
 from lab.real_clients.python_example import CLUSTER_STACK
+from lab.real_clients.python_service import SERVICE
 from lab.real_clients.running import SETTLE_S, RunningClients, deploy
 
 if TYPE_CHECKING:
@@ -43,12 +44,13 @@ def measure(clients: RunningClients, event: Event) -> dict[str, Outage]:
     """Cause an event, wait until all clients work again, and return for how long each could not.
 
     Raises:
-        LabError: a client has exited, does not recover or has lost its lease, or PostgreSQL has failed over.
+        LabError: a client has exited, does not recover or has lost its lease, an increment of the counter is
+            missing, or PostgreSQL has failed over.
     """
     cause = event.prepare(clients)
     primary = clients.patroni.primary().name
     roles = clients.patroni.roles()
-    lock = clients.lock_key()
+    leases = _leases(clients)
     clients.restarted.clear()
 
     began = time.monotonic()
@@ -58,11 +60,17 @@ def measure(clients: RunningClients, event: Event) -> dict[str, Outage]:
     if (now := clients.patroni.roles()) != roles:
         raise LabError(f"Patroni has failed over or restarted PostgreSQL.\n  before: {roles}\n  after:  {now}")
     notes = dict.fromkeys(clients.restarted, "restarted")
-    if clients.lock_key() != lock:
-        if event.keeps_leases:
-            raise LabError(f"The Go client has lost the lease of its lock {lock} (logs: {clients.folder}).")
-        notes[LOCK_HOLDER] = "new lease"
+    for name, lease in _leases(clients).items():
+        if lease != leases[name]:
+            if event.keeps_leases:
+                raise LabError(f'The client "{name}" has lost its lease {leases[name]} (logs: {clients.folder}).')
+            notes[name] = "new lease"
+    clients.counter.check()
     return {name: Outage(seconds, notes.get(name)) for name, seconds in clients.outages(began).items()}
+
+
+def _leases(clients: RunningClients) -> dict[str, object]:
+    return {LOCK_HOLDER: clients.lock_key(), SERVICE: clients.service.lease()}
 
 
 def _kill_leader(clients: RunningClients) -> Callable[[], None]:
@@ -84,6 +92,14 @@ def _refresh(clients: RunningClients) -> Callable[[], None]:
     def cause() -> None:
         lab.refresh()
         _wait_until_replaced(lab, old)
+
+    return cause
+
+
+def _freeze(clients: RunningClients) -> Callable[[], None]:
+    def cause() -> None:
+        with clients.service.frozen():
+            clients.counter.freeze_holder()
 
     return cause
 
@@ -208,7 +224,9 @@ def _prepare_restore(clients: RunningClients) -> Callable[[], None]:
     """Take a snapshot and switch over, so that the snapshot's leader key names a node that is now a replica."""
     lab, former = clients.lab, clients.patroni.primary()
     clients.kubernetes.write("restored", "before the snapshot")
+    increment_before_snapshot = clients.counter.latest_increment()
     (snapshot,) = json.loads(lab.etcd_aws("backup", "-o", "json"))
+    lease_in_snapshot = clients.service.delete_key()
     clients.kubernetes.write("restored", "after the snapshot")
     clients.patroni.switch_over()
     clients.wait_until_working()
@@ -216,7 +234,9 @@ def _prepare_restore(clients: RunningClients) -> Callable[[], None]:
         raise LabError(f"{former.name} is still the primary after the switchover (logs: {clients.folder})")
 
     def restore() -> None:
-        lab.etcd_aws("restore", f"{snapshot['key']}@{snapshot['version']}", "--yes")
+        with clients.counter.across_restore(increment_before_snapshot):
+            lab.etcd_aws("restore", f"{snapshot['key']}@{snapshot['version']}", "--yes")
+            clients.service.wait_for_return("a restore ended", lease_in_snapshot)
         lab.wait_in_service(3, SETTLE_S)
 
     return restore
@@ -254,6 +274,7 @@ def _wait_for_config_map(clients: RunningClients, name: str, value: str) -> None
 EVENTS: Final = {
     "kill-leader": Event("leader killed", _kill_leader),
     "refresh": Event("instance refresh", _refresh),
+    "freeze": Event("Python frozen", _freeze, keeps_leases=False),
     "users": Event("users changed", _change_users),
     "certificate": Event("certificate expired", _expire_certificates, keeps_leases=False),
     "stop": Event("stop and start", _stop_and_start, keeps_leases=False),

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import os
+import signal
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
@@ -30,9 +32,9 @@ class Pipes:
             raise ValueError("the process has no pipes")
         self._input, self._output = process.stdin, process.stdout
 
-    def send_line(self) -> None:
-        """Send an empty line."""
-        self._input.write(b"\n")
+    def send_line(self, text: str = "") -> None:
+        """Send a line."""
+        self._input.write(f"{text}\n".encode())
 
     def read_line(self) -> str:
         """Wait for a line. It is empty if the program has exited."""
@@ -119,6 +121,16 @@ class Host:
         process = self._running.pop(name)
         process.kill()
         process.wait()
+
+    @contextmanager
+    def frozen(self, name: str) -> Iterator[None]:
+        """Freeze one program with all its threads during the block."""
+        group = self._running[name].pid
+        os.killpg(group, signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            os.killpg(group, signal.SIGCONT)
 
     def stop(self) -> None:
         """Kill all programs."""

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import io
+import json
 import urllib.request
 import zipfile
+from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from lab.loopback_only import sealed
 from lab.paths import LabError
+from lab.processes import tail
 from lab.real_clients.applications import LineClient
 from lab.real_clients.credentials import SecretCredentials
 from lab.real_clients.install import SOURCES
+from lab.real_clients.recipes import documented_calls, manual
 from lab.setup import ministack_python
 
 if TYPE_CHECKING:
@@ -37,8 +41,10 @@ class PythonExample:
         self.role = function["Configuration"]["Role"].rpartition("/")[2]
         self.secret = SecretCredentials(lab, self._variables["ETCD_SECRET"])
 
-    def start(self, host: Host, name: str, *arguments: str, role: str | None = None) -> LineClient:
-        """Start ``python_program.py``, whose log is ``python-NAME.log``.
+    def start(
+        self, host: Host, name: str, *arguments: str, role: str | None = None, program: str = "python_program.py"
+    ) -> LineClient:
+        """Start a program of this folder, whose log is ``python-NAME.log``.
 
         Args:
             name: also the program's mode, if there are no arguments.
@@ -51,8 +57,24 @@ class PythonExample:
         credentials = self._lab._as_client(role or self.role)  # noqa: SLF001 - the lab's own way to assume a role
         variables = {**self._variables, **credentials, "PYTHONPATH": str(code), "NO_PROXY": "127.0.0.1,.etcd.internal"}
         # Like Lambda's runtime, this Python has boto3 and no etcd library.
-        command = [str(ministack_python()), str(SOURCES / "python_program.py"), *(arguments or [name])]
+        command = [str(ministack_python()), str(SOURCES / program), *(arguments or [name])]
         return LineClient(host.start(f"python-{name}", command, environment=sealed(variables), interactive=True))
+
+    def check_documented_calls(self, host: Host) -> None:
+        """Run the checks of ``python_calls.py``.
+
+        Raises:
+            LabError: a check has failed, or the manual names a call that no check has executed.
+        """
+        with closing(self.start(host, "calls", program="python_calls.py")) as program:
+            executed = program.read_line()
+            host.kill("python-calls")
+        if not executed:
+            raise LabError(f"A check of the Python client has failed:\n{tail(host.folder / 'python-calls.log')}")
+
+        untested = documented_calls(manual()) - set(json.loads(executed))
+        if untested:
+            raise LabError(f"The manual names calls that python_calls.py does not execute: {sorted(untested)}")
 
     def require_no_key_in_logs(self, folder: Path) -> None:
         """Check the programs' logs, which have all messages down to the level DEBUG.

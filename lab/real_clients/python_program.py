@@ -1,6 +1,6 @@
 """Uses the code of ``examples/shop/function``. For each line of input, it works once and prints ``ok`` or the error.
 
-The modes are ``handler``, ``follow``, and ``put SECRET KEY SECONDS``, which retries for that long.
+The modes are ``handler``, ``follow``, ``service``, and ``put SECRET KEY SECONDS``, which retries for that long.
 """
 
 import functools
@@ -19,6 +19,7 @@ _EVENT_S = 10.0
 # Only the function's bundle has these modules and their packages.
 etcd_client = importlib.import_module("etcd_client")
 handler = importlib.import_module("handler")
+service = importlib.import_module("service")
 
 
 def _invoke_handler() -> None:
@@ -51,6 +52,18 @@ def _start_following() -> Callable[[], None]:
     return work
 
 
+def _start_service() -> Callable[[], None]:
+    """Keep a key registered in a thread, and return a function that checks the key."""
+
+    def work() -> None:
+        address, _ = service.etcd.run(lambda client: client.get("/shop/services/cashier"))
+        if address != b"cashier:8080":
+            raise ValueError(f"the service's key has the value {address!r}")
+
+    threading.Thread(target=service.stay_registered, args=["cashier", "cashier:8080"], daemon=True).start()
+    return work
+
+
 def _put(secret_name: str, key: str, retry_for_s: str) -> None:
     etcd_client.Etcd(secret_name).run(lambda client: client.put(key, "1"), retry_for_s=float(retry_for_s))
 
@@ -60,6 +73,8 @@ def _main(mode: str, *arguments: str) -> None:
     work: Callable[[], None] = _invoke_handler
     if mode == "follow":
         work = _start_following()
+    elif mode == "service":
+        work = _start_service()
     elif mode == "put":
         work = functools.partial(_put, *arguments)
 

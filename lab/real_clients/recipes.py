@@ -14,6 +14,12 @@ CLUSTER: Final = "orders"
 ENDPOINT: Final = f"https://{CLUSTER}.etcd.internal:2379"
 _PAGES: Final = ("docs/clients.md", "docs/client-recipes.md")
 _CERTIFICATE_FOLDER: Final = "/var/lib/etcd-client"
+_FUNCTIONS_BY_CALL: Final = {
+    r"\bclient\.(\w+)\(": "MultiEndpointEtcd3Client.{}",
+    r"\betcd\.(\w+)\(": "Etcd.{}",
+    r"\b(?:lease|lock)\.(\w+)\(": "Lease.{}",
+    r"\b(Etcd)\(": "{}.__init__",
+}
 
 
 def manual() -> str:
@@ -41,6 +47,16 @@ def documented_errors() -> dict[str, str]:
     """Return the Python client's errors by their cause, from the manual's table. ``…`` stands for any text."""
     section = manual().partition("## If the connection fails\n")[2].partition("\n## ")[0]
     return {cause: error for error, cause in re.findall(r"^\| `(.+?)` \| (.+?) \|", section, re.MULTILINE)}
+
+
+def documented_calls(text: str) -> set[str]:
+    """Return the qualified names of the Python client's and the library's functions that a page calls."""
+    functions = {
+        name.format(call) for pattern, name in _FUNCTIONS_BY_CALL.items() for call in re.findall(pattern, text)
+    }
+    functions |= {f"{call.title()}.__init__" for call in re.findall(r"\bclient\.transactions\.(\w+)\(", text)}
+    # A call without an object must be a function of etcd_client.py. So the manual names a method with its object.
+    return functions | set(re.findall(r"`([a-z_]+)\(", text))
 
 
 def declared_clients() -> list[dict[str, Any]]:

@@ -16,8 +16,10 @@ from lab.real_clients.credentials import Credentials, SecretCredentials
 from lab.real_clients.host import Host
 from lab.real_clients.outages import Monitor, outage_s, working_s
 from lab.real_clients.patroni import Patroni
+from lab.real_clients.python_counter import Counter
 from lab.real_clients.python_errors import check_documented_errors, check_waiting_until_ready
 from lab.real_clients.python_example import EXAMPLE, PythonExample
+from lab.real_clients.python_service import SERVICE, Service
 from lab.real_clients.recipes import CLUSTER, declared_clients
 from lab.resolver import Records, Resolver
 from lab.settings import PRODUCTION
@@ -175,6 +177,7 @@ class RunningClients:
         stack.callback(self._host.stop)
         check_documented_errors(lab, self.python, self._host)
         check_waiting_until_ready(lab, self.python, self._host)
+        self.python.check_documented_calls(self._host)
 
         self._issue_first_certificates()
         for name, work in self._start_programs(afterwards).items():
@@ -201,6 +204,12 @@ class RunningClients:
         libraries = {title: go_client(host, programs, credentials["go"], mode) for mode, title in GO_MODES.items()}
         libraries["Python, the Lambda handler"] = self.python.start(host, "handler")
         libraries["Python, `follow`"] = self.python.start(host, "follow")
+        self.service = Service(self.lab, host, self.python)
+        libraries[SERVICE] = self.service.program
+        self.counter = Counter(self.lab, host, self.python)
+        contenders = {f"Python, `hold_lock` {number}": each for number, each in enumerate(self.counter.contenders, 1)}
+        for contender in contenders.values():
+            afterwards.callback(contender.close)
         self.lua = LuaClient(host, programs, credentials["lua"])
         afterwards.callback(self.lua.close)
         for each in libraries.values():
@@ -211,6 +220,7 @@ class RunningClients:
             "PostgreSQL": self.patroni.commit,
             "CoreDNS": coredns.work,
             **{title: each.work for title, each in libraries.items()},
+            **{title: contender.work for title, contender in contenders.items()},
             "Lua": self.lua.work,
         }
 

@@ -16,8 +16,9 @@ from lab.real_clients.events import EVENTS
 from lab.real_clients.host import ClientError
 from lab.real_clients.install import SOURCES
 from lab.real_clients.outages import Attempt, Monitor, Outage, outage_s, table, working_s
+from lab.real_clients.python_counter import Increment, LostIncrementError, check_counter
 from lab.real_clients.python_errors import CAUSES, EXPIRY_ALERT
-from lab.real_clients.recipes import declared_clients, documented_errors, recipe
+from lab.real_clients.recipes import declared_clients, documented_calls, documented_errors, manual, recipe
 
 PAGE = (ROOT / "docs" / "clients.md").read_text("utf-8")
 RESULTS = (ROOT / "docs" / "contributing" / "benchmarks.md").read_text("utf-8")
@@ -99,6 +100,49 @@ def test_a_recipe_has_the_name_and_all_three_files(heading, language):
 def test_the_page_has_an_error_for_each_failure_that_is_caused():
     assert documented_errors().keys() == set(CAUSES)
     assert f"`{EXPIRY_ALERT}`" in PAGE
+
+
+def test_the_calls_of_a_page_are_found_in_its_code_and_its_text():
+    page = """
+    Call `follow(name, prefix)` or `lock.is_lost()`, and not `cluster.grant_client(role)`.
+    etcd = Etcd(name)
+    etcd.run(lambda client: client.transaction(success=[client.transactions.put(key, str(value))]))
+    """
+
+    assert documented_calls(page) == {
+        "follow",
+        "Lease.is_lost",
+        "Etcd.__init__",
+        "Etcd.run",
+        "MultiEndpointEtcd3Client.transaction",
+        "Put.__init__",
+    }
+
+
+def test_each_call_in_the_manual_is_in_a_check_of_the_python_client():
+    """This is the early warning. make clients also requires that each call has run."""
+    files = [SOURCES / "python_calls.py", *ROOT.glob("examples/shop/function/*.py")]
+    code = "".join(file.read_text("utf-8") for file in files)
+    calls = documented_calls(manual()) - {"follow"}
+
+    assert "Etcd.hold_lock" in calls
+    assert calls - documented_calls(code) == set()
+    assert "etcd_client.follow(" in code
+
+
+def test_an_increment_whose_response_was_lost_counts():
+    check_counter(2, {"a", "b"}, [Increment("a", revision=5, cluster_id=1)])
+
+
+@pytest.mark.parametrize("count", [1, 3])
+def test_the_counter_must_equal_the_number_of_markers(count):
+    with pytest.raises(LostIncrementError, match=f"The counter is {count}, but 2 increments have a marker"):
+        check_counter(count, {"a", "b"}, [])
+
+
+def test_each_acknowledged_increment_must_have_its_marker():
+    with pytest.raises(LabError, match="1 acknowledged increments have no marker"):
+        check_counter(1, {"a"}, [Increment("b", revision=5, cluster_id=1)])
 
 
 def test_a_block_of_another_section_is_not_taken():
