@@ -17,7 +17,7 @@ from etcd_aws_cluster.api.names import LAUNCH_AND_TERMINATE
 from ..clock import Clock
 from ..console import say
 from ..errors import CommandError, NotFoundError
-from .retries import MAX_READ_LAG_S, USUAL_READ_LAG_S, make_change, reread, retry
+from .retries import MAX_READ_LAG_S, USUAL_READ_LAG_S, reread, retry, retry_until_confirmed
 from .status import Status
 
 MAX_MEMBERS = 9
@@ -72,7 +72,7 @@ class Group:
 
     def resize(self, size: Size) -> None:
         """Set the size of a group that has been read before. Raise its maximum size if that is too low."""
-        make_change(partial(self._update_size, size), self._clock, self._name)
+        retry_until_confirmed(partial(self._update_size, size), self._clock, self._name)
 
         if size.desired != self._desired:
             self._desired_before_resize = self._desired

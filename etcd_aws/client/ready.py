@@ -58,7 +58,7 @@ class Readiness:
     def wait_for_members(self, size: int) -> Status:
         """Wait until all members are healthy and accept writes, and users and DNS are set up. Return the last status.
 
-        If the setup of users and DNS fails or is slow, this returns anyway. ``setup_gaps`` reports what is missing.
+        If the setup of users and DNS fails or is slow, this returns anyway. ``missing_setup`` reports what is missing.
 
         Raises:
             CommandError: The cluster cannot accept writes without the operator's help, or it took too long.
@@ -115,7 +115,7 @@ class Readiness:
 
         setup = status.setup
         setup_has_failed = setup and setup["problems"]
-        setup_is_complete = not setup_gaps(status)
+        setup_is_complete = not missing_setup(status)
         if setup_is_complete or setup_has_failed or self._has_lasted("setup", MAX_SETUP_S):
             return None
         return "enabling authentication" if lacks_authentication(status) else "setting up users and DNS"
@@ -146,7 +146,7 @@ def _is_launching(status: Status) -> bool:
     return all(lifecycle.startswith(("Pending", "Terminating:Proceed")) for lifecycle in lifecycles)
 
 
-def setup_gaps(status: Status) -> list[str]:
+def missing_setup(status: Status) -> list[str]:
     """Return a message for each part of the cluster that is not set up yet: authentication, users or DNS."""
     if status.setup is None:
         return [SETUP_NOT_BEGUN]

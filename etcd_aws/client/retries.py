@@ -77,7 +77,7 @@ def retry(
         delay_s = min(2 * delay_s, _MAX_DELAY_S)
 
 
-def make_change(change: Callable[[], T], clock: Clock, cluster: str) -> T:
+def retry_until_confirmed(change: Callable[[], T], clock: Clock, cluster: str) -> T:
     """Repeat a change until AWS confirms it. The change must be idempotent, since a failed call may have had effect.
 
     Raises:
@@ -105,7 +105,7 @@ def make_change(change: Callable[[], T], clock: Clock, cluster: str) -> T:
 
 def write_parameter(ssm: Any, cluster: str, parameter: Parameter, value: str, clock: Clock) -> int:  # noqa: ANN401 - boto3's client
     """Write one of a cluster's parameters, and return its new version."""
-    return make_change(lambda: overwrite(ssm, parameter.of(cluster), value), clock, cluster)
+    return retry_until_confirmed(lambda: overwrite(ssm, parameter.of(cluster), value), clock, cluster)
 
 
 def reread(read: Callable[[], T], clock: Clock, *, may_be_late: Callable[[T], bool], for_s: float) -> T:

@@ -18,7 +18,7 @@ from etcd_aws_cluster.api.handlers import Handler
 
 from ..client.functions import Function
 from ..client.pause import current_pause
-from ..client.retries import FAILED_CALL, make_change, retry
+from ..client.retries import FAILED_CALL, retry, retry_until_confirmed
 from ..clock import Clock
 from ..console import say
 from ..errors import CommandError, NotFoundError
@@ -73,7 +73,7 @@ def enable(session: Session, options: Namespace) -> None:
 
 
 def _enable(part: _Disabled, clock: Clock, cluster: str) -> None:
-    make_change(part.enable, clock, cluster)
+    retry_until_confirmed(part.enable, clock, cluster)
     say(f"{part.description}. It is enabled again.")
 
 

@@ -17,8 +17,8 @@ from etcd_aws_cluster.api.stage import StageName
 from ..client.group import MAX_MEMBERS, Group, Size, require_hooks, termination_blockers
 from ..client.health import can_replace_members, has_healthy_majority, health, status_hint
 from ..client.progress import Progress, continues
-from ..client.ready import Readiness, lacks_authentication, require_writable, setup_gaps
-from ..client.retries import FAILED_CALL, make_change
+from ..client.ready import Readiness, lacks_authentication, missing_setup, require_writable
+from ..client.retries import FAILED_CALL, retry_until_confirmed
 from ..client.status import Status, status_reader
 from ..clock import Clock
 from ..console import Consent, say
@@ -247,7 +247,7 @@ def _start_refresh(cluster: _Cluster, previous_id: str | None) -> str:
             raise InconclusiveError("AWS does not list the running instance refresh yet", is_transient=True) from error
         return response["InstanceRefreshId"]
 
-    return make_change(start_once, cluster.progress.clock, cluster.name)
+    return retry_until_confirmed(start_once, cluster.progress.clock, cluster.name)
 
 
 def _refuse_unsafe_refresh(cluster: _Cluster) -> None:
@@ -355,7 +355,7 @@ class _Cluster:
         because they can outlast their cause.
         """
         status = self.readiness.wait_for_members(size)
-        gaps = setup_gaps(status)
+        gaps = missing_setup(status)
         if lacks_authentication(status):
             raise CommandError(f"{self.name} is running, but {'; '.join(gaps)}. {status_hint(self.name)}")
 

@@ -10,7 +10,7 @@ from etcd_aws_cluster.api.parameters import Parameter, overwrite
 
 from ..client.group import describe_group
 from ..client.repair import RepairClient
-from ..client.retries import make_change
+from ..client.retries import retry_until_confirmed
 from ..console import say
 from ..errors import CommandError
 from ..subcommand import CLUSTER, YES, command
@@ -90,4 +90,4 @@ def _write(repair: RepairClient, record: str) -> None:
         may_be_written = True
         overwrite(ssm, Parameter.RECORD.of(repair.cluster), record)
 
-    make_change(check_and_write, repair.clock, repair.cluster)
+    retry_until_confirmed(check_and_write, repair.clock, repair.cluster)

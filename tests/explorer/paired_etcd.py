@@ -220,9 +220,9 @@ class PairedEtcd:
         return tuple(self.cluster.members.values())
 
 
-def _error_of(make_change: Callable[[], None]) -> EtcdError | None:
+def _error_of(retry_until_confirmed: Callable[[], None]) -> EtcdError | None:
     try:
-        make_change()
+        retry_until_confirmed()
     except EtcdError as error:
         return error
     return None

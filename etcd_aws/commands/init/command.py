@@ -130,7 +130,7 @@ def init(session: Session, options: Namespace) -> None:
     defects = () if is_deployed else describe_defects(settings, route)
     say("\n".join([release.message, *defects]))
 
-    guesses = () if advice.knows_limits else _hints_at_limits(settings)
+    guesses = () if advice.knows_limits else _limit_hints(settings)
     say("\n".join([*_warnings(settings, is_deployed=is_deployed), *guesses, cost, *advice.messages]))
     say("\n".join(next_steps(settings, search.stack, route)))
 
@@ -295,7 +295,7 @@ def _warnings(settings: Mapping[str, Any], *, is_deployed: bool) -> Iterator[str
         yield "Nobody gets the alarms until you set alarm_email."
 
 
-def _hints_at_limits(settings: Mapping[str, Any]) -> Iterator[str]:
+def _limit_hints(settings: Mapping[str, Any]) -> Iterator[str]:
     """Yield the limits that may stop the deployment, for an account whose limits could not be read."""
     # init lowers the functions' memory only for a new account or a trial, and never production's instance type.
     is_new_account = "function_memory_mib" in settings

@@ -97,7 +97,7 @@ def _update_instructions(settings: Mapping[str, Any], stack: ExistingStack, rout
         )
         return
 
-    versions = _versions_on_the_way(stack.cluster.etcd_version, settings) if stack.cluster else None
+    versions = _upgrade_path(stack.cluster.etcd_version, settings) if stack.cluster else None
     if stack.cluster is None or versions is None:
         yield f"init cannot work out the steps for this stack. To keep {name} and its data, see {_MANUAL}."
         return
@@ -186,7 +186,7 @@ def _missing_checksums(version: str, release_settings: Mapping[str, Any]) -> str
     )
 
 
-def _versions_on_the_way(deployed_version: str, settings: Mapping[str, Any]) -> list[str] | None:
+def _upgrade_path(deployed_version: str, settings: Mapping[str, Any]) -> list[str] | None:
     """Return ``etcd_version`` for each deployment, or None if no upgrade leads to the settings' version.
 
     No deployment has an older release than the one before it.

@@ -19,7 +19,7 @@ from ...client.backups import RestorePoint
 from ...client.health import status_hint
 from ...client.progress import continuation, unfinished
 from ...client.record import StoredValue, read_parameter
-from ...client.retries import USUAL_READ_LAG_S, make_change, reread
+from ...client.retries import USUAL_READ_LAG_S, reread, retry_until_confirmed
 from ...client.status import Status
 from ...console import Consent
 from ...errors import CommandError, OperationFailedError, TentativeError
@@ -168,7 +168,7 @@ class ControllerRestore:
             self._target.require_permission_to_resize()  # a stopped group has to be scaled up after the request
 
         request = replace(request, forming_generation=self._forming_generation_to_cover(current_record, desired_size))
-        stored = make_change(lambda: self._write(request), self._target.clock, self._target.name)
+        stored = retry_until_confirmed(lambda: self._write(request), self._target.clock, self._target.name)
         self._name_data_of_superseded_restore(current_record)
         return stored
 

@@ -19,7 +19,7 @@ from ...client.group import Group, Size
 from ...client.health import status_hint
 from ...client.pause import current_pause
 from ...client.progress import Progress
-from ...client.ready import MAX_SETUP_S, SETUP_NOT_BEGUN, Readiness, setup_gaps
+from ...client.ready import MAX_SETUP_S, SETUP_NOT_BEGUN, Readiness, missing_setup
 from ...client.record import read_parameter, read_record
 from ...client.retries import USUAL_READ_LAG_S, reread
 from ...client.status import Status, status_reader
@@ -136,7 +136,7 @@ class Target:
         size = self.progress.observe(self.running_size)
         readiness = Readiness(self.progress, self.group, self.read_status, check)
         status = readiness.wait_for_members(size)
-        self._require_setup(setup_gaps(status))
+        self._require_setup(missing_setup(status))
         readiness.wait_for_instances(size)
         return status
 
