@@ -200,7 +200,7 @@ def _reasons(status: Status) -> Iterator[str]:
     if group and group["launch_error"]:
         yield f"AWS could not launch an instance: {group['launch_error']}"
     if group and (suspended := set(group["suspended"]).intersection(LAUNCH_AND_TERMINATE)):
-        yield f"By hand: {suspension_obstacle(status.cluster, suspended)}"
+        yield f"Manual change: {suspension_obstacle(status.cluster, suspended)}"
     if hint := stopped_instances_hint(status):
         yield hint
     if hint := waiting_refresh_hint(status):

@@ -19,7 +19,7 @@ def describe_group_problems(status: Status) -> Iterator[Text]:
         if problem.hook:
             yield from _describe_broken_hook(status, problem)
         else:
-            yield Text(f"By hand: {problem.message}: {problem.repair}", style="yellow")
+            yield Text(f"Manual change: {problem.message}: {problem.repair}", style="yellow")
 
     if status.hooks_error:
         yield Text(f"Lifecycle hooks: unknown. {status.hooks_error}", style="yellow")

@@ -39,7 +39,7 @@ def describe_interventions(status: Status) -> Iterator[Text]:
         ],
     }
     for blocker in termination_blockers(api_group, empty_instances=status.empty_retained_instances):
-        yield Text(f"By hand: {blocker}", style="yellow")
+        yield Text(f"Manual change: {blocker}", style="yellow")
 
     yield from describe_failed_launch(status)
     if refresh := group.get("failed_refresh"):

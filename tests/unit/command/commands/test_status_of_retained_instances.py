@@ -65,7 +65,7 @@ def named_in_loop(output):
 
 
 def named_in_warnings(output):
-    return set(re.findall(r"By hand: (\S+) is retained", output))
+    return set(re.findall(r"Manual change: (\S+) is retained", output))
 
 
 def run_in_shell(line, folder):
