@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 
 from rich.text import Text
 
 from etcd_aws_cluster.api.alarms import ALARMS
+from etcd_aws_cluster.api.reasons import Reason
 from etcd_aws_cluster.core.observation.remedies import advice_for_stack
 
 from ..client.status import DecisionKind, Plan, Status
@@ -31,13 +33,16 @@ ACTIONS_IN_WORDS: Mapping[str, str] = {
 }
 """The printed form of each action, by the name that the status's JSON and the log use."""
 
+_POSTPONED = re.compile(r"(?<=UTC: )\w+")
+"""During a pause, the plan's detail has the name of the postponed action or wait after the time."""
+
 
 def show_plan(plan: Plan) -> str:
     """Return what ``etcd-aws plan`` prints."""
     if plan.decision is DecisionKind.SETTLED:
         return plan.because
 
-    detail = f": {plan.detail}" if plan.detail else ""
+    detail = f": {_detail_in_words(plan)}" if plan.detail else ""
     if plan.action:
         return f"Would:    {_action_in_words(plan.action)}{detail}\nBecause:  {plan.because}"
     return f"Would:    change nothing\nBecause:  {plan.because}{detail}"
@@ -76,7 +81,7 @@ def describe_setup(status: Status) -> Iterator[Text]:
 
 def _next_action(plan: Plan) -> Iterator[Text]:
     """Yield what the controller would do next."""
-    detail = f": {plan.detail}" if plan.detail else ""
+    detail = f": {_detail_in_words(plan)}" if plan.detail else ""
     code = f" ({plan.reason.name})" if plan.reason and plan.reason.remedy else ""  # a code that the runbook explains
     match plan.decision:
         case DecisionKind.ACT:
@@ -86,6 +91,18 @@ def _next_action(plan: Plan) -> Iterator[Text]:
             yield Text(f"Waiting: {because}{detail}{code}", style="yellow")
         case DecisionKind.REFUSE:
             yield Text(f"Refusing changes: {plan.because}{detail}{code}", style="red")
+
+
+def _detail_in_words(plan: Plan) -> str:
+    """Return the plan's detail, with words instead of the name of what a pause postpones."""
+    postponed = _POSTPONED.search(plan.detail)
+    if plan.reason is not Reason.PAUSED or postponed is None:
+        return plan.detail
+
+    name = postponed.group()
+    words = Reason[name].value if name in Reason.__members__ else _action_in_words(name)
+    subject = plan.detail[postponed.end() :].strip()
+    return plan.detail[: postponed.start()] + (f"{words}: {subject}" if subject else words)
 
 
 def _action_in_words(action: str) -> str:

@@ -2,6 +2,8 @@
 
 from typing import get_args
 
+import pytest
+
 from etcd_aws.client.status import DecisionKind, Plan
 from etcd_aws.messages.controller import ACTIONS_IN_WORDS, show_plan
 from etcd_aws_cluster.api.reasons import Reason
@@ -24,3 +26,18 @@ def test_the_plan_prints_an_action_in_words():
 
 def test_an_action_of_a_newer_stack_is_printed_by_its_name():
     assert show_plan(plan_to("RotateKeys", Reason.TIMERS)).startswith("Would:    RotateKeys\n")
+
+
+@pytest.mark.parametrize(
+    ("detail", "printed"),
+    [
+        ("until 14:46 UTC: RemoveMember 103 (i-03, peer-3)", "until 14:46 UTC: remove member: 103 (i-03, peer-3)"),
+        ("until 14:46 UTC: GRACE_PERIOD i-03", "until 14:46 UTC: an instance in service has no healthy voter: i-03"),
+        ("until 14:46 UTC: NEWER_REASON i-03", "until 14:46 UTC: NEWER_REASON: i-03"),
+    ],
+)
+def test_what_a_pause_postpones_is_printed_in_words(detail, printed):
+    reason = Reason.PAUSED
+    plan = Plan(decision=DecisionKind.WAIT, action=None, reason=reason, because=reason.value, detail=detail)
+
+    assert show_plan(plan).endswith(f"an operator has paused the controller: {printed}")
