@@ -41,7 +41,6 @@ def read_clients(ssm: SSMClient, cluster_name: str, ids: str) -> Sequence[Client
     missing = [name for name in names if name not in values]
     if missing:
         raise AwsError(
-            f"the parameter {missing[0]}, which defines a client, is missing. See "
-            "docs/runbook.md#undo-manual-changes"
+            f"the parameter {missing[0]}, which defines a client, is missing. See docs/runbook.md#undo-manual-changes"
         )
     return [from_known(Client, json.loads(values[name])) for name in names]
