@@ -26,7 +26,7 @@ IN_0_4_0 = [
     (operations.AssembleSnapshot(SEARCH), "restores.answer"),
     (operations.NameBucket(), "restores.answer"),
     (operations.TakeFinalSnapshot(), "report_final"),
-    (operations.CustomResourceRequest(DELETE), "_respond_to_cloudformation"),
+    (operations.CustomResourceRequest(DELETE), "_answer_cloudformation"),
     (operations.TakeScheduledSnapshot(), "_take"),
     (operations.TakeSnapshotIfDue(is_quick=True, has_nat=True), "take_if_due"),
     (operations.TakeSnapshotIfDue(is_quick=False), "take_if_due"),
@@ -45,7 +45,7 @@ from etcd_aws_cluster.backup import function
 assert function.__file__.startswith(sys.argv[1])
 
 calls = MagicMock()
-for name in ("_take", "report_final", "_respond_to_cloudformation", "take_if_due", "seconds_behind"):
+for name in ("_take", "report_final", "_answer_cloudformation", "take_if_due", "seconds_behind"):
     setattr(function, name, getattr(calls, name))
 function._connect = lambda: (MagicMock(), None, MagicMock())
 function._build = lambda *_, **__: (calls.restores, None)
