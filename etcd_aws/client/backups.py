@@ -16,6 +16,7 @@ from etcd_aws_cluster.api import backup_operations as operations
 from etcd_aws_cluster.api import payloads
 from etcd_aws_cluster.api.names import backup_name
 from etcd_aws_cluster.api.snapshots import (
+    ASSEMBLED,
     DAILY,
     HOURLY,
     NULL_VERSION,
@@ -221,10 +222,12 @@ class BackupClient:
         return is_overwriting(self._call(operations.ListSnapshots()))
 
     def is_overwritten(self, snapshot: Snapshot) -> bool:
-        """Whether a listed snapshot with the version ``null`` is known to be gone."""
+        """Whether a snapshot with the version ``null`` is known to be gone."""
         if snapshot.version != NULL_VERSION:
             return False
         try:
+            if snapshot.key == ASSEMBLED:  # no name selects it. A search reports what has its key and version now
+                return self._with_changes(snapshot, until=0).snapshot.time != snapshot.time
             self.find({"key": snapshot.key, "until": seconds_of(snapshot.as_payload())})
         except FunctionFailedError as error:
             return error.error_type == NoSuchSnapshotError.__name__

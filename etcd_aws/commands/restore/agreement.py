@@ -140,20 +140,28 @@ class ConfirmationDialog:
         if self._restart_notice:
             self._say(self._restart_notice)
         self._ask(point, inspection)
-
-        # The verification and the prompts may have taken a long time.
-        is_stored_by_this_command = point.is_survivor or snapshot.key == ASSEMBLED
-        if not is_stored_by_this_command and self._backups.is_overwritten(snapshot):
-            raise CommandError(
-                f"nothing was changed, because {snapshot.name} has been overwritten or deleted meanwhile. "
-                f"To see the remaining snapshots: etcd-aws backup {self._target.name} --list"
-            )
+        self._require_not_overwritten(point, snapshot)
 
         if point.pending_import:
             snapshot = self._transfers.keep(snapshot)
             point = point._replace(snapshot=snapshot)
             self._say(f"Stored the import as {snapshot.name}")
         return Agreement(point, snapshot, inspection.get("revision"), _users_to_set_up(inspection))
+
+    def _require_not_overwritten(self, point: RestorePoint, snapshot: Snapshot) -> None:
+        """Refuse data that has changed during the verification or the prompts, as it can without versioning."""
+        # A survivor's data must stay restorable in a disaster. An import is checked when it is stored.
+        if point.is_survivor or point.pending_import or not self._backups.is_overwritten(snapshot):
+            return
+        if snapshot.key == ASSEMBLED:
+            raise CommandError(
+                f"nothing was changed, because another command has overwritten {snapshot.name}, which had the data to "
+                "restore: the bucket's versioning is not enabled. Run this command again"
+            )
+        raise CommandError(
+            f"nothing was changed, because {snapshot.name} has been overwritten or deleted meanwhile. "
+            f"To see the remaining snapshots: etcd-aws backup {self._target.name} --list"
+        )
 
     def _ask(self, point: RestorePoint, inspection: Inspection) -> None:
         """Have the operator confirm the restore, and accept each risk that the verification has found."""

@@ -1,13 +1,26 @@
 """The backup function in a bucket in which each snapshot overwrites the previous one of its kind."""
 
+from unittest.mock import Mock, create_autospec
+
 import pytest
 
+from etcd_aws_cluster.api import backup_operations as operations
 from etcd_aws_cluster.api.snapshots import seconds_of
+from etcd_aws_cluster.backup.inspection import Inspector
 from etcd_aws_cluster.core.errors import SnapshotError
-from tests.support.lambda_harness import snapshot_file
+from tests.support.lambda_harness import STACK_ID, snapshot_file
 from tests.unit.backup.function_harness import ATTEMPT, HOURLY_RUN, VERIFY
 
 pytestmark = pytest.mark.filterwarnings("ignore:No application metrics to publish")
+
+UPGRADE = {
+    "RequestType": "Update",
+    "StackId": STACK_ID,
+    "LogicalResourceId": "Snapshot",
+    "OldResourceProperties": {"On": ["Create", "Update"], "etcd_version": "3.5.30"},
+    "ResourceProperties": {"On": ["Create", "Update"], "etcd_version": "3.6.9"},
+}
+"""CloudFormation's request before it replaces the first member."""
 
 
 @pytest.fixture(params=["Suspended", None], ids=["suspended", "never enabled"])
@@ -34,6 +47,21 @@ def test_a_snapshot_is_stored_selected_and_verified(backup, event, key):
 def test_a_stop_gets_its_final_snapshot(backup):
     final = backup.request_final_snapshot()
     assert (final.key, final.version, final.error) == ("last.db", "null", "")
+
+
+def test_an_upgrade_of_etcd_gets_its_snapshot_and_tests_it(backup, monkeypatch):
+    respond = Mock()
+    monkeypatch.setattr("etcd_aws_cluster.aws.custom_resource.respond", respond)
+    inspect = create_autospec(Inspector.stored, side_effect=Inspector.stored)
+    monkeypatch.setattr(Inspector, "stored", inspect)
+    backup.add_snapshot("manual.db")
+
+    backup.invoke(UPGRADE)
+
+    assert respond.call_args.kwargs["problem"] == ""
+    (stored,) = backup.snapshots
+    _, tested = inspect.call_args.args
+    assert (tested["key"], tested["version"], tested["time"]) == ("manual.db", "null", stored.stored_at.isoformat())
 
 
 def test_a_lost_cluster_gets_its_newest_snapshot(backup):
@@ -64,6 +92,15 @@ def test_an_assembled_snapshot_is_reused_only_for_the_same_null_version(backup):
     assert b"first" in assemble(backup, first)
     assert b"second" in assemble(backup, second)
     assert backup.snapshots[-1].metadata["made-of"].isascii()
+
+
+def test_a_search_from_an_overwritten_assembled_snapshot_reports_its_successor(backup):
+    """The command finds out in this way that the data has changed which the operator has confirmed."""
+    backup.configure(changes_bucket="changes")
+    confirmed = backup.add_snapshot("assembled.db", **{"cluster-id": "", "revision": ""})
+    successor = backup.add_snapshot("assembled.db", **{"cluster-id": "", "revision": ""})
+    search = operations.FindRestorePoint({"snapshot": confirmed, "until": 0})
+    assert backup.invoke(search.event())["snapshot"] == successor
 
 
 def test_each_new_null_version_is_compared_with_the_changes(backup):

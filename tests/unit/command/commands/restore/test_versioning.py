@@ -142,6 +142,32 @@ def test_a_snapshot_that_is_overwritten_before_the_confirmation_is_not_restored(
     assert f"nothing was changed, because {name} has been overwritten" in output
 
 
+@pytest.mark.parametrize("is_overwritten", [False, True])
+def test_an_assembled_snapshot_is_restored_unless_another_command_has_overwritten_it(cluster, is_overwritten):
+    """``backup --out``, ``restore-keys`` and another ``restore`` store their data under the same key."""
+    back_up(cluster, "manual.db")
+    point = BACKUP_RESPONSES[operations.SelectRestorePoint] | {"snapshot": cluster.snapshots[-1], "pieces": 2}
+    _, data = back_up(cluster, "assembled.db")
+
+    def inspect(_call):
+        if is_overwritten:
+            cluster.back_up("assembled.db")
+        return BACKUP_RESPONSES[operations.InspectSnapshot]
+
+    cluster.functions.respond(operations.SelectRestorePoint, point | {"has_quorum": True})
+    cluster.functions.respond(operations.AssembleSnapshot, cluster.snapshots[-1])
+    cluster.functions.respond(operations.InspectSnapshot, inspect)
+    cluster.functions.respond(operations.FindRestorePoint, lambda _call: point | {"snapshot": cluster.snapshots[-1]})
+    exit_code, output = cluster.run("restore etcd --yes --force")
+
+    if is_overwritten:
+        assert (exit_code, cluster.generation) == (2, 1), output
+        assert "nothing was changed, because another command has overwritten assembled.db" in output
+    else:
+        assert exit_code == 0, output
+        assert_restored(cluster, data)
+
+
 def test_the_controller_gives_up_if_its_final_snapshot_is_the_first_to_overwrite_anything(cluster):
     name, _ = back_up(cluster, "replaced.db")
     cluster.set_versioning("Enabled")
