@@ -13,6 +13,7 @@ from typing import TypeVar
 
 from ..api.payloads import EndOfCutList, ListedSnapshot, Snapshot
 from ..api.snapshots import HOURLY, LISTED_KINDS, hour_of, one_per_hour
+from ..buckets.metadata import UPLOAD_ORIGIN
 from ..buckets.snapshots import ALL_LISTED_S, SnapshotBucket, as_time
 from ..core.errors import ClusterError
 
@@ -104,6 +105,8 @@ def _origins_up_to_own(
             origin = backups.owner.origin_of(backups.info(snapshot))
         except ClusterError:  # the snapshot has just expired, or the function has no permission to read it
             continue
+        if not origin and snapshot["key"] not in LISTED_KINDS:
+            origin = UPLOAD_ORIGIN  # a copy has the metadata of its original, but a time does not select it
         origins.append((_identity(snapshot), origin))
         if not origin:  # the cluster's own snapshot
             break

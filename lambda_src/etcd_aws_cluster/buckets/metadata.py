@@ -18,6 +18,8 @@ MEMBER = "member-id"
 COMPLETE = "complete-until"
 FENCED = "fenced"
 
+UPLOAD_ORIGIN = "an upload"
+
 
 class SnapshotInfo(NamedTuple):
     """A snapshot with its S3 metadata. A snapshot that an operator has uploaded may have no metadata."""
@@ -102,7 +104,7 @@ class Owner(NamedTuple):
         if next_snapshot and is_next_snapshot(info.snapshot, next_snapshot):
             return ""  # the snapshot that this cluster is to be restored from counts as its own
         if not cluster_id:
-            return "an upload"  # the backup function always stores the ID, so somebody else has put the file there
+            return UPLOAD_ORIGIN  # the backup function always stores the ID, so somebody else has put the file there
         is_of_current_cluster = record is not None and cluster_id == f"{record.cluster_id or 0:x}"
         if self.has_own_bucket or is_of_current_cluster:
             return ""

@@ -8,6 +8,7 @@ import pytest
 
 from etcd_aws.commands.backup import backup
 from etcd_aws_cluster.backup import listing
+from etcd_aws_cluster.backup.continuous.restore_points import RestorePoints
 from etcd_aws_cluster.backup.restores import Restores
 from tests.support.transfer_stack import TransferStack, snapshot_of
 
@@ -86,6 +87,18 @@ def test_the_latest_snapshot_is_found_without_a_request_for_other_objects(stack)
     assert stack.restored == snapshot_of("daily")
     assert {call.kwargs["Key"] for call in stack.s3.head_object.mock_calls} == {"daily.db"}
     assert stack.s3.listed_pages < MANY
+
+
+def test_a_copy_under_another_key_is_listed_as_an_upload_and_restored_only_by_its_name(stack, capsys):
+    """S3 copies the metadata too. But a copy has the time of the copying, so it would pass for newer data."""
+    copy = stack.add("orders", "kept/january.db", snapshot_of("january"), {"owner": "orders"})
+    listed, _ = list_as_json(stack, capsys)
+    assert (listed[0]["key"], listed[0]["origin"]) == (copy.key, "an upload")
+
+    points = RestorePoints(stack.backups(), None)
+    selection = {"until": copy.stored_at.timestamp()}
+    assert points.select(selection).base.snapshot["key"] == "daily.db"
+    assert points.select(selection | {"key": copy.key}).base.snapshot["key"] == copy.key
 
 
 def test_in_a_bucket_with_only_uploads_a_restore_suggests_one(stack):
