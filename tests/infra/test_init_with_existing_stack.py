@@ -22,7 +22,7 @@ from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED, TESTED
 from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.api.names import stack_name
-from etcd_aws_cluster.core.facts.releases import is_newer, minor_change_obstacle, minor_of
+from etcd_aws_cluster.core.facts.releases import ENFORCES_PERMISSIONS_SINCE, is_newer, minor_change_obstacle, minor_of
 from tests.fakes.fake_session import FakeSession, aws_error
 from tests.support.printed_steps import follow_steps
 from tests.support.release_server import RATE_LIMITED, RELEASES_PATH, made_up_checksums, release_server
@@ -144,8 +144,8 @@ def test_the_upgrade_of_the_default_stack_ends_at_the_release_that_was_looked_up
 
 @pytest.mark.parametrize(
     "previous",
-    [None, pin(NEWER), pin(NEWER, "a" * 64), pin(NEWEST), {"etcd:etcd_version": TESTED[RECOMMENDED]}],
-    ids=["no settings", "older pin", "older single checksum", "same pin", "listed pin"],
+    [None, pin(NEWER), pin(NEWER, "a" * 64), pin(NEWEST), {"etcd:etcd_version": TESTED[RECOMMENDED]}, pin(NEWEST, "a")],
+    ids=["no settings", "older pin", "older single checksum", "same pin", "listed pin", "invalid pin"],
 )
 def test_a_pinned_cluster_keeps_its_release_and_its_checksums_when_the_lookup_would_fail(init, github, previous):
     github.overrides[RELEASES_PATH] = RATE_LIMITED
@@ -175,6 +175,20 @@ def test_each_step_to_a_pin_is_an_upgrade_with_the_right_checksum(init, template
     assert written.items() >= previous.items()
     assert last == read_settings(written)
     assert "Deploy with" not in output
+
+
+def test_the_steps_upgrade_a_pinned_release_that_cannot_have_authentication(init, template, monkeypatch):
+    monkeypatch.setitem(ENFORCES_PERMISSIONS_SINCE, minor_of(RECOMMENDED), 1)
+    deployed = f"{RECOMMENDED}.0"
+    previous = pin(deployed, "a" * 64)
+
+    output, written = init("etcd", {"etcd": with_version(template, deployed)}, "--force", previous=previous)
+
+    assert written.items() >= previous.items()
+    assert [(step.etcd_version, step.etcd_sha256, step.auth) for step in deployments(output, written)] == [
+        (TESTED[RECOMMENDED], "", False),
+        (TESTED[RECOMMENDED], "", True),
+    ]
 
 
 @pytest.mark.parametrize("without", [{"etcd:preflight": False}, {"etcd:etcd_url": MIRROR}], ids=["preflight", "copy"])

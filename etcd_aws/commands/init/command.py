@@ -113,26 +113,28 @@ def init(session: Session, options: Namespace) -> None:
 
         previous = read_previous(path, settings["cluster_name"])
         release = choose_release(settings, previous, search, datetime.fromtimestamp(options.clock.now(), UTC))
-        settings = _with_release(settings, release.settings)
+        written = _with_release(settings, release.settings)
 
         if in_clone:
             other_context = {key: value for key, value in context.items() if not key.startswith(PREFIX)}
-            config["context"] = with_prefix(settings) | other_context
-        document = config if in_clone else settings
+            config["context"] = with_prefix(written) | other_context
+        document = config if in_clone else written
         path.write_text(json.dumps(document, indent=2) + "\n", encoding="utf-8")
     except (OSError, ValueError) as error:
         raise CommandError(f"{path}: {error}") from error
 
-    lines = [f"  {name}: {json.dumps(value)}" for name, value in settings.items()]
+    lines = [f"  {name}: {json.dumps(value)}" for name, value in written.items()]
     say("\n".join([f"Wrote {path}:", *lines]))
 
     is_deployed = search.has_found(settings["cluster_name"])
-    defects = () if is_deployed else describe_defects(settings, route)
+    defects = describe_defects(written, route) if release.is_deployable and not is_deployed else ()
     say("\n".join([release.message, *defects]))
 
     guesses = () if advice.knows_limits else _limit_hints(settings)
     say("\n".join([*_warnings(settings, is_deployed=is_deployed), *guesses, cost, *advice.messages]))
-    say("\n".join(next_steps(settings, search.stack, route)))
+
+    target = written if release.is_deployable else settings
+    say("\n".join(next_steps(written, target, search.stack, route)))
 
 
 def _agree_to_replace(path: Path, cluster: str, *, is_interactive: bool) -> None:

@@ -66,21 +66,27 @@ class _Step(NamedTuple):
     deploys: bool = False
 
 
-def next_steps(settings: Mapping[str, Any], stack: ExistingStack | None, route: Route) -> Iterator[str]:
-    """Yield the lines that say how to deploy the settings that ``init`` has written."""
-    cluster_name = settings["cluster_name"]
+def next_steps(
+    written: Mapping[str, Any], target: Mapping[str, Any], stack: ExistingStack | None, route: Route
+) -> Iterator[str]:
+    """Yield the lines that say how to deploy the settings that ``init`` has written.
+
+    Args:
+        target: The written settings, without a pin that synthesis refuses.
+    """
+    cluster_name = written["cluster_name"]
     first_deployment = f"Next: {route.first_deployment(cluster_name)}"
     if stack is None:
         yield first_deployment
     elif stack.cluster_name == cluster_name:
         yield f"\nThe stack {stack_name(cluster_name)} already exists. Do not deploy these settings as they are."
-        yield from _update_instructions(settings, stack, route)
+        yield from _update_instructions(written, target, stack, route)
     else:
         yield (
             f"\nThe stack {stack_name(stack.cluster_name)} already exists, with the default cluster "
             f"{stack.cluster_name}. These settings create a second cluster, and you pay for both."
         )
-        yield from _update_instructions(settings, stack, route)
+        yield from _update_instructions(written, target, stack, route)
         yield (
             f"\nOr create {cluster_name} as a second cluster "
             "(docs/stop-and-start.md#delete-a-cluster says how to delete the first)."
@@ -88,7 +94,9 @@ def next_steps(settings: Mapping[str, Any], stack: ExistingStack | None, route: 
         yield first_deployment
 
 
-def _update_instructions(settings: Mapping[str, Any], stack: ExistingStack, route: Route) -> Iterator[str]:
+def _update_instructions(
+    written: Mapping[str, Any], target: Mapping[str, Any], stack: ExistingStack, route: Route
+) -> Iterator[str]:
     name = stack.cluster_name
     if stack.status not in UPDATABLE_STATES:  # the template may belong to a deployment that is being rolled back
         yield (
@@ -97,7 +105,7 @@ def _update_instructions(settings: Mapping[str, Any], stack: ExistingStack, rout
         )
         return
 
-    versions = _upgrade_path(stack.cluster.etcd_version, settings) if stack.cluster else None
+    versions = _upgrade_path(stack.cluster.etcd_version, target) if stack.cluster else None
     if stack.cluster is None or versions is None:
         yield f"init cannot work out the steps for this stack. To keep {name} and its data, see {_MANUAL}."
         return
@@ -105,7 +113,7 @@ def _update_instructions(settings: Mapping[str, Any], stack: ExistingStack, rout
     # The guard can check an upgrade only against running members, and only they make a rollback possible.
     yield f"If the cluster {name} is stopped, start it first: {route.start(name)}"
     yield f"To keep the cluster {name} and its data, edit {route.file} and deploy in these steps:"
-    for number, step in enumerate(_steps(settings, name, stack.cluster, versions), 1):
+    for number, step in enumerate(_steps(written, target, name, stack.cluster, versions), 1):
         yield f"{number}. {step.text}"
         for setting, value in step.edits.items():
             if value is None:
@@ -117,10 +125,14 @@ def _update_instructions(settings: Mapping[str, Any], stack: ExistingStack, rout
 
 
 def _steps(
-    settings: Mapping[str, Any], cluster_name: str, cluster: DeployedCluster, versions: Sequence[str]
+    written: Mapping[str, Any],
+    target: Mapping[str, Any],
+    cluster_name: str,
+    cluster: DeployedCluster,
+    versions: Sequence[str],
 ) -> Iterator[_Step]:
     """Yield the steps that the deployment guard accepts, from the deployed cluster to the new settings."""
-    in_file = dict(settings)
+    in_file = dict(written)
     defaults = validate({}).model_dump()
 
     def edit(**values: Any) -> dict[str, Any]:
@@ -143,7 +155,7 @@ def _steps(
     # A cluster whose functions can log in may have had its authentication enabled by hand. auth=false would disable it.
     auth_until_last_step = cluster.auth if cluster.has_login else False
     for version in versions:
-        release_settings = _release_settings(version, settings, cluster)
+        release_settings = _release_settings(version, target, cluster)
         if (newest(version) or version) == cluster.etcd_version:
             text = f"Deploy with etcd {version}.{_missing_checksums(version, release_settings)}"
         else:
@@ -157,12 +169,12 @@ def _steps(
 
 def _release_settings(version: str, settings: Mapping[str, Any], cluster: DeployedCluster) -> dict[str, Any]:
     """Return the settings that select a version on the way. None stands for a setting that must not be set."""
-    written = {name: settings.get(name) for name in RELEASE_SETTINGS}
-    if version == written["etcd_version"]:
-        return written
+    final = {name: settings.get(name) for name in RELEASE_SETTINGS}
+    if version == final["etcd_version"]:
+        return final
 
     target = validate(settings)
-    changed = written | {"etcd_version": version}
+    changed = final | {"etcd_version": version}
     if target.single_checksum:  # it fits only the target's archive, and so may the URL
         changed |= {"etcd_sha256": None, "etcd_url": None}
     if version == cluster.etcd_version and not known_sha256(version):

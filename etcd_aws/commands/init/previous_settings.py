@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
 from etcd_aws_cdk.settings.known_releases import is_exact
-from etcd_aws_cluster.core.facts.releases import minor_of
 
-from ...errors import CommandError
 from .questions import PREFIX, RELEASE_SETTINGS, validate
 
 
@@ -60,14 +59,12 @@ def _settings_of(path: Path, cluster_name: str) -> dict[str, Any]:
 
 
 def _pin(typed: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the pin even if it is invalid. The cluster may run that release, for example with checksums from -c."""
     pin = {name: typed[name] for name in RELEASE_SETTINGS if typed.get(name)}
-    try:
-        pinned = validate(pin)
-    except CommandError:  # no cluster can have been deployed with these settings
-        return {}
+    version = str(pin.get("etcd_version")).strip().strip("'\"").lower().removeprefix("v")  # it may be a JSON number
 
-    is_pinned = is_exact(pin.get("etcd_version")) or pinned.etcd_sha256
-    if not is_pinned or minor_of(pinned.etcd_version) != minor_of(RECOMMENDED):
+    is_recommended_minor = re.fullmatch(rf"{re.escape(RECOMMENDED)}(\.[0-9]+)?", version)
+    is_pinned = is_exact(version) or "etcd_sha256" in pin
+    if not is_recommended_minor or not is_pinned:
         return {}
-    # In JSON, a minor version may be a number.
-    return pin | {"etcd_version": str(pin["etcd_version"]).strip().removeprefix("v")}
+    return pin | {"etcd_version": version}

@@ -26,20 +26,22 @@ _RELEASE_COUNT = 30
 
 
 class ReleaseChoice(NamedTuple):
-    """The settings that select a release, which are empty for the newest listed one, and the reason."""
+    """A release, and the reason for it.
+
+    Attributes:
+        settings: The settings that select the release. Empty for the newest listed one.
+        is_deployable: False if synthesis refuses a kept pin, so that the user must first choose a release.
+    """
 
     settings: Mapping[str, Any]
     message: str
+    is_deployable: bool = True
 
 
 def choose_release(
     settings: Mapping[str, Any], previous: PreviousSettings | None, search: StackSearch, now: datetime
 ) -> ReleaseChoice:
-    """Keep a pinned release, or else look up a current one, unless the cluster may be deployed.
-
-    Raises:
-        CommandError: The new settings do not work with the pinned release.
-    """
+    """Keep a pinned release, or else look up a current one, unless the cluster may be deployed."""
     if previous and previous.pin:
         return _keep_pin(settings, previous)
 
@@ -73,10 +75,11 @@ def _keep_pin(settings: Mapping[str, Any], previous: PreviousSettings) -> Releas
     try:
         pinned = validate({**settings, **previous.pin})
     except CommandError as error:
-        raise CommandError(
-            f"nothing was changed, because the new settings do not work with the pinned etcd release: {error}. "
-            "Change or delete the pin, and run this command again"
-        ) from error
+        message = (
+            f"etcd {previous.pin['etcd_version']} stays, because the previous settings pinned it.\n"
+            f"Warning: correct this pin before you deploy (docs/patching.md#pin-a-release). {error}"
+        )
+        return ReleaseChoice(previous.pin, message, is_deployable=False)
 
     message = f"etcd {pinned.etcd_version} stays, because the previous settings pinned it."
     if pinned.single_checksum and pinned.instance_type != previous.instance_type:

@@ -269,12 +269,28 @@ def test_a_single_checksum_for_another_instance_type_is_pointed_out(init):
     assert "Its checksum is for" not in init("--force")
 
 
-def test_a_pin_that_cannot_have_authentication_is_neither_dropped_nor_written(init, monkeypatch):
+@pytest.mark.parametrize(
+    ("pin", "problem"),
+    [
+        ({"etcd_version": f"{RECOMMENDED}.0", "etcd_sha256": "a" * 64}, "because etcd:auth is true"),
+        ({"etcd_version": NEWER}, f"expected the checksums of etcd {NEWER}"),
+        ({"etcd_version": NEWER, "etcd_sha256": "a" * 63}, "64 hexadecimal digits"),
+        ({"etcd_version": LISTED, "etcd_sha256": made_up_checksums(LISTED)}, "as in this project's list"),
+    ],
+    ids=["no authentication", "checksums from -c", "typo", "contradicts the list"],
+)
+def test_a_pin_that_synthesis_refuses_is_kept_with_a_warning(init, monkeypatch, pin, problem):
     monkeypatch.setitem(ENFORCES_PERMISSIONS_SINCE, minor_of(RECOMMENDED), 1)
-    previous = {"etcd_version": f"{RECOMMENDED}.0", "etcd_sha256": "a" * 64}
-    Path("etcd.json").write_text(json.dumps(previous))
+    Path("etcd.json").write_text(json.dumps(pin))
 
-    said = " ".join(init("--force", exit_code=2).split())
+    said = init("--force")
 
-    assert "nothing was changed, because the new settings do not work with the pinned etcd release" in said
-    assert written() == previous
+    assert written() == UNPINNED | pin
+    assert problem in said.partition("Warning: correct this pin before you deploy")[2]
+
+
+@pytest.mark.parametrize("typed", [f" v{LISTED} ", f"V{LISTED}", f"'{LISTED}'"])
+def test_a_pin_is_kept_however_its_release_was_typed(init, typed):
+    Path("etcd.json").write_text(json.dumps({"etcd_version": typed}))
+    init("--force")
+    assert written() == UNPINNED | {"etcd_version": LISTED}
