@@ -23,6 +23,7 @@ SERVER_VARIABLE = "ETCD_AWS_RELEASE_SERVER"
 _NUMBER = "(?:0|[1-9][0-9]{0,3})"
 _FINAL_TAG = re.compile(rf"v({_NUMBER}\.{_NUMBER}\.{_NUMBER})")
 _CHECKSUM_LINE = re.compile(r"([0-9a-f]{64})[ *]+(\S+)")
+_PASSWORD = re.compile(r":[^/\s]\S*@")
 # GitHub refuses a request without a user agent.
 _HEADERS = {"User-Agent": "etcd-aws-cluster"}
 _MAX_BYTES = 32 * 1024**2
@@ -91,6 +92,7 @@ class ReleasePage(NamedTuple):
                 raise ReleasePageError(f"{url} returned {_describe_status(error)}") from error
         except (OSError, HTTPException, ValueError) as error:
             reason = str(getattr(error, "reason", error))
+            reason = _PASSWORD.sub(":***@", reason)  # urllib quotes the URL of a proxy that it cannot parse
             raise ReleasePageError(f"{url}: {printable(reason[:_MAX_REASON_CHARACTERS])}") from error
 
 

@@ -164,6 +164,14 @@ def test_the_lookup_uses_the_users_proxy_and_sends_no_token(github, init, monkey
     assert all("User-Agent" in headers and "Authorization" not in headers for _, headers in proxy.requests)
 
 
+def test_the_password_of_a_mistyped_proxy_is_not_printed(init, monkeypatch):
+    monkeypatch.setenv("http_proxy", "http:/me:secret@127.0.0.1:0")
+    monkeypatch.setenv("no_proxy", "")
+    monkeypatch.setattr(urllib.request, "proxy_bypass", urllib.request.proxy_bypass_environment)  # the lab replaces it
+
+    assert "'http:/me:***@127.0.0.1:0'" in init()
+
+
 @pytest.mark.parametrize(
     ("typed", "urls"),
     [
