@@ -74,6 +74,25 @@ def _disturbed_after(method: str, disturb: Callable[[Any], object]) -> Any:
     return _connecting_with(connect)
 
 
+class _ExhaustedError(grpc.RpcError):  # type: ignore[misc, name-defined]
+    """etcd's response when it is overloaded or full. Causing either would disturb the other checks."""
+
+    def code(self) -> Any:
+        return grpc.StatusCode.RESOURCE_EXHAUSTED
+
+    def details(self) -> str:
+        return str(self)
+
+
+def _refused_once(message: str) -> Any:
+    """Return an ``Etcd`` whose first request for a lease fails with one of etcd's messages."""
+
+    def refuse(_response: object) -> None:
+        raise _ExhaustedError(message)
+
+    return _disturbed_after("lease", refuse)
+
+
 def _connecting_with(connect: Callable[[], Any]) -> Any:
     other = copy.copy(etcd)
     vars(other).update(_connect=connect, _per_thread=threading.local())
@@ -121,6 +140,30 @@ def check_a_taken_lock_is_refused_until_its_block_ends() -> None:
     with etcd.hold_lock(key, wait_s=0) as second:
         assert _passes(second.guard)
         assert not _passes(first.guard)
+
+
+def check_a_lock_is_for_one_block() -> None:
+    """A caller may keep it in a variable, like a ``threading.Lock``."""
+    key = "/shop/calls/reused"
+    lock = etcd.hold_lock(key)
+    with lock:
+        with _raises(TimeoutError, key), lock:
+            pass
+        assert _passes(lock.guard)
+
+    with _raises(TimeoutError, key), lock:
+        pass
+
+
+def check_a_lock_that_is_lost_before_its_with_statement_is_not_entered() -> None:
+    """The call acquires the lock, and the block may come much later."""
+    key = "/shop/calls/kept"
+    lock = etcd.hold_lock(key)
+    etcd.run(lambda client: client.delete(key))
+    _wait_until(lock.is_lost)
+
+    with _raises(TimeoutError, key), lock:
+        pass
 
 
 def check_an_error_in_the_block_releases_the_key() -> None:
@@ -247,6 +290,24 @@ def check_a_request_that_cannot_succeed_is_not_retried() -> None:
 
     with _raises(ValueError, "ttl_s"):  # each lease would be lost at once
         etcd.register(key, "value", ttl_s=0)
+
+
+def check_an_overloaded_etcd_is_tried_again() -> None:
+    """Its error has the same status code as a full database."""
+    assert _refused_once("etcdserver: too many requests").run(lambda client: client.lease(30))
+
+
+def check_only_a_registration_waits_while_the_database_is_full() -> None:
+    """Nobody would catch the error in its thread, and the key would never return."""
+    full = "etcdserver: mvcc: database space exceeded"
+    key = "/shop/calls/full"
+    with _raises(grpc.RpcError, full):
+        _refused_once(full).run(lambda client: client.lease(30))
+    with _raises(grpc.RpcError, full):
+        _refused_once(full).hold_lock(key)
+
+    with _refused_once(full).register(key, "value"):
+        assert _get(key) == b"value"
 
 
 def check_an_error_of_authentication_is_retried() -> None:

@@ -23,10 +23,11 @@ Client: TypeAlias = pyetcd.MultiEndpointEtcd3Client
 Result = TypeVar("Result")
 
 _ERRORS = (pyetcd.Etcd3Exception, grpc.RpcError, BotoCoreError, ClientError, ConnectionError)
-# A lease has expired, a revision is compacted, or the database is full. Another attempt would not help.
-_PERMANENT = (grpc.StatusCode.NOT_FOUND, grpc.StatusCode.OUT_OF_RANGE, grpc.StatusCode.RESOURCE_EXHAUSTED)
-# These share their status code with errors of authentication, which another attempt can resolve.
-_INVALID = ("request is too large", "too many operations", "duplicate key", "key is not provided")
+# A lease has expired, or a revision is compacted. Another attempt would not help.
+_PERMANENT = (grpc.StatusCode.NOT_FOUND, grpc.StatusCode.OUT_OF_RANGE)
+# These share their status codes with errors that another attempt can resolve: authentication and "too many requests".
+_INVALID = ("request is too large", "larger than max", "too many operations", "duplicate key", "key is not provided")
+_FULL = "database space exceeded"
 _OPTIONS = [
     ("grpc.max_receive_message_length", -1),  # by default, a response is limited to 4 MiB
     ("grpc.keepalive_time_ms", 10_000),  # a host that loses power closes no connections
@@ -68,8 +69,15 @@ class Etcd:
             pause_s = min(2 * pause_s, 5)
 
     def register(self, key: str, value: str, ttl_s: int = 30) -> "Lease":
-        """Write a key, and keep it alive until the ``with`` block ends. Wait for as long as etcd is unavailable."""
-        return self._acquire(key, value, ttl_s, math.inf, overwrite=True)
+        """Write a key, and keep it alive until the ``with`` block ends. Wait while etcd is unavailable or full."""
+        while True:
+            try:
+                return self._acquire(key, value, ttl_s, math.inf, overwrite=True)
+            except grpc.RpcError as error:
+                if _FULL not in str(error):
+                    raise
+                logger.warning("Registering %s again after %s", key, _describe(error))
+            time.sleep(5)
 
     def hold_lock(self, key: str, wait_s: float = 60, ttl_s: int = 30) -> "Lease":
         """Hold a lock until the ``with`` block ends. Raise TimeoutError if it is still taken after ``wait_s``."""
@@ -140,9 +148,12 @@ class Lease:
         self._key = key
         self._expires_at = expires_at
         self._ended = threading.Event()
+        self._entered = threading.Lock()  # never released, because a lease is for one block
         threading.Thread(target=self._keep_alive, args=[ttl_s / 3], daemon=True).start()
 
     def __enter__(self) -> "Lease":  # noqa: PYI034 - Python 3.10 has no Self
+        if not self._entered.acquire(blocking=False) or self.is_lost():
+            raise TimeoutError(f"The lease of {self._key} is used or lost. Each with statement needs a new one")
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -201,7 +212,7 @@ def follow(secret_name: str, prefix: str) -> Iterator[dict[bytes, bytes]]:
 
 def _is_permanent(error: Exception) -> bool:
     if isinstance(error, grpc.RpcError):
-        return error.code() in _PERMANENT or any(text in str(error) for text in _INVALID)
+        return error.code() in _PERMANENT or any(text in str(error) for text in (*_INVALID, _FULL))
     return isinstance(error, pyetcd.exceptions.RevisionCompactedError)
 
 
