@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, NamedTuple, TypeVar
 
 import boto3.session
@@ -19,6 +20,7 @@ from etcd_aws.commands.destroy.command import DestroyCommand
 from etcd_aws.errors import CommandError
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cluster.api.names import LAUNCH_HOOK
+from etcd_aws_cluster.api.snapshots import NULL_VERSION
 
 POLL_S = 2
 _TIMEOUT_S = 900
@@ -27,6 +29,7 @@ _REREAD_PAUSE_S = 0.1
 
 _PARAMETER = f"/{PROBE_NAME}"
 _ADVANCED_PARAMETER = f"/{PROBE_NAME}-advanced"
+_BUCKET_TYPE = "AWS::S3::Bucket"
 _MISSING_INSTANCE = "i-0123456789abcdef0"
 _MISSING_LIFECYCLE_ACTION = {
     "AutoScalingGroupName": PROBE_NAME,
@@ -58,6 +61,12 @@ EXPECTED_ERRORS = (
         "set_instance_health",
         {"InstanceId": _MISSING_INSTANCE, "HealthStatus": "Unhealthy"},
         "No managed instance found",
+    ),
+    ExpectedError(
+        "autoscaling",
+        "update_auto_scaling_group",
+        {"AutoScalingGroupName": PROBE_NAME, "MinSize": MAX_SIZE + 1, "DesiredCapacity": MAX_SIZE + 1},
+        "ValidationError",
     ),
     ExpectedError("cloudformation", "describe_stacks", {"StackName": MISSING_NAME}, "does not exist"),
     ExpectedError("cloudformation", "list_imports", {"ExportName": PROBE_NAME}, "is not imported by any stack"),
@@ -100,6 +109,7 @@ class AccountProbes:
             self.read_errors,
             self.read_what_was_written,
             self.read_history,
+            self.read_null_version,
             self.update_nothing,
             self.use_zone_alias,
             self.terminate_at_once,
@@ -219,6 +229,20 @@ class AccountProbes:
         if selected["LastModifiedDate"] >= later["LastModifiedDate"]:
             raise RuntimeError("an earlier version has the newest version's time, so a copied request can count again")
 
+    def read_null_version(self) -> Iterator[str]:
+        """Can the version null be read and copied in a bucket that has never had versioning? Restores name it."""
+        yield "expected: yes"
+        s3 = self._session.client("s3")
+        bucket = self._stacks.physical_id(self._stack_id, _BUCKET_TYPE, "Bucket")
+        source: Any = {"Bucket": bucket, "Key": "original", "VersionId": NULL_VERSION}
+        try:
+            s3.put_object(Bucket=bucket, Key="original", Body=b"data")
+            s3.get_object(**source)["Body"].close()
+            s3.copy(source, bucket, "copy")
+        finally:
+            self._empty_bucket()
+        yield "AWS: yes"
+
     def update_nothing(self) -> Iterator[str]:
         """Does Auto Scaling accept an update without a property? A restore checks its permission with one."""
         yield "expected: yes"
@@ -326,6 +350,7 @@ class AccountProbes:
         delete_each(
             {
                 f"the parameters {_PARAMETER}*": self._delete_parameters,
+                f"the objects of {PROBE_NAME}": self._empty_bucket,
                 f"the stack {PROBE_NAME}": self._delete_stack,
                 f"the logs of {PROBE_NAME}": self._delete_logs,
             }
@@ -384,6 +409,15 @@ class AccountProbes:
 
     def _delete_parameters(self) -> None:
         self._ssm.delete_parameters(Names=[_PARAMETER, _ADVANCED_PARAMETER])
+
+    def _empty_bucket(self) -> None:
+        """Delete the objects of the stack's bucket, because CloudFormation deletes only an empty bucket."""
+        if not self._stacks.exists(PROBE_NAME):
+            return
+        s3 = self._session.resource("s3")
+        for bucket in self._stacks.physical_ids(PROBE_NAME, _BUCKET_TYPE).values():
+            with suppress(s3.meta.client.exceptions.NoSuchBucket):  # the stack's deletion has begun
+                s3.Bucket(bucket).objects.delete()
 
     def _delete_stack(self) -> None:
         try:

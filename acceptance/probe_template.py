@@ -1,4 +1,4 @@
-"""The template for the account probes: a group with both lifecycle hooks, three functions and two alarms."""
+"""The template for the account probes: a group with both lifecycle hooks, three functions, two alarms and a bucket."""
 
 from __future__ import annotations
 
@@ -66,6 +66,7 @@ def probe_template(instance_type: str) -> str:
     resources = {
         "Plain": _alarm("Plain"),
         "WarmingUp": _alarm("WarmingUp", WarmUpConfiguration=warm_up),
+        "Bucket": {"Type": "AWS::S3::Bucket"},
         "Vpc": {"Type": "AWS::EC2::VPC", "Properties": {"CidrBlock": {"Ref": "Cidr"}}},
         "Subnet": {
             "Type": "AWS::EC2::Subnet",
