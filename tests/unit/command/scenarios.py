@@ -56,10 +56,10 @@ def is_restored(cluster, output):
     assert cluster.world.write()
 
 
-def is_restored_by_controller(cluster, output):
+def is_restored_by_controller(cluster, output, kinds=("hourly.db", "replaced.db")):
     is_restored(cluster, output)
     assert not cluster.resizes
-    assert kinds_of_snapshots(cluster) == ["hourly.db", "replaced.db"]
+    assert kinds_of_snapshots(cluster) == list(kinds)
     assert cluster.data_of(re.search(r"replaced.db@\S+", output)[0]) == cluster.world.etcd.clusters[0].data
 
 
@@ -124,7 +124,7 @@ def has_restored_keys(cluster, output):
 
 
 def is_imported(cluster, output):
-    is_restored_by_controller(cluster, output)
+    is_restored_by_controller(cluster, output, kinds=("hourly.db", "imported.db", "replaced.db"))
     assert cluster.world.etcd.clusters[1].data >= cluster.data_of("v1")
     assert "Stored the import as imported.db" in output
 
