@@ -2,39 +2,16 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 
 from rich.text import Text
 
 from etcd_aws_cluster.api.alarms import ALARMS
-from etcd_aws_cluster.api.reasons import Reason
 from etcd_aws_cluster.core.observation.remedies import advice_for_stack
 
+from ..client.plan_words import action_in_words, detail_in_words
 from ..client.status import DecisionKind, Plan, Status
 from ..times import to_minute
-
-ACTIONS_IN_WORDS: Mapping[str, str] = {
-    "FormCluster": "form a new cluster",
-    "AdoptCluster": "start managing the running cluster",
-    "ConcludeFormation": "record whether the cluster has formed",
-    "PublishRecord": "update the cluster's state in Parameter Store",
-    "PublishInitialCluster": "write the member list to Parameter Store",
-    "AddMember": "add member",
-    "PromoteMember": "promote learner",
-    "RemoveMember": "remove member",
-    "MoveLeadership": "transfer leadership",
-    "Defragment": "defragment member",
-    "DisarmAlarm": "disarm etcd alarm",
-    "CompleteLifecycleAction": "complete lifecycle action",
-    "MarkUnhealthy": "mark instance unhealthy",
-    "TerminateInstance": "terminate instance",
-    "RequestLastSnapshot": "request a final snapshot",
-}
-"""The printed form of each action, by the name that the status's JSON and the log use."""
-
-_POSTPONED = re.compile(r"(?<=UTC: )\w+")
-"""During a pause, the plan's detail has the name of the postponed action or wait after the time."""
 
 
 def show_plan(plan: Plan) -> str:
@@ -42,9 +19,9 @@ def show_plan(plan: Plan) -> str:
     if plan.decision is DecisionKind.SETTLED:
         return plan.because
 
-    detail = f": {_detail_in_words(plan)}" if plan.detail else ""
+    detail = f": {detail_in_words(plan)}" if plan.detail else ""
     if plan.action:
-        return f"Would:    {_action_in_words(plan.action)}{detail}\nBecause:  {plan.because}"
+        return f"Would:    {action_in_words(plan.action)}{detail}\nBecause:  {plan.because}"
     return f"Would:    change nothing\nBecause:  {plan.because}{detail}"
 
 
@@ -81,30 +58,13 @@ def describe_setup(status: Status) -> Iterator[Text]:
 
 def _next_action(plan: Plan) -> Iterator[Text]:
     """Yield what the controller would do next."""
-    detail = f": {_detail_in_words(plan)}" if plan.detail else ""
+    detail = f": {detail_in_words(plan)}" if plan.detail else ""
     code = f" ({plan.reason.name})" if plan.reason and plan.reason.remedy else ""  # a code that the runbook explains
     match plan.decision:
         case DecisionKind.ACT:
-            yield Text(f"Next: {_action_in_words(plan.action or '')}{detail}, because {plan.because}")
+            yield Text(f"Next: {action_in_words(plan.action or '')}{detail}, because {plan.because}")
         case DecisionKind.WAIT:
             because = plan.because.removeprefix("waiting ")
             yield Text(f"Waiting: {because}{detail}{code}", style="yellow")
         case DecisionKind.REFUSE:
             yield Text(f"Refusing changes: {plan.because}{detail}{code}", style="red")
-
-
-def _detail_in_words(plan: Plan) -> str:
-    """Return the plan's detail, with words instead of the name of what a pause postpones."""
-    postponed = _POSTPONED.search(plan.detail)
-    if plan.reason is not Reason.PAUSED or postponed is None:
-        return plan.detail
-
-    name = postponed.group()
-    words = Reason[name].value if name in Reason.__members__ else _action_in_words(name)
-    subject = plan.detail[postponed.end() :].strip()
-    return plan.detail[: postponed.start()] + (f"{words}: {subject}" if subject else words)
-
-
-def _action_in_words(action: str) -> str:
-    """Return an action's printed form, or its name if the stack is newer than this command."""
-    return ACTIONS_IN_WORDS.get(action, action)

@@ -12,7 +12,7 @@ from botocore.exceptions import (
     ReadTimeoutError,
 )
 
-from etcd_aws.client.progress import stopped_instances_hint
+from etcd_aws.client.progress import Progress, stopped_instances_hint
 from etcd_aws.client.status import parse_status
 from tests.fakes.fake_session import aws_error
 from tests.support.operations import request_restore
@@ -113,3 +113,14 @@ def test_nobody_is_told_to_start_the_members_that_a_restore_replaces(cluster):
 
     assert stopped_instances_hint(parse_status(without_quorum))
     assert stopped_instances_hint(parse_status(restoring)) is None
+
+
+def test_a_waiting_command_prints_in_words_what_a_pause_postpones(cluster):
+    cluster.world.pause(minutes=30)
+    cluster.lose_instances(1)
+    status = parse_status(cluster.status())
+    assert "UTC: RemoveMember " in status.plan.detail
+
+    controller_line, *_ = Progress(lambda: status, print, cluster.clock).reasons()
+
+    assert "UTC: remove member: " in controller_line

@@ -1,11 +1,15 @@
-"""What the status and the plan print about the controller's next action."""
+"""What the status and the plan print about the controller's next action.
+
+Also tests etcd_aws/client/plan_words.py.
+"""
 
 from typing import get_args
 
 import pytest
 
+from etcd_aws.client.plan_words import ACTIONS_IN_WORDS
 from etcd_aws.client.status import DecisionKind, Plan
-from etcd_aws.messages.controller import ACTIONS_IN_WORDS, show_plan
+from etcd_aws.messages.controller import show_plan
 from etcd_aws_cluster.api.reasons import Reason
 from etcd_aws_cluster.core.rules.actions import Action
 
