@@ -5,10 +5,11 @@ from __future__ import annotations
 import multiprocessing
 import queue
 import time
+import traceback
 from typing import TYPE_CHECKING, Any, Final
 
 from lab import processes
-from lab.torture.ground import own_folder
+from lab.torture.ground import keep_logs, own_folder
 from lab.torture.trial import Result
 
 if TYPE_CHECKING:
@@ -108,4 +109,11 @@ def _work(number: int, seeds: Any, results: Any, make_ground: MakeGround) -> Non
                 result = ground.run_seed(seed)
             except Exception as error:  # noqa: BLE001  # the next seed gets a new lab
                 result = _not_run(seed, f"{type(error).__name__}: {error}")
+                _keep_logs_after_exception(folder, seed)
             results.put((number, result))
+
+
+def _keep_logs_after_exception(folder: Path, seed: int) -> None:
+    """Keep the traceback and the lab's logs, which the next lab in this folder would delete."""
+    instances = [path.name for path in folder.glob("instances/*")]
+    keep_logs(folder, f"aborted-{seed}", {"traceback.txt": traceback.format_exc()}, instances, has_passed=False)
