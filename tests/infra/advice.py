@@ -113,6 +113,8 @@ def explained(topic):
 def unknown_aws_words(command):
     """Return the operation or the options of an AWS CLI command that AWS's API model does not have."""
     _, service, operation, *arguments = command.split()
+    if service == "s3api":  # the CLI has its own commands under the name s3
+        service = "s3"
     model = _AWS.get_service_model(service)
     operations = {xform_name(name, "-"): name for name in model.operation_names}
     if operation not in operations:
