@@ -4,7 +4,7 @@
 2. It calls the backup function, which reads the attempt and its purpose from the record.
 3. The backup function reports that it has started, and later the snapshot or an error. For a stop or a restore, it
    first blocks writes with the attempt's write fence.
-4. The rule that needs the snapshot judges the report. If the cluster continues instead, the fence is disarmed.
+4. The rule that needs the snapshot checks the report. If the cluster continues instead, the fence is disarmed.
 """
 
 from dataclasses import replace

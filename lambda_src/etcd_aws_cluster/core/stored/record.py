@@ -197,7 +197,7 @@ class ClusterRecord:
         leaving_since: When each instance that still has a member was first seen leaving, in epoch seconds.
         terminated_since: When EC2 first reported each instance as terminated, in epoch seconds. EC2 forgets such
             instances within an hour. This is only recorded while there is no quorum.
-        lingering_since: Instances that a restore has ended, but that are not terminated (``lingering.py``). For a
+        lingering_since: Instances that a restore terminates, but that still exist (``lingering.py``). For a
             member's instance, the time is since when it has been shutting down without responding.
         previous_version: The parameter's version that the writer had read. It exposes a write that arrived too late
             (decision 0009), and is None in a record that was written by hand. When the store reads a record, it sets
