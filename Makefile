@@ -54,7 +54,7 @@ check: dev ## seconds: format, lint, architecture, spelling, types
 	mypy lambda_src bootstrap_agent etcd_aws infra lab tools app.py benchmarks acceptance
 
 # The checks use one processor, so they run beside the tests.
-test: ## three minutes: the checks, the unit tests, the promises, and a synthesis of the recommended stack
+test: ## three to six minutes: the checks, the unit tests, the promises, and a synthesis of the recommended stack
 	@$(MAKE) --no-print-directory --jobs 2 check fast-tests
 
 FAST_TESTS := tests/promises tests/synthesis tests/unit
