@@ -3,15 +3,24 @@
 import json
 import re
 import tomllib
+from functools import cache
 
 import pytest
 
 from etcd_aws.__main__ import main
+from etcd_aws.commands import explain as explain_command
 from lab.paths import ROOT
 from tests.support.releases import commits, git, skip_without_history
 
 MOVED = tomllib.loads((ROOT / "docs" / "moved.toml").read_text("utf-8"))
 SHIPPED = ("lambda_src", "infra", "etcd_aws", "bootstrap_agent", "app.py")
+
+
+@pytest.fixture(autouse=True)
+def read_the_manual_once(monkeypatch):
+    """The command parses all pages for each topic, and these tests ask for hundreds."""
+    monkeypatch.setattr(explain_command, "_sections", cache(explain_command._sections))
+    monkeypatch.setattr(explain_command, "_moved_topics", cache(explain_command._moved_topics))
 
 
 def explain(capsys, topic):
