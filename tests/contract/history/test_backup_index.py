@@ -40,7 +40,7 @@ def test_unreadable_backups_are_not_mistaken_for_empty_backups(cluster, monkeypa
     cluster.s3.put_object(Bucket=cluster.change_bucket, Key=cluster.latest_point().chain[0].key, Body=b"no gzip")
     assert "is damaged" in repair(cluster, changes=True).changes("/app/", 20)["notes"][0]
 
-    monkeypatch.setattr(cluster.backups, "list", Mock(side_effect=AwsError("denied")))
+    monkeypatch.setattr(cluster.backups, "list_keys", Mock(side_effect=AwsError("denied")))
     found = repair(cluster).changes("/app/", 20)
     assert (found["notes"], found["continue_at"]) == (
         ["The snapshots cannot be listed: denied"],
