@@ -129,6 +129,7 @@ def test_the_commands_of_a_page_work(page: Path, lab: Lab, tmp_path: Path) -> No
         text = text.replace(written, typed)
     (tmp_path / page.name).write_text(commands(text), "utf-8")
     shutil.copytree(lab.operator_tls.ready().ca.parent, tmp_path, dirs_exist_ok=True)
+    (tmp_path / "function").mkdir()  # the folder with the code of an application
     programs = tmp_path / "bin"
     programs.mkdir()
     for name in PROGRAMS:
