@@ -16,9 +16,9 @@ from etcd_aws_cluster.api.symptoms import Fault
 from etcd_aws_cluster.buckets.metadata import SnapshotInfo
 from etcd_aws_cluster.core.stored.record import ClusterRecord, FaultTimer, Replacement
 from etcd_aws_cluster.status.function import add_metrics
-from tests.fakes.fake_store import FakeStore
 from tests.promises.comparison import run_with
 from tests.promises.lifecycles import rewrite
+from tests.promises.stored_values import assert_keeps, store_with
 from tests.support.releases import check_out
 from tests.support.statuses import status
 from tests.world import formed
@@ -36,31 +36,18 @@ print(ClusterRecord.from_json(input()).to_json())
 """
 
 
-def store_with(name, value, written_at=SENT_AT):
-    store = FakeStore()
-    store.parameters.now = written_at
-    store.parameters[name] = value
-    return store
-
-
-def assert_keeps(rewritten, name):
-    """A later release may add keys."""
-    document = json.loads(rewritten)
-    assert {key: document.get(key) for key in STORED[name]} == STORED[name]
-
-
 @pytest.mark.parametrize("name", ["record", "last-snapshot"])
 def test_a_rewrite_keeps_each_key(name):
-    assert_keeps(rewrite(name, json.dumps(STORED[name])), name)
+    assert_keeps(rewrite(name, json.dumps(STORED[name])), STORED[name])
 
 
 def test_a_restore_request_is_read_whole():
-    store = store_with("restore-request", json.dumps(STORED["restore-request"]))
-    assert_keeps(store.read().restore_request.to_json(), "restore-request")
+    store = store_with("restore-request", json.dumps(STORED["restore-request"]), SENT_AT)
+    assert_keeps(store.read().restore_request.to_json(), STORED["restore-request"])
 
 
 def test_a_restore_request_covers_no_forming_cluster():
-    store = store_with("restore-request", json.dumps(STORED["restore-request"]))
+    store = store_with("restore-request", json.dumps(STORED["restore-request"]), SENT_AT)
     assert store.read().restore_request.forming_generation == 0
 
 
@@ -101,18 +88,18 @@ def test_the_copy_of_a_request_to_restore_by_resizing_keeps_its_age():
 
 
 def test_the_last_failure_is_read():
-    assert "access denied" in store_with("last-failure", "access denied").last_failure()
+    assert "access denied" in store_with("last-failure", "access denied", SENT_AT).last_failure()
 
 
 def test_the_date_of_the_etcd_release_is_read():
-    store = store_with("etcd-release", '{"version": "3.7.4", "released_on": "2026-11-02"}')
+    store = store_with("etcd-release", '{"version": "3.7.4", "released_on": "2026-11-02"}', SENT_AT)
     assert store.etcd_released_at() == datetime(2026, 11, 2, tzinfo=UTC).timestamp()
 
 
 def test_a_members_sync_time_is_read():
     response = status(formed())
     address = response["members"][0]["address"]
-    store = store_with("last-run", json.dumps({f"SyncMs:{address}": 2.5}))
+    store = store_with("last-run", json.dumps({f"SyncMs:{address}": 2.5}), SENT_AT)
     assert add_metrics(response, store.last_metrics())["members"][0]["sync_ms"] == 2.5
 
 

@@ -13,53 +13,44 @@ from etcd_aws_cluster.aws.account import _root_volume_mismatches
 from etcd_aws_cluster.core.facts.stall import Stall
 from etcd_aws_cluster.core.stored.record import FaultTimer, Replacement
 from etcd_aws_cluster.deployment.guard.properties import Deployment
-from tests.fakes.fake_store import FakeStore
 from tests.promises.lifecycles import rewrite
+from tests.promises.stored_values import assert_keeps, store_with
 
 STORED = json.loads(Path(__file__).with_name("stored_by_0_7_0.json").read_bytes())
 WRITTEN_AT = 1798600000
 
 
-def store_with(name):
-    store = FakeStore()
-    store.parameters.now = STORED["restore-request"]["sent_at"]
-    store.parameters[name] = json.dumps(STORED[name])
-    return store
-
-
-def assert_keeps(rewritten, name):
-    """A later release may add keys."""
-    document = json.loads(rewritten)
-    assert {key: document.get(key) for key in STORED[name]} == STORED[name]
+def released_store(name):
+    return store_with(name, json.dumps(STORED[name]), STORED["restore-request"]["sent_at"])
 
 
 def test_a_rewrite_of_the_record_keeps_each_key():
-    assert_keeps(rewrite("record", json.dumps(STORED["record"])), "record")
+    assert_keeps(rewrite("record", json.dumps(STORED["record"])), STORED["record"])
 
 
 def test_the_faults_of_members_are_read():
-    record = store_with("record").read().record
+    record = released_store("record").read().record
 
     assert record.faults == {"i-01": FaultTimer(Fault.SLOW_DISK, since=WRITTEN_AT, confirmed_at=WRITTEN_AT + 60)}
     assert record.fault_replacement == Replacement("i-02", WRITTEN_AT)
 
 
 def test_a_restore_request_is_read_whole():
-    request = store_with("restore-request").read().restore_request
+    request = released_store("restore-request").read().restore_request
 
     assert request.forming_generation == 2
-    assert_keeps(request.to_json(), "restore-request")
+    assert_keeps(request.to_json(), STORED["restore-request"])
 
 
 def test_the_start_and_the_stall_of_the_last_run_are_read():
-    numbers = store_with("last-run").last_metrics()
+    numbers = released_store("last-run").last_metrics()
 
     assert numbers[START_KEY] == WRITTEN_AT
     assert Stall.from_numbers(numbers) == Stall(generation=1, committed_index=42, seen_at=WRITTEN_AT + 60)
 
 
 def test_the_last_backup_is_read_with_its_metadata():
-    store = store_with("last-backup")
+    store = released_store("last-backup")
     snapshot = store.last_backup()
 
     assert (snapshot["key"], snapshot["version"]) == ("hourly.db", "v8")
