@@ -221,7 +221,7 @@ def check_a_lock_that_expires_before_its_block_is_not_entered() -> None:
 
 
 def check_a_deleted_overwritten_or_revoked_key_is_lost() -> None:
-    """In the first two cases, etcd would renew the lease for ever."""
+    """In the first two cases, etcd would renew the lease indefinitely."""
     deleted = etcd.register("/shop/calls/deleted", "value")
     overwritten = etcd.register("/shop/calls/overwritten", "value")
     revoked = etcd.hold_lock("/shop/calls/revoked")

@@ -1,6 +1,6 @@
 """A server in place of GitHub, with etcd's releases.
 
-A release has the fields that GitHub's OpenAPI description requires, but only some of those of its author and assets:
+A release has the fields that GitHub's OpenAPI description requires. Its author and assets have only some fields:
 https://docs.github.com/en/rest/releases/releases#list-releases. A download is a redirect, as on github.com.
 """
 
