@@ -70,10 +70,19 @@ def _recent_launch_error(status: Status) -> str | None:
 
 def _lost_image_risk(image_id: str, group: Mapping[str, Any]) -> LaunchRisk:
     """Describe a deregistered image. Only the stack's own group replaces its members whenever its image changes."""
-    cause = f"EC2 no longer lists the members' image {image_id}."
-    if may_be_attached(group):
-        return LaunchRisk(Evidence.POSSIBLE, cause, "Check that the group's launch template names another image.")
-    return LaunchRisk(Evidence.LIKELY, cause, "Deploy another image: docs/patching.md#update-the-image")
+    has_own_group = not may_be_attached(group)
+    return LaunchRisk(
+        Evidence.LIKELY if has_own_group else Evidence.POSSIBLE,
+        f"EC2 no longer lists the members' image {image_id}.",
+        lost_image_remedy(has_own_group=has_own_group),
+    )
+
+
+def lost_image_remedy(*, has_own_group: bool) -> str:
+    """Return what to do about a deregistered image. The stack does not choose the image of an attached group."""
+    if has_own_group:
+        return "Deploy another image: docs/patching.md#update-the-image"
+    return "Check that the group's launch template names another image."
 
 
 def _lacks_member(status: Status, group: Mapping[str, Any]) -> bool:

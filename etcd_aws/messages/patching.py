@@ -13,6 +13,7 @@ from etcd_aws_cluster.core.facts.releases import can_corrupt_data, defragmentati
 from ..client.health import versions
 from ..client.status import Status
 from ..times import between, to_minute
+from .launch_risks import lost_image_remedy
 
 _RESULTS = {
     "updated": "the stack was updated",
@@ -41,7 +42,9 @@ def _describe_image(status: Status) -> Iterator[Text]:
         line += ", not listed by EC2, so it cannot launch new instances"
     if image["newer"]:
         line += f". {image['newer']} is newer (docs/patching.md#update-the-image)"
-    elif image["created_at"] and "Outdated" in status.alarms:
+    elif not image["created_at"]:
+        line += f". {lost_image_remedy(has_own_group=_has_own_group(status))}"
+    elif "Outdated" in status.alarms:
         line += ". Its publisher has no newer image (docs/runbook.md#outdated)"
     yield Text(line)
 
@@ -62,13 +65,16 @@ def _describe_releases(status: Status) -> Iterator[Text]:
     """Yield one line for each release, with its age and either its known defect or a newer release."""
     today = datetime.fromisoformat(status.observed_at).date()
     running_releases = {version.partition("-")[0] for version in versions(status)}  # without a suffix such as -rc.1
-    has_own_group = status.configured_size is not None  # the stack does not size an attached group
 
     for running in sorted(running_releases):
-        remedy = how_to_patch(running, status.cluster, can_pin=has_own_group)
+        remedy = how_to_patch(running, status.cluster, can_pin=_has_own_group(status))
         if can_corrupt_data(running):
             yield Text(f"{age_of(running, today)} It can corrupt its data. {remedy}", style="red")
         elif warning := defragmentation_warning(running):
             yield Text(f"{age_of(running, today)} {warning}. {remedy}", style="yellow")
         else:
             yield Text(f"{describe_age(running, today)} {remedy}")
+
+
+def _has_own_group(status: Status) -> bool:
+    return status.configured_size is not None  # the stack does not size an attached group

@@ -53,3 +53,18 @@ def test_status_explains_the_alarm_for_an_image_without_a_successor(capsys, crea
     image = {"id": "ami-1", "created_at": created_at, "newer": ""}
 
     assert explanation in printed(capsys, status(formed()) | {"image": image, "alarms": ["Outdated"]})
+
+
+@pytest.mark.parametrize(
+    ("size", "newer", "remedy"),
+    [
+        (3, "", "docs/patching.md#update-the-image"),
+        (3, "ami-2", "docs/patching.md#update-the-image"),
+        (None, "", "launch template names another image"),
+    ],
+    ids=["a pinned image", "an image with a successor", "an attached group"],
+)
+def test_status_has_a_remedy_for_a_deregistered_image(capsys, size, newer, remedy):
+    image = {"id": "ami-1", "created_at": None, "newer": newer}
+
+    assert remedy in printed(capsys, status(formed()) | {"image": image, "size": size})
