@@ -35,12 +35,17 @@ def start_data_problem(status: Status) -> str | None:
     return "\n  ".join(_describe_missing_record(status, report))
 
 
+def has_outdated_parameters(status: Status) -> bool:
+    """Whether the record is missing, and the controller would continue from an old generation."""
+    return status.missing_record is not None and status.missing_record["has_generations"]
+
+
 def describe_outdated_parameters(status: Status) -> Iterator[str]:
-    """Yield a warning for ``restore`` if the controller would continue from an old generation."""
-    if status.missing_record and status.missing_record["has_generations"]:
+    """Yield a warning for ``restore`` if the cluster has outdated parameters."""
+    if has_outdated_parameters(status):
         yield f"Warning: this restore will probably fail, because {status.cluster} has lost its record."
         yield from _deletion_steps(status.cluster)
-        yield "If you continue without that step and the restore fails, run it again."
+        yield "If you continue without that step, you may have to repeat the restore."
 
 
 def _describe_missing_snapshot(status: Status) -> Iterator[str]:
@@ -85,7 +90,9 @@ def _delete_outdated_parameters_command(cluster: str) -> str:
         f"aws ssm get-parameters-by-path --path {parameter_prefix(cluster)}/generations --recursive "
         "--query 'Parameters[].Name' --output text"
     )
-    names = f"$({list_generations}) {Parameter.RESTORE.of(cluster)} {Parameter.SETUP.of(cluster)}"
+    requests_and_reports = (Parameter.RESTORE_REQUEST, Parameter.RESTORE, Parameter.SETUP)
+    other_names = " ".join(parameter.of(cluster) for parameter in requests_and_reports)
+    names = f"$({list_generations}) {other_names}"
 
     # The shell's account or region may have another cluster of this name, which needs its parameters.
     read_record = f"aws ssm get-parameter --name {Parameter.RECORD.of(cluster)}"

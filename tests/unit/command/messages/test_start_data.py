@@ -11,6 +11,7 @@ import pytest
 
 from etcd_aws.client.status import parse_status
 from etcd_aws.messages.start_data import start_data_problem
+from etcd_aws_cluster.api.restore import MAX_WAIT_TO_BEGIN
 from etcd_aws_cluster.api.snapshots import FINAL, IMPORTED
 from etcd_aws_cluster.core.errors import AwsError
 
@@ -34,11 +35,29 @@ def stop(cluster):
     return data
 
 
-def delete_parameters(cluster, prefix=""):
+def stop_and_start(cluster):
+    stop(cluster)
+    succeed(cluster, "start etcd")
+
+
+def restore_older_snapshot(cluster):
+    name, _ = cluster.back_up()
+    succeed(cluster, f"restore etcd {name} --yes")
+
+
+def wait_until_requests_expire(cluster):
+    expires_at = cluster.clock.now() + MAX_WAIT_TO_BEGIN.total_seconds()
+    while cluster.clock.now() < expires_at:
+        cluster.step()
+
+
+def delete_parameters(cluster, path=""):
+    """Delete the parameter of this name and all below it. Without a path, delete all parameters."""
     cluster.world.check_promises = lambda: None  # it counts the generations, which now begin at 1 again
     parameters = cluster.world.store.parameters
-    for name in [name for name in parameters if name.startswith(prefix)]:
-        del parameters[name]
+    for name in list(parameters):
+        if not path or path in {name, name.partition("/")[0]}:
+            del parameters[name]
 
 
 def delete_as_printed(cluster, output):
@@ -97,9 +116,22 @@ def test_after_a_discard_a_cluster_without_a_record_starts_empty(cluster, delete
     assert data.isdisjoint(cluster.world.data())
 
 
-def test_restore_warns_of_outdated_parameters_and_succeeds_when_it_is_repeated(cluster):
-    stop(cluster)
-    succeed(cluster, "start etcd")
+def test_the_remedy_does_not_repeat_a_recent_restore(cluster):
+    restore_older_snapshot(cluster)
+    data = stop(cluster)
+    delete_parameters(cluster, "record")
+    _, refusal = cluster.run("start etcd")
+
+    delete_as_printed(cluster, refusal)
+    restore_as_printed(cluster, refusal)
+    wait_until_requests_expire(cluster)
+
+    assert data <= cluster.world.data()
+
+
+@pytest.mark.parametrize("replace_cluster", [stop_and_start, restore_older_snapshot])
+def test_restore_warns_of_outdated_parameters_and_its_last_line_restores_the_data(cluster, replace_cluster):
+    replace_cluster(cluster)
     data = stop(cluster)
     delete_parameters(cluster, "record")
 
@@ -107,8 +139,28 @@ def test_restore_warns_of_outdated_parameters_and_succeeds_when_it_is_repeated(c
 
     assert exit_code == 2
     assert output.index("aws ssm delete-parameters") < output.index("All later writes will be lost")
-    assert "Warning" not in succeed(cluster, "restore etcd --yes")
+
+    wait_until_requests_expire(cluster)
+    if cluster.world.in_service():  # the controller has repeated the earlier restore
+        cluster.back_up()
+    (command,) = re.findall(r"etcd-aws (restore .*)", output.splitlines()[-1])
+
+    assert "Warning" not in succeed(cluster, f"{command} --yes")
     assert data <= cluster.world.data()
+
+
+def test_the_retry_of_a_restore_with_changes_names_their_last_revision(cluster):
+    stop(cluster)
+    delete_parameters(cluster, "record")
+    final = cluster.snapshots[-1]
+    request = {"key": FINAL, "version": final["version"], "source": [final["version"], 42], "size": [3, 3]}
+    parameters = cluster.world.store.parameters
+    parameters.now = cluster.clock.now()
+    parameters["restore"] = json.dumps(request | {"when": "latest"})
+
+    _, output = cluster.run("restore etcd --yes")
+
+    assert output.endswith("etcd-aws restore etcd revision=42\n")
 
 
 def test_the_data_can_be_restored_after_a_start_with_outdated_parameters(cluster):
