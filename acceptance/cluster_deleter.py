@@ -55,6 +55,7 @@ class ClusterDeleter:
     def _delete_backups(self, stacks: Collection[str]) -> None:
         for name, region in backup_buckets(self._session.client("s3"), stacks).items():
             if region == self._session.region_name:  # a run in another region has stacks of the same names
+                print(f"Deleting the backups in {name}, which the stack's deletion has kept.")
                 bucket = self._s3.Bucket(name)
                 bucket.Policy().delete()  # the policy denies the deletion of snapshots
                 bucket.object_versions.delete()
