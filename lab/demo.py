@@ -177,7 +177,8 @@ class Demo:
         progress.say(f"{summary}, {history.failures} tries repeated, longest gap {history.longest_gap_s():.2f} s")
 
     def show_status(self) -> None:
-        """Show what an operator sees."""
+        """Show what an operator sees of a cluster that has a backup."""
+        self._lab.etcd_aws("backup")  # on a fast machine, the first scheduled backup is still to come
         _begin_step("How things stand: `etcd-aws status orders`")
         _print_indented(self._healthy_status())
 
