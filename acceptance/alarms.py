@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from typing import Any
 
 import boto3.session
 
 from acceptance.names import STACK
+
+ALARM_PREFIX = f"{STACK}-Monitoring"
 
 
 class AlarmReader:
@@ -18,16 +21,25 @@ class AlarmReader:
 
     def states(self) -> Mapping[str, str]:
         """Return the current states, by alarm name."""
-        pages = self._cloudwatch.get_paginator("describe_alarms").paginate(AlarmNamePrefix=f"{STACK}-Monitoring")
+        pages = self._cloudwatch.get_paginator("describe_alarms").paginate(AlarmNamePrefix=ALARM_PREFIX)
         return {alarm["AlarmName"]: alarm["StateValue"] for page in pages for alarm in page["MetricAlarms"]}
 
     def has_fired(self, alarm: str) -> bool:
         """Whether the alarm has ever changed to ALARM."""
         return "ALARM" in self.evaluated_states(alarm)
 
+    def firing_reason(self, alarm: str) -> str:
+        """Return CloudWatch's reason for the alarm's first change to ALARM."""
+        firings = (state for state in self._history(alarm) if state["stateValue"] == "ALARM")
+        return str(next(firings, {}).get("stateReason", "its history has no reason"))
+
     def evaluated_states(self, alarm: str) -> list[str]:
         """Return the alarm's changes to OK or ALARM, oldest first."""
+        states = (state["stateValue"] for state in self._history(alarm))
+        return [state for state in states if state != "INSUFFICIENT_DATA"]
+
+    def _history(self, alarm: str) -> list[dict[str, Any]]:
+        """Return the states that the alarm has changed to, oldest first."""
         history = self._cloudwatch.describe_alarm_history(AlarmName=alarm, HistoryItemType="StateUpdate")
         changes = sorted(history["AlarmHistoryItems"], key=lambda change: change["Timestamp"])
-        states = (json.loads(change["HistoryData"])["newState"]["stateValue"] for change in changes)
-        return [state for state in states if state != "INSUFFICIENT_DATA"]
+        return [json.loads(change["HistoryData"])["newState"] for change in changes]

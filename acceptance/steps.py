@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 
 from acceptance import example
+from acceptance.alarms import ALARM_PREFIX
 from acceptance.clean_up import delete_each
 from acceptance.client import delete_request, put_request
 from acceptance.driver import SCHEDULE_DELAY_S, ClusterDriver
@@ -349,13 +350,14 @@ class AcceptanceSteps(ClusterDriver):
 
     def check_alarms(self) -> Iterator[str]:
         """See that no alarm has fired for the new cluster, and that the status knows who would get it."""
-        wait_until(lambda: "OK" in self._alarms.states().values(), "no alarm has been evaluated yet", _ALARM_PERIOD_S)
+        wait_until_resolved(lambda: _evaluation_problem(self._alarms.states()), _ALARM_PERIOD_S)
         states = self._alarms.states()
         yield _count_states(states)
 
         fired_alarms = [alarm for alarm, state in states.items() if state == "ALARM" or self._alarms.has_fired(alarm)]
         if fired_alarms:
-            raise RuntimeError(f"these alarms have fired: {', '.join(fired_alarms)}")
+            reasons = [f"  {alarm}: {self._alarms.firing_reason(alarm)}" for alarm in fired_alarms]
+            raise RuntimeError("\n".join(["these alarms have fired:", *reasons]))
 
         # The status finds the alarms by the names that CloudFormation has given them.
         warning = describe_missing_recipients(self._session, CLUSTER)
@@ -484,6 +486,14 @@ def _time_zone_at_4_am() -> str:
     """Return a time zone in which the current hour is 4 a.m."""
     hours_behind_utc = (time.gmtime().tm_hour + 8) % 24 - 12
     return f"Etc/GMT{hours_behind_utc:+d}"  # in these names, a plus means behind UTC
+
+
+def _evaluation_problem(states: Mapping[str, str]) -> str | None:
+    if not states:
+        return f"found no alarm whose name begins with {ALARM_PREFIX}"
+    if "OK" not in states.values():
+        return f"no alarm is OK yet: {_count_states(states)}"
+    return None
 
 
 def _count_states(states: Mapping[str, str]) -> str:

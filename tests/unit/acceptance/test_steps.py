@@ -91,6 +91,35 @@ def test_a_missing_or_incomplete_boot_log_fails_the_step(monkeypatch):
 
 
 @pytest.mark.parametrize(
+    ("states", "message"),
+    [
+        ([], "found no alarm whose name begins with etcd-aws-cluster-etcd-acceptance-Monitoring"),
+        (["INSUFFICIENT_DATA", "ALARM", "INSUFFICIENT_DATA"], "no alarm is OK yet: 2 INSUFFICIENT_DATA, 1 ALARM"),
+    ],
+)
+def test_a_wait_for_the_alarms_that_times_out_says_what_it_found(monkeypatch, states, message):
+    monkeypatch.setattr("acceptance.steps._ALARM_PERIOD_S", -1)
+    alarms = [{"AlarmName": f"Alarm{number}", "StateValue": state} for number, state in enumerate(states)]
+    steps = acceptance.AcceptanceSteps(MagicMock(), {})
+    steps._alarms._cloudwatch.get_paginator().paginate.return_value = [{"MetricAlarms": alarms}]
+
+    with pytest.raises(TimeoutError, match=message):
+        list(steps.check_alarms())
+
+
+def test_an_alarm_that_has_fired_is_reported_with_the_reason():
+    states = [{"stateValue": "ALARM", "stateReason": "no datapoints"}, {"stateValue": "OK", "stateReason": "1 point"}]
+    changes = [{"Timestamp": at, "HistoryData": json.dumps({"newState": state})} for at, state in enumerate(states)]
+    session = MagicMock()
+    session.client().describe_alarm_history.return_value = {"AlarmHistoryItems": changes}
+    steps = acceptance.AcceptanceSteps(session, {})
+    steps._alarms.states = lambda: {"QuorumLost": "OK"}
+
+    with pytest.raises(RuntimeError, match=r"QuorumLost: no datapoints$"):
+        list(steps.check_alarms())
+
+
+@pytest.mark.parametrize(
     ("newest_first", "outcome"),
     [
         (["ALARM", "OK", "INSUFFICIENT_DATA"], nullcontext()),
