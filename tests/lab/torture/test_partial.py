@@ -258,3 +258,12 @@ def test_a_controller_that_never_tries_the_move_has_no_failed_move(monkeypatch):
     world.etcd.fail_next("move_leadership")
     lose_response_to_write(world, "generation")
     assert not shows_failed_move(log_of_an_isolated_member(world))
+
+
+@pytest.mark.parametrize("actions", [["AddMember"], ["MarkUnhealthy", "MoveLeadership"]])
+def test_the_failure_of_another_change_or_of_a_move_after_the_replacement_does_not_count(actions):
+    decisions = [{"action": action, "reason": ""} for action in actions]
+    decisions.append({"reason": "CHANGE_FAILED"})
+    log = [json.dumps({"message": "decision", "detail": ""} | decision) for decision in decisions]
+
+    assert not shows_failed_move(log)

@@ -14,6 +14,10 @@ from etcd_aws.messages.start_data import start_data_problem
 from etcd_aws_cluster.api.restore import MAX_WAIT_TO_BEGIN
 from etcd_aws_cluster.api.snapshots import FINAL, IMPORTED
 from etcd_aws_cluster.core.errors import AwsError
+from etcd_aws_cluster.core.stored.stage import is_forming
+from etcd_aws_cluster.status.backups import last_backup
+from tests.support.operations import boot_slowly
+from tests.support.wired_functions import WiredFunctions
 
 RECORD_IS_MISSING = "/etcd-aws-cluster/etcd/record, is missing"
 SNAPSHOT_IS_MISSING = "is no longer in the bucket"
@@ -72,6 +76,22 @@ def restore_as_printed(cluster, output):
     (command,) = re.findall(r"To start with the newest backup: etcd-aws (.*)", output)
     succeed(cluster, f"{command} --yes")
     assert "is healthy" in succeed(cluster, "status etcd")
+
+
+def request_restore_by_resizing(cluster):
+    """Leave the request of a restore of the newest snapshot, whose command was then interrupted."""
+    snapshot = cluster.snapshots[-1]
+    parameters = cluster.world.store.parameters
+    parameters.now = cluster.clock.now()
+    parameters["restore"] = json.dumps({"key": snapshot["key"], "version": snapshot["version"]})
+
+
+def begin_start(cluster):
+    """Scale the group up, until a cluster is forming whose hosts have not booted."""
+    boot_slowly(cluster.world, 600)
+    cluster.world.group.desired = 3
+    while not is_forming(cluster.world.store.record):
+        cluster.step()
 
 
 def expire_final_snapshot(cluster):
@@ -183,6 +203,52 @@ def test_a_discard_does_not_hide_the_parameters_that_prevent_a_start(cluster):
     assert "aws ssm delete-parameters" in cluster.run("status etcd")[1]
 
 
+@pytest.mark.parametrize("deleted", ["generations/1", "generations/1/outcome"])
+def test_a_single_parameter_of_an_old_generation_is_reported(cluster, deleted):
+    stop(cluster)
+    delete_parameters(cluster, "record")
+    del cluster.world.store.parameters[deleted]
+    assert cluster.status()["missing_record"]["has_generations"]
+
+
+def test_outdated_parameters_are_reported_even_without_a_snapshot(cluster):
+    stop(cluster)
+    delete_parameters(cluster, "record")
+    cluster.snapshots.clear()
+
+    _, output = cluster.run("status etcd")
+
+    assert "aws ssm delete-parameters" in output
+    assert "etcd-aws restore" not in output
+
+
+def test_a_requested_restore_does_not_hide_the_outdated_parameters(cluster):
+    stop(cluster)
+    delete_parameters(cluster, "record")
+    request_restore_by_resizing(cluster)
+    assert "aws ssm delete-parameters" in cluster.run("status etcd")[1]
+
+
+def test_the_first_line_of_the_status_names_the_missing_record(cluster):
+    stop(cluster)
+    delete_parameters(cluster)
+    _, output = cluster.run("status etcd")
+    assert "its record is missing" in output.splitlines()[0]
+
+
+@pytest.mark.parametrize("has_own_bucket", [True, False])
+def test_the_deployed_status_function_reports_a_missing_record(cluster, monkeypatch, has_own_bucket):
+    stop(cluster)
+    delete_parameters(cluster)
+    functions = WiredFunctions(monkeypatch, cluster.world, backup_bucket="backups", has_own_bucket=has_own_bucket)
+    monkeypatch.setattr("etcd_aws_cluster.status.function.report_backups", lambda *_: (None, None))
+    monkeypatch.setattr("etcd_aws_cluster.status.function.list_keys", lambda *_, **__: cluster.snapshots)
+
+    report = functions.status()["missing_record"]
+
+    assert report == {"has_snapshots": True, "has_own_bucket": has_own_bucket, "has_generations": False}
+
+
 def test_the_way_to_start_empty_has_a_size_for_an_attached_group(cluster):
     stop(cluster)
     delete_parameters(cluster)
@@ -235,9 +301,7 @@ def test_a_group_that_never_had_a_cluster_starts_without_a_warning(cluster, keys
 def test_start_finishes_an_interrupted_restore_of_a_cluster_without_a_record(cluster):
     data = stop(cluster)
     delete_parameters(cluster)
-    parameters = cluster.world.store.parameters
-    parameters.now = cluster.clock.now()
-    parameters["restore"] = json.dumps({"key": FINAL, "version": cluster.snapshots[-1]["version"]})
+    request_restore_by_resizing(cluster)
 
     assert "Warning" not in succeed(cluster, "start etcd")
     assert data <= cluster.world.data()
@@ -290,6 +354,24 @@ def test_an_expired_final_snapshot_is_reported_until_a_cluster_runs(cluster):
     assert cluster.status()["missing_snapshot"] is None
 
 
+def test_an_expired_final_snapshot_does_not_count_as_no_backup_yet(cluster):
+    stop(cluster)
+    expire_final_snapshot(cluster)
+    without_backup = cluster.status() | {"backup": last_backup(lambda: (None, None))}
+    cluster.status = lambda: without_backup
+
+    assert "none yet" not in cluster.run("status etcd")[1]
+
+
+def test_a_requested_snapshot_of_another_kind_replaces_the_expired_one(cluster):
+    cluster.back_up()
+    stop(cluster)
+    expire_final_snapshot(cluster)
+    cluster.step()
+    request_restore_by_resizing(cluster)
+    assert cluster.status()["missing_snapshot"] is None
+
+
 def test_a_bucket_that_cannot_be_listed_has_no_missing_snapshot(cluster):
     stop(cluster)
     cluster.list_keys = deny_listing
@@ -303,8 +385,11 @@ def test_a_discarded_final_snapshot_is_not_missed(cluster):
     assert cluster.status()["missing_snapshot"] is None
 
 
-def test_the_final_snapshot_of_a_deleted_stack_is_not_missed(cluster):
+@pytest.mark.parametrize("was_starting", [False, True])
+def test_the_final_snapshot_of_a_deleted_stack_is_not_missed(cluster, was_starting):
     stop(cluster)
+    if was_starting:
+        begin_start(cluster)
     expire_final_snapshot(cluster)
     store = cluster.world.store
     store.write(replace(store.record, group_arn="arn:deleted"))

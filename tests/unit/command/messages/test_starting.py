@@ -237,6 +237,13 @@ def test_only_advisory_alarms_may_fire_during_a_start(monkeypatch, alarm, verdic
     assert Operator(monkeypatch, FIRST_DEPLOYMENT).look(alarms=[alarm]).startswith(f"etcd is {verdict}")
 
 
+def test_a_missing_final_snapshot_makes_a_start_unavailable(monkeypatch):
+    operator = Operator(monkeypatch, "start", boot_s=NEVER_S)
+    operator.wait_for_new_members()
+
+    assert operator.look(missing_snapshot="last.db@v1").startswith("etcd is UNAVAILABLE")
+
+
 def test_a_refusal_makes_a_start_unavailable(monkeypatch):
     operator = Operator(monkeypatch, FIRST_DEPLOYMENT)
     plan = operator.functions.status()["plan"] | {"decision": "Refuse", "reason": "RESTORE_UNUSABLE"}

@@ -212,6 +212,37 @@ def test_without_the_status_a_completed_stop_passes_this_check(cluster):
     assert "the size of etcd is unknown" in refuse(cluster, replaced_snapshot(cluster))
 
 
+def test_without_the_status_a_stop_is_complete_only_once_the_group_is_empty(cluster):
+    prepare_start(cluster)
+    group = cluster.world.group
+    group.desired = 3
+    group.advance()
+    group.desired = 0
+    cluster.may_read_status = False
+
+    assert "could be overwritten" in refuse(cluster, replaced_snapshot(cluster))
+
+
+def test_without_the_status_a_cluster_without_a_record_passes_this_check(cluster):
+    prepare_start(cluster)
+    cluster.world.store.parameters.clear()
+    cluster.may_read_status = False
+
+    _, output = cluster.run(f"restore etcd {replaced_snapshot(cluster)} --yes --force")
+
+    assert "the size of etcd is unknown" in output
+
+
+def test_an_undo_is_refused_if_a_cluster_is_forming_that_has_no_record_yet(cluster):
+    prepare_start(cluster)
+    cluster.world.store.parameters.clear()
+    cluster.world.group.desired = 3
+
+    exit_code, output = cluster.run(f"restore etcd {replaced_snapshot(cluster)} --yes")
+
+    assert (exit_code, "could be overwritten" in output) == (2, True)
+
+
 @pytest.mark.parametrize("key", ["hourly.db", "daily.db"])
 def test_a_scheduled_snapshot_of_a_working_cluster_is_restored_after_the_remedy(cluster, key):
     _, data = back_up(cluster, key)
