@@ -40,8 +40,13 @@ def has_outdated_parameters(status: Status) -> bool:
     return status.missing_record is not None and status.missing_record["has_generations"]
 
 
-def describe_outdated_parameters(status: Status) -> Iterator[str]:
-    """Yield a warning for ``restore`` if the cluster has outdated parameters."""
+def describe_restore_without_record(status: Status) -> Iterator[str]:
+    """Yield the warnings of ``restore`` for a stopped cluster that has lost its record."""
+    if status.missing_record:  # only the record knows how high the old cluster's revisions can be (decision 0030)
+        yield (
+            "Without the record, the restored cluster's revisions can have 16 digits, which Lua clients cannot handle "
+            "(docs/client-recipes.md#revisions)."
+        )
     if has_outdated_parameters(status):
         yield f"Warning: this restore will probably fail, because {status.cluster} has lost its record."
         yield from _deletion_steps(status.cluster)

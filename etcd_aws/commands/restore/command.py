@@ -26,7 +26,7 @@ from ...clock import SYSTEM_CLOCK, Clock
 from ...console import Consent, say
 from ...errors import CommandError, NotFoundError, with_remedy
 from ...messages.restart_notice import restart_notice
-from ...messages.start_data import describe_outdated_parameters
+from ...messages.start_data import describe_restore_without_record
 from ...times import describe_selection, read_selection
 from .agreement import ConfirmationDialog
 from .by_controller import ControllerRestore
@@ -114,7 +114,7 @@ class RestoreCommand:
         operation = Operation.RESTORE_BY_CONTROLLER if is_by_controller else Operation.RESTORE_BY_RESIZING
         if status:
             require_hooks(status, operation)
-            for line in describe_outdated_parameters(status):
+            for line in describe_restore_without_record(status):
                 self._say(line)
         check_versioning(self._target, self._backups, self._consent, find_point(), status)
         check_group(self._target, self._consent, status, find_point(), is_by_controller=is_by_controller)

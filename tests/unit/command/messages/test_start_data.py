@@ -14,6 +14,7 @@ from etcd_aws.messages.start_data import start_data_problem
 from etcd_aws_cluster.api.restore import MAX_WAIT_TO_BEGIN
 from etcd_aws_cluster.api.snapshots import FINAL, IMPORTED
 from etcd_aws_cluster.core.errors import AwsError
+from etcd_aws_cluster.core.stored.revisions import first_revision
 from etcd_aws_cluster.core.stored.stage import is_forming
 from etcd_aws_cluster.status.backups import last_backup
 from tests.support.operations import boot_slowly
@@ -134,6 +135,16 @@ def test_after_a_discard_a_cluster_without_a_record_starts_empty(cluster, delete
 
     assert "Warning" not in succeed(cluster, start)
     assert data.isdisjoint(cluster.world.data())
+
+
+def test_restore_says_that_revisions_become_long_without_the_record(cluster):
+    stop(cluster)
+    delete_parameters(cluster)
+
+    assert "16 digits" in succeed(cluster, "restore etcd --yes")
+
+    record = cluster.world.store.record
+    assert len(str(first_revision(record.created_at, record.revision_lead))) == 16
 
 
 def test_the_remedy_does_not_repeat_a_recent_restore(cluster):
