@@ -89,6 +89,18 @@ class ResizingRestore:
             return None  # the command that wrote the request never stopped the cluster
         return _as_previous(request, is_running=True)
 
+    def restore_that_formed(self, record: ClusterRecord) -> PreviousRestore | None:
+        """Return the previous restore, if this record's cluster has formed or is forming from its snapshot."""
+        requested_at = record.next_snapshot.requested_at if record.next_snapshot else record.restored_at
+        if not requested_at:
+            return None
+
+        try:
+            previous = self.previous_restore()
+        except (CommandError, *FAILED_CALL):  # the controller can restore without this parameter
+            return None
+        return previous if previous and previous.requested_at == requested_at else None
+
     def attach(self) -> Status | None:
         """Continue the previous restore until its cluster is ready, and return that cluster's status."""
         request = self._require_request()

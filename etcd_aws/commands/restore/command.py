@@ -31,11 +31,13 @@ from ...times import describe_selection, read_selection
 from .agreement import ConfirmationDialog
 from .by_controller import ControllerRestore
 from .by_resizing import ResizingRestore
-from .choice import is_repetition, is_same_restore
+from .choice import PreviousRestore, is_repetition, is_same_restore
 from .obstacles import check_group
 from .old_instances import describe_split_brain, describe_waits
 from .target import Target
 from .versioning import check_versioning
+
+_Procedure = ControllerRestore | ResizingRestore
 
 _MAX_TYPED_CHARS = 500
 _FORCE_WARNING = """--force accepts all of these risks at once. To decide on each one, run the command without --yes.
@@ -89,13 +91,13 @@ class RestoreCommand:
         status = self._status()
         procedure, record = self._choose_procedure(status)
         find_point = functools.cache(lambda: self._find(selection, source, status))
-        previous = procedure.previous_restore()
+        previous_procedure, previous = self._find_previous_restore(procedure, record, status)
 
         if previous and previous.is_running:
             data_time = previous.data_time or "the chosen snapshot"
             if is_same_restore(previous, typed_point, find_point, is_import=bool(source)):
                 self._say(f"Continuing the restore, with the data of {data_time}.")
-                self._report_success(procedure.attach(), began)
+                self._report_success(previous_procedure.attach(), began)
                 return
             self._say(f"Another restore is running, with the data of {data_time}. Your restore would replace it.")
         elif previous and is_repetition(previous, typed_point, find_point()):
@@ -104,7 +106,7 @@ class RestoreCommand:
                 self._say(f"The cluster was already restored at {requested_at} UTC. This command restores it again.")
             else:
                 self._say(f"This restore is done already. It was requested at {requested_at} UTC.")
-                procedure.wait_for_completed()
+                previous_procedure.wait_for_completed()
                 self._say("Nothing was changed. To repeat the restore, and lose all writes since then, add --again")
                 return
 
@@ -164,9 +166,7 @@ class RestoreCommand:
             self._say(f"Continuing without the status, which cannot be read: {with_remedy(error)}")
             return None
 
-    def _choose_procedure(
-        self, status: Status | None
-    ) -> tuple[ControllerRestore | ResizingRestore, ClusterRecord | None]:
+    def _choose_procedure(self, status: Status | None) -> tuple[_Procedure, ClusterRecord | None]:
         """Return how to restore, and the record of the cluster that the operator is asked about."""
         record, unrecorded = self._target.record_and_unrecorded_instances()
         if record and not unrecorded and self._controller_can_restore(status):
@@ -179,6 +179,18 @@ class RestoreCommand:
                 "To restore by resizing the group, and lose writes after the final snapshot, add --force",
             )
         return ResizingRestore(self._target, self._backups, status), record
+
+    def _find_previous_restore(
+        self, procedure: _Procedure, record: ClusterRecord | None, status: Status | None
+    ) -> tuple[_Procedure, PreviousRestore | None]:
+        """Return the restore that is running or has completed recently, and the procedure that can follow it."""
+        previous = procedure.previous_restore()
+        if previous or isinstance(procedure, ResizingRestore) or record is None or record.generation != 1:
+            return procedure, previous
+
+        # A restore that began without a record has resized the group. Its cluster is the first generation.
+        resizing = ResizingRestore(self._target, self._backups, status)
+        return resizing, resizing.restore_that_formed(record)
 
     def _controller_can_restore(self, status: Status | None) -> bool:
         """Whether the stack's release has a controller that carries out restores."""

@@ -3,6 +3,7 @@
 Also tests lambda_src/etcd_aws_cluster/status/start_data.py.
 """
 
+import itertools
 import json
 import re
 from dataclasses import replace
@@ -11,14 +12,17 @@ import pytest
 
 from etcd_aws.client.status import parse_status
 from etcd_aws.messages.start_data import start_data_problem
+from etcd_aws_cluster.api.parameters import Parameter
 from etcd_aws_cluster.api.restore import MAX_WAIT_TO_BEGIN
 from etcd_aws_cluster.api.snapshots import FINAL, IMPORTED
 from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.core.stored.revisions import first_revision
 from etcd_aws_cluster.core.stored.stage import is_forming
 from etcd_aws_cluster.status.backups import last_backup
+from tests.fakes.fake_session import aws_error
 from tests.support.operations import boot_slowly
 from tests.support.wired_functions import WiredFunctions
+from tests.unit.command.command_harness import CommandHarness
 
 RECORD_IS_MISSING = "/etcd-aws-cluster/etcd/record, is missing"
 SNAPSHOT_IS_MISSING = "is no longer in the bucket"
@@ -38,6 +42,10 @@ def stop(cluster):
     # The disks are gone. The fake would take a new cluster with the same generation and addresses for the old one.
     cluster.world.etcd.clusters.clear()
     return data
+
+
+def interrupt():
+    raise KeyboardInterrupt
 
 
 def stop_and_start(cluster):
@@ -84,12 +92,12 @@ def request_restore_by_resizing(cluster):
     snapshot = cluster.snapshots[-1]
     parameters = cluster.world.store.parameters
     parameters.now = cluster.clock.now()
-    parameters["restore"] = json.dumps({"key": snapshot["key"], "version": snapshot["version"]})
+    parameters["restore"] = json.dumps({"key": snapshot["key"], "version": snapshot["version"], "size": [3, 3]})
 
 
-def begin_start(cluster):
+def begin_start(cluster, *, boot_s=600):
     """Scale the group up, until a cluster is forming whose hosts have not booted."""
-    boot_slowly(cluster.world, 600)
+    boot_slowly(cluster.world, boot_s)
     cluster.world.group.desired = 3
     while not is_forming(cluster.world.store.record):
         cluster.step()
@@ -145,6 +153,89 @@ def test_restore_says_that_revisions_become_long_without_the_record(cluster):
 
     record = cluster.world.store.record
     assert len(str(first_revision(record.created_at, record.revision_lead))) == 16
+
+
+def test_a_script_that_repeats_the_remedy_loses_no_write(cluster):
+    stop(cluster)
+    delete_parameters(cluster)
+    succeed(cluster, "restore etcd --yes")
+    assert cluster.world.write()
+    data = cluster.world.data()
+
+    assert "This restore is done already" in succeed(cluster, "restore etcd --yes")
+    assert data <= cluster.world.data()
+
+    succeed(cluster, "restore etcd --yes --again")
+    assert cluster.generation == 2
+
+
+def test_an_interrupted_remedy_is_continued_at_each_step(monkeypatch, capsys):
+    for step in itertools.count():
+        cluster = CommandHarness(monkeypatch, capsys)
+        data = stop(cluster)
+        delete_parameters(cluster)
+        boot_slowly(cluster.world, 70)
+        cluster.at_step(step, interrupt)
+        if cluster.run("restore etcd --yes")[0] == 0:  # the command has no further step
+            break
+
+        output = succeed(cluster, "restore etcd --yes")
+
+        assert cluster.generation == 1, output
+        assert data <= cluster.world.data()
+    assert step > 2
+
+
+def test_another_snapshot_replaces_the_cluster_that_the_remedy_is_forming(cluster):
+    older_name, older_data = cluster.back_up()
+    data = stop(cluster)
+    delete_parameters(cluster)
+    request_restore_by_resizing(cluster)
+    begin_start(cluster, boot_s=70)
+
+    succeed(cluster, f"restore etcd {older_name} --yes")
+
+    assert data & cluster.world.data() == older_data
+
+
+def test_a_restore_by_the_controller_needs_no_access_to_the_request_for_resizing(cluster):
+    data = stop(cluster)
+    get_parameter = cluster.get_parameter
+
+    def deny_that_request(**request):
+        if request["Name"] == Parameter.RESTORE.of("etcd"):
+            raise aws_error("AccessDeniedException", 400)
+        return get_parameter(**request)
+
+    cluster.get_parameter = deny_that_request
+
+    succeed(cluster, "restore etcd --yes")
+    assert data <= cluster.world.data()
+
+
+def test_a_request_for_resizing_from_before_the_stop_is_not_continued(cluster):
+    cluster.back_up()
+    request_restore_by_resizing(cluster)
+    cluster.world.live(minutes=10)
+    data = stop(cluster)
+
+    output = succeed(cluster, "restore etcd --yes")
+
+    assert "Another restore is running" not in output
+    assert data <= cluster.world.data()
+
+
+def test_the_remedy_is_repeated_after_its_data_was_discarded(cluster):
+    data = stop(cluster)
+    delete_parameters(cluster)
+    line = f"restore etcd {FINAL}@{cluster.snapshots[-1]['version']} --yes"
+    succeed(cluster, line)
+    for command in ("discard etcd --yes", "stop etcd --yes", "start etcd"):
+        succeed(cluster, command)
+
+    succeed(cluster, line)
+
+    assert data <= cluster.world.data()
 
 
 def test_the_remedy_does_not_repeat_a_recent_restore(cluster):
