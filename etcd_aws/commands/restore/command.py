@@ -26,7 +26,7 @@ from ...clock import SYSTEM_CLOCK, Clock
 from ...console import Consent, say
 from ...errors import CommandError, NotFoundError, with_remedy
 from ...messages.restart_notice import restart_notice
-from ...messages.start_data import describe_restore_without_record
+from ...messages.start_data import describe_restore_without_record, has_outdated_parameters
 from ...times import describe_selection, read_selection
 from .agreement import ConfirmationDialog
 from .by_controller import ControllerRestore
@@ -184,6 +184,9 @@ class RestoreCommand:
         self, procedure: _Procedure, record: ClusterRecord | None, status: Status | None
     ) -> tuple[_Procedure, PreviousRestore | None]:
         """Return the restore that is running or has completed recently, and the procedure that can follow it."""
+        if status and has_outdated_parameters(status):
+            return procedure, None  # only the lost record showed whether the stored request was carried out
+
         previous = procedure.previous_restore()
         if previous or isinstance(procedure, ResizingRestore) or record is None or record.generation != 1:
             return procedure, previous

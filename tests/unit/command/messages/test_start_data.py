@@ -12,6 +12,7 @@ import pytest
 
 from etcd_aws.client.status import parse_status
 from etcd_aws.messages.start_data import start_data_problem
+from etcd_aws_cluster.api import backup_operations as operations
 from etcd_aws_cluster.api.parameters import Parameter
 from etcd_aws_cluster.api.restore import MAX_WAIT_TO_BEGIN
 from etcd_aws_cluster.api.snapshots import FINAL, IMPORTED
@@ -19,6 +20,7 @@ from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.core.stored.revisions import first_revision
 from etcd_aws_cluster.core.stored.stage import is_forming
 from etcd_aws_cluster.status.backups import last_backup
+from tests.fakes.fake_functions import restore_point
 from tests.fakes.fake_session import aws_error
 from tests.support.operations import boot_slowly
 from tests.support.wired_functions import WiredFunctions
@@ -56,6 +58,13 @@ def stop_and_start(cluster):
 def restore_older_snapshot(cluster):
     name, _ = cluster.back_up()
     succeed(cluster, f"restore etcd {name} --yes")
+
+
+def recover_from_lost_record(cluster):
+    """Leave a request for resizing, of which only the record shows that it was carried out."""
+    stop(cluster)
+    delete_parameters(cluster)
+    succeed(cluster, "restore etcd --yes")
 
 
 def wait_until_requests_expire(cluster):
@@ -251,7 +260,7 @@ def test_the_remedy_does_not_repeat_a_recent_restore(cluster):
     assert data <= cluster.world.data()
 
 
-@pytest.mark.parametrize("replace_cluster", [stop_and_start, restore_older_snapshot])
+@pytest.mark.parametrize("replace_cluster", [stop_and_start, restore_older_snapshot, recover_from_lost_record])
 def test_restore_warns_of_outdated_parameters_and_its_last_line_restores_the_data(cluster, replace_cluster):
     replace_cluster(cluster)
     data = stop(cluster)
@@ -274,11 +283,8 @@ def test_restore_warns_of_outdated_parameters_and_its_last_line_restores_the_dat
 def test_the_retry_of_a_restore_with_changes_names_their_last_revision(cluster):
     stop(cluster)
     delete_parameters(cluster, "record")
-    final = cluster.snapshots[-1]
-    request = {"key": FINAL, "version": final["version"], "source": [final["version"], 42], "size": [3, 3]}
-    parameters = cluster.world.store.parameters
-    parameters.now = cluster.clock.now()
-    parameters["restore"] = json.dumps(request | {"when": "latest"})
+    point = restore_point(cluster.snapshots[-1], revision=42, pieces=1, has_quorum=False)
+    cluster.functions.respond(operations.SelectRestorePoint, lambda _call: point)
 
     _, output = cluster.run("restore etcd --yes")
 
