@@ -97,7 +97,8 @@ def _delete_outdated_parameters_command(cluster: str) -> str:
     )
     requests_and_reports = (Parameter.RESTORE_REQUEST, Parameter.RESTORE, Parameter.SETUP)
     other_names = " ".join(parameter.of(cluster) for parameter in requests_and_reports)
-    names = f"$({list_generations}) {other_names}"
+    # The generations come last. If the command is interrupted before it has deleted them, the status still advises it.
+    names = f"{other_names} $({list_generations})"
 
     # The shell's account or region may have another cluster of this name, which needs its parameters.
     read_record = f"aws ssm get-parameter --name {Parameter.RECORD.of(cluster)}"

@@ -357,6 +357,13 @@ def test_the_deployed_status_function_reports_a_missing_record(cluster, monkeypa
     assert report == {"has_snapshots": True, "has_own_bucket": has_own_bucket, "has_generations": False}
 
 
+def test_the_printed_command_deletes_the_requests_before_the_generations(cluster):
+    stop(cluster)
+    delete_parameters(cluster, "record")
+    _, output = cluster.run("status etcd")
+    assert output.rindex("/etcd/restore") < output.index("/etcd/generations")
+
+
 def test_the_way_to_start_empty_has_a_size_for_an_attached_group(cluster):
     stop(cluster)
     delete_parameters(cluster)
