@@ -3,8 +3,6 @@
 Also tests lambda_src/etcd_aws_cluster/status/start_data.py.
 """
 
-import itertools
-import json
 import re
 from dataclasses import replace
 
@@ -12,104 +10,22 @@ import pytest
 
 from etcd_aws.client.status import parse_status
 from etcd_aws.messages.start_data import start_data_problem
-from etcd_aws_cluster.api import backup_operations as operations
-from etcd_aws_cluster.api.parameters import Parameter
-from etcd_aws_cluster.api.restore import MAX_WAIT_TO_BEGIN
 from etcd_aws_cluster.api.snapshots import FINAL, IMPORTED
 from etcd_aws_cluster.core.errors import AwsError
-from etcd_aws_cluster.core.stored.revisions import first_revision
-from etcd_aws_cluster.core.stored.stage import is_forming
 from etcd_aws_cluster.status.backups import last_backup
-from tests.fakes.fake_functions import restore_point
-from tests.fakes.fake_session import aws_error
-from tests.support.operations import boot_slowly
 from tests.support.wired_functions import WiredFunctions
-from tests.unit.command.command_harness import CommandHarness
+from tests.unit.command.stopped_cluster import (
+    begin_start,
+    delete_as_printed,
+    delete_parameters,
+    request_restore_by_resizing,
+    restore_as_printed,
+    stop,
+    succeed,
+)
 
 RECORD_IS_MISSING = "/etcd-aws-cluster/etcd/record, is missing"
 SNAPSHOT_IS_MISSING = "is no longer in the bucket"
-
-
-def succeed(cluster, line):
-    exit_code, output = cluster.run(line)
-    assert exit_code == 0, output
-    return output
-
-
-def stop(cluster):
-    """Stop the cluster, and return its data."""
-    assert cluster.world.write()
-    succeed(cluster, "stop etcd --yes")
-    data = cluster.world.data()
-    # The disks are gone. The fake would take a new cluster with the same generation and addresses for the old one.
-    cluster.world.etcd.clusters.clear()
-    return data
-
-
-def interrupt():
-    raise KeyboardInterrupt
-
-
-def stop_and_start(cluster):
-    stop(cluster)
-    succeed(cluster, "start etcd")
-
-
-def restore_older_snapshot(cluster):
-    name, _ = cluster.back_up()
-    succeed(cluster, f"restore etcd {name} --yes")
-
-
-def recover_from_lost_record(cluster):
-    """Leave a request for resizing, of which only the record shows that it was carried out."""
-    stop(cluster)
-    delete_parameters(cluster)
-    succeed(cluster, "restore etcd --yes")
-
-
-def wait_until_requests_expire(cluster):
-    expires_at = cluster.clock.now() + MAX_WAIT_TO_BEGIN.total_seconds()
-    while cluster.clock.now() < expires_at:
-        cluster.step()
-
-
-def delete_parameters(cluster, path=""):
-    """Delete the parameter of this name and all below it. Without a path, delete all parameters."""
-    cluster.world.check_promises = lambda: None  # it counts the generations, which now begin at 1 again
-    parameters = cluster.world.store.parameters
-    for name in list(parameters):
-        if not path or path in {name, name.partition("/")[0]}:
-            del parameters[name]
-
-
-def delete_as_printed(cluster, output):
-    """Do what the printed AWS command does, if there is one. tests/end_to_end runs the command itself."""
-    for line in output.splitlines():
-        if "aws ssm delete-parameters" in line:
-            for name in re.findall(r"/etcd-aws-cluster/etcd/(\S+)", line):
-                delete_parameters(cluster, name)
-
-
-def restore_as_printed(cluster, output):
-    (command,) = re.findall(r"To start with the newest backup: etcd-aws (.*)", output)
-    succeed(cluster, f"{command} --yes")
-    assert "is healthy" in succeed(cluster, "status etcd")
-
-
-def request_restore_by_resizing(cluster):
-    """Leave the request of a restore of the newest snapshot, whose command was then interrupted."""
-    snapshot = cluster.snapshots[-1]
-    parameters = cluster.world.store.parameters
-    parameters.now = cluster.clock.now()
-    parameters["restore"] = json.dumps({"key": snapshot["key"], "version": snapshot["version"], "size": [3, 3]})
-
-
-def begin_start(cluster, *, boot_s=600):
-    """Scale the group up, until a cluster is forming whose hosts have not booted."""
-    boot_slowly(cluster.world, boot_s)
-    cluster.world.group.desired = 3
-    while not is_forming(cluster.world.store.record):
-        cluster.step()
 
 
 def expire_final_snapshot(cluster):
@@ -152,143 +68,6 @@ def test_after_a_discard_a_cluster_without_a_record_starts_empty(cluster, delete
 
     assert "Warning" not in succeed(cluster, start)
     assert data.isdisjoint(cluster.world.data())
-
-
-def test_restore_says_that_revisions_become_long_without_the_record(cluster):
-    stop(cluster)
-    delete_parameters(cluster)
-
-    assert "16 digits" in succeed(cluster, "restore etcd --yes")
-
-    record = cluster.world.store.record
-    assert len(str(first_revision(record.created_at, record.revision_lead))) == 16
-
-
-def test_a_script_that_repeats_the_remedy_loses_no_write(cluster):
-    stop(cluster)
-    delete_parameters(cluster)
-    succeed(cluster, "restore etcd --yes")
-    assert cluster.world.write()
-    data = cluster.world.data()
-
-    assert "This restore is done already" in succeed(cluster, "restore etcd --yes")
-    assert data <= cluster.world.data()
-
-    succeed(cluster, "restore etcd --yes --again")
-    assert cluster.generation == 2
-
-
-def test_an_interrupted_remedy_is_continued_at_each_step(monkeypatch, capsys):
-    for step in itertools.count():
-        cluster = CommandHarness(monkeypatch, capsys)
-        data = stop(cluster)
-        delete_parameters(cluster)
-        boot_slowly(cluster.world, 70)
-        cluster.at_step(step, interrupt)
-        if cluster.run("restore etcd --yes")[0] == 0:  # the command has no further step
-            break
-
-        output = succeed(cluster, "restore etcd --yes")
-
-        assert cluster.generation == 1, output
-        assert data <= cluster.world.data()
-    assert step > 2
-
-
-def test_another_snapshot_replaces_the_cluster_that_the_remedy_is_forming(cluster):
-    older_name, older_data = cluster.back_up()
-    data = stop(cluster)
-    delete_parameters(cluster)
-    request_restore_by_resizing(cluster)
-    begin_start(cluster, boot_s=70)
-
-    succeed(cluster, f"restore etcd {older_name} --yes")
-
-    assert data & cluster.world.data() == older_data
-
-
-def test_a_restore_by_the_controller_needs_no_access_to_the_request_for_resizing(cluster):
-    data = stop(cluster)
-    get_parameter = cluster.get_parameter
-
-    def deny_that_request(**request):
-        if request["Name"] == Parameter.RESTORE.of("etcd"):
-            raise aws_error("AccessDeniedException", 400)
-        return get_parameter(**request)
-
-    cluster.get_parameter = deny_that_request
-
-    succeed(cluster, "restore etcd --yes")
-    assert data <= cluster.world.data()
-
-
-def test_a_request_for_resizing_from_before_the_stop_is_not_continued(cluster):
-    cluster.back_up()
-    request_restore_by_resizing(cluster)
-    cluster.world.live(minutes=10)
-    data = stop(cluster)
-
-    output = succeed(cluster, "restore etcd --yes")
-
-    assert "Another restore is running" not in output
-    assert data <= cluster.world.data()
-
-
-def test_the_remedy_is_repeated_after_its_data_was_discarded(cluster):
-    data = stop(cluster)
-    delete_parameters(cluster)
-    line = f"restore etcd {FINAL}@{cluster.snapshots[-1]['version']} --yes"
-    succeed(cluster, line)
-    for command in ("discard etcd --yes", "stop etcd --yes", "start etcd"):
-        succeed(cluster, command)
-
-    succeed(cluster, line)
-
-    assert data <= cluster.world.data()
-
-
-def test_the_remedy_does_not_repeat_a_recent_restore(cluster):
-    restore_older_snapshot(cluster)
-    data = stop(cluster)
-    delete_parameters(cluster, "record")
-    _, refusal = cluster.run("start etcd")
-
-    delete_as_printed(cluster, refusal)
-    restore_as_printed(cluster, refusal)
-    wait_until_requests_expire(cluster)
-
-    assert data <= cluster.world.data()
-
-
-@pytest.mark.parametrize("replace_cluster", [stop_and_start, restore_older_snapshot, recover_from_lost_record])
-def test_restore_warns_of_outdated_parameters_and_its_last_line_restores_the_data(cluster, replace_cluster):
-    replace_cluster(cluster)
-    data = stop(cluster)
-    delete_parameters(cluster, "record")
-
-    exit_code, output = cluster.run("restore etcd --yes")
-
-    assert exit_code == 2
-    assert output.index("aws ssm delete-parameters") < output.index("All later writes will be lost")
-
-    wait_until_requests_expire(cluster)
-    if cluster.world.in_service():  # the controller has repeated the earlier restore
-        cluster.back_up()
-    (command,) = re.findall(r"etcd-aws (restore .*)", output.splitlines()[-1])
-
-    assert "Warning" not in succeed(cluster, f"{command} --yes")
-    assert data <= cluster.world.data()
-
-
-def test_the_retry_of_a_restore_with_changes_names_their_last_revision(cluster):
-    stop(cluster)
-    delete_parameters(cluster, "record")
-    point = restore_point(cluster.snapshots[-1], revision=42, pieces=1, has_quorum=False)
-    cluster.functions.respond(operations.SelectRestorePoint, lambda _call: point)
-
-    _, output = cluster.run("restore etcd --yes")
-
-    assert output.endswith("etcd-aws restore etcd revision=42\n")
 
 
 def test_the_data_can_be_restored_after_a_start_with_outdated_parameters(cluster):
