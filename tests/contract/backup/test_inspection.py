@@ -18,7 +18,7 @@ from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from etcd_aws_cluster.etcd.login import User
 from etcd_aws_cluster.snapshot.mvcc import Database, Size
 from tests.contract.backed_up import backed_up, each_etcd
-from tests.support.real_etcd import V3, find_binary
+from tests.support.real_etcd import V3, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 
@@ -57,6 +57,12 @@ def inspector(cluster, *, user=None, memory_bytes=10**9, **settings):
 def upload(cluster, content):
     cluster.s3.put_object(Bucket=cluster.snapshot_bucket, Key="upload.db", Body=content)
     return next(each for each in cluster.backups.list() if each["key"] == "upload.db")
+
+
+def snapshot_with_storage_version(cluster):
+    """Return a snapshot's content. A new member may store its version only seconds after its first writes."""
+    eventually(lambda: cluster.call("/maintenance/status").get("storageVersion") == "3.7.0")
+    return b"".join(cluster.backups.chunks(cluster.snapshot()))
 
 
 def with_a_zeroed_page(content):
@@ -110,7 +116,7 @@ def test_a_members_corrupt_snapshot_is_not_stored(cluster, monkeypatch):
 
 
 def test_a_snapshot_that_only_etcd_refuses_is_refused(cluster):
-    pages = b"".join(cluster.backups.chunks(cluster.snapshot()))[:-32].replace(b"3.7.0", b"?.?.?")
+    pages = snapshot_with_storage_version(cluster)[:-32].replace(b"3.7.0", b"?.?.?")
     found = inspector(cluster).stored(upload(cluster, pages + hashlib.sha256(pages).digest()))
     assert found.problem.startswith(("etcdutl cannot restore the snapshot", "etcd does not start from the snapshot"))
 
@@ -124,7 +130,7 @@ def test_etcd_has_to_find_as_many_keys_as_the_file_has(cluster, monkeypatch):
 
 
 def test_the_version_is_read_from_the_file_and_not_from_its_metadata(cluster):
-    uploaded = upload(cluster, b"".join(cluster.backups.chunks(cluster.snapshot())))
+    uploaded = upload(cluster, snapshot_with_storage_version(cluster))
     assert "it needs etcd 3.7" in inspector(cluster, etcd_version="3.6.17").stored(uploaded).problem
 
 
