@@ -163,6 +163,14 @@ class CommandHarness:
 
         self.on_step = act_if_due
 
+    def interrupt_at_step(self, number):
+        """Press Ctrl-C before the step with this number."""
+
+        def interrupt():
+            raise KeyboardInterrupt
+
+        self.at_step(number, interrupt)
+
     def back_up(self, key="hourly.db"):
         """Store a snapshot of the running cluster. Return its name and its data."""
         snapshot = self._store_snapshot(key)

@@ -4,7 +4,7 @@ import json
 import re
 
 from etcd_aws_cluster.core.stored.stage import is_forming
-from tests.support.operations import boot_slowly
+from tests.support.operations import boot_slowly, request_restore_by_resize
 
 
 def succeed(cluster, line):
@@ -46,12 +46,11 @@ def restore_as_printed(cluster, output):
     assert "is healthy" in succeed(cluster, "status etcd")
 
 
-def request_restore_by_resizing(cluster):
+def request_newest_snapshot(cluster):
     """Leave the request of a restore of the newest snapshot, whose command was then interrupted."""
     snapshot = cluster.snapshots[-1]
-    parameters = cluster.world.store.parameters
-    parameters.now = cluster.clock.now()
-    parameters["restore"] = json.dumps({"key": snapshot["key"], "version": snapshot["version"], "size": [3, 3]})
+    request = {"key": snapshot["key"], "version": snapshot["version"], "size": [3, 3]}
+    request_restore_by_resize(cluster.world, json.dumps(request))
 
 
 def begin_start(cluster, *, boot_s=600):

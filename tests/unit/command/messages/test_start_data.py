@@ -18,7 +18,7 @@ from tests.unit.command.stopped_cluster import (
     begin_start,
     delete_as_printed,
     delete_parameters,
-    request_restore_by_resizing,
+    request_newest_snapshot,
     restore_as_printed,
     stop,
     succeed,
@@ -112,7 +112,7 @@ def test_outdated_parameters_are_reported_even_without_a_snapshot(cluster):
 def test_a_requested_restore_does_not_hide_the_outdated_parameters(cluster):
     stop(cluster)
     delete_parameters(cluster, "record")
-    request_restore_by_resizing(cluster)
+    request_newest_snapshot(cluster)
     assert "aws ssm delete-parameters" in cluster.run("status etcd")[1]
 
 
@@ -195,7 +195,7 @@ def test_a_group_that_never_had_a_cluster_starts_without_a_warning(cluster, keys
 def test_start_finishes_an_interrupted_restore_of_a_cluster_without_a_record(cluster):
     data = stop(cluster)
     delete_parameters(cluster)
-    request_restore_by_resizing(cluster)
+    request_newest_snapshot(cluster)
 
     assert "Warning" not in succeed(cluster, "start etcd")
     assert data <= cluster.world.data()
@@ -262,7 +262,7 @@ def test_a_requested_snapshot_of_another_kind_replaces_the_expired_one(cluster):
     stop(cluster)
     expire_final_snapshot(cluster)
     cluster.step()
-    request_restore_by_resizing(cluster)
+    request_newest_snapshot(cluster)
     assert cluster.status()["missing_snapshot"] is None
 
 

@@ -17,10 +17,6 @@ def has_data_of(cluster, backup_data, *, lost):
     return data >= backup_data and not data & (lost - backup_data) and cluster.world.write()
 
 
-def interrupt():
-    raise KeyboardInterrupt
-
-
 def test_a_restore_keeps_the_size_and_its_undo_loses_no_write(cluster, backup):
     exit_code, output = cluster.run("restore etcd --yes")
 
@@ -37,7 +33,7 @@ def test_a_restore_keeps_the_size_and_its_undo_loses_no_write(cluster, backup):
 @pytest.mark.parametrize("step", range(3))
 def test_an_interrupted_command_changes_nothing_about_the_restore_and_attaches_again(cluster, backup, step):
     cluster.world.backups.failures = [None]  # so that the restore takes some more steps
-    cluster.at_step(step, interrupt)
+    cluster.interrupt_at_step(step)
     exit_code, output = cluster.run("restore etcd --yes")
     assert (exit_code, "continues without this command" in output) == (130, step > 0)
     assert "Restore requested at" in cluster.run("status etcd")[1]

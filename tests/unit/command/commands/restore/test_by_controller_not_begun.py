@@ -9,10 +9,6 @@ CONTINUES = "continues without this command"
 NOT_BEGUN = "is not known to have begun"
 
 
-def interrupt():
-    raise KeyboardInterrupt
-
-
 @pytest.mark.parametrize(
     ("error", "report"),
     [
@@ -53,7 +49,7 @@ def test_a_restore_that_cannot_start_the_group_has_not_begun_and_can_be_repeated
 def test_an_interrupted_restore_continues_only_if_it_has_begun(cluster, has_begun):
     cluster.has_controller = has_begun
     cluster.world.backups.failures = [None]  # so that the restore takes some more steps
-    cluster.at_step(1, interrupt)
+    cluster.interrupt_at_step(1)
 
     exit_code, output = cluster.run("restore etcd --yes")
 

@@ -34,10 +34,6 @@ def cluster(new_cluster):
     return new_cluster()
 
 
-def interrupt():
-    raise KeyboardInterrupt
-
-
 def back_up(cluster, key):
     """Return the name and the data of a new snapshot, after which a client writes."""
     backup = cluster.back_up(key)
@@ -132,7 +128,7 @@ def test_an_undo_is_refused_at_each_step_of_a_command_and_succeeds_by_import(new
         cluster = new_cluster()
         line = prepare(cluster)
         boot_slowly(cluster.world, 70)
-        cluster.at_step(step, interrupt)
+        cluster.interrupt_at_step(step)
         if cluster.run(line)[0] == 0:  # the command has no further step
             break
         name = replaced_snapshot(cluster)
@@ -240,7 +236,8 @@ def test_an_undo_is_refused_if_a_cluster_is_forming_that_has_no_record_yet(clust
 
     exit_code, output = cluster.run(f"restore etcd {replaced_snapshot(cluster)} --yes")
 
-    assert (exit_code, "could be overwritten" in output) == (2, True)
+    assert exit_code == 2
+    assert "could be overwritten" in output
 
 
 @pytest.mark.parametrize("key", ["hourly.db", "daily.db"])
@@ -389,7 +386,7 @@ def test_another_null_snapshot_does_not_continue_a_running_restore(cluster):
     first_name, _ = back_up(cluster, "manual.db")
     second_name, data = back_up(cluster, "last.db")
 
-    cluster.at_step(0, interrupt)
+    cluster.interrupt_at_step(0)
     cluster.run(f"restore etcd {first_name} --yes")
 
     assert "Another restore is running" in restore(cluster, second_name)

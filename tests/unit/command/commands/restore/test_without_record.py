@@ -18,15 +18,11 @@ from tests.unit.command.stopped_cluster import (
     begin_start,
     delete_as_printed,
     delete_parameters,
-    request_restore_by_resizing,
+    request_newest_snapshot,
     restore_as_printed,
     stop,
     succeed,
 )
-
-
-def interrupt():
-    raise KeyboardInterrupt
 
 
 def stop_and_start(cluster):
@@ -82,7 +78,7 @@ def test_an_interrupted_remedy_is_continued_at_each_step(monkeypatch, capsys):
         data = stop(cluster)
         delete_parameters(cluster)
         boot_slowly(cluster.world, 70)
-        cluster.at_step(step, interrupt)
+        cluster.interrupt_at_step(step)
         if cluster.run("restore etcd --yes")[0] == 0:  # the command has no further step
             break
 
@@ -97,7 +93,7 @@ def test_another_snapshot_replaces_the_cluster_that_the_remedy_is_forming(cluste
     older_name, older_data = cluster.back_up()
     data = stop(cluster)
     delete_parameters(cluster)
-    request_restore_by_resizing(cluster)
+    request_newest_snapshot(cluster)
     begin_start(cluster, boot_s=70)
 
     succeed(cluster, f"restore etcd {older_name} --yes")
@@ -122,7 +118,7 @@ def test_a_restore_by_the_controller_needs_no_access_to_the_request_for_resizing
 
 def test_a_request_for_resizing_from_before_the_stop_is_not_continued(cluster):
     cluster.back_up()
-    request_restore_by_resizing(cluster)
+    request_newest_snapshot(cluster)
     cluster.world.live(minutes=10)
     data = stop(cluster)
 

@@ -14,10 +14,6 @@ def cluster(monkeypatch, capsys):
     return cluster
 
 
-def interrupt():
-    raise KeyboardInterrupt
-
-
 @pytest.mark.parametrize("flags", ["--yes", "--yes --force"])
 def test_the_controller_restores_and_no_write_is_lost(cluster, flags):
     cluster.back_up()
@@ -64,7 +60,7 @@ def test_a_group_that_may_be_attached_needs_force(cluster):
 
 def test_a_restore_is_continued_and_not_repeated(cluster):
     cluster.back_up()
-    cluster.at_step(0, interrupt)
+    cluster.interrupt_at_step(0)
     assert cluster.run("restore etcd --yes")[0] == 130
     assert "Continuing the restore" in cluster.run("restore etcd --yes")[1]
     assert "done already" in cluster.run("restore etcd --yes")[1]
