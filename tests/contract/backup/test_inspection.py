@@ -60,7 +60,7 @@ def upload(cluster, content):
 
 
 def snapshot_with_storage_version(cluster):
-    """Return a snapshot's content. A new member may store its version only seconds after its first writes."""
+    """Return a snapshot's content. etcd stores its version in the background, so a new member may still lack it."""
     eventually(lambda: cluster.call("/maintenance/status").get("storageVersion") == "3.7.0")
     return b"".join(cluster.backups.chunks(cluster.snapshot()))
 
