@@ -56,11 +56,18 @@ def describe_member_warnings(status: Status) -> Iterator[Text]:
             yield Text(f"{_name(member)} uses {percent:.0f} % of its limit of open files", style="yellow")
             yield _explain("a-client-leaks-connections")
 
-    # etcd raises the cluster's version to its oldest member's, unless a downgrade keeps it lower. A member that does
-    # not respond may still run the older version, so that would prove nothing.
-    older_versions = {member.get("older_cluster_version") for member in members}
-    if len(older_versions) == 1 and (version := older_versions.pop()):
+    if version := _downgrade_target(members):
         yield Text(downgrade_warning(version), style="yellow")
+
+
+def _downgrade_target(members: Sequence[MemberRow]) -> str | None:
+    """Return the minor version to which etcd is being downgraded, or None."""
+    # A stack before 0.9.0 lacks this key. Its versions look like a downgrade for some seconds after an upgrade.
+    if not any(member.get("downgrade_enabled", True) for member in members):
+        return None
+    # A member that does not respond may still run the older version.
+    older_versions = {member.get("older_cluster_version") for member in members}
+    return older_versions.pop() if len(older_versions) == 1 else None
 
 
 def describe_slow_watchers(status: Status) -> Iterator[Text]:

@@ -40,7 +40,6 @@ from etcd_aws_cluster.runtime.telemetry import Telemetry, logger
 from lab.local_aws.alarm_rules import ALARM, Alarm
 from tests.fakes.fake_membership import FakeEtcd
 from tests.fakes.fake_store import parse_record
-from tests.support.guarded_settings import versions_of
 from tests.support.templates import alarms_by_name, function, properties_of, settings_of
 from tests.world import InlineExecutor, World
 
@@ -324,9 +323,6 @@ class FakeEtcdAsClient(nullcontext):
 
     def __getattr__(self, name):
         return getattr(self._etcd, name)
-
-    def versions(self, _endpoint):
-        return versions_of(self._etcd.version)
 
 
 @dataclass

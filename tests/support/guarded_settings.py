@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from etcd_aws_cluster.core.facts.model import MemberStatus
 from etcd_aws_cluster.deployment.guard.rules import GuardedSettings
-from etcd_aws_cluster.etcd.wire import Versions
+from etcd_aws_cluster.etcd.wire import parse_versions
 
 PLAIN = GuardedSettings(
     etcd_version="3.5.30",
@@ -23,11 +24,9 @@ SECURE_SWITCHING = replace(SWITCHING, etcd_client_scheme="https", etcd_peer_sche
 SECURE = replace(SECURE_SWITCHING, tls_transition="false")
 
 
-def versions_of(release: str, cluster: str = "") -> Versions:
-    """Return the versions that a member reports. The cluster's version defaults to the release's minor version."""
-    return Versions(server=_minor_version(release), cluster=_minor_version(cluster or release), text=release)
-
-
-def _minor_version(version: str) -> tuple[int, int]:
-    major, minor, *_ = version.split(".")
-    return int(major), int(minor)
+def member_running(release: str, cluster: str = "") -> MemberStatus:
+    """Return the status of a member, with its versions. The cluster's version defaults to the release's."""
+    versions = parse_versions({"etcdserver": release, "etcdcluster": cluster or release})
+    return MemberStatus(
+        endpoint="http://10.0.0.4:2379", version=release, older_cluster_version=versions.older_cluster_version
+    )

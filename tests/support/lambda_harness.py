@@ -20,7 +20,6 @@ from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId, Result, Trans
 from etcd_aws_cluster.core.stored.record import RecordState, Restore
 from etcd_aws_cluster.deployment import rehearsal
 from etcd_aws_cluster.etcd.protobuf import encode
-from etcd_aws_cluster.etcd.wire import parse_versions
 from etcd_aws_cluster.runtime.connect import shared_session
 from etcd_aws_cluster.runtime.telemetry import metrics
 from etcd_aws_cluster.snapshot import bolt, mvcc
@@ -113,10 +112,6 @@ class FakeEtcdClient(FakeEtcd):
         if not status.member_id:
             return status
         return replace(status, database_bytes=self.database_bytes)
-
-    def versions(self, endpoint):
-        self._reach(endpoint)
-        return parse_versions({"etcdserver": self.version, "etcdcluster": self.version})
 
     def users_revision(self, endpoint):
         self._reach(endpoint)

@@ -215,6 +215,7 @@ class MemberRow(TypedDict):
     started_at: NotRequired[str | None]
     open_files_percent: NotRequired[float | None]
     older_cluster_version: NotRequired[str | None]
+    downgrade_enabled: NotRequired[bool]
     slow_watchers: NotRequired[int | None]
     state: NotRequired[str]
 

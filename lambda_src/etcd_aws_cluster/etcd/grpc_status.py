@@ -8,13 +8,15 @@ from . import grpc, wire
 from .protobuf import decode, encode
 from .v3 import check_same_member
 
-# The field numbers of ResponseHeader and StatusResponse, with the names that the JSON gateway gives them.
+# The field numbers of ResponseHeader, StatusResponse and DowngradeInfo, with their names in the JSON gateway.
 # https://github.com/etcd-io/etcd/blob/v3.6.0/api/etcdserverpb/rpc.proto
 _HEADER_FIELDS = {1: "cluster_id", 2: "member_id", 3: "revision"}
 _NUMBER_FIELDS = {3: "dbSize", 4: "leader", 6: "raftTerm", 7: "raftAppliedIndex", 9: "dbSizeInUse", 12: "dbSizeQuota"}
 _STRING_FIELDS = {2: "version", 11: "storageVersion"}
 _HEADER = 1
 _ERRORS = 8
+_DOWNGRADE_INFO = 13
+_DOWNGRADE_ENABLED = 1
 
 # The same for MemberListResponse and Member.
 _MEMBERS = 2
@@ -73,6 +75,9 @@ def _as_gateway_response(message: bytes) -> dict[str, Any]:
             response["header"] = _as_gateway_header(bytes(value))
         elif field == _ERRORS:
             response["errors"].append(bytes(value).decode())
+        elif field == _DOWNGRADE_INFO:
+            downgrade_info = dict(decode(bytes(value)))
+            response["downgradeInfo"] = {"enabled": bool(downgrade_info.get(_DOWNGRADE_ENABLED))}
         elif field in _STRING_FIELDS:
             response[_STRING_FIELDS[field]] = bytes(value).decode()
         elif field in _NUMBER_FIELDS:

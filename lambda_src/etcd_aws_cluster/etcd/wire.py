@@ -104,6 +104,7 @@ def parse_status(response: Mapping[str, Any], known: MemberStatus) -> MemberStat
         member_id=MemberId(int(response["header"]["member_id"])),
         version=response["version"],
         storage_version=response.get("storageVersion") or response["version"],
+        is_downgrade_enabled=response.get("downgradeInfo", {}).get("enabled", False),
         leader_id=MemberId(int(response.get("leader", 0))) or None,
         raft_index=int(response.get("raftAppliedIndex", response.get("raftIndex", 0))),
         raft_term=int(response.get("raftTerm", 0)),

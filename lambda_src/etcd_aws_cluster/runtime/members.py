@@ -70,11 +70,16 @@ def may_be_electing(statuses: Sequence[MemberStatus]) -> bool:
     return len(responding) >= majority(len(statuses))
 
 
-def retry_while(should_retry: Callable[[_T], bool], read: Callable[[], _T], clock: Clock | None = None) -> _T:
-    """Call ``read`` until ``should_retry`` is false or a leader election must be over. Return the last result."""
+def retry_while(
+    should_retry: Callable[[_T], bool], read: Callable[[], _T], clock: Clock | None = None, timeout_s: int = _ELECTION_S
+) -> _T:
+    """Call ``read`` until ``should_retry`` is false or the time is up. Return the last result.
+
+    By default, the time is enough for a leader election.
+    """
     timer = clock or time
     result = read()
-    deadline = timer.monotonic() + _ELECTION_S
+    deadline = timer.monotonic() + timeout_s
     while should_retry(result) and timer.monotonic() < deadline:
         timer.sleep(_RETRY_DELAY_S)
         result = read()

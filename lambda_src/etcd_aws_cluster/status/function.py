@@ -537,6 +537,7 @@ def _members(view: View, diagnosis: Diagnosis) -> Sequence[MemberRow]:
             "started_at": _time(response.started_at),
             "open_files_percent": _open_files_percent(response),
             "older_cluster_version": response.older_cluster_version,
+            "downgrade_enabled": response.is_downgrade_enabled,
             "slow_watchers": response.metrics.slow_watchers if response.metrics else None,
         }
         rows.append(row)

@@ -343,8 +343,9 @@ class MemberStatus:
         members: The member list, confirmed by a linearizable read; None if that failed.
         unproven_members: The member's own list, which no quorum confirms. Only read if etcd has no learners.
         supports_learners: True since etcd 3.4.
-        older_cluster_version: The cluster's minor version, if that is lower than this member's. An upgrade causes that
-            too, so a downgrade has begun only if all members report it.
+        older_cluster_version: The cluster's minor version, if that is lower than this member's. It is lower during a
+            downgrade, and also during an upgrade, until some seconds after the last older member has left.
+        is_downgrade_enabled: Whether ``etcdctl downgrade enable`` is in force. etcd reports it since 3.6.
         storage_version: The etcd version that the member's data requires. It can be lower than ``version``.
         error: What went wrong; empty if nothing did.
         symptom: The kind of ``error``; None if there is no error, or it is of another kind.
@@ -381,6 +382,7 @@ class MemberStatus:
     supports_learners: bool = True
     version: str = ""
     older_cluster_version: str | None = None
+    is_downgrade_enabled: bool = False
     storage_version: str = ""
     error: str = ""
     symptom: Symptom | None = None

@@ -12,7 +12,7 @@ from ...api.diagnosis import Service
 from ...api.group_remedies import cancel_refresh_command
 from ...aws.autoscaling import AutoScalingInstanceGroup
 from ...core.errors import AwsError, EtcdError, GroupGoneError
-from ...core.facts.model import Group, Instance, InstanceId, Lifecycle
+from ...core.facts.model import Group, Instance, InstanceId, Lifecycle, MemberStatus
 from ...core.facts.releases import is_older_minor
 from ...core.observation.diagnosis import Diagnosis
 from ...core.observation.view import add_recorded_addresses
@@ -20,7 +20,6 @@ from ...core.ports import RecordStore
 from ...core.rules.restoring import old_instances
 from ...core.stored.record import Stored
 from ...core.stored.stage import has_cluster
-from ...etcd.wire import Versions
 from .health import health_problems
 from .properties import Deployment
 from .rules import connection_problems, version_problems, volume_problems
@@ -49,7 +48,7 @@ def problems(
     deployed: Deployment,
     autoscaling: AutoScalingInstanceGroup,
     store: RecordStore,
-    read_versions: Callable[[str], Versions],
+    read_member: Callable[[str], MemberStatus],
     *,
     signer_error: Callable[[], str | None] = lambda: None,
     diagnose: Callable[[], Diagnosis] = lambda: Diagnosis(service=Service.UNKNOWN),
@@ -60,7 +59,7 @@ def problems(
     Args:
         proposed: The new deployment.
         deployed: The previous deployment. In a rollback, this is the one that failed.
-        read_versions: Returns the versions of the member at an endpoint, or raises an EtcdError if it is not healthy.
+        read_member: Returns the status of the member at an endpoint, or raises an EtcdError if it is not healthy.
         signer_error: Returns why the signer issues no certificate, or None.
         diagnose: Returns the cluster's diagnosis, which decides on the advice if a member is not healthy.
         hook_problems: Returns the problems of the lifecycle hooks that a new launch template needs.
@@ -113,7 +112,7 @@ def problems(
     if error:
         yield from _signer_problems(proposed, deployed, error)
     else:
-        yield from _member_problems(proposed, deployed, group, members, read_versions, diagnose=diagnose)
+        yield from _member_problems(proposed, deployed, group, members, read_member, diagnose=diagnose)
 
 
 def rollback_problems(
@@ -209,7 +208,7 @@ def _member_problems(
     deployed: Deployment,
     group: Group,
     members: Mapping[InstanceId, Instance],
-    read_versions: Callable[[str], Versions],
+    read_member: Callable[[str], MemberStatus],
     *,
     diagnose: Callable[[], Diagnosis],
 ) -> Iterator[str]:
@@ -217,9 +216,9 @@ def _member_problems(
     scheme = deployed.settings.etcd_client_scheme
     port = deployed.settings.etcd_client_port
 
-    def query(member: Instance) -> Versions | EtcdError:
+    def query(member: Instance) -> MemberStatus | EtcdError:
         try:
-            return read_versions(f"{scheme}://{member.private_ip}:{port}")
+            return read_member(f"{scheme}://{member.private_ip}:{port}")
         except EtcdError as error:
             return error
 
@@ -227,17 +226,17 @@ def _member_problems(
         results = list(pool.map(query, members.values()))
 
     failed: dict[Instance, EtcdError] = {}
-    versions: dict[str, Versions] = {}
+    statuses: dict[str, MemberStatus] = {}
     for member, result in zip(members.values(), results, strict=True):
         if isinstance(result, EtcdError):
             failed[member] = result
         else:
-            versions[member.instance_id] = result
+            statuses[member.instance_id] = result
 
     if failed:
         yield from health_problems(group.name, failed, diagnose(), has_backups=bool(deployed.bucket))
-    # The caller stops at the first problem. So this line runs only if all members responded, and versions is not empty.
-    yield from version_problems(proposed.settings.etcd_version, versions)
+    # The caller stops at the first problem. So this line runs only if all members responded, and statuses is not empty.
+    yield from version_problems(proposed.settings.etcd_version, statuses)
 
 
 def _problems_for_leaving_members(

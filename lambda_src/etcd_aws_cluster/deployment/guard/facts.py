@@ -24,8 +24,8 @@ from ...core.observation.view import add_recorded_addresses, view_without_group
 from ...core.ports import Clock, EtcdApi
 from ...core.stored.record import Stored
 from ...core.stored.stage import has_cluster
+from ...etcd.client import EtcdClient
 from ...etcd.users import UserApi
-from ...etcd.wire import Versions
 from ...runtime.connect import Connections, SystemClock
 from ...runtime.group_checker import GroupChecker
 from ...runtime.members import best_member, read_members, retry_while, voter_endpoints
@@ -33,6 +33,12 @@ from ...runtime.peer_traffic import PeerTraffic
 from ...runtime.settings import FunctionSettings
 from .next_start import has_data_awaiting_start
 from .rules import GuardedSettings
+
+_CLUSTER_VERSION_WAIT_S = 15
+"""The leader checks every four seconds whether it can raise the cluster's version.
+
+https://github.com/etcd-io/etcd/blob/v3.6.0/server/etcdserver/server.go (monitorClusterVersions)
+"""
 
 
 class Facts:
@@ -75,10 +81,10 @@ class Facts:
             view = replace(view, group=add_recorded_addresses(self._group.read(record.member_instances), record))
         return diagnose(replace(view, out_of_reach=PeerTraffic(etcd, SystemClock()).unreachable_but_active(view)))
 
-    def versions(self, endpoint: str) -> Versions:
-        """Return a member's versions, or raise an EtcdError if it is not healthy."""
-        check_member(self._cluster.etcd, endpoint)
-        return self._cluster.etcd.versions(endpoint)
+    def healthy_member(self, endpoint: str) -> MemberStatus:
+        """Return a member's status, or raise an EtcdError if it is not healthy."""
+        status = check_member(self._cluster.etcd, endpoint)
+        return wait_for_cluster_version(self._cluster.etcd, status)
 
     def signer_error(self) -> str | None:
         """Test the signer, if the cluster has one, by requesting this function's own client certificate."""
@@ -186,8 +192,8 @@ class DataDiffersError(EtcdError):
     """etcd reports that the data of its members differ."""
 
 
-def check_member(etcd: EtcdApi, endpoint: str, clock: Clock | None = None) -> None:
-    """Check that a member is healthy.
+def check_member(etcd: EtcdApi, endpoint: str, clock: Clock | None = None) -> MemberStatus:
+    """Check that a member is healthy, and return its status.
 
     If it confirms no quorum, retry for some seconds: it may be slow for a moment, or there may be an election.
 
@@ -201,3 +207,21 @@ def check_member(etcd: EtcdApi, endpoint: str, clock: Clock | None = None) -> No
             raise DataDiffersError(f"etcd has the alarm {alarm.kind}")
     if not status.is_linearizable:
         raise EtcdError(status.error or f"{endpoint}: it has not confirmed a quorum")
+    return status
+
+
+def wait_for_cluster_version(etcd: EtcdClient, status: MemberStatus, clock: Clock | None = None) -> MemberStatus:
+    """Give etcd some seconds to raise the cluster's version to this member's, and return the updated status.
+
+    A deployment can directly follow an upgrade, or ``etcdctl downgrade cancel``.
+    """
+    if status.older_cluster_version is None or status.is_downgrade_enabled:
+        return status
+
+    versions = retry_while(
+        lambda versions: versions.older_cluster_version is not None,
+        lambda: etcd.versions(status.endpoint),
+        clock,
+        timeout_s=_CLUSTER_VERSION_WAIT_S,
+    )
+    return replace(status, older_cluster_version=versions.older_cluster_version)

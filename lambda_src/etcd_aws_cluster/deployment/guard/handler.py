@@ -108,7 +108,7 @@ def _problems(event: Mapping[str, Any], proposed: Deployment, deployed: Deployme
             deployed,
             group,
             cluster.store,
-            facts.versions,
+            facts.healthy_member,
             signer_error=facts.signer_error,
             diagnose=diagnose,
             hook_problems=functools.partial(facts.hook_problems, Operation.NEW_LAUNCH_TEMPLATE),

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 
+from ...core.facts.model import MemberStatus
 from ...core.facts.releases import (
     MIN_PATCH,
     SAFE_SINCE,
@@ -14,7 +15,6 @@ from ...core.facts.releases import (
     next_minor,
     parse_release,
 )
-from ...etcd.wire import Versions
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -127,20 +127,25 @@ def release_problems(version: str) -> Iterator[str]:
         )
 
 
-def version_problems(proposed_version: str, members: Mapping[str, Versions]) -> Iterator[str]:
+def version_problems(proposed_version: str, members: Mapping[str, MemberStatus]) -> Iterator[str]:
     """Yield the reasons why the cluster cannot change to another release of etcd, each with what to do instead.
 
     Args:
-        members: The versions of each member, by its name.
+        members: The status of each member, by its name.
     """
-    # A member reports no cluster version until the cluster has decided on one.
-    cluster_minor = min(versions.cluster or versions.server for versions in members.values())
-    oldest_member_minor = min(versions.server for versions in members.values())
+    statuses = members.values()
+    cluster_minor = min(parse_release(status.older_cluster_version or status.version).minor for status in statuses)
+    oldest_member_minor = min(parse_release(status.version).minor for status in statuses)
     current = format_minor(cluster_minor)
-    # etcd raises the cluster's version to its oldest member's, unless a downgrade keeps it lower.
-    is_downgrading = cluster_minor < oldest_member_minor
-    if is_downgrading:
-        yield downgrade_warning(current)
+    if cluster_minor < oldest_member_minor:
+        if any(status.is_downgrade_enabled for status in statuses):
+            yield downgrade_warning(current)
+        else:
+            yield (
+                f"The members in service run etcd {format_minor(oldest_member_minor)}, but the cluster's version is "
+                f"still {current}. etcd raises it once all members respond and none runs {current}. Look for a member "
+                "that is leaving or does not respond with `etcd-aws status`, and deploy again when it is gone."
+            )
         return
 
     proposed_minor = parse_release(proposed_version).minor
@@ -151,9 +156,9 @@ def version_problems(proposed_version: str, members: Mapping[str, Versions]) -> 
         min_patch, docs_url = MIN_PATCH.get(cluster_minor, (0, ""))  # by default, any patch release may upgrade
         min_release = Release(cluster_minor, min_patch)
         too_old = [
-            f"{name} {versions.text}"
-            for name, versions in members.items()
-            if parse_release(versions.text) < min_release
+            f"{name} {status.version}"
+            for name, status in members.items()
+            if parse_release(status.version) < min_release
         ]
         if too_old:
             yield (

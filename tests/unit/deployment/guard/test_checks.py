@@ -9,15 +9,14 @@ from typing import NoReturn
 import pytest
 
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.facts.model import Result, Transition
+from etcd_aws_cluster.core.facts.model import MemberStatus, Result, Transition
 from etcd_aws_cluster.deployment.guard.checks import problems, refuse_taken_name
 from etcd_aws_cluster.deployment.guard.facts import check_member
 from etcd_aws_cluster.deployment.guard.properties import Deployment
-from etcd_aws_cluster.etcd.wire import Versions
 from tests.fakes.fake_clock import FakeClock
 from tests.fakes.fake_group import FakeGroup
 from tests.fakes.fake_store import FakeStore
-from tests.support.guarded_settings import PLAIN, SECURE, versions_of
+from tests.support.guarded_settings import PLAIN, SECURE, member_running
 from tests.world import formed
 
 OLD = Deployment(size=3, launch_template="lt-1:1", settings=PLAIN)
@@ -30,7 +29,7 @@ class GuardedGroup:
 
     group: FakeGroup = field(default_factory=lambda: FakeGroup(FakeClock(), desired=3))
     store: FakeStore = field(default_factory=FakeStore)
-    release: Versions = field(default_factory=lambda: versions_of("3.5.30"))
+    release: MemberStatus = field(default_factory=lambda: member_running("3.5.30"))
     silent: set[str] = field(default_factory=set)
     signer_error: str = ""
 
@@ -53,7 +52,7 @@ class GuardedGroup:
         self.group.advance()
         self.group.api.delete_auto_scaling_group(AutoScalingGroupName=self.group.name)
 
-    def ask(self, endpoint: str) -> Versions:
+    def ask(self, endpoint: str) -> MemberStatus:
         if endpoint in self.silent or (self.signer_error and endpoint.startswith("https:")):
             raise EtcdError("connection refused")
         return self.release
@@ -154,9 +153,9 @@ def test_new_members_are_refused_while_the_data_of_the_members_differ() -> None:
     world = formed()
     world.find_damage()
 
-    def ask(endpoint: str) -> Versions:
+    def ask(endpoint: str) -> MemberStatus:
         check_member(world.etcd, endpoint, world.clock)
-        return versions_of("3.5.30")
+        return member_running("3.5.30")
 
     assert "alarm CORRUPT" in next(problems(NEW, OLD, world.group, world.store, ask))
     assert not list(problems(OLD, NEW, world.group, world.store, ask)), "a rollback passes"
@@ -165,9 +164,9 @@ def test_new_members_are_refused_while_the_data_of_the_members_differ() -> None:
 def test_all_members_are_queried_while_a_zone_is_disrupted() -> None:
     world, asked = formed(), []
 
-    def ask(endpoint: str) -> Versions:
+    def ask(endpoint: str) -> MemberStatus:
         asked.append(endpoint)
-        return versions_of("3.5.30")
+        return member_running("3.5.30")
 
     world.group.instances.disrupted = {"us-east-1b"}
     assert list(problems(NEW, OLD, world.group, world.store, ask)) == []
@@ -212,14 +211,14 @@ def test_a_release_may_have_different_settings_than_the_previous_one() -> None:
 
 def test_any_deployment_is_allowed_without_instances_in_service() -> None:
     group = FakeGroup(FakeClock(), desired=3)
-    assert list(problems(NEW, OLD, group, FakeStore(), lambda _: versions_of("3.5.30"))) == []
+    assert list(problems(NEW, OLD, group, FakeStore(), lambda _: member_running("3.5.30"))) == []
 
 
 def test_ports_cannot_change_while_all_members_wait_to_terminate() -> None:
     world, moved = formed(), replace(NEW, settings=replace(PLAIN, etcd_client_port="4001"))
 
     def refusal(asked: Deployment, deployed: Deployment) -> str:
-        return next(problems(asked, deployed, world.group, world.store, lambda _: versions_of("3.5.30")), "")
+        return next(problems(asked, deployed, world.group, world.store, lambda _: member_running("3.5.30")), "")
 
     world.group.desired = 0
     world.group.advance()
@@ -243,7 +242,7 @@ def test_an_older_etcd_is_refused_while_only_a_snapshot_has_the_data(is_lost: bo
 
     def refusal(asked: str, deployed: str = "3.7.3") -> str:
         deployments = replace(with_etcd(asked), launch_template="lt-newest:1"), with_etcd(deployed)
-        return next(problems(*deployments, world.group, world.store, lambda _: versions_of("3.7.3")), "")
+        return next(problems(*deployments, world.group, world.store, lambda _: member_running("3.7.3")), "")
 
     if is_lost:
         for host in world.group.in_service():

@@ -8,6 +8,7 @@ lambda_src/etcd_aws_cluster/runtime/rollback.py.
 """
 
 import io
+from dataclasses import replace
 from unittest.mock import Mock
 
 import boto3.session
@@ -19,6 +20,7 @@ from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId
 from etcd_aws_cluster.core.stored.record import RecordState, Restore
 from etcd_aws_cluster.deployment import guard
+from etcd_aws_cluster.etcd.wire import parse_versions
 from tests.fakes.fake_auth import StoredUser
 from tests.support.lambda_harness import MIB, LambdaHarness
 from tests.unit.deployment.guard.updates import (
@@ -79,6 +81,27 @@ def test_a_harmful_change_of_settings_is_refused_and_an_ordinary_deployment_may_
 def test_the_version_that_members_report_counts_and_not_the_version_in_the_template(deployed):
     deployed.etcd.version = "3.4.40"
     assert "The cluster runs etcd 3.4" in refusal(deployed, new(etcd_version="3.6.17"))
+
+
+@pytest.mark.parametrize(("delay_s", "is_accepted"), [(10, True), (3600, False)])
+def test_the_next_upgrade_waits_some_seconds_for_etcd_to_raise_the_clusters_version(deployed, delay_s, is_accepted):
+    deployed.etcd.version = "3.6.17"
+    raised_at = deployed.clock.now() + delay_s
+    read = deployed.etcd.read
+
+    def versions(_endpoint):
+        cluster_version = "3.5.0" if deployed.clock.now() < raised_at else "3.6.0"
+        return parse_versions({"etcdserver": "3.6.17", "etcdcluster": cluster_version})
+
+    deployed.etcd.versions = versions
+    deployed.etcd.read = lambda endpoint: replace(
+        read(endpoint), older_cluster_version=versions(endpoint).older_cluster_version
+    )
+
+    problem = refusal(deployed, new(etcd_version="3.7.4"), current(etcd_version="3.6.17"))
+
+    assert (problem == ACCEPTED) == is_accepted
+    assert is_accepted or "the cluster's version is still 3.5" in problem
 
 
 def test_a_template_without_the_cluster_name_is_no_rename(deployed):

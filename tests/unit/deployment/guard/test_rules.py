@@ -6,15 +6,15 @@ from dataclasses import replace
 
 import pytest
 
+from etcd_aws_cluster.core.facts.model import MemberStatus
 from etcd_aws_cluster.deployment.guard.rules import GuardedSettings, connection_problems, version_problems
-from etcd_aws_cluster.etcd.wire import Versions, parse_versions
-from tests.support.guarded_settings import PLAIN, SECURE, SECURE_SWITCHING, SWITCHING, versions_of
+from tests.support.guarded_settings import PLAIN, SECURE, SECURE_SWITCHING, SWITCHING, member_running
 
 TRUSTS_BOTH = replace(SECURE, ca_trusted="1,2")
 SECOND_SIGNS = replace(TRUSTS_BOTH, ca_signing="2")
 
 
-def problems(wanted: str, *members: Versions) -> str:
+def problems(wanted: str, *members: MemberStatus) -> str:
     return " ".join(version_problems(wanted, {f"i-0{n}": each for n, each in enumerate(members)}))
 
 
@@ -32,7 +32,7 @@ def problems(wanted: str, *members: Versions) -> str:
     ],
 )
 def test_any_patch_release_and_the_next_minor_version_may_be_deployed(running: str, wanted: str) -> None:
-    assert problems(wanted, *[versions_of(running)] * 3) == ""
+    assert problems(wanted, *[member_running(running)] * 3) == ""
 
 
 @pytest.mark.parametrize(
@@ -58,19 +58,28 @@ def test_a_skipped_minor_version_a_downgrade_and_an_old_patch_release_are_refuse
     running: list[str], wanted: str, instead: str
 ) -> None:
     lowest = min(running, key=lambda text: text.split("."))
-    assert instead in problems(wanted, *[versions_of(text, ".".join(lowest.split(".")[:2])) for text in running])
+    assert instead in problems(wanted, *[member_running(text, ".".join(lowest.split(".")[:2])) for text in running])
 
 
 @pytest.mark.parametrize("wanted", ["3.5.35", "3.6.16", "3.6.17", "3.7.3"])
 def test_no_instance_is_replaced_while_etcds_downgrade_is_enabled_because_none_could_join(wanted: str) -> None:
-    assert "`etcdctl downgrade cancel`" in problems(wanted, *[versions_of("3.6.16", "3.5")] * 3)
+    member = replace(member_running("3.6.16", "3.5"), is_downgrade_enabled=True)
+    assert "`etcdctl downgrade cancel`" in problems(wanted, *[member] * 3)
+
+
+@pytest.mark.parametrize("wanted", ["3.5.35", "3.6.17", "3.7.3"])
+def test_an_unfinished_upgrade_is_refused_but_not_called_a_downgrade(wanted: str) -> None:
+    problem = problems(wanted, *[member_running("3.6.16", "3.5")] * 3)
+
+    assert "run etcd 3.6, but the cluster's version is still 3.5" in problem
+    assert "downgrade" not in problem
 
 
 @pytest.mark.parametrize("cluster_version", ["not_decided", "3.0.0"])
 @pytest.mark.parametrize("wanted", ["3.4.30", "3.5.35", "3.6.0", "3.7.0"])
 def test_a_cluster_that_has_not_decided_on_its_version_is_judged_by_its_members(cluster_version, wanted) -> None:
-    undecided = parse_versions({"etcdserver": "3.5.30", "etcdcluster": cluster_version})
-    assert problems(wanted, *[undecided] * 3) == problems(wanted, *[versions_of("3.5.30")] * 3)
+    undecided = member_running("3.5.30", cluster_version)
+    assert problems(wanted, *[undecided] * 3) == problems(wanted, *[member_running("3.5.30")] * 3)
 
 
 @pytest.mark.parametrize(
