@@ -62,10 +62,14 @@ def describe_member_warnings(status: Status) -> Iterator[Text]:
 
 def _downgrade_target(members: Sequence[MemberRow]) -> str | None:
     """Return the minor version to which etcd is being downgraded, or None."""
-    # A stack before 0.9.0 lacks this key. Its versions look like a downgrade for some seconds after an upgrade.
-    if not any(member.get("downgrade_enabled", True) for member in members):
+    for member in members:
+        if member.get("downgrade_enabled") and (version := member.get("older_cluster_version")):
+            return version
+    if any("downgrade_enabled" in member for member in members):
         return None
-    # A member that does not respond may still run the older version.
+
+    # A stack before 0.9.0 reports only the versions, which look the same for some seconds after an upgrade. A member
+    # that does not respond may still run the older version.
     older_versions = {member.get("older_cluster_version") for member in members}
     return older_versions.pop() if len(older_versions) == 1 else None
 

@@ -222,7 +222,7 @@ def _member_problems(
         except EtcdError as error:
             return error
 
-    with ThreadPoolExecutor() as pool:
+    with ThreadPoolExecutor(len(members)) as pool:
         results = list(pool.map(query, members.values()))
 
     failed: dict[Instance, EtcdError] = {}
@@ -236,7 +236,7 @@ def _member_problems(
     if failed:
         yield from health_problems(group.name, failed, diagnose(), has_backups=bool(deployed.bucket))
     # The caller stops at the first problem. So this line runs only if all members responded, and statuses is not empty.
-    yield from version_problems(proposed.settings.etcd_version, statuses)
+    yield from version_problems(group.name, proposed.settings.etcd_version, statuses)
 
 
 def _problems_for_leaving_members(

@@ -127,7 +127,7 @@ def release_problems(version: str) -> Iterator[str]:
         )
 
 
-def version_problems(proposed_version: str, members: Mapping[str, MemberStatus]) -> Iterator[str]:
+def version_problems(cluster: str, proposed_version: str, members: Mapping[str, MemberStatus]) -> Iterator[str]:
     """Yield the reasons why the cluster cannot change to another release of etcd, each with what to do instead.
 
     Args:
@@ -143,8 +143,8 @@ def version_problems(proposed_version: str, members: Mapping[str, MemberStatus])
         else:
             yield (
                 f"The members in service run etcd {format_minor(oldest_member_minor)}, but the cluster's version is "
-                f"still {current}. etcd raises it once all members respond and none runs {current}. Look for a member "
-                "that is leaving or does not respond with `etcd-aws status`, and deploy again when it is gone."
+                f"still {current}. etcd raises it once all members respond and none runs {current}. Deploy again "
+                f"when `etcd-aws status {cluster}` shows no member that is leaving or unhealthy."
             )
         return
 

@@ -55,7 +55,7 @@ class UpgradedMember:
     def refusal(self, clock):
         """Return why the guard refuses to deploy the member's own release again."""
         status = wait_for_cluster_version(self.etcd, self.status(), clock)
-        return " ".join(version_problems(TESTED[self.new_minor], {"a": status}))
+        return " ".join(version_problems("orders", TESTED[self.new_minor], {"a": status}))
 
     def reports_downgrade_over_grpc(self):
         return read_status(self.status(), None, WAIT_S).is_downgrade_enabled

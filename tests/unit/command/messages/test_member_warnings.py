@@ -60,6 +60,13 @@ def test_a_downgrade_that_was_begun_is_shown(capsys, cluster_version, is_shown):
     assert ("etcdctl downgrade cancel" in output) == is_shown
 
 
+def test_a_downgrade_is_shown_while_a_member_does_not_respond(capsys):
+    found = status(reporting(older_cluster_version="3.6", is_downgrade_enabled=True))
+    found["members"][0] |= {"older_cluster_version": None, "downgrade_enabled": False}
+
+    assert "downgrade to 3.6 is in progress" in printed(capsys, found)
+
+
 def test_the_end_of_an_upgrade_is_not_shown_as_a_downgrade(capsys):
     assert "downgrade" not in printed(capsys, status(reporting(older_cluster_version="3.6")))
 

@@ -15,7 +15,7 @@ SECOND_SIGNS = replace(TRUSTS_BOTH, ca_signing="2")
 
 
 def problems(wanted: str, *members: MemberStatus) -> str:
-    return " ".join(version_problems(wanted, {f"i-0{n}": each for n, each in enumerate(members)}))
+    return " ".join(version_problems("orders", wanted, {f"i-0{n}": each for n, each in enumerate(members)}))
 
 
 @pytest.mark.parametrize(
@@ -63,8 +63,10 @@ def test_a_skipped_minor_version_a_downgrade_and_an_old_patch_release_are_refuse
 
 @pytest.mark.parametrize("wanted", ["3.5.35", "3.6.16", "3.6.17", "3.7.3"])
 def test_no_instance_is_replaced_while_etcds_downgrade_is_enabled_because_none_could_join(wanted: str) -> None:
-    member = replace(member_running("3.6.16", "3.5"), is_downgrade_enabled=True)
-    assert "`etcdctl downgrade cancel`" in problems(wanted, *[member] * 3)
+    lagging = member_running("3.6.16")
+    downgrading = replace(member_running("3.6.16", "3.5"), is_downgrade_enabled=True)
+
+    assert "`etcdctl downgrade cancel`" in problems(wanted, downgrading, downgrading, lagging)
 
 
 @pytest.mark.parametrize("wanted", ["3.5.35", "3.6.17", "3.7.3"])
@@ -72,6 +74,7 @@ def test_an_unfinished_upgrade_is_refused_but_not_called_a_downgrade(wanted: str
     problem = problems(wanted, *[member_running("3.6.16", "3.5")] * 3)
 
     assert "run etcd 3.6, but the cluster's version is still 3.5" in problem
+    assert "`etcd-aws status orders`" in problem
     assert "downgrade" not in problem
 
 
