@@ -28,21 +28,21 @@ class UpgradedMember:
 
     def upgrade(self):
         self.hosts.form(["a"])
-        self.status()
+        self.wait_until_healthy()
         eventually(lambda: self.etcd.versions(self.endpoint).cluster)
         self.etcd.add_member(self.endpoint, self.hosts.peer_url("learner"), as_learner=True)
 
         self.hosts.kill("a")
         self.hosts.binary = find_binary(self.new_minor)
         self.hosts.restart("a")
-        eventually(lambda: self.status().older_cluster_version == self.old_minor)
+        eventually(lambda: self.wait_until_healthy().older_cluster_version == self.old_minor)
 
     def finish_upgrade(self):
-        (learner,) = (member for member in self.status().members if member.is_learner)
+        (learner,) = (member for member in self.wait_until_healthy().members if member.is_learner)
         self.etcd.remove_member(self.endpoint, learner.member_id)
-        eventually(lambda: self.status().older_cluster_version is None)
+        eventually(lambda: self.wait_until_healthy().older_cluster_version is None)
 
-    def status(self):
+    def wait_until_healthy(self):
         """Return the member's status once it is healthy."""
 
         def read_if_healthy():
@@ -54,11 +54,11 @@ class UpgradedMember:
 
     def refusal(self, clock):
         """Return why the guard refuses to deploy the member's own release again."""
-        status = wait_for_cluster_version(self.etcd, self.status(), clock)
+        status = wait_for_cluster_version(self.etcd, self.wait_until_healthy(), clock)
         return " ".join(version_problems("orders", TESTED[self.new_minor], {"a": status}))
 
     def reports_downgrade_over_grpc(self):
-        return read_status(self.status(), None, WAIT_S).is_downgrade_enabled
+        return read_status(self.wait_until_healthy(), None, WAIT_S).is_downgrade_enabled
 
 
 @pytest.fixture(params=[("3.5", "3.6"), ("3.6", "3.7")], ids=" to ".join)
@@ -85,7 +85,7 @@ def test_the_guard_waits_for_the_end_of_an_upgrade(member):
 def test_the_guard_refuses_at_once_during_a_downgrade(member):
     member.finish_upgrade()
     etcdctl(member.hosts, "downgrade", "enable", member.old_minor)
-    eventually(lambda: member.status().older_cluster_version == member.old_minor)
+    eventually(lambda: member.wait_until_healthy().older_cluster_version == member.old_minor)
 
     clock = FakeClock()
     assert f"downgrade to {member.old_minor} is in progress" in member.refusal(clock)

@@ -29,7 +29,7 @@ class GuardedGroup:
 
     group: FakeGroup = field(default_factory=lambda: FakeGroup(FakeClock(), desired=3))
     store: FakeStore = field(default_factory=FakeStore)
-    release: MemberStatus = field(default_factory=lambda: member_running("3.5.30"))
+    member_status: MemberStatus = field(default_factory=lambda: member_running("3.5.30"))
     silent: set[str] = field(default_factory=set)
     signer_error: str = ""
 
@@ -55,7 +55,7 @@ class GuardedGroup:
     def ask(self, endpoint: str) -> MemberStatus:
         if endpoint in self.silent or (self.signer_error and endpoint.startswith("https:")):
             raise EtcdError("connection refused")
-        return self.release
+        return self.member_status
 
     def refuses(self, asked: Deployment, deployed: Deployment = OLD) -> str:
         return next(
