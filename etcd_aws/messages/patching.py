@@ -7,7 +7,7 @@ from datetime import datetime
 
 from rich.text import Text
 
-from etcd_aws_cdk.settings.known_releases import age_of, describe_age, how_to_patch
+from etcd_aws_cdk.settings.known_releases import age_of, describe_age, how_to_patch, may_be_outdated
 from etcd_aws_cluster.core.facts.releases import can_corrupt_data, defragmentation_warning
 
 from ..client.health import versions
@@ -62,7 +62,7 @@ def _describe_maintenance_window(status: Status) -> Iterator[Text]:
 
 
 def _describe_releases(status: Status) -> Iterator[Text]:
-    """Yield one line for each release, with its age and either its known defect or a newer release."""
+    """Yield one line for each release, with its age. It advises patching only if there is a reason."""
     today = datetime.fromisoformat(status.observed_at).date()
     running_releases = {version.partition("-")[0] for version in versions(status)}  # without a suffix such as -rc.1
 
@@ -72,8 +72,10 @@ def _describe_releases(status: Status) -> Iterator[Text]:
             yield Text(f"{age_of(running, today)} It can corrupt its data. {remedy}", style="red")
         elif warning := defragmentation_warning(running):
             yield Text(f"{age_of(running, today)} {warning}. {remedy}", style="yellow")
-        else:
+        elif may_be_outdated(running, today):
             yield Text(f"{describe_age(running, today)} {remedy}")
+        else:
+            yield Text(describe_age(running, today))
 
 
 def _has_own_group(status: Status) -> bool:

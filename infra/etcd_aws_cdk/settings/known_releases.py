@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Mapping
-from datetime import date
+from datetime import date, timedelta
 from pathlib import Path
 
 LIST = Path(__file__).with_name("etcd_releases.sha256")
@@ -16,6 +16,8 @@ ARCHIVE = re.compile(r"etcd-v([0-9]{1,4}\.[0-9]{1,4}\.[0-9]{1,4})-linux-(?:amd64
 
 # These minor versions get no more releases, and the list has no checksums for them.
 _FINAL_RELEASES = {"2.3": "2.3.8", "3.4": "3.4.45"}
+_MAX_CURRENT_AGE = timedelta(days=45)
+"""etcd publishes patches about once a month, so an older release probably has a successor."""
 _NUMBER = "(?:0|[1-9][0-9]{0,3})"
 _VERSION = re.compile(rf"{_NUMBER}\.{_NUMBER}(\.{_NUMBER})?")
 
@@ -92,12 +94,27 @@ def describe_age(version: str, today: date) -> str:
     dates = release_dates()
     sentences = [age_of(version, today)]
 
-    same_minor = [other for other in dates if release(other)[:2] == release(version)[:2]]
-    latest = max([version, *same_minor], key=release)
+    latest = max([version, *_patches_of_same_minor(version)], key=release)
     if latest != version:
         sentences.append(f"{latest} is newer.")
     sentences.append(f"This version of etcd-aws knows no release after {max(dates.values())}.")
     return " ".join(sentences)
+
+
+def may_be_outdated(version: str, today: date) -> bool:
+    """Whether a newer patch release is known, or the release may be old enough to have one."""
+    dates = release_dates()
+    comparable_releases = _patches_of_same_minor(version) or list(dates)
+    if any(release(other) > release(version) for other in comparable_releases):
+        return True
+
+    # A release that is newer than the known ones was published after the list ends.
+    earliest_publication = dates.get(version, max(dates.values()))
+    return today - earliest_publication > _MAX_CURRENT_AGE
+
+
+def _patches_of_same_minor(version: str) -> list[str]:
+    return [other for other in release_dates() if release(other)[:2] == release(version)[:2]]
 
 
 def how_to_patch(version: str, cluster: str, *, can_pin: bool) -> str:

@@ -2,10 +2,45 @@
 
 import pytest
 
+from etcd_aws_cdk.settings import known_releases
 from tests.support.statuses import printed, status
 from tests.world import formed
 
 NEW_YEAR = "2027-01-01T00:00:00+00:00"
+RELEASE_DATES = """\
+3.6.18  2026-12-01
+3.7.4  2026-11-18
+3.7.5  2026-12-16
+3.7.6  2026-12-20
+"""
+
+
+@pytest.fixture(autouse=True)
+def _known_releases(tmp_path, monkeypatch):
+    dates = tmp_path / "dates"
+    dates.write_text(RELEASE_DATES)
+    monkeypatch.setattr(known_releases, "DATES", dates)
+
+
+@pytest.mark.parametrize(
+    ("version", "today", "age", "is_advised"),
+    [
+        pytest.param("3.7.5", "2026-12-21", "5 d old", True, id="a newer patch is known"),
+        pytest.param("3.6.18", "2027-01-15", "45 d old", False, id="the newest patch of its minor version"),
+        pytest.param("3.6.18", "2027-01-16", "46 d old", True, id="the same patch a day later"),
+        pytest.param("3.6.19", "2027-02-03", "unknown", False, id="45 days after the newest known date"),
+        pytest.param("3.6.19", "2027-02-04", "unknown", True, id="46 days after the newest known date"),
+        pytest.param("3.8.0", "2026-12-21", "unknown", False, id="a minor version after the known ones"),
+        pytest.param("2.3.8", "2026-12-21", "unknown", True, id="a minor version before the known ones"),
+    ],
+)
+def test_status_advises_patching_only_if_there_is_a_reason(capsys, version, today, age, is_advised):
+    report = status(formed(version=version)) | {"observed_at": f"{today}T00:00:00+00:00"}
+
+    output = printed(capsys, report)
+
+    assert f"etcd {version} is {age}." in output
+    assert ("To patch etcd" in output) == is_advised
 
 
 def test_status_gives_the_age_of_etcd_and_warns_of_lost_writes_after_a_defragmentation(capsys):
@@ -19,7 +54,7 @@ def test_status_gives_the_age_of_etcd_and_warns_of_lost_writes_after_a_defragmen
     assert report["well"]
 
 
-def test_status_does_not_call_an_unlisted_release_current(capsys):
+def test_status_does_not_call_an_unknown_release_current(capsys):
     output = printed(capsys, status(formed(version="3.7.999")))
 
     assert "3.7.999 is unknown. This version of etcd-aws knows no release after 20" in output
@@ -32,7 +67,7 @@ def test_status_warns_of_etcd_releases_that_can_corrupt_data(capsys):
     assert " It can corrupt its data. To patch etcd" in output
 
 
-@pytest.mark.parametrize("version", ["3.5.22", "3.7.4", "3.7.999"])
+@pytest.mark.parametrize("version", ["3.5.22", "3.7.4", "3.7.5"])
 def test_status_names_pin_unless_the_group_is_attached(capsys, version):
     own = status(formed(version=version)) | {"size": 3}
     attached = status(formed(version=version)) | {"size": None}
