@@ -14,7 +14,8 @@ from typing import Final
 from lab.paths import CACHE, LabError
 from lab.processes import one_at_a_time
 from tools import conda_forge
-from tools.etcd import go_program, run_tool, unpack_debian
+from tools.debian import unpack_debian
+from tools.etcd import go_program, run_tool
 
 SOURCES: Final = Path(__file__).parent
 _FOLDER: Final = (CACHE / "clients").resolve()

@@ -56,7 +56,7 @@ def test_an_archive_with_the_known_checksum_is_unpacked_once(archive: bytes, mon
 
 def test_another_archive_is_refused(archive: bytes, tmp_path: Path) -> None:
     with pytest.raises(ValueError, match=f"SHA-256 is {hashlib.sha256(archive).hexdigest()}, expected "):
-        tools._download(tmp_path, DEFAULT, "")
+        tools._download(tmp_path, DEFAULT, "", "arm64")
     assert not (tmp_path / "bin").exists()
 
 
