@@ -15,14 +15,14 @@ import re
 import tempfile
 import tomllib
 from argparse import SUPPRESS, ArgumentParser, _HelpAction, _SubParsersAction
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import redirect_stdout, suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from io import StringIO
 from pathlib import Path
 from types import ModuleType
-from typing import Any, TypeAlias, get_args
+from typing import Any, TypeAlias, get_args, get_origin, get_type_hints, is_typeddict
 from unittest.mock import MagicMock, Mock, patch
 
 LOSSES: Mapping[str, str] = {
@@ -258,14 +258,34 @@ def json_outputs() -> Promises:
     """The JSON that the command prints, and the list of backups that installed commands get from the function."""
     from etcd_aws.__main__ import main  # noqa: PLC0415
     from etcd_aws.client.functions import Function  # noqa: PLC0415
+    from etcd_aws_cluster.api.payloads import History, Status  # noqa: PLC0415
 
     backups = _example_backups()
     status = _example_status(backups)
     for command, response in {"status": status, "plan": status, "backup --list": backups}.items():
         with patch.object(Function, "invoke", return_value=response), redirect_stdout(StringIO()) as output:
             main([*command.split(), "etcd", "--region", _REGION, "--output", "json"])
-        yield f"json etcd-aws {command}", _keys(json.loads(output.getvalue()))
+        yield f"json etcd-aws {command}", document_keys(json.loads(output.getvalue()))
     yield "closed", [f"backups={'+'.join(sorted(backups[0]))}"]
+
+    # An example has only some of the keys. The command prints these responses whole.
+    yield "json etcd-aws status", declared_keys(Status)
+    yield "json etcd-aws history", declared_keys(History)
+
+
+def declared_keys(annotation: Any, path: str = "") -> Iterator[str]:
+    """Return all keys that a JSON document of this type can have, in the form of ``document_keys``."""
+    if is_typeddict(annotation):
+        for name, value_type in get_type_hints(annotation).items():
+            key = f"{path}.{name}".removeprefix(".")
+            yield key
+            yield from declared_keys(value_type, key)
+        return
+
+    if get_origin(annotation) in {Sequence, list}:
+        path += "[]"
+    for inner_type in get_args(annotation):
+        yield from declared_keys(inner_type, path)
 
 
 def _example_backups() -> list[Any]:
@@ -333,7 +353,7 @@ def _record_format(record: Any) -> Promises:
     restoring = json.loads(record_module.ClusterRecord.from_json(text).to_json())
 
     states = sorted({restoring["state"], *record_module.RecordState})
-    yield "parameter record", sorted({*_keys(existing), *_keys(restoring)})
+    yield "parameter record", sorted({*document_keys(existing), *document_keys(restoring)})
     yield "closed", [f"record.schema={existing['schema']}", f"record.state={'+'.join(states)}"]
 
 
@@ -345,16 +365,16 @@ def _import_from_core(folder: str, name: str) -> ModuleType:
         return importlib.import_module(f"etcd_aws_cluster.core.{name}")
 
 
-def _keys(value: object, path: str = "") -> Iterator[str]:
+def document_keys(value: object, path: str = "") -> Iterator[str]:
     """Return the keys of a JSON document as the docs write them, such as ``members[].id``."""
     if isinstance(value, list):
         for item in value:
-            yield from _keys(item, f"{path}[]")
+            yield from document_keys(item, f"{path}[]")
     elif isinstance(value, dict):
         for name, item in value.items():
             key = f"{path}.{name}".removeprefix(".")
             yield key
-            yield from _keys(item, key)
+            yield from document_keys(item, key)
 
 
 def metrics() -> Promises:

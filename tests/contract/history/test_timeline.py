@@ -8,6 +8,7 @@ import time
 import pytest
 
 from etcd_aws.times import read_selection
+from etcd_aws_cluster.api.payloads import History, HistoryRow
 from etcd_aws_cluster.backup.continuous.restore_points import RestorePoint
 from etcd_aws_cluster.history import search, timeline
 from tests.contract.key_history import repair, search_pages, summary
@@ -22,6 +23,17 @@ def restart(cluster, generation, point=None):
     cluster.wait_for_next_second()
     cluster.restore(point, f"--bump-revision={generation * 10**12}", "--mark-compacted")
     cluster.wait_for_next_second()
+
+
+def test_the_response_has_each_declared_key(cluster):
+    """The command would take a missing key for an earlier release, and use a default."""
+    cluster.begin_backup()
+    cluster.put(b"/app/a")
+
+    (page,) = search_pages(cluster, "/app/")
+
+    assert page.keys() == History.__annotations__.keys()
+    assert page["changes"][0].keys() == HistoryRow.__annotations__.keys()
 
 
 @pytest.mark.parametrize("changes", [True, False], ids=["continuous backup", "only snapshots"])
