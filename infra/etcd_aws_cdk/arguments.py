@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from aws_cdk import Annotations, Stack, Token
+from aws_cdk import Annotations, Fn, Stack, Token
 from aws_cdk import aws_ec2 as ec2
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_s3 as s3
@@ -13,6 +13,7 @@ from .settings.lookalikes import lookalikes
 from .settings.markers import MayBeConstruct
 from .settings.model import KEY_PREFIX, Settings, SettingsError, expected, marked, problem
 from .settings.rules import read_settings
+from .support.lookups import is_placeholder
 
 _CONSTRUCT_ATTRIBUTES = {name: marker.attribute for name, marker in marked(MayBeConstruct).items()}
 """For each setting that accepts a construct, the construct's attribute that has the setting's value."""
@@ -181,7 +182,9 @@ def _separate_tokens(cluster: Construct, arguments: Mapping[str, Any]) -> tuple[
             if _is_unversioned_bucket(value):
                 problems.append(problem(key, value.node.path, "a bucket with versioned=True, because restores need it"))
 
-        if isinstance(known_values[key], str) and Token.is_unresolved(known_values[key]):
+        if key in _MAY_BE_TOKEN and is_placeholder(known_values[key], is_from_construct=not isinstance(value, str)):
+            tokens[key] = Fn.sub(known_values.pop(key))  # as a token, it passes CDK's own validation too
+        elif isinstance(known_values[key], str) and Token.is_unresolved(known_values[key]):
             tokens[key] = known_values.pop(key)
             if key not in _MAY_BE_TOKEN:
                 problems.append(_token_problem(key))
