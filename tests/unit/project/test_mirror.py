@@ -12,10 +12,10 @@ MIRRORS = {
 }
 
 
-def has_mirrored_tests(module, test_folders):
-    """Whether one of the folders has a test file at the module's path within its package."""
+def mirrored_paths(module, test_folders):
+    """Return where the module's own test file can be: in one of the folders, at its path within its package."""
     name = f"test_{module.stem.strip('_')}.py"
-    return any((ROOT / folder / module.parent / name).exists() for folder in test_folders)
+    return [folder / module.parent / name for folder in test_folders]
 
 
 def sources_named_in_docstrings():
@@ -30,16 +30,27 @@ def sources_named_in_docstrings():
 
 def test_each_source_file_has_tests_at_its_path_or_is_named_by_other_tests():
     named_sources = sources_named_in_docstrings()
-    without_tests = []
+    remedies = []
     for package, test_folders in MIRRORS.items():
         for source in (ROOT / package).rglob("*.py"):
             module = source.relative_to(ROOT / package)
             is_named = f"{package}/{module}" in named_sources
-            if module.name != "__init__.py" and not is_named and not has_mirrored_tests(module, test_folders):
-                without_tests.append(f"{package}/{module}")
+            test_paths = mirrored_paths(module, test_folders)
+            has_own_tests = any((ROOT / path).exists() for path in test_paths)
+            if module.name != "__init__.py" and not is_named and not has_own_tests:
+                remedies.append(
+                    f'Create {test_paths[0]}, or write "Also tests {package}/{module}." '
+                    "in the docstring at the top of the file that tests this module."
+                )
 
-    assert without_tests == []
+    assert not remedies, "\n".join(remedies)
 
 
 def test_each_source_file_that_tests_name_exists():
-    assert [source for source in sources_named_in_docstrings() if not (ROOT / source).exists()] == []
+    remedies = [
+        f'Correct or delete {source} after "Also tests" in these files: git grep -l {source} tests'
+        for source in sorted(sources_named_in_docstrings())
+        if not (ROOT / source).exists()
+    ]
+
+    assert not remedies, "\n".join(remedies)
