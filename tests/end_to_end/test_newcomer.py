@@ -145,7 +145,8 @@ def test_the_readme_deploys_a_cluster_and_a_failed_first_attempt_shows_the_remed
     shell.run(install)
     shell.lab.control.tell("/account", function_memory_mib=512, vcpus=5, free_plan=True)
     shell.export_path(export)
-    advice = shell.run(f"{init} --production --new-account")
+    # The README's other size, which a new account cannot deploy at first. test_strictest_account.py has the trial.
+    advice = shell.run(init.replace("--trial", "--production --new-account"))
     assert f"arn:aws:iam::{ACCOUNT}:role/{OPERATOR_ROLE}" in advice
     assert "upgrade the account to the paid plan" in advice
     # One member, because a later test replaces one member after the other.
