@@ -35,11 +35,14 @@ def ask(question: str) -> str:
     """Prompt the operator, and return the input without surrounding white space.
 
     Raises:
-        CommandError: There is no terminal. Nothing was changed.
+        CommandError: The operator pressed Ctrl-D, or there is no terminal. Nothing was changed.
     """
     try:
         return input(question).strip()
     except EOFError:
+        if sys.stdin.isatty():
+            say("")  # Ctrl-D leaves the cursor after the prompt
+            raise CommandError("nothing was changed, because the question was not answered") from None
         raise CommandError(
             "nothing was changed, because there is no terminal for the confirmation. Add --yes"
         ) from None
