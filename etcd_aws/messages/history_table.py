@@ -54,7 +54,6 @@ def _with_keys_below(rows: Sequence[HistoryRow], width: int) -> Iterator[str]:
 
     lines = (line.rstrip() for line in _align(cells))
     yield next(lines)
-    yield f"{_KEY_INDENT}EXAMPLES"
     for row in rows:
         for _ in range(lines_per_row):
             if line := next(lines):  # a row without a range has an empty second line

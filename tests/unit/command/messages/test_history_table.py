@@ -25,7 +25,6 @@ def test_columns_are_as_wide_as_their_content():
 def test_keys_that_do_not_fit_go_below_their_row():
     assert history_table([a_row(18290, 18301, since=SINCE, until=UNTIL)], 80) == [
         "REVISION        DELETED  OVERWRITTEN  CREATED  TIME (UTC)",
-        "    EXAMPLES",
         "18290 to 18301        3           12        0  12-17 03:13:07 to 03:14:07",
         "    /app/users/1, /app/users/2",
     ]
@@ -38,7 +37,6 @@ def test_ranges_that_do_not_fit_take_two_lines():
     ]
     assert history_table(rows, 80) == [
         "REVISION          DELETED  OVERWRITTEN  CREATED  TIME (UTC)",
-        "    EXAMPLES",
         "3569960000009           3           12        0  after 12-17 03:14:07",
         "    /app/users/1, /app/users/2",
         "3569960000001           3           12        0  12-17 03:13:07",
