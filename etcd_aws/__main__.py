@@ -2,106 +2,24 @@
 
 from __future__ import annotations
 
-import os
 import sys
-from argparse import Namespace
 from collections.abc import Sequence
 
-import boto3.session
-from botocore.exceptions import BotoCoreError, ClientError
-
-from .client.clusters import not_found_message
 from .clock import SYSTEM_CLOCK, Clock
-from .commands import (
-    backup,
-    certificate,
-    check_group,
-    clusters,
-    completion,
-    connect,
-    copy_template,
-    discard,
-    enable,
-    explain,
-    free_space,
-    history,
-    instances,
-    log,
-    pause,
-    repair_record,
-    restore_keys,
-    status,
-)
-from .commands.destroy import destroy
-from .commands.init.command import init
-from .commands.pin.command import pin
-from .commands.restore import restore
-from .commands.template.command import template
-from .console import say
-from .errors import CommandError, NotFoundError, with_remedy
-from .parser import Parser
-
-GROUPS = {
-    "Everyday": (
-        status.status_command,
-        clusters.list_command,
-        connect.connect,
-        backup.backup,
-        log.log,
-        explain.explain,
-    ),
-    "Recover data": (restore, history.history, restore_keys.restore_keys, restore_keys.bring_back),
-    "Set up and delete": (init, template, check_group.check_group, certificate.certificate, destroy),
-    "Maintain": (
-        pin,
-        instances.stop,
-        instances.start,
-        instances.refresh,
-        pause.pause_command,
-        pause.resume_command,
-        free_space.free_space,
-    ),
-    "Rarely needed": (
-        status.plan_command,
-        enable.enable,
-        repair_record.repair_record_command,
-        discard.discard,
-        copy_template.copy_template,
-        completion.completion,
-    ),
-}
 
 
 def main(arguments: Sequence[str] | None = None, clock: Clock = SYSTEM_CLOCK) -> int:
     """Run a command and return its exit code."""
     if arguments is None:
         arguments = sys.argv[1:]
-    options = Parser(GROUPS).parse(arguments)
-    options.clock = clock
 
     try:
-        return _run(options) or 0
-    except (CommandError, BotoCoreError, ClientError) as error:
-        say(f"etcd-aws: {with_remedy(error)}", file=sys.stderr)
-        return 2
-    except BrokenPipeError:
-        # A program such as head has closed the pipe. Python would fail again when it flushes stdout at exit.
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-        return 141  # as a shell reports SIGPIPE
+        # Importing boto3 takes long enough for the operator to press Ctrl-C.
+        from .cli import run_command  # noqa: PLC0415
+
+        return run_command(arguments, clock)
     except KeyboardInterrupt:
         return 130  # as a shell reports SIGINT
-
-
-def _run(options: Namespace) -> int | None:
-    """Run the parsed command in an AWS session. If its cluster is not found, suggest what may have been meant."""
-    session = boto3.session.Session(region_name=options.region, profile_name=options.profile)
-    if options.needs_region and session.region_name is None:
-        raise CommandError("no region is set. Add --region, or set AWS_REGION")
-    try:
-        exit_code: int | None = options.run(session, options)
-    except NotFoundError as error:
-        raise CommandError(not_found_message(session, options.cluster) or str(error)) from error
-    return exit_code
 
 
 if __name__ == "__main__":

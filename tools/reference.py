@@ -7,7 +7,7 @@ from argparse import SUPPRESS
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
-from etcd_aws.__main__ import GROUPS
+from etcd_aws.cli import GROUPS
 from etcd_aws.subcommand import Command, Option
 from etcd_aws_cdk.outputs import DESCRIPTIONS
 from etcd_aws_cluster.api.alarms import ALARMS

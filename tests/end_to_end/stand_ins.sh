@@ -51,7 +51,7 @@ etcd-aws() {
     restore-keys) command etcd-aws "$@" 2>&1 | tee answer || command grep -qE "has been compacted|neither now nor" answer ;;
     # test_template.py, test_newcomer.py, test_etcd_2.py and test_first_deployment.py run them.
     template | connect | check-group | pin)
-      "$PYTHON" -c "import sys; from etcd_aws.__main__ import GROUPS, Parser; Parser(GROUPS).parse(sys.argv[1:])" "$@"
+      "$PYTHON" -c "import sys; from etcd_aws.cli import GROUPS, Parser; Parser(GROUPS).parse(sys.argv[1:])" "$@"
       ;;
     # Each page starts without settings.
     init) command etcd-aws "$@" --force ;;

@@ -14,7 +14,8 @@ from typing import NamedTuple
 import pytest
 import requests
 
-from etcd_aws.__main__ import GROUPS, main
+from etcd_aws.__main__ import main
+from etcd_aws.cli import GROUPS
 from etcd_aws_cluster.api.names import backup_name
 from etcd_aws_cluster.api.parameters import Parameter
 from lab import Lab

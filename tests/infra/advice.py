@@ -10,7 +10,8 @@ from functools import cache, cached_property
 import botocore.session
 from botocore import xform_name
 
-from etcd_aws.__main__ import GROUPS, Parser, main
+from etcd_aws.__main__ import main
+from etcd_aws.cli import GROUPS, Parser
 from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.api.handlers import Handler

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from etcd_aws.__main__ import GROUPS
+from etcd_aws.cli import GROUPS
 from etcd_aws.parser import Parser
 from tests.fakes.fake_functions import FakeFunctions
 from tests.fakes.fake_session import ScriptedSession
@@ -26,7 +26,7 @@ def _parser_for(_region):
 @pytest.fixture(autouse=True)
 def _shared_parser(monkeypatch):
     """Building the parser takes longer than most commands."""
-    monkeypatch.setattr("etcd_aws.__main__.Parser", lambda _groups: _parser_for(os.environ.get("AWS_REGION")))
+    monkeypatch.setattr("etcd_aws.cli.Parser", lambda _groups: _parser_for(os.environ.get("AWS_REGION")))
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ import shlex
 
 import pytest
 
-from etcd_aws.__main__ import GROUPS
+from etcd_aws.cli import GROUPS
 from etcd_aws.parser import Parser
 
 PARSER = Parser(GROUPS)

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from etcd_aws.__main__ import GROUPS
+from etcd_aws.cli import GROUPS
 from tests.fakes.fake_session import aws_error
 from tests.unit.command.command_harness import CommandHarness
 from tests.unit.command.scenarios import SCENARIOS, stopped

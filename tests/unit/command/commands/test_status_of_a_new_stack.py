@@ -17,7 +17,7 @@ NO_GROUP = FunctionCrashError("GroupGoneError", "there is no Auto Scaling group 
 
 @pytest.fixture(autouse=True)
 def _no_suggestions(monkeypatch):
-    monkeypatch.setattr("etcd_aws.__main__.not_found_message", lambda *_: None)
+    monkeypatch.setattr("etcd_aws.cli.not_found_message", lambda *_: None)
 
 
 def stack_passes_through(aws, *states):
