@@ -72,6 +72,8 @@ def test_an_upgrade_loses_no_write_and_no_snapshot(version: str, tmp_path: Path)
             cluster.settle(3)
             if version == NEWEST and changelog_promises_to_keep_members():
                 assert set(lab.instances()) == old_instances
+            else:
+                assert old_instances.isdisjoint(lab.instances())
 
             # The old agent works with the current controller, as in an attached group that keeps its image.
             lab.use_sources(release)

@@ -3,7 +3,6 @@
 After a deliberate change, update its line in ``CHECKSUMS``. ``collect.py`` covers the rest of the launch template.
 """
 
-import gzip
 import hashlib
 
 import pytest
@@ -14,13 +13,13 @@ from etcd_aws_cdk.user_data import DeployTimeValues, render_user_data
 
 CHECKSUMS = {
     "agent": "5a91a6e9eeb84443",
-    "default": "43321799240fac24",
-    "production": "da6c9f122659f0c1",
-    "http": "19152651c455f22d",
-    "own_pki": "ef56d55d1cf0718c",
-    "flatcar": "5da2e5547bd4b05b",
-    "data_volume": "bde91cc57b4df04a",
-    "member_logs": "d6710afbaf3899bd",
+    "default": "3aae1e186897812e",
+    "production": "ea7f0f4595b7ac32",
+    "http": "75d178d3e22e3246",
+    "own_pki": "3da185e0449db9c8",
+    "flatcar": "e8c4cffeea2ca1b4",
+    "data_volume": "acd6b9027811ee2c",
+    "member_logs": "5deafb13325af046",
 }
 """The first digits of the SHA-256 of the agent's file, and of the user data of each variant."""
 
@@ -66,20 +65,13 @@ def assert_unchanged(name, content, clusters):
         )
 
 
-def digest_of_arguments(*arguments, **options):
-    return hashlib.sha256(repr((arguments, options)).encode()).digest()
-
-
 def test_the_agent_is_unchanged(tmp_path):
     bundle = build(tmp_path / "agent.pyz")
     assert_unchanged("agent", bundle.read_bytes(), "all clusters, because the agent has changed")
 
 
 @pytest.mark.parametrize("variant", VARIANTS)
-def test_the_user_data_is_unchanged(variant, monkeypatch):
-    # Flatcar's files are compressed, and the result depends on the versions of Python and zlib. So pin the input.
-    monkeypatch.setattr(gzip, "compress", digest_of_arguments)
-
+def test_the_user_data_is_unchanged(variant):
     content = ""
     for values in VARIANTS[variant]:
         settings = read_settings({f"etcd:{name}": value for name, value in (PINNED_ETCD | values).items()})

@@ -4,13 +4,11 @@ cloud-init applies it once, at the first boot. The systemd units do what every b
 https://cloudinit.readthedocs.io/en/latest/reference/modules.html
 """
 
-import base64
-import gzip
-import io
 import json
 from collections.abc import Sequence
 from textwrap import indent
 
+from .compression import gzip_base64
 from .host_files import HostFile
 
 
@@ -36,14 +34,6 @@ def _file_entry(file: HostFile, *, compress: bool) -> str:
     permissions = "0755" if file.is_program else "0644"
     header = f"- path: {file.path}\n  permissions: '{permissions}'\n"
     if compress:
-        return f"{header}  encoding: gz+b64\n  content: {_compressed(file.text)}\n"
+        return f"{header}  encoding: gz+b64\n  content: {gzip_base64(file.text)}\n"
     content = indent(file.text, "    ")
     return f"{header}  content: |\n{content}"
-
-
-def _compressed(text: str) -> str:
-    # The header that gzip.compress writes depends on Python's version, and other user data would replace the members.
-    compressed = io.BytesIO()
-    with gzip.GzipFile(fileobj=compressed, mode="wb", mtime=0) as file:
-        file.write(text.encode())
-    return base64.b64encode(compressed.getvalue()).decode()

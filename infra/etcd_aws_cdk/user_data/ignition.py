@@ -3,13 +3,12 @@
 Ignition applies it once, before systemd starts: https://coreos.github.io/ignition/configuration-v3_3/
 """
 
-import base64
-import gzip
 import json
 from collections.abc import Sequence
 from typing import Any
 from urllib.parse import quote
 
+from .compression import gzip_base64
 from .host_files import HostFile
 
 # These units update Flatcar and reboot it. Here an instance refresh does the updates, one member at a time.
@@ -40,14 +39,9 @@ def _unit_entry(file: HostFile) -> dict[str, Any]:
 def _file_entry(file: HostFile) -> dict[str, Any]:
     if file.is_program:
         mode = 0o755
-        contents = _compressed_contents(file.text)
+        contents = {"compression": "gzip", "source": f"data:;base64,{gzip_base64(file.text)}"}
     else:
         mode = 0o644
         # Not compressed, because the deployment must still be able to replace the placeholders in the file.
         contents = {"source": f"data:,{quote(file.text, safe='')}"}
     return {"path": file.path, "overwrite": True, "mode": mode, "contents": contents}
-
-
-def _compressed_contents(text: str) -> dict[str, str]:
-    compressed = gzip.compress(text.encode(), compresslevel=9, mtime=0)
-    return {"compression": "gzip", "source": f"data:;base64,{base64.b64encode(compressed).decode()}"}

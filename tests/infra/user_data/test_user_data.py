@@ -1,6 +1,7 @@
 """The user data as cloud-config and as Ignition: its size, and that it has all files. tests/images boots it.
 
-Also tests infra/etcd_aws_cdk/user_data/cloud_config.py and infra/etcd_aws_cdk/user_data/ignition.py.
+Also tests infra/etcd_aws_cdk/user_data/cloud_config.py, infra/etcd_aws_cdk/user_data/ignition.py and
+infra/etcd_aws_cdk/user_data/compression.py.
 """
 
 from __future__ import annotations

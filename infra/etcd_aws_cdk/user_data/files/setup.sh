@@ -51,9 +51,10 @@ fetch() { # address, file
 
 # Nothing of a file runs before its checksum is correct, so write access to a bucket gives nobody root on the hosts.
 fetch_checked() { # address, file, SHA-256
-  echo "downloading $1"
-  fetch "$1" "$2" || fail "cannot download $1" || return
-  echo "$3  $2" | sha256sum --check --strict --quiet || fail "$1 does not have the SHA-256 $3"
+  local shown=${1%%\?*} # the query may be a signature, and these messages reach the console
+  echo "downloading $shown"
+  fetch "$1" "$2" || fail "cannot download $shown" || return
+  echo "$3  $2" | sha256sum --check --strict --quiet || fail "$shown does not have the SHA-256 $3"
 }
 
 is_installed() { # what, version

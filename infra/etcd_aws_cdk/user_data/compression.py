@@ -1,0 +1,14 @@
+"""Compresses the programs in user data, with the same result in each supported Python."""
+
+import base64
+import gzip
+import io
+
+
+def gzip_base64(text: str) -> str:
+    """Return the text compressed with gzip, in base64."""
+    # The header that gzip.compress writes depends on Python's version, and other user data would replace the members.
+    compressed = io.BytesIO()
+    with gzip.GzipFile(fileobj=compressed, mode="wb", mtime=0) as file:
+        file.write(text.encode())
+    return base64.b64encode(compressed.getvalue()).decode()
