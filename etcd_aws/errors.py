@@ -34,6 +34,11 @@ class OperationFailedError(CommandError):
     """An operation is known to have failed. Only this error justifies advice on how to undo the operation."""
 
 
+def is_denied(error: ClientError) -> bool:
+    """Whether AWS has refused a call because a permission is missing."""
+    return error.response.get("Error", {}).get("Code", "").startswith(_DENIED)
+
+
 def with_remedy(error: BaseException) -> str:
     """Return the error's message. If its cause is missing credentials or a missing permission, add what to do."""
     cause: BaseException | None = error

@@ -87,7 +87,7 @@ AREAS: Final = {
     ),
     "repair": Area(
         ["etcd_aws_cluster/history/*.py", "etcd_aws_cluster/repair/*.py"],
-        ["api/test_key_names.py", "command/commands/test_repair_record.py", "history", "repair"],
+        ["api/test_key_names.py", "command/commands/repair_record", "history", "repair"],
     ),
     "transfer": Area(
         ["etcd_aws/client/transfer.py"],

@@ -20,6 +20,8 @@ from .functions import Function
 
 _FULL_PERCENT = 100
 _READING_STEPS = frozenset({"look", "usage", "history_usage", "changes", "lost", "record"})
+_OLD_RECORD_IS_MISSING = "there is no record"
+"""Functions up to 0.9.0 report a missing record only with this sentence."""
 
 
 class CompactedError(CommandError):
@@ -54,6 +56,8 @@ class _Steps:
             self._unsupported.add("force")
         if step == "lost" and "source" not in result:
             self._unsupported.add("by")
+        if step == "record":
+            result.setdefault("is_missing", result["wrong"] == _OLD_RECORD_IS_MISSING)
         if step == "usage":
             result.setdefault("accepts_writes", result["percent"] < _FULL_PERCENT)
 

@@ -6,14 +6,10 @@ from collections.abc import Iterator
 
 from rich.text import Text
 
-from etcd_aws_cluster.api.names import parameter_prefix
 from etcd_aws_cluster.api.parameters import Parameter
 from etcd_aws_cluster.api.payloads import MissingRecordReport
 
 from ..client.status import Status
-
-_MAX_DELETED_NAMES = 10
-"""The limit of one DeleteParameters request."""
 
 
 def describe_start_data(status: Status) -> Iterator[Text]:
@@ -49,7 +45,7 @@ def describe_restore_without_record(status: Status) -> Iterator[str]:
         )
     if has_outdated_parameters(status):
         yield f"Warning: this restore will probably fail, because {status.cluster} has lost its record."
-        yield from _deletion_steps(status.cluster)
+        yield _repair_step(status.cluster)
         yield "If you continue without that step, you may have to repeat the restore."
 
 
@@ -58,7 +54,7 @@ def _describe_missing_snapshot(status: Status) -> Iterator[str]:
     yield f"{cluster} cannot start, because its final snapshot {status.missing_snapshot} is no longer in the bucket."
     yield "A lifecycle rule may have deleted it. Restoring an older snapshot loses all writes after that snapshot."
     yield f"If you have a copy or an export of it: etcd-aws restore {cluster} --from SOURCE"
-    yield from _restore_steps(cluster)
+    yield from restore_steps(cluster)
 
 
 def _describe_missing_record(status: Status, report: MissingRecordReport) -> Iterator[str]:
@@ -67,40 +63,19 @@ def _describe_missing_record(status: Status, report: MissingRecordReport) -> Ite
     yield f"{cluster} {outcome}: its record, the parameter {Parameter.RECORD.of(cluster)}, is missing."
 
     if report["has_generations"]:
-        yield from _deletion_steps(cluster)
+        yield _repair_step(cluster)
     if report["has_snapshots"] is not False:
-        yield from _restore_steps(cluster)
+        yield from restore_steps(cluster)
 
     size_option = " --size 3" if status.configured_size is None else ""
     yield f"To start empty: etcd-aws discard {cluster}, and then etcd-aws start {cluster}{size_option}"
 
 
-def _restore_steps(cluster: str) -> Iterator[str]:
+def restore_steps(cluster: str) -> Iterator[str]:
+    """Yield the commands that start a stopped cluster from a backup."""
     yield f"To see the snapshots: etcd-aws backup {cluster} --list"
     yield f"To start with the newest backup: etcd-aws restore {cluster}"
 
 
-def _deletion_steps(cluster: str) -> Iterator[str]:
-    yield "First, while it is stopped, set AWS_PROFILE and AWS_REGION, and delete its outdated parameters:"
-    yield f"  {_delete_outdated_parameters_command(cluster)}"
-
-
-def _delete_outdated_parameters_command(cluster: str) -> str:
-    """Return the command that lets the controller count its generations from 1 again.
-
-    Without a record, the controller continues from the first generation's claim, whose instances are long terminated
-    (docs/contributing/decisions/0009). It would also take an old restore request or setup report for a current one.
-    """
-    list_generations = (
-        f"aws ssm get-parameters-by-path --path {parameter_prefix(cluster)}/generations --recursive "
-        "--query 'Parameters[].Name' --output text"
-    )
-    requests_and_reports = (Parameter.RESTORE_REQUEST, Parameter.RESTORE, Parameter.SETUP)
-    other_names = " ".join(parameter.of(cluster) for parameter in requests_and_reports)
-    # The generations come last. If the command is interrupted before it has deleted them, the status still advises it.
-    names = f"{other_names} $({list_generations})"
-
-    # The shell's account or region may have another cluster of this name, which needs its parameters.
-    read_record = f"aws ssm get-parameter --name {Parameter.RECORD.of(cluster)}"
-    lacks_record = f'grep -q ParameterNotFound <<<"$({read_record} 2>&1)"'
-    return f"{lacks_record} && echo {names} | xargs -n {_MAX_DELETED_NAMES} aws ssm delete-parameters --names"
+def _repair_step(cluster: str) -> str:
+    return f"First, while it is stopped, delete its outdated parameters: etcd-aws repair-record {cluster}"

@@ -174,17 +174,17 @@ def test_the_remedy_for_a_stopped_cluster_without_its_record_restores_the_data(l
     assert refusal.returncode == 2
     assert not lab.instances()
 
-    deletions = re.findall(r".*aws ssm delete-parameters.*", refusal.stderr)
-    for deletion in deletions:
-        terminal.run(deletion)
+    if deleted == "record":
+        (repair,) = re.findall(r"etcd-aws repair-record .*", refusal.stderr)
+        terminal.run(f"{repair} --yes")
+        assert not ssm.get_parameters_by_path(Path="/etcd-aws-cluster/etcd/generations", Recursive=True)["Parameters"]
     (restore,) = re.findall(r"etcd-aws restore .*", refusal.stderr)
     terminal.run(f"{restore} --yes")
 
     lab.wait_for(lambda: "is healthy" in lab.try_etcd_aws("status").stdout, SETTLE_S, "a healthy status")
     assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == value
 
-    for deletion in deletions:  # it spares a cluster that has a record
-        assert terminal.run(f"{deletion} || echo spared") == "spared\n"
+    assert "Nothing was changed" in lab.etcd_aws("repair-record", "--yes")
 
 
 def test_a_stopped_cluster_keeps_the_bucket_with_its_snapshot(lab, settings):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import UserDict
 from datetime import UTC, datetime
 from functools import lru_cache
+from types import SimpleNamespace
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -65,6 +66,22 @@ class Parameters(UserDict[str, str]):
                 parameter["Selector"] = f":{version}"
             parameters.append(parameter)
         return {"Parameters": parameters}
+
+    def get_parameters_by_path(self, *, Path: str, Recursive: bool = False) -> dict[str, Any]:  # noqa: N803
+        prefix = f"{Path.removeprefix('/')}/"
+        names = sorted(name for name in self if name.startswith(prefix))
+        if not Recursive:
+            names = [name for name in names if "/" not in name.removeprefix(prefix)]
+        return self.get_parameters(Names=names)
+
+    def get_parameter_history(self, *, Name: str) -> dict[str, Any]:  # noqa: N803
+        versions = self.versions.get(Name.removeprefix("/"))
+        if versions is None:
+            raise ClientError({"Error": {"Code": "ParameterNotFound", "Message": Name}}, "GetParameterHistory")
+        return {"Parameters": [{"Version": number, "Value": text} for number, text in enumerate(versions, start=1)]}
+
+    def get_paginator(self, operation: str) -> SimpleNamespace:
+        return SimpleNamespace(paginate=lambda **request: [getattr(self, operation)(**request)])
 
     def put_parameter(self, *, Name: str, Value: str, Overwrite: bool, Type: str, Tier: str, Description: str = ""):  # noqa: N803
         assert len(Description) <= 1024, "AWS's limit"

@@ -208,6 +208,8 @@ class ResizingRestore:
             if not is_old_cluster_retired:
                 self._wait_for_old_cluster(old_record)
             if not self._target.progress.observe(self._target.group)["DesiredCapacity"]:
+                # If repair-record has deleted the request meanwhile, the new cluster would be empty.
+                self._target.progress.observe(self._require_request)
                 self._target.resize(request.size)
 
         try:
@@ -339,8 +341,9 @@ def _failure_with_retry(failure: OperationFailedError, cluster: str, request: _R
     restore_point = f"revision={last_applied_revision}" if last_applied_revision else request.snapshot
     return CommandError(
         f"the restore has not succeeded: {failure}\n"
-        f"{cluster} had lost its record, which can make the first attempt fail. "
-        f"To try again with the same data: etcd-aws restore {cluster} {restore_point}"
+        f"{cluster} had lost its record, which can make the first attempt fail.\n"
+        f"First repair the record: etcd-aws repair-record {cluster}\n"
+        f"Then try again with the same data: etcd-aws restore {cluster} {restore_point}"
     )
 
 

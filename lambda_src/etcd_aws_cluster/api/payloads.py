@@ -669,6 +669,8 @@ class RecordReport(TypedDict):
     record: str
     instances: Sequence[str | None]
     group: str
+    is_missing: NotRequired[bool]
+    """Whether Parameter Store has confirmed that the record does not exist."""
 
 
 class EtcdRepairSteps(Protocol):

@@ -88,21 +88,22 @@ def look(ssm: SSMClient, prefix: str) -> RecordReport:
     """Report what is wrong with the stored record, and which earlier record should replace it.
 
     Returns:
-        ``wrong`` is the problem, and is empty if the record is valid. The other fields describe the replacement, and
-        are empty if none is needed or none was found.
+        ``wrong`` is the problem, and is empty if the record is valid. ``record``, ``instances`` and ``group`` describe
+        the replacement, and are empty if none is needed or none was found.
     """
     history = _history(ssm, f"{prefix}/{Parameter.RECORD}")
     outcomes = [Text(None, value) for value in _outcomes(ssm, prefix)]
     good = newest_good(outcomes, history)
     problem = record_problem(history, good)
     if not problem or good is None:
-        return {"wrong": problem or "", "record": "", "instances": [], "group": ""}
+        return {"wrong": problem or "", "is_missing": not history, "record": "", "instances": [], "group": ""}
 
     # If ``group`` is the ARN of the current Auto Scaling group, the command accepts the replacement even though all its
     # instances are gone. That must not happen once a later generation has begun, so the ARN is then left out.
     is_superseded = _has_begun(ssm, prefix, good.generation + 1)
     return {
         "wrong": problem,
+        "is_missing": not history,
         "record": good.to_json(),
         "instances": [member.instance for member in good.members],
         "group": "" if is_superseded else good.group_arn,

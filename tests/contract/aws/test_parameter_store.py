@@ -15,10 +15,12 @@ from botocore.compat import HTTPHeaders
 from botocore.exceptions import ClientError
 from botocore.stub import Stubber
 
+from etcd_aws.client.outdated_parameters import deletion_batches, list_generations
 from etcd_aws_cluster.aws.parameter_store import SsmRecordStore
 from etcd_aws_cluster.core.errors import AwsError, RecordError
 from etcd_aws_cluster.core.facts.model import InstanceId
 from etcd_aws_cluster.core.stored.record import ClusterRecord, Pause, RecordedMember, RecordState, Stored
+from etcd_aws_cluster.repair.record import look
 from lab import Lab
 from tests.fakes.fake_store import Parameters
 from tests.support.aws_stubs import ARN, SESSION
@@ -62,6 +64,9 @@ def in_memory() -> Any:
     def answer(model: Any, context: dict[str, Any], **_: object) -> tuple[AWSResponse, Any]:
         calls: dict[str, Callable[..., object]] = {
             "GetParameters": parameters.get_parameters,
+            "GetParametersByPath": parameters.get_parameters_by_path,
+            "GetParameterHistory": parameters.get_parameter_history,
+            "DeleteParameters": parameters.delete_parameters,
             "PutParameter": parameters.put_parameter,
         }
         try:
@@ -323,3 +328,26 @@ def test_the_error_of_a_failed_call_names_the_parameters(
         stubber.add_client_error(f"{operation[:3].lower()}_{operation[3:].lower()}", "ThrottlingException", "no")
         with pytest.raises(AwsError, match=f"^{operation} for {name} failed: ThrottlingException: no$"):
             call(SsmRecordStore(ssm=client, prefix=""))
+
+
+def test_generations_beyond_the_first_page_are_listed_and_deleted(ssm, prefix, store):
+    cluster = prefix.rpartition("/")[2]
+    generations = set(range(1, 13))
+    for generation in sorted(generations):
+        store.claim(a_record(generation=generation))
+        store.conclude(a_record(generation=generation, state=RecordState.RETIRED))
+    ssm.delete_parameters(Names=[f"{prefix}/generations/11"])
+    assert list_generations(ssm, cluster) == generations
+
+    for names in deletion_batches(cluster, generations):
+        ssm.delete_parameters(Names=names)
+
+    assert not list_generations(ssm, cluster)
+    assert store.read().record
+
+
+def test_a_deleted_record_has_no_history(ssm, prefix, store):
+    store.claim(FIRST)
+    assert not look(ssm, prefix)["is_missing"]
+    ssm.delete_parameters(Names=[f"{prefix}/record"])
+    assert look(ssm, prefix)["is_missing"]

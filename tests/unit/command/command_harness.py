@@ -29,6 +29,7 @@ from etcd_aws_cluster.api.stage import STOP_OBSTACLES
 from etcd_aws_cluster.backup.unfenced import take_from_best_survivor
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.stored.stage import has_cluster
+from etcd_aws_cluster.repair.record import look
 from etcd_aws_cluster.runtime.members import voter_endpoints
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 from etcd_aws_cluster.status import function as status_function
@@ -65,7 +66,6 @@ class CommandHarness:
         snapshots: The snapshots in the bucket, the oldest first.
         inspection: Keys that the backup function adds to each inspection.
         disabled: The controller's parts that are disabled: ``function``, ``queue`` and ``rule``.
-        valid_record: The text that ``repair-record`` finds in the record's history.
         resizes: The sizes that commands have given the group.
         manual_runs: How often a command has invoked the controller.
         restored_keys: The keys that the repair function has written, one in each call.
@@ -74,6 +74,7 @@ class CommandHarness:
     """
 
     region_name = "eu-west-1"
+    profile_name = "default"
     exceptions = SimpleNamespace(ParameterNotFound=LookupError)
 
     def __init__(self, monkeypatch, capsys, size=3):
@@ -95,7 +96,6 @@ class CommandHarness:
         self.copy_lag_s = 0
         self.copy_missing_since = 0
         self.disabled = set()
-        self.valid_record = self.world.store.record.to_json()
         self.group_tags = [
             {"Key": STACK_TAG, "Value": "arn"},
             {"Key": "aws:cloudformation:logical-id", "Value": "MembersGroupASGC8D656D4"},
@@ -260,7 +260,7 @@ class CommandHarness:
 
         functions.respond("lost", lost_keys(existed=len(LOST_KEYS), writes=key_names(LOST_KEYS)))
         functions.respond("bring_back", self._restore_next_key)
-        functions.respond("record", self._check_record)
+        functions.respond("record", lambda _call: look(self.world.store.parameters, prefix=""))
         return functions
 
     def _take_snapshot(self, call):
@@ -312,12 +312,6 @@ class CommandHarness:
         self.restored_keys.append(key)
         continue_after = "" if key == LOST_KEYS[-1] else key.encode().hex()
         return {"written": 1, "changed": key_names([]), "next": continue_after}
-
-    def _check_record(self, _call):
-        if self.record_writes:
-            return {"wrong": "", "record": ""}
-        instances = sorted(self.world.in_service())
-        return {"wrong": "it is missing", "record": self.valid_record, "instances": instances, "group": ""}
 
     # boto3
 
@@ -384,6 +378,15 @@ class CommandHarness:
         parameters = self.world.store.parameters
         parameters.now = self.world.clock.now()
         return parameters.put_parameter(Name=_without_prefix(Name), **request)
+
+    def get_parameters_by_path(self, *, Path, **request):  # noqa: N803 - boto3's
+        response = self.world.store.parameters.get_parameters_by_path(Path=_without_prefix(Path), **request)
+        for parameter in response["Parameters"]:
+            parameter["Name"] = parameter_prefix("etcd") + parameter["Name"]
+        return response
+
+    def delete_parameters(self, *, Names):  # noqa: N803 - boto3's
+        self.world.store.parameters.delete_parameters(Names=[_without_prefix(name) for name in Names])
 
     # The controller's function, queue and rule
 

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from etcd_aws.client.pause import current_pause
 from tests.support.operations import count_running, has_all_data, scale
 from tests.unit.command.command_harness import LOST_KEYS, SNAPSHOT_FILE
+from tests.unit.command.stopped_cluster import delete_parameters
 
 
 def kinds_of_snapshots(cluster):
@@ -32,6 +33,15 @@ def backed_up(cluster):
 
 def stopped(cluster):
     scale(cluster.world, 0, minutes=2)
+
+
+def stopped_without_record(cluster):
+    stopped(cluster)
+    delete_parameters(cluster, "record")
+
+
+def with_damaged_record(cluster):
+    cluster.world.store.parameters["record"] = "{"
 
 
 def paused(cluster):
@@ -115,7 +125,13 @@ def is_enabled(cluster, _output):
 
 
 def has_repaired_record(cluster, _output):
-    assert cluster.record_writes == [cluster.valid_record]
+    assert len(cluster.record_writes) == 1
+    assert cluster.world.store.record.member_instances == set(cluster.world.in_service())
+
+
+def has_no_generations(cluster, _output):
+    assert not cluster.world.store.has_generations()
+    assert not cluster.record_writes
 
 
 def has_restored_keys(cluster, output):
@@ -184,7 +200,8 @@ SCENARIOS = {
     "free-space": CommandScenario("free-space etcd --yes", as_it_is, has_freed_space),
     "status": CommandScenario("status etcd", as_it_is, prints("is healthy")),
     "enable": CommandScenario("enable etcd", disabled, is_enabled),
-    "repair-record": CommandScenario("repair-record etcd --yes", as_it_is, has_repaired_record),
+    "repair-record": CommandScenario("repair-record etcd --yes", with_damaged_record, has_repaired_record),
+    "repair-stopped": CommandScenario("repair-record etcd --yes", stopped_without_record, has_no_generations),
     "restore-keys": CommandScenario("restore-keys etcd /app/ --prefix --before 5 --yes", as_it_is, has_restored_keys),
     "import": CommandScenario(
         "restore etcd --from cluster:etcd --yes", backed_up, is_imported, faulty_operations=("head_object", "copy")

@@ -32,12 +32,10 @@ def delete_parameters(cluster, path=""):
             del parameters[name]
 
 
-def delete_as_printed(cluster, output):
-    """Do what the printed AWS command does, if there is one. tests/end_to_end runs the command itself."""
-    for line in output.splitlines():
-        if "aws ssm delete-parameters" in line:
-            for name in re.findall(r"/etcd-aws-cluster/etcd/(\S+)", line):
-                delete_parameters(cluster, name)
+def repair_as_printed(cluster, output):
+    """Run ``repair-record``, if the output advises it."""
+    for command in re.findall(r"etcd-aws (repair-record .*)", output):
+        succeed(cluster, f"{command} --yes")
 
 
 def restore_as_printed(cluster, output):

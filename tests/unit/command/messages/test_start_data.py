@@ -16,8 +16,8 @@ from etcd_aws_cluster.status.backups import last_backup
 from tests.support.wired_functions import WiredFunctions
 from tests.unit.command.stopped_cluster import (
     begin_start,
-    delete_as_printed,
     delete_parameters,
+    repair_as_printed,
     request_newest_snapshot,
     restore_as_printed,
     stop,
@@ -51,7 +51,7 @@ def test_start_refuses_without_the_record_and_its_remedy_restores_the_data(clust
     assert RECORD_IS_MISSING in refusal
     assert refusal.partition("because ")[2] in cluster.run("status etcd")[1]
 
-    delete_as_printed(cluster, refusal)
+    repair_as_printed(cluster, refusal)
     restore_as_printed(cluster, refusal)
     assert data <= cluster.world.data()
 
@@ -63,7 +63,7 @@ def test_after_a_discard_a_cluster_without_a_record_starts_empty(cluster, delete
     _, refusal = cluster.run("start etcd")
     ((discard, start),) = re.findall(r"To start empty: etcd-aws (.*), and then etcd-aws (.*)", refusal)
 
-    delete_as_printed(cluster, refusal)
+    repair_as_printed(cluster, refusal)
     succeed(cluster, f"{discard} --yes")
 
     assert "Warning" not in succeed(cluster, start)
@@ -87,7 +87,7 @@ def test_a_discard_does_not_hide_the_parameters_that_prevent_a_start(cluster):
     stop(cluster)
     delete_parameters(cluster, "record")
     succeed(cluster, "discard etcd --yes")
-    assert "aws ssm delete-parameters" in cluster.run("status etcd")[1]
+    assert "etcd-aws repair-record etcd" in cluster.run("status etcd")[1]
 
 
 @pytest.mark.parametrize("deleted", ["generations/1", "generations/1/outcome"])
@@ -105,7 +105,7 @@ def test_outdated_parameters_are_reported_even_without_a_snapshot(cluster):
 
     _, output = cluster.run("status etcd")
 
-    assert "aws ssm delete-parameters" in output
+    assert "etcd-aws repair-record etcd" in output
     assert "etcd-aws restore" not in output
 
 
@@ -113,7 +113,7 @@ def test_a_requested_restore_does_not_hide_the_outdated_parameters(cluster):
     stop(cluster)
     delete_parameters(cluster, "record")
     request_newest_snapshot(cluster)
-    assert "aws ssm delete-parameters" in cluster.run("status etcd")[1]
+    assert "etcd-aws repair-record etcd" in cluster.run("status etcd")[1]
 
 
 def test_the_first_line_of_the_status_names_the_missing_record(cluster):
@@ -136,11 +136,11 @@ def test_the_deployed_status_function_reports_a_missing_record(cluster, monkeypa
     assert report == {"has_snapshots": True, "has_own_bucket": has_own_bucket, "has_generations": False}
 
 
-def test_the_printed_command_deletes_the_requests_before_the_generations(cluster):
+def test_no_deletion_of_parameters_is_advised_while_the_group_starts(cluster):
     stop(cluster)
     delete_parameters(cluster, "record")
-    _, output = cluster.run("status etcd")
-    assert output.rindex("/etcd/restore") < output.index("/etcd/generations")
+    cluster.world.group.desired = 3
+    assert cluster.status()["missing_record"] is None
 
 
 def test_the_way_to_start_empty_has_a_size_for_an_attached_group(cluster):

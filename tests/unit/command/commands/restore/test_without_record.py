@@ -16,8 +16,8 @@ from tests.support.operations import boot_slowly
 from tests.unit.command.command_harness import CommandHarness
 from tests.unit.command.stopped_cluster import (
     begin_start,
-    delete_as_printed,
     delete_parameters,
+    repair_as_printed,
     request_newest_snapshot,
     restore_as_printed,
     stop,
@@ -147,7 +147,7 @@ def test_the_remedy_does_not_repeat_a_recent_restore(cluster):
     delete_parameters(cluster, "record")
     _, refusal = cluster.run("start etcd")
 
-    delete_as_printed(cluster, refusal)
+    repair_as_printed(cluster, refusal)
     restore_as_printed(cluster, refusal)
     wait_until_requests_expire(cluster)
 
@@ -155,7 +155,7 @@ def test_the_remedy_does_not_repeat_a_recent_restore(cluster):
 
 
 @pytest.mark.parametrize("replace_cluster", [stop_and_start, restore_older_snapshot, recover_from_lost_record])
-def test_restore_warns_of_outdated_parameters_and_its_last_line_restores_the_data(cluster, replace_cluster):
+def test_restore_warns_of_outdated_parameters_and_its_last_lines_restore_the_data(cluster, replace_cluster):
     replace_cluster(cluster)
     data = stop(cluster)
     delete_parameters(cluster, "record")
@@ -163,12 +163,14 @@ def test_restore_warns_of_outdated_parameters_and_its_last_line_restores_the_dat
     exit_code, output = cluster.run("restore etcd --yes")
 
     assert exit_code == 2
-    assert output.index("aws ssm delete-parameters") < output.index("All later writes will be lost")
+    assert output.index("etcd-aws repair-record etcd") < output.index("All later writes will be lost")
 
     wait_until_requests_expire(cluster)
     if cluster.world.in_service():  # the controller has repeated the earlier restore
         cluster.back_up()
-    (command,) = re.findall(r"etcd-aws (restore .*)", output.splitlines()[-1])
+    repair_step, restore_step = output.splitlines()[-2:]
+    repair_as_printed(cluster, repair_step)
+    (command,) = re.findall(r"etcd-aws (restore .*)", restore_step)
 
     assert "Warning" not in succeed(cluster, f"{command} --yes")
     assert data <= cluster.world.data()

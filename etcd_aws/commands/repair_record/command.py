@@ -2,36 +2,26 @@
 
 from __future__ import annotations
 
-from argparse import Namespace
-
-from boto3.session import Session
+from collections.abc import Mapping
+from typing import Any
 
 from etcd_aws_cluster.api.parameters import Parameter, overwrite
+from etcd_aws_cluster.api.payloads import RecordReport
 
-from ..client.group import describe_group
-from ..client.repair import RepairClient
-from ..client.retries import retry_until_confirmed
-from ..console import say
-from ..errors import CommandError
-from ..subcommand import CLUSTER, YES, command
-
-
-@command(
-    "repair-record",
-    "write the controller's record again after it was deleted or damaged",
-    CLUSTER,
-    YES,
-    aliases=["mend-record"],
-)
-def repair_record_command(session: Session, options: Namespace) -> None:
-    repair_record(RepairClient(session, options.cluster, ask=not options.yes, clock=options.clock))
+from ...client.group import describe_group
+from ...client.health import status_hint
+from ...client.repair import RepairClient
+from ...client.retries import retry_until_confirmed
+from ...console import say
+from ...errors import CommandError
+from .stopped import ParameterCleanup, damaged_record_error, is_stopped
 
 
 def repair_record(repair: RepairClient) -> None:
-    """Find the newest valid version of the record, show it, and make it the current version.
+    """Repair an unusable record. If the cluster is stopped, prepare it for a restore instead.
 
     Raises:
-        CommandError: There is no valid version, it describes another cluster, or the operator did not agree.
+        CommandError: The message says whether anything was changed.
     """
     # In the report, "wrong" is the stored record's problem, and "record" is the text to write in its place.
     report = repair.steps.record()
@@ -40,6 +30,26 @@ def repair_record(repair: RepairClient) -> None:
         return
 
     say(f"The record cannot be used: {report['wrong']}")
+    group = describe_group(repair.session.client("autoscaling"), repair.cluster)
+    if not is_stopped(group):
+        _revert_to_valid_version(repair, report, group)
+    elif report["is_missing"]:
+        ParameterCleanup(repair).run()
+    else:
+        raise damaged_record_error(repair)
+
+
+def _revert_to_valid_version(repair: RepairClient, report: RecordReport, group: Mapping[str, Any]) -> None:
+    """Show the newest valid version of the record, and make it the current version.
+
+    Raises:
+        CommandError: There is no valid version, it describes another cluster, or the operator did not agree.
+    """
+    if not report["record"] and report["is_missing"]:
+        raise CommandError(
+            "nothing was changed, because no copy of the record is left. The controller writes a new record when it "
+            f"finds or forms a cluster. {status_hint(repair.cluster)}"
+        )
     if not report["record"]:
         raise CommandError(
             "the record's history has no valid version that describes a formed cluster.\nIf etcd is running, "
@@ -47,7 +57,12 @@ def repair_record(repair: RepairClient) -> None:
             "cluster automatically"
         )
 
-    group = describe_group(repair.session.client("autoscaling"), repair.cluster)
+    if not group["Instances"]:
+        raise CommandError(
+            f"nothing was changed, because {repair.cluster} is starting. Run this command again when its group has "
+            f"instances. {status_hint(repair.cluster)}"
+        )
+
     lifecycle_states = {instance["InstanceId"]: instance["LifecycleState"] for instance in group["Instances"]}
     say("The newest valid version of the record has these members:")
     for instance_id in report["instances"]:
@@ -58,12 +73,10 @@ def repair_record(repair: RepairClient) -> None:
     if unrecorded_instances := sorted(lifecycle_states.keys() - recorded_instances):
         say(f"The controller will discover the group's other instances: {', '.join(unrecorded_instances)}")
 
-    # An old version is usable even if all its members were replaced since, if it is from this group and the group
-    # still has instances.
-    has_instances = bool(lifecycle_states)
-    is_same_running_group = has_instances and report["group"] == group["AutoScalingGroupARN"]
+    # An old version is usable even if all its members were replaced since, if it is from this group.
+    is_same_group = report["group"] == group["AutoScalingGroupARN"]
     shares_an_instance = bool(lifecycle_states.keys() & recorded_instances)
-    if not is_same_running_group and not shares_an_instance:
+    if not is_same_group and not shares_an_instance:
         raise CommandError("nothing was changed, because none of the record's members is in the group")
 
     say(
@@ -73,6 +86,12 @@ def repair_record(repair: RepairClient) -> None:
     repair.consent.agree()
     _write(repair, report["record"])
     say("The record is written.")
+
+    if "InService" not in lifecycle_states.values():
+        say(
+            f"No instance is in service. If {repair.cluster} was stopped when its record became unusable, it has no "
+            f"quorum until you restore it: etcd-aws restore {repair.cluster}"
+        )
 
 
 def _write(repair: RepairClient, record: str) -> None:

@@ -9,7 +9,7 @@ import pytest
 from botocore.stub import ANY
 
 from etcd_aws.client.repair import RepairClient
-from etcd_aws.commands.repair_record import repair_record
+from etcd_aws.commands.repair_record.command import repair_record
 from etcd_aws.errors import CommandError
 from tests.fakes.fake_functions import FakeFunctions
 from tests.support.aws_stubs import ARN, SESSION, asg, asg_instance, scripted
@@ -22,7 +22,7 @@ FOUND = {"wrong": "there is no record", "record": "good", "instances": ["i-1"], 
     [
         ({}, ["i-1"], ""),
         ({}, ["i-2"], ""),  # all were replaced
-        ({}, [], "none of the record's members"),
+        ({}, [], "is starting"),
         ({"group": ""}, ["i-1"], ""),
         ({"group": ""}, ["i-2"], "none of the record's members"),
     ],
