@@ -1,4 +1,4 @@
-"""A cluster's status as the commands see it. Only this module knows what the stacks of earlier releases omit."""
+"""A cluster's status as the commands see it. Parsing fills in most of what the stacks of earlier releases omit."""
 
 from __future__ import annotations
 

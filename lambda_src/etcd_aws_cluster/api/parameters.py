@@ -27,7 +27,7 @@ class Parameter(StrEnum):
     INITIAL_CLUSTER = "initial-cluster"
     RESTORE_REQUEST = "restore-request"
     RESTORE = "restore"
-    """The request of a command that restores by resizing the group, as all commands up to 0.4.0 do."""
+    """The request of a restore by resizing the group, which a cluster without a usable record needs."""
     SETUP = "setup"
     PAUSE = "pause"
     DISCARD = "discard"

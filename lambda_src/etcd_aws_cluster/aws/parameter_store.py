@@ -450,7 +450,7 @@ def _numbers(parameter: ParameterTypeDef | None) -> Mapping[str, float]:
 
 
 def _resize_request(parameter: ParameterTypeDef | None) -> Restore | None:
-    """Parse a restore request in the format that ``etcd-aws`` wrote up to release 0.4.0.
+    """Parse the request of a restore by resizing, which ``etcd-aws`` uses for a cluster without a usable record.
 
     An invalid request is returned with an empty key, not as None. With None, an empty cluster would form.
     """

@@ -108,10 +108,10 @@ def report_final_snapshot(view: View) -> FinalSnapshotReport | None:
 
 def obstacle_to_final_snapshot(view: View) -> StopObstacle | None:
     """Return why stopping the cluster now would not preserve its data, or None if nothing stands in the way."""
-    # `etcd-aws restore` sends a request to the controller. Up to release 0.4.0, it scales the group to 0 itself.
+    # `etcd-aws restore` sends a request to the controller. Without a usable record, it scales the group to 0 itself.
     is_restore_requested = pending_request(view)
-    is_old_style_restore_starting = requested_restore(view) and view.group.desired > 0
-    if is_restore_requested or is_old_style_restore_starting or running_restore(view):
+    is_resizing_restore_starting = requested_restore(view) and view.group.desired > 0
+    if is_restore_requested or is_resizing_restore_starting or running_restore(view):
         return StopObstacle.RESTORE_RUNNING
     if discards_data(view):
         return None  # an operator has chosen not to keep the data

@@ -27,9 +27,10 @@ _MAX_TIME_TO_RESIZE_S = 30
 
 
 def unfulfilled_request(view: View) -> Restore | None:
-    """Return the snapshot that an old ``etcd-aws restore`` has requested; None if there is none or it is obsolete.
+    """Return the snapshot that a restore by resizing has requested; None if there is none or it is obsolete.
 
-    Up to release 0.4.0, that command writes its request, and then scales the group to zero and back.
+    ``etcd-aws restore`` writes that request, and then scales the group to zero and back. It does so if the record is
+    missing or does not describe the running instances. Commands up to release 0.4.0 always do.
     """
     request = view.stored.resize_request
     cutoff = _request_cutoff(view)
@@ -42,10 +43,7 @@ def unfulfilled_request(view: View) -> Restore | None:
 
 
 def requested_restore(view: View) -> Restore | None:
-    """Return the snapshot of an open request to restore by resizing the group, unless it is invalid or has expired.
-
-    ``etcd-aws restore`` works that way up to release 0.4.0: it writes a request, and scales the group to zero and back.
-    """
+    """Return the snapshot of an open request to restore by resizing, unless it is invalid or has expired."""
     request = unfulfilled_request(view)
     if request is None or not request.key:  # an invalid request has an empty key
         return None
@@ -188,8 +186,8 @@ def current_record(view: View, previous: ClusterRecord, membership: Membership) 
 def _abandoned_request_time(view: View) -> int | None:
     """Return the time of a restore request that its command has abandoned; None if there is none.
 
-    Up to release 0.4.0, ``etcd-aws restore`` scales the group to zero right after its request. So a group that keeps
-    its size shows that the command has given up. The caller records the time, so that a later stop ignores the request.
+    A restore by resizing scales the group to zero right after its request. So a group that keeps its size shows that
+    the command has given up. The caller records the time, so that a later stop ignores the request.
     """
     request = unfulfilled_request(view)
     if request is None or view.group.desired == 0:
