@@ -224,7 +224,9 @@ class RestoreCommand:
             )
         else:
             return
-        self._consent.accept("restore anyway", "First follow docs/attach.md#size-0, or add --force")
+        self._consent.accept(
+            "restore anyway", "First follow docs/attach.md#prepare-for-stops-and-restores, or add --force"
+        )
 
     def _find(self, selection: Selection, source: str, status: Status | None) -> RestorePoint:
         """Return the restore point: an import, a backup, or a surviving member's snapshot if there is no backup."""

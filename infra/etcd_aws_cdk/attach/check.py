@@ -450,7 +450,7 @@ def _recommend_user_data(group: ExistingGroup) -> Iterator[str]:
         yield (
             "the user data of new instances does not set BACKUP_BUCKET, so they cannot restore a backup. "
             "Never set the group's size to 0 unless the stack takes backups and BACKUP_BUCKET is set "
-            "(docs/attach.md#size-0)"
+            "(docs/attach.md#prepare-for-stops-and-restores)"
         )
 
     if _BASH_CONTAINER_PATTERN.search(user_data):

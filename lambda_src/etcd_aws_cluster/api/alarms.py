@@ -133,6 +133,7 @@ class Alarm(NamedTuple):
 
 
 _ENABLE_BACKUPS = "If somebody has disabled the backup function or its rules, run `etcd-aws enable {cluster}`."
+"""For the two alarms that fire first if backups are disabled. The runbook's introduction covers the others."""
 
 ALARMS: Mapping[str, Alarm] = {
     "QuorumLost": Alarm(
@@ -341,7 +342,7 @@ ALARMS: Mapping[str, Alarm] = {
     "BackupUnproven": Alarm(
         Condition(Metric.BACKUP_KEYS, "SampleCount", below=True, period_min=24 * 60, periods=2, missing="BREACHING"),
         "backups may be unusable: no restore test has passed for two days.",
-        f"Take a new snapshot: `etcd-aws backup {{cluster}}`. {_ENABLE_BACKUPS}",
+        "Take a new snapshot: `etcd-aws backup {cluster}`.",
         "a snapshot has passed the daily restore test",
         needs=Feature.RESTORE_TEST,
     ),
@@ -356,8 +357,7 @@ ALARMS: Mapping[str, Alarm] = {
     "BackupsInDoubt": Alarm(
         Condition(Metric.FAILED_VERIFICATIONS, period_min=30, missing="BREACHING"),
         "the continuous backup failed verification, or could not be verified.",
-        "Take a new snapshot: `etcd-aws backup {cluster}`. The status lists the S3 objects that failed verification. "
-        f"{_ENABLE_BACKUPS}",
+        "Take a new snapshot: `etcd-aws backup {cluster}`. The status lists the S3 objects that failed verification.",
         "no verification has failed for 90 minutes",
         needs=Feature.CONTINUOUS_BACKUP,
     ),
@@ -365,7 +365,7 @@ ALARMS: Mapping[str, Alarm] = {
         Condition(Metric.COPY_LAG, "Minimum", threshold=COPY_ALARM_S, period_min=30, periods=2, missing="BREACHING"),
         "the copy of the backups is over two hours behind. Losing the region or the account would "
         "lose more writes than usual.",
-        f"Check that the copy's bucket, its policy and its KMS key still exist. {_ENABLE_BACKUPS}",
+        "Check that the copy's bucket, its policy and its KMS key still exist.",
         "S3 has replicated a new snapshot",
         needs=Feature.BACKUP_COPY,
     ),
