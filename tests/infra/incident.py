@@ -126,7 +126,6 @@ class IncidentRecorder(MonitoredCluster):
         self.gateway = FakeGateway(world.etcd)
         self.read_member = self._read_member
         self.run_s = _RUN_S
-        self._patch("runtime.members._ELECTION_S", 0)  # the backup function would wait in real time
         poll_every(self.enter_context(pytest.MonkeyPatch.context()), _POLL_INTERVAL_S)
 
         self._names_in_dns: list[str] = []

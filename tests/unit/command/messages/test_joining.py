@@ -13,11 +13,6 @@ REPAIR = "Repair the unhealthy voter, or fix what keeps the controller from repl
 FIX_LAUNCHES = "Fix what keeps the controller from replacing the voter"
 
 
-@pytest.fixture(autouse=True)
-def _no_wait_for_an_election(monkeypatch):
-    monkeypatch.setattr("etcd_aws_cluster.runtime.members._ELECTION_S", 0)
-
-
 def growing(old_size, new_size):
     """Return a cluster whose new hosts are still booting."""
     world = formed(old_size)

@@ -36,7 +36,6 @@ class Operator:
     """Reads the status of the shipped function after each decision of the controller, and between its runs."""
 
     def __init__(self, monkeypatch, event, size=3, boot_s=70, **policy):
-        monkeypatch.setattr("etcd_aws_cluster.runtime.members._ELECTION_S", 0)
         self.world = World(desired=size) if event == FIRST_DEPLOYMENT else formed(size)
         self.functions = WiredFunctions(monkeypatch, self.world, policy=policy)
         session = MagicMock()

@@ -22,11 +22,6 @@ ONE = ["i-0001"]
 TWO = ["i-0001", "i-0002"]
 
 
-@pytest.fixture(autouse=True)
-def _no_wait_for_an_election(monkeypatch):
-    monkeypatch.setattr("etcd_aws_cluster.runtime.members._ELECTION_S", 0)
-
-
 @pytest.fixture
 def world():
     return with_data()

@@ -22,8 +22,7 @@ BACKUP = frozenset({"from the backup"})
 
 
 @pytest.fixture
-def world(monkeypatch):
-    monkeypatch.setattr("etcd_aws_cluster.runtime.members._ELECTION_S", 0)
+def world():
     world = with_data()
     world.backups.stored["backup"] = BACKUP
     return world

@@ -35,11 +35,6 @@ BACKUP = frozenset({"from the backup"})
 OTHER_BACKUP = frozenset({"from another backup"})
 
 
-@pytest.fixture(autouse=True)
-def _no_wait_for_an_election(monkeypatch):
-    monkeypatch.setattr("etcd_aws_cluster.runtime.members._ELECTION_S", 0)
-
-
 @pytest.fixture
 def _rare_polls(monkeypatch):
     poll_every(monkeypatch, 5)
