@@ -1,7 +1,6 @@
 # make demo shows it, make test tests it. Everything is installed into this folder.
 # With its default shell, the make of macOS ignores the PATH below.
 SHELL := /bin/bash
-PYTHON ?= python3
 export VIRTUAL_ENV := $(CURDIR)/.venv
 export PATH := $(VIRTUAL_ENV)/bin:$(PATH)
 # Installers and tools keep their files here, not in your home.
@@ -20,9 +19,21 @@ unexport PYTHONDONTWRITEBYTECODE
 help: ## show this list
 	@grep -hE '^[a-z0-9. -]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*##/\t/' | expand -t 14
 
+# PYTHON=python3.12 replaces a .venv that has another Python. Without it, an existing .venv keeps its Python.
+ifdef PYTHON
+PATH_WITHOUT_VENV := $(subst $(VIRTUAL_ENV)/bin:,,$(PATH))
+BASE_PYTHON := PATH="$(PATH_WITHOUT_VENV)" $(PYTHON)
+ifneq ($(shell $(BASE_PYTHON) -VV),$(shell .venv/bin/python -VV 2>/dev/null))
+VENV_OPTIONS := --clear
+.PHONY: .venv/.installed
+endif
+else
+BASE_PYTHON := python3
+endif
+
 .venv/.installed: Makefile pyproject.toml requirements.txt lambda_src/requirements.txt
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11) and "Python 3.11 or newer is needed, this is " + sys.version)'
-	$(PYTHON) -m venv .venv
+	@$(BASE_PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11) and "Python 3.11 or newer is needed, this is " + sys.version)'
+	@$(BASE_PYTHON) -m venv $(VENV_OPTIONS) .venv
 	pip install --quiet --disable-pip-version-check $$(grep ^uv== requirements-dev.txt)
 	uv pip install --quiet -r requirements.txt
 # Node itself, in place of a Python program that starts it.
@@ -54,7 +65,7 @@ check: dev ## seconds: format, lint, architecture, spelling, types
 	mypy lambda_src bootstrap_agent etcd_aws infra lab tools app.py benchmarks acceptance
 
 # The checks use one processor, so they run beside the tests.
-test: ## three to six minutes: the checks, the unit tests, the promises, and a synthesis of the recommended stack
+test: ## up to eight minutes: the checks, the unit tests, the compatibility tests, and a synthesis of the recommended stack
 	@$(MAKE) --no-print-directory --jobs 2 check fast-tests
 
 FAST_TESTS := tests/promises tests/synthesis tests/unit
@@ -123,7 +134,7 @@ terraform: dev ## apply docs/template.md to the lab with OpenTofu; needs microma
 	sh $< $@
 
 # In a mount namespace of its own: what is mounted there ends with it.
-hosts: dev .cache/rootfs ## boot whole instances in a plain Debian; needs root and apt
+hosts: dev .cache/rootfs ## boot whole instances, and emulate arm64; needs root, apt and micromamba
 	python -m tools.etcd --exact 2.3 3.5
 	python -m tools.etcd --exact
 	unshare --mount pytest -r s tests/images
