@@ -20,7 +20,7 @@ from lab.environment import NO_ACCOUNT, NO_RELEASE_PAGE, isolated, project_home
 from lab.loopback_only import sealed
 from lab.paths import CACHE, ROOT, LabError
 from lab.processes import one_at_a_time
-from lab.setup import cdk_command, fingerprint, function_runtime, python_path
+from lab.setup import cdk_command, fingerprint, function_runtime, is_runtime_deployable, python_path
 from lab.warm_cdk import Request, warm_cdk
 from tools import function_python
 
@@ -65,7 +65,7 @@ class CdkDeployer:
             cdk_cli: Run the real ``cdk synth``, even if a process that keeps CDK loaded would be faster.
         """
         scripts = [Path(argument).read_text(encoding="utf-8") for argument in app if argument.endswith(".py")]
-        inputs = json.dumps([dict(context), app, scripts, cdk_cli], sort_keys=True)
+        inputs = json.dumps([dict(context), app, scripts, cdk_cli, function_runtime()], sort_keys=True)
         inputs_digest = hashlib.sha256(inputs.encode()).hexdigest()[:8]
         assembly = CACHE / "lab-build" / f"synth-{fingerprint(sources=self._sources)}-{inputs_digest}"
         if (assembly / "manifest.json").exists():
@@ -73,7 +73,7 @@ class CdkDeployer:
 
         is_project_app = not app and self._sources == ROOT
         needs_vpc_lookup = "etcd:vpc_id" in context
-        needs_cli = cdk_cli or not is_project_app or needs_vpc_lookup
+        needs_cli = cdk_cli or not is_project_app or needs_vpc_lookup or not is_runtime_deployable()
 
         # Labs that start together would all build the same bundles, so they wait for the first one.
         assets = AssetCache(self._sources)
@@ -129,6 +129,8 @@ class CdkDeployer:
         project = self._log.with_name("cdk-project")
         shutil.rmtree(project, ignore_errors=True)
         project.mkdir(parents=True)
+        if not is_runtime_deployable():
+            app = ["-m", "lab.newer_python", *app]
         config = self._cdk_json() | {"app": shlex.join([sys.executable, *app])}
         (project / "cdk.json").write_text(json.dumps(config), encoding="utf-8")
 
@@ -232,7 +234,11 @@ def aws_environment(endpoint: str) -> dict[str, str]:
 
 
 def function_platform() -> dict[str, str]:
-    """Return the settings that build the functions' compiled dependencies for MiniStack's Python on this machine."""
+    """Return the settings that build the functions' compiled dependencies for MiniStack's Python on this machine.
+
+    If that Python is too new for the settings, they name the default runtime, and ``newer_python.py`` builds the code.
+    """
+    runtime = function_runtime() if is_runtime_deployable() else function_python.RUNTIME
     machine = platform.machine()
     architecture = "arm64" if machine == "aarch64" else machine
-    return {"etcd:function_architecture": architecture, "etcd:function_runtime": function_runtime()}
+    return {"etcd:function_architecture": architecture, "etcd:function_runtime": runtime}

@@ -15,6 +15,7 @@ from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.settings.model import KEY_PREFIX
 from lab.deployment import function_platform
 from lab.paths import ROOT
+from lab.setup import function_runtime
 
 if TYPE_CHECKING:
     from constructs import Construct
@@ -38,7 +39,7 @@ def _cluster(scope: Construct, construct_id: str, **given: Any) -> EtcdCluster:
 
 def _build_shop_function_for_this_machine() -> None:
     """Make the function of ``examples/shop`` fit the Python and the processor with which the lab runs functions."""
-    platform = {key.removeprefix("etcd:function_"): value for key, value in function_platform().items()}
+    platform = {"architecture": function_platform()["etcd:function_architecture"], "runtime": function_runtime()}
     sys.path.append(str(ROOT / "examples" / "shop"))
     module = vars(importlib.import_module("shop_function"))
     module["ShopFunction"] = functools.partial(module["ShopFunction"], **platform)

@@ -9,8 +9,9 @@ import subprocess
 import sys
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, get_args
 
+from etcd_aws_cdk.settings.model import Settings
 from lab.paths import AGENT_MODULE, CACHE, CDK, ROOT, LabError
 from lab.processes import one_at_a_time
 from tools import function_python
@@ -42,6 +43,11 @@ def function_runtime() -> str:
     if function_python.LINK.exists():
         return function_python.RUNTIME
     return f"python{sys.version_info.major}.{sys.version_info.minor}"
+
+
+def is_runtime_deployable() -> bool:
+    """Whether ``etcd:function_runtime`` accepts the Python on which the lab runs the functions."""
+    return function_runtime() in get_args(Settings.model_fields["function_runtime"].annotation)
 
 
 def ministack_python() -> Path:
