@@ -30,16 +30,6 @@ if TYPE_CHECKING:
 _TIMEOUT_S: Final = 300.0
 _POLL_S: Final = 0.2
 _TIME_WIDTH: Final = 7
-_RESTORE_EXERCISE: Final = """
-Practise a restore before you need one, with the command that operates a cluster on AWS:
-
-  eval "$(.venv/bin/python -m lab env)"     # from now on, this shell uses the lab in place of AWS
-  python -m lab etcdctl put greeting hello
-  etcd-aws backup {cluster}
-  python -m lab etcdctl del greeting
-  etcd-aws restore {cluster}
-  python -m lab etcdctl get greeting        # it is back
-"""
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -82,7 +72,7 @@ def up(lab: Lab, options: argparse.Namespace) -> None:
         raise
 
     status(lab, options)
-    print(_RESTORE_EXERCISE.format(cluster=lab.state.cluster))
+    print("\nTo break and repair a cluster, follow docs/tutorial.md. To stop the lab, run `make lab-down`.")
 
 
 def _deploy(lab: Lab, context: dict[str, str]) -> None:

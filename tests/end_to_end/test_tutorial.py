@@ -36,9 +36,16 @@ def steps() -> list[tuple[str, str]]:
     return found
 
 
+def as_typed(command: str) -> str:
+    """Copy the snapshot's time from the output of ``backup`` into the restore, as the page tells its reader to."""
+    if command.startswith("etcd-aws backup "):
+        return f"snapshot_time=$({command} | awk '/manual.db$/ {{print $1}}')"
+    return re.sub(r"manual\.db@\S+", "manual.db@$snapshot_time", command)
+
+
 def run(lab: Path) -> list[str]:
     """Return what each command prints."""
-    script = SHELL + "".join(f"{command}\necho '{NEXT}'\n" for command, _ in steps())
+    script = SHELL + "".join(f"{as_typed(command)}\necho '{NEXT}'\n" for command, _ in steps())
     try:
         done = subprocess.run(
             ["bash", "-c", script],
@@ -63,3 +70,6 @@ def test_the_steps_work_and_etcdctl_prints_what_the_page_shows(tmp_path: Path) -
     assert pairs
     assert [real for _, real in pairs] == [shown for shown, _ in pairs]
     assert any("Searched back to the beginning." in output for output in printed)
+    assert "docs/tutorial.md" in printed[0]
+    (restore_output,) = (output for output in printed if "orders is back" in output)
+    assert "manual.db" in restore_output
