@@ -7,6 +7,7 @@ demo with the newest etcd 3.5 in the list of checksums. An exact release, such a
 from __future__ import annotations
 
 import argparse
+import json
 import sys
 import time
 from typing import TYPE_CHECKING, Final
@@ -38,6 +39,7 @@ def main() -> int:
     """Run the demo, and return the exit code."""
     parser = argparse.ArgumentParser(prog="lab.demo", description="Show a cluster's life.")
     parser.add_argument("etcd", nargs="?", default=RECOMMENDED, help="etcd's minor version, or an exact release")
+    parser.add_argument("--complete-status", action="store_true", help="wait until the status has no unknown value")
     options = parser.parse_args()
     if is_exact(options.etcd):
         try:
@@ -50,12 +52,12 @@ def main() -> int:
     began_at = time.monotonic()
     try:
         with Lab(CACHE / "demo") as lab:
-            Demo(lab, options.etcd).run()
+            Demo(lab, options.etcd).run(complete_status=options.complete_status)
     except LabError as error:
         print(f"\nFAILED: {error}", file=sys.stderr)
         return 1
 
-    print(f"\nEvery step passed, in {time.monotonic() - began_at:.0f} s. To try things yourself: make lab-up")
+    print(f"\nEvery step passed, in {time.monotonic() - began_at:.0f} s. To try things yourself: docs/tutorial.md")
     return 0
 
 
@@ -71,8 +73,8 @@ class Demo:
         self._lab = lab
         self._etcd_version = etcd_version
 
-    def run(self) -> None:
-        """Run all steps."""
+    def run(self, *, complete_status: bool) -> None:
+        """Run all steps. With ``complete_status``, wait until the controller has measured the members' disks."""
         self.deploy()
         self.form_cluster()
         self.add_proxy()
@@ -83,6 +85,8 @@ class Demo:
             self._under_writes(clients, "Instance refresh: all three instances are replaced", self.refresh)
             self._under_writes(clients, "Scale 3 -> 5", lambda: self.scale(5))
             self._under_writes(clients, "Scale 5 -> 3", lambda: self.scale(3))
+            if complete_status:  # an idle disk cannot be measured, so the clients keep writing
+                self._lab.wait_for(self._has_sync_times, _TIMEOUT_S, "the sync time of each member")
 
         self.check_writes(clients)
         self.show_status()
@@ -230,6 +234,12 @@ class Demo:
         self._print_transitions(progress, after=last_transition)
         longest_gap_s = clients.history.longest_gap_s(since=progress.began_at)
         progress.say(f"longest time without an acknowledged write: {longest_gap_s:.2f} s")
+
+    def _has_sync_times(self) -> bool:
+        output = self._lab.try_etcd_aws("status", "--output", "json")
+        if output.returncode:
+            return False
+        return all(member["sync_ms"] is not None for member in json.loads(output.stdout)["members"])
 
     def _healthy_status(self) -> str:
         """Run ``etcd-aws status`` until it reports a healthy cluster. On a busy machine, a member can be slow."""

@@ -39,10 +39,9 @@ _RESTART_NOTICE: Final = "These clients may need a restart"
 def main() -> int:
     """Run the demo, and draw the pictures."""
     _LOG.parent.mkdir(exist_ok=True)
+    command = [sys.executable, "-m", "lab.demo", "--complete-status", _ETCD]
     with _LOG.open("w", encoding="utf-8") as log:
-        subprocess.run(
-            [sys.executable, "-m", "lab.demo", _ETCD], env=os.environ | {"FORCE_COLOR": "1"}, stdout=log, check=True
-        )
+        subprocess.run(command, env=os.environ | {"FORCE_COLOR": "1"}, stdout=log, check=True)
     draw_pictures(_LOG.read_text("utf-8"), _ROOT / "docs")
     return 0
 
@@ -55,6 +54,8 @@ def draw_pictures(demo_output: str, folder: Path) -> None:
     _heading, *lines = _step(demo_output, "How things stand")
     status = textwrap.dedent("\n".join(lines))
     _headline, table, _notes = Text.from_ansi(status).plain.split("\n\n", 2)
+    if "?" in table:
+        sys.exit(f"status.svg was not drawn, because the status has an unknown value. Try again.\n{table}")
     _draw(folder / "status.svg", "etcd-aws status orders", status, max(map(len, table.splitlines())))
 
 

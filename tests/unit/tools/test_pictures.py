@@ -57,3 +57,9 @@ def test_a_gap_replaces_the_notice_about_passwords(pictures):
 def test_the_status_is_drawn_whole(pictures):
     words = words_in(pictures / "status.svg")
     assert words.endswith("orders is healthy INSTANCE ZONE ROLE i-04 us-east-1a leader Quota used: 0 %")
+
+
+def test_a_status_with_an_unknown_value_is_not_drawn(tmp_path):
+    with pytest.raises(SystemExit, match="unknown value"):
+        draw_pictures(DEMO_OUTPUT.replace("leader", "?"), tmp_path)
+    assert not (tmp_path / "status.svg").exists()

@@ -10,6 +10,7 @@ import pytest
 
 from etcd_aws.__main__ import main
 from etcd_aws_cluster.core.facts.model import Transition
+from lab.paths import ROOT
 from tests.fakes.fake_functions import STATUS
 from tests.support.statuses import printed, status
 from tests.world import formed
@@ -109,3 +110,9 @@ def test_an_instance_without_a_member_is_shown_as_stopped(capsys, state, shown):
     (row,) = (line for line in printed(capsys, status(world)).splitlines() if line.startswith(instance_id))
 
     assert shown in row
+
+
+def test_the_manual_defines_each_column():
+    page = (ROOT / "docs" / "command.md").read_text("utf-8")
+    first_cells = re.findall(r"^\| ([A-Z, ]+) \|", page, re.MULTILINE)
+    assert ", ".join(first_cells) == ", ".join(ALL_COLUMNS)
