@@ -440,7 +440,7 @@ class MonitoringSettings(_Group):
     log_retention_days: Annotated[Literal[1, 3, 5, 7, 14, 30, 60, 90, 120, 180, 365], BeforeValidator(_to_int)] = 90
     """Days for which logs are kept."""
     monitoring: bool = True
-    """Create alarms, metrics and the dashboard. You can [leave them out](monitoring.md#leave-it-out)."""
+    """Create alarms, metrics and the dashboard. You can [leave them out](monitoring.md#disable-monitoring)."""
     alarm_email: Annotated[str, _TO_ADDRESS_LIST, NeedsMonitoring()] = _string(
         "", f"|{_EMAIL}(,{_EMAIL})*", "one or more e-mail addresses"
     )
