@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 from argparse import Namespace
 from collections.abc import Iterator, Sequence
 
@@ -64,6 +65,7 @@ class ControllerLog:
     """
 
     def __init__(self, session: Session, cluster: str, clock: Clock) -> None:
+        self._session = session
         self._clock = clock
         self._status = status_reader(session, cluster, clock)()
         self.group = self._status.log_group
@@ -91,12 +93,22 @@ class ControllerLog:
         """Return a report of the log's latest warnings and errors, and of the cluster's health if it is bad."""
         lines = list(problems[-_MAX_LINES:])
         if problems:
-            lines.append(f"Warnings and errors within {_HOURS} h: {len(problems)}. The full log is in {self.group}")
+            lines.append(f"Warnings and errors within {_HOURS} h: {len(problems)}")
 
         # The log alone can miss an outage: the controller may not have run since.
         if warning := _health_warning(self._status):
             lines.append(warning)
-        return "\n".join(lines) or f"no warnings and no errors within {_HOURS} h"
+        if not lines:
+            lines.append(f"no warnings and no errors within {_HOURS} h")
+
+        lines.append(f"For older lines and the full log: {self._tail_command()}")
+        return "\n".join(lines)
+
+    def _tail_command(self) -> str:
+        words = ["aws", "logs", "tail", self.group, "--since", "1d", "--region", self._session.region_name]
+        if self._session.profile_name != "default":
+            words += ["--profile", self._session.profile_name]
+        return shlex.join(words)
 
 
 def _health_warning(status: Status) -> str | None:

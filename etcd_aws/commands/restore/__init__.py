@@ -1,5 +1,8 @@
 """``etcd-aws restore``: verifies a restore point, asks the operator, requests the restore, and checks its outcome."""
 
+import os
+import re
+import shlex
 from argparse import Namespace
 
 from boto3.session import Session
@@ -9,6 +12,10 @@ from etcd_aws_cluster.api.snapshots import LATEST
 from ... import subcommand
 from ...errors import CommandError
 from ...subcommand import AT, CLUSTER, FORCE, YES, option, switch
+from ...times import read_selection
+
+_SOURCE = re.compile(r"(s3://|cluster:|[.~/]).*|.*\.[a-z]\w+", re.IGNORECASE)
+"""A bucket, a cluster, a path, or a name with an extension."""
 
 
 @subcommand.command(
@@ -40,7 +47,19 @@ def restore(session: Session, options: Namespace) -> None:
         raise CommandError(f"got both the time {' '.join(options.when)!r} and --at {options.at!r}. Give only one")
 
     when = options.at or " ".join(options.when) or LATEST
+    _refuse_source_as_time(when, options.clock.now())
+
     restorer = RestoreCommand(
         session, options.cluster, ask=not options.yes, force=options.force, again=options.again, clock=options.clock
     )
     restorer.run(when, with_changes=options.with_changes, source=options.source or "")
+
+
+def _refuse_source_as_time(when: str, now: float) -> None:
+    """Name ``--from`` to an operator who gives a file as for ``etcdutl snapshot restore``."""
+    if not _SOURCE.fullmatch(when) and not os.path.lexists(when):
+        return
+    try:
+        read_selection(when, now)
+    except CommandError as error:
+        raise CommandError(f"{when!r} is not a time. To restore from it, use --from {shlex.quote(when)}") from error

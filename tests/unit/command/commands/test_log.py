@@ -33,14 +33,15 @@ def test_only_problems_are_shown(functions, monkeypatch: pytest.MonkeyPatch, lin
         stub.add_response("filter_log_events", {"events": [{"message": line} for line in lines]})
         stub.add_response("filter_log_events", {"events": [{"message": line} for line in _LINES]})
         log = ControllerLog(SESSION, "orders", FakeClock())
-        shown = log.show(log.new_problems()).splitlines()
+        *shown, last_line = log.show(log.new_problems()).splitlines()
         assert len(log.new_problems()) == 3 - problems, "--follow shows each once"
+    assert last_line.endswith(f": aws logs tail controller --since 1d --region {SESSION.region_name}")
     assert shown == (
         [
             "2026-12-17 03:01:00  WARNING  run failed: denied",
             "2026-12-17 03:02:00  ERROR  Broken: Bug",
             "2026-12-17T03:03:00Z 5c3 Task timed out after 60.00 seconds",
-            "Warnings and errors within 1 h: 3. The full log is in controller",
+            "Warnings and errors within 1 h: 3",
         ]
         if problems
         else ["no warnings and no errors within 1 h"]

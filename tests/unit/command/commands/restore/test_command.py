@@ -65,3 +65,23 @@ def test_a_cluster_that_does_not_form_is_an_error_that_names_the_replaced_data(c
     exit_code, output = cluster.run("restore etcd --yes")
     assert exit_code == 2
     assert re.search(r"(?s)did not form.*etcd-aws restore etcd replaced.db@", output)
+
+
+@pytest.mark.parametrize("source", ["snap.db", "snapshot", "2026-12-17T03:00.db", "s3://bucket", "cluster:users"])
+def test_a_source_in_place_of_the_time_is_pointed_to_its_option(cluster, tmp_path, monkeypatch, source):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "snapshot").touch()
+
+    exit_code, output = cluster.run(f"restore etcd {source} --yes")
+
+    assert exit_code == 2
+    assert f"use --from {source}" in output
+
+
+def test_a_file_does_not_hide_a_time_of_the_same_name(cluster, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "latest").touch()
+
+    _, output = cluster.run("restore etcd latest --yes")
+
+    assert "there is no snapshot" in output
