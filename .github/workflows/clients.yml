@@ -2,7 +2,7 @@
 name: Clients
 
 on:
-  schedule:
+  schedule: # only with the repository variable SCHEDULED_WORKFLOWS=true, so that it costs a user's copy nothing
     - cron: "47 3 * * *"
   workflow_dispatch:
 
@@ -11,6 +11,7 @@ permissions:
 
 jobs:
   clients:
+    if: github.event_name != 'schedule' || vars.SCHEDULED_WORKFLOWS == 'true'
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:

@@ -3,7 +3,7 @@
 name: etcd releases
 
 on:
-  schedule:
+  schedule: # only with the repository variable SCHEDULED_WORKFLOWS=true, so that it costs a user's copy nothing
     - cron: "43 4 * * 1"
   workflow_dispatch:
 
@@ -13,6 +13,7 @@ permissions:
 jobs:
   # This job runs binaries that nobody has reviewed yet, so it cannot write to the repository.
   update:
+    if: github.event_name != 'schedule' || vars.SCHEDULED_WORKFLOWS == 'true'
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
@@ -21,10 +22,12 @@ jobs:
           fetch-depth: 0 # some tests read earlier releases
           persist-credentials: false
       - uses: ./.github/actions/set-up
-      - run: |
+      - env:
+          GH_TOKEN: ${{ github.token }} # runners share their addresses, and so the rate limit for anonymous calls
+        run: |
           make etcd-releases
           git diff >releases.patch
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: releases
           path: releases.patch
@@ -38,7 +41,7 @@ jobs:
       pull-requests: write
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
-      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
           name: releases
           path: ${{ runner.temp }}

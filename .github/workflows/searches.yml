@@ -3,7 +3,7 @@
 name: Searches
 
 on:
-  schedule:
+  schedule: # only with the repository variable SCHEDULED_WORKFLOWS=true, so that it costs a user's copy nothing
     - cron: "23 2 * * 6"
   workflow_dispatch:
 
@@ -16,6 +16,7 @@ defaults:
 
 jobs:
   explore:
+    if: github.event_name != 'schedule' || vars.SCHEDULED_WORKFLOWS == 'true'
     name: the explorer and the planted bugs
     runs-on: ubuntu-24.04
     timeout-minutes: 240
@@ -27,12 +28,13 @@ jobs:
       - uses: ./.github/actions/set-up
       - run: make explore 2>&1 | tee explore.log
       - if: failure() || cancelled()
-        uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: explore
           path: explore.log
 
   torture:
+    if: github.event_name != 'schedule' || vars.SCHEDULED_WORKFLOWS == 'true'
     name: torture with ${{ matrix.kind }}
     runs-on: ubuntu-24.04
     timeout-minutes: 240
@@ -61,7 +63,7 @@ jobs:
         if: failure() || cancelled()
         run: sudo tar --create --gzip --ignore-failed-read --file failed-seeds.tar.gz torture.log .cache/torture/failed
       - if: failure() || cancelled()
-        uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: torture-${{ matrix.kind }}
           path: failed-seeds.tar.gz

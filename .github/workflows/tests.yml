@@ -1,12 +1,12 @@
 # For each change: make test, and the parts of make verify-change.
-# Each night, and when you start this workflow by hand: the rest of make verify too, and make hosts.
+# Each night, and when you start this workflow by hand: the rest of make verify too, make hosts, and the newest Python.
 name: Tests
 
 on:
   push:
     branches: [main]
   pull_request:
-  schedule:
+  schedule: # only with the repository variable SCHEDULED_WORKFLOWS=true, so that it costs a user's copy nothing
     - cron: "17 3 * * *"
   workflow_dispatch:
 
@@ -15,6 +15,7 @@ permissions:
 
 jobs:
   change:
+    if: github.event_name != 'schedule' || vars.SCHEDULED_WORKFLOWS == 'true'
     name: make ${{ matrix.target }}
     runs-on: ubuntu-24.04
     timeout-minutes: 30
@@ -31,7 +32,7 @@ jobs:
       - run: make ${{ matrix.target }}
 
   nightly:
-    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    if: github.event_name == 'workflow_dispatch' || (github.event_name == 'schedule' && vars.SCHEDULED_WORKFLOWS == 'true')
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
@@ -40,17 +41,40 @@ jobs:
           fetch-depth: 0 # some tests read earlier releases
           persist-credentials: false
       - uses: ./.github/actions/set-up
+      - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
+        with:
+          init-shell: none
       - run: make verify-nightly
 
-  hosts:
-    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+  # The README's commands, as a newcomer runs them. The shared set-up would also install the functions' Python.
+  newest-python:
+    if: github.event_name == 'workflow_dispatch' || (github.event_name == 'schedule' && vars.SCHEDULED_WORKFLOWS == 'true')
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 40
+    steps:
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with:
+          fetch-depth: 0 # some tests read earlier releases
+          persist-credentials: false
+      - uses: actions/setup-python@ece7cb06caefa5fff74198d8649806c4678c61a1 # v6.3.0
+        with:
+          python-version: 3.x
+          check-latest: true
+      - run: make demo
+      - run: make test
+
+  hosts:
+    if: github.event_name == 'workflow_dispatch' || (github.event_name == 'schedule' && vars.SCHEDULED_WORKFLOWS == 'true')
+    runs-on: ubuntu-24.04
+    timeout-minutes: 75
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with:
           fetch-depth: 0 # some tests read earlier releases
           persist-credentials: false
       - uses: ./.github/actions/set-up
+      - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
+        with:
+          init-shell: none
       - run: sudo apt-get install --yes podman runc # without them, the tests of the agent's image are skipped
       - run: sudo env "PATH=$PATH" make hosts

@@ -15,8 +15,11 @@ JOBS = {
     for file in sorted((ROOT / ".github/workflows").iterdir())
     for name, job in yaml.safe_load(file.read_bytes())["jobs"].items()
 }
-# This job may write to the repository, so it runs none of the project's code.
-TEST_JOBS = {name: job for name, job in JOBS.items() if name != "etcd-releases/propose"}
+WITHOUT_SET_UP = {
+    "etcd-releases/propose",  # it may write to the repository, so it runs none of the project's code
+    "tests/newest-python",  # it has only what the README asks for
+}
+TEST_JOBS = {name: job for name, job in JOBS.items() if name not in WITHOUT_SET_UP}
 # No other target uses these programs.
 OWN_PACKAGES = {"tests/hosts": ["podman runc"]}
 
@@ -76,3 +79,30 @@ def test_the_set_up_installs_the_python_of_the_functions():
     (step,) = (step for step in SET_UP_STEPS if step.get("uses", "").startswith("actions/setup-python@"))
 
     assert RUNTIME.removeprefix("python") in step["with"]["python-version"].split()
+
+
+@pytest.mark.parametrize("name", JOBS)
+def test_no_schedule_runs_a_job_in_a_users_copy_of_the_repository(name):
+    job = JOBS[name]
+    if "needs" in job:
+        assert "if" not in job, "without a condition, it is skipped together with the job that it needs"
+        return
+
+    is_enabled = "vars.SCHEDULED_WORKFLOWS == 'true'"
+    assert job["if"] in {
+        f"github.event_name != 'schedule' || {is_enabled}",
+        f"github.event_name == 'workflow_dispatch' || (github.event_name == 'schedule' && {is_enabled})",
+    }
+
+
+def test_the_commands_of_the_readme_run_on_the_newest_python():
+    _checkout, python, *steps = JOBS["tests/newest-python"]["steps"]
+
+    assert python["with"] == {"python-version": "3.x", "check-latest": True}
+    assert commands_in(steps) == ["make demo", "make test"]
+
+
+def test_the_lookup_of_releases_has_a_token():
+    (step,) = (step for step in JOBS["etcd-releases/update"]["steps"] if "make etcd-releases" in step.get("run", ""))
+
+    assert step["env"] == {"GH_TOKEN": "${{ github.token }}"}
