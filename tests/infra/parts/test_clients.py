@@ -52,7 +52,11 @@ def principals(template):
         ([SHOP, SHOP | {"role": "other", "admin": True}], {}, "declared twice with different values"),
         ([SHOP | {"role": f"r{n}"} for n in range(MAX_CLIENTS + 1)], {}, "more than 35 clients"),
         ([SHOP], {"etcd_client_scheme": "http"}, "expected password"),
-        ([], {"etcd_version": "3.5"}, "a newer release, because etcd:auth is true and etcd 3.5.33 lets users exceed"),
+        (
+            [],
+            {"etcd_version": "3.5.33"},
+            "a newer release, because etcd:auth is true and etcd 3.5.33 lets users exceed",
+        ),
         ([], {"etcd_version": "3.7.0", "etcd_sha256": "0" * 64}, "fixed in 3.5.36, 3.6.14, 3.7.1"),
     ],
 )
@@ -157,7 +161,7 @@ def test_exactly_the_functions_with_an_administrators_password_may_get_a_certifi
 
 def test_users_that_are_set_up_by_hand_get_a_warning_about_an_old_release():
     secret = "arn:aws:secretsmanager:eu-west-1:123456789012:secret:etcd-AbCdEf"
-    stack = make_stack(HTTPS | {"etcd:etcd_user_secret_arn": secret})
+    stack = make_stack(HTTPS | {"etcd:etcd_user_secret_arn": secret, "etcd:etcd_version": "3.5.33"})
     Annotations.from_stack(stack).has_warning("*", Match.string_like_regexp("lets users exceed their permissions"))
 
 
