@@ -1,10 +1,11 @@
 """Reads etcd's releases and their checksums from GitHub, for ``init``, ``pin`` and ``tools/etcd_releases.py``.
 
-It needs no token. urllib takes the proxy from the user's environment.
+It needs no token, but ``GH_TOKEN`` raises GitHub's rate limit. urllib takes the proxy from the user's environment.
 """
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import re
@@ -24,6 +25,8 @@ from etcd_aws_cluster.core.facts.releases import minor_of
 
 SERVER_VARIABLE = "ETCD_AWS_RELEASE_SERVER"
 """Names a server that has the paths of both api.github.com and github.com."""
+_GITHUB_API = "https://api.github.com"
+_GITHUB_DOWNLOADS = "https://github.com"
 _CHECKSUM_LINE = re.compile(r"([0-9a-f]{64})[ *]+(\S+)")
 _PASSWORD = re.compile(r":[^/\s]\S*@")
 # GitHub refuses a request without a user agent.
@@ -39,7 +42,15 @@ class ReleasePageError(Exception):
     """The server did not respond, refused the request, or sent something unexpected. The message says which."""
 
 
-class _NotFoundError(ReleasePageError):
+class _StatusError(ReleasePageError):
+    """The server has responded with an HTTP error."""
+
+
+class RateLimitError(_StatusError):
+    """The server accepts no more requests from this address for now."""
+
+
+class _NotFoundError(_StatusError):
     """The server has responded with HTTP 404."""
 
 
@@ -66,7 +77,7 @@ class ReleasePage(NamedTuple):
         """Return GitHub, unless ``SERVER_VARIABLE`` names another server."""
         server = os.environ.get(SERVER_VARIABLE, "").strip().rstrip("/")
         if not server:
-            return cls("https://api.github.com", "https://github.com", timeout_s)
+            return cls(_GITHUB_API, _GITHUB_DOWNLOADS, timeout_s)
         if not re.fullmatch(r"https?://\S+", server, re.IGNORECASE):
             raise ReleasePageError(f"{SERVER_VARIABLE}: got {server!r}, expected a URL such as https://example.com")
         return cls(server, server, timeout_s)
@@ -101,11 +112,15 @@ class ReleasePage(NamedTuple):
         https://docs.github.com/en/rest/releases/releases#list-releases
         """
         url = f"{self.api_url}/repos/etcd-io/etcd/releases?per_page={count}"
-        content = self._get(url, accept="application/vnd.github+json")
+        content = self._call_api(url)
         try:
-            return _final_releases(json.loads(content))
+            releases = _final_releases(json.loads(content))
         except (AttributeError, LookupError, TypeError, ValueError, RecursionError) as error:
             raise ReleasePageError(f"{url} did not return a list of releases") from error
+
+        if not releases:
+            raise ReleasePageError(f"{url} returned no releases")
+        return releases
 
     def checksums_url(self, version: str) -> str:
         """Return the URL of a release's ``SHA256SUMS``."""
@@ -126,15 +141,25 @@ class ReleasePage(NamedTuple):
             raise ReleasePageError(f"{url} has no checksum for {' and '.join(missing)}")
         return {archive: published[archive] for archive in archives}
 
-    def _get(self, url: str, *, accept: str) -> bytes:
+    def _call_api(self, url: str) -> bytes:
+        accept = "application/vnd.github+json"
+        token = _github_token() if self.api_url == _GITHUB_API else None
+        if token:
+            # GitHub rejects a token with 401, 403, 404 or 429. The list is public, so the next attempt may succeed.
+            with contextlib.suppress(_StatusError):
+                return self._get(url, accept=accept, token=token)
+        return self._get(url, accept=accept)
+
+    def _get(self, url: str, *, accept: str, token: str | None = None) -> bytes:
         try:
             request = Request(url, headers={**_HEADERS, "Accept": accept})  # noqa: S310 - the scheme is http or https
+            if token:  # urllib would send an ordinary header to a redirect's target too
+                request.add_unredirected_header("Authorization", f"Bearer {token}")
             with build_opener().open(request, timeout=self.timeout_s) as response:
                 return bytes(response.read(_MAX_BYTES))
         except HTTPError as error:
-            error_type = _NotFoundError if error.code == HTTPStatus.NOT_FOUND else ReleasePageError
             with error:
-                raise error_type(f"{url} returned {_describe_status(error)}") from error
+                raise _status_error(url, error) from error
         except (OSError, HTTPException, ValueError) as error:
             reason = str(getattr(error, "reason", error))
             reason = _PASSWORD.sub(":***@", reason)  # urllib quotes the URL of a proxy that it cannot parse
@@ -156,8 +181,17 @@ def _final_releases(entries: list[dict[str, Any]]) -> dict[str, datetime]:
     return releases
 
 
-def _describe_status(error: HTTPError) -> str:
+def _github_token() -> str | None:
+    """Return ``GH_TOKEN``, unless it is invalid in a header. Python's error about such a header would print it."""
+    token = os.environ.get("GH_TOKEN", "").strip()
+    return token if re.fullmatch(r"[!-~]+", token) else None
+
+
+def _status_error(url: str, error: HTTPError) -> _StatusError:
     """https://docs.github.com/en/rest/using-the-rest-api/rate-limits-for-the-rest-api#exceeding-the-rate-limit."""
+    message = f"{url} returned HTTP {error.code}"
     if error.code == HTTPStatus.TOO_MANY_REQUESTS or error.headers.get("x-ratelimit-remaining") == "0":
-        return f"HTTP {error.code}, because your IP address has reached the rate limit"
-    return f"HTTP {error.code}"
+        return RateLimitError(f"{message}, because your IP address has reached the rate limit")
+    if error.code == HTTPStatus.NOT_FOUND:
+        return _NotFoundError(message)
+    return _StatusError(message)

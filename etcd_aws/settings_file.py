@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -45,6 +45,18 @@ class TypedCluster(NamedTuple):
 
     settings: dict[str, Any]
     entry_index: int | None
+
+
+class _JsonObject(dict[str, Any]):
+    """An object of the file. As in CDK, the last value of a repeated key counts.
+
+    Attributes:
+        repetitions: A message for each key that appears twice with different values.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.repetitions: dict[str, str] = {}
 
 
 def read_file(path: Path, cluster: str) -> SettingsFile:
@@ -178,15 +190,15 @@ def _blank(pattern: str, text: str) -> str:
     return re.sub(f"(?P<string>{_JSON_STRING})|{pattern}", blank_unless_string, text, flags=re.DOTALL)
 
 
-def _build_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    """Build a JSON object from its pairs, and refuse a key that appears twice with different values.
+def _build_object(pairs: list[tuple[str, Any]]) -> _JsonObject:
+    """Build a JSON object from its pairs, and note each key that appears twice with different values.
 
     ``vpc_id=parameter`` asks for the VPC as a template parameter. CDK needs an id, so it becomes a placeholder id.
     """
-    values: dict[str, Any] = {}
+    values = _JsonObject()
     for key, value in pairs:
         if key in values and values[key] != value:
-            raise SettingsError(f"{key}: got {values[key]!r} and {value!r}, expected this key once")
+            values.repetitions[key] = f"{key}: got {values[key]!r} and {value!r}, expected this key once"
         is_parameter = key.removeprefix(KEY_PREFIX) == "vpc_id" and str(value).strip().lower() == PARAMETER
         values[key] = PLACEHOLDER_VPC if is_parameter else value
     return values
@@ -194,17 +206,39 @@ def _build_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 
 def _context(content: object) -> dict[str, Any]:
     """Return the CDK context from the content of a ``cdk.json``, or of a plain settings file."""
-    if not isinstance(content, dict) or not isinstance(content.get("context", {}), dict):
+    if not isinstance(content, _JsonObject) or not isinstance(content.get("context", {}), dict):
         raise SettingsError(f"got {json.dumps(content)[:80]}, expected {_EXAMPLE}")
     if "context" not in content:  # a plain settings file, whose keys may omit the prefix etcd:
-        return _build_object([(_with_prefix(key), value) for key, value in content.items()])
+        _refuse_repetitions(content, content.keys())
+        prefixed = _build_object([(_with_prefix(key), value) for key, value in content.items()])
+        _refuse_repetitions(prefixed, prefixed.keys())
+        return dict(prefixed)
 
     misplaced_keys = [key for key in content if key.startswith(KEY_PREFIX) or key in Settings.model_fields]
     if misplaced_keys:
         raise SettingsError(
             f'got {", ".join(misplaced_keys)} outside the "context" object, expected all settings inside it'
         )
-    return dict(content["context"])
+
+    if "context" in content.repetitions:
+        raise SettingsError(content.repetitions["context"])
+    context = content["context"]
+    _refuse_repetitions(context, [key for key in context if key.startswith(KEY_PREFIX)])
+    return dict(context)
+
+
+def _refuse_repetitions(parent: _JsonObject, settings: Iterable[str]) -> None:
+    """Refuse a repeated setting, or a repeated key within its value. Other keys, such as "//", may be repeated."""
+    unchecked = [(parent, key) for key in settings]
+    while unchecked:
+        owner, key = unchecked.pop()
+        if key in owner.repetitions:
+            raise SettingsError(owner.repetitions[key])
+
+        children = owner[key] if isinstance(owner[key], list) else [owner[key]]
+        for child in children:
+            if isinstance(child, _JsonObject):
+                unchecked += [(child, child_key) for child_key in child]
 
 
 def _with_prefix(key: str) -> str:

@@ -1,1 +1,1 @@
-"""Snapshot files and other backups on the operator's computer. This package does not call AWS."""
+"""Snapshots, other backups and settings files on the operator's computer. This package does not call AWS."""

@@ -114,7 +114,7 @@ python3() {
 # The test exists.
 pytest() { [ -e "$ROOT/$1" ]; }
 
-# tests/unit/command/commands/pin/test_manual.py runs the weekly job.
+# test_project_upgrade.py upgrades a clone.
 git() { :; }
 
 # tests/terraform runs OpenTofu in its place.

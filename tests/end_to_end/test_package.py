@@ -109,6 +109,7 @@ def team_repository(tmp_path_factory):
     edit(repository / "app.py", '"size": 3', '"size": 1')  # to save time
 
     with release_server() as github:
+        github.publish(TESTED[RECOMMENDED])
         subprocess.run(PIN.split(), cwd=repository, env=os.environ | {SERVER_VARIABLE: github.url}, check=True)
     assert json.loads((repository / "etcd.json").read_bytes())["etcd_version"] == TESTED[RECOMMENDED]
     yield repository

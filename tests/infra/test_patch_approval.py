@@ -33,3 +33,9 @@ def test_a_patch_changes_no_policy_and_no_security_group(egress, patch):
     assert only(after, LAUNCH_TEMPLATE) != only(before, LAUNCH_TEMPLATE)
     assert {"AWS::IAM::Policy", "AWS::EC2::SecurityGroup"} <= access_controls(before).keys()
     assert access_controls(after) == access_controls(before)
+
+
+def test_a_patch_from_a_mirror_in_s3_needs_the_approval_that_pin_announces():
+    settings = {"etcd:etcd_version": RECOMMENDED, "etcd:etcd_url": "s3://mirror/etcd-{version}-{architecture}.tar.gz"}
+
+    assert access_controls(synthesize(settings | PATCHES["release"])) != access_controls(synthesize(settings))

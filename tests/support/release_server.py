@@ -54,6 +54,7 @@ class ReleaseServer(ThreadingHTTPServer):
 
     Attributes:
         overrides: Responses to send instead of the normal ones, by path.
+        response_to_token: What to send instead to a request with a token.
         requests: The target and the headers of each request.
     """
 
@@ -61,6 +62,7 @@ class ReleaseServer(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), _Handler)
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.overrides = {}
+        self.response_to_token = None
         self.requests = []
         self.stopping = threading.Event()
         self._releases = []
@@ -128,6 +130,8 @@ class _Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         self.server.requests.append((self.path, self.headers))
         response = self.server.respond(self.path)
+        if "Authorization" in self.headers and self.server.response_to_token:
+            response = self.server.response_to_token
 
         self.send_response(response.status)
         for name, value in response.headers:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 import re
@@ -28,11 +29,12 @@ from etcd_aws_cdk.settings.recommended import (
 from ...client.clone import is_clone
 from ...console import ask, say
 from ...errors import CommandError, with_remedy
+from ...files.atomic_write import write_atomically
 from ...subcommand import CLUSTER, Option, command, option, switch
 from .account_limits import SHORT_TIMEOUTS, Advice, Members, Request, advise
 from .existing_stack import find_stack
 from .next_steps import Route, next_steps
-from .previous_settings import read_previous
+from .previous_settings import read_previous, warn_if_unreadable
 from .questions import ANSWERS, PREFIX, ask_for_settings, ask_yes, validate, with_prefix
 from .release import choose_release, describe_defects
 from .unattended import ask_for_production, ask_for_recipients, recommendations
@@ -40,6 +42,8 @@ from .unattended import ask_for_production, ask_for_recipients, recommendations
 _ASSUMED_ROLE = re.compile(r":assumed-role/([^/]+)")
 _CLUSTER_NAME = re.compile(r'cluster_name"\s*:\s*"\s*([^"]*?)\s*"')
 """The settings file may have comments or syntax errors, so it is searched instead of parsed."""
+_CANNOT_REPLACE = {errno.EACCES, errno.EPERM, errno.EROFS, errno.EBUSY}
+"""A file in a read-only folder, or one that is mounted into a container, can only be written in place."""
 
 
 class Purpose(StrEnum):
@@ -112,6 +116,7 @@ def init(session: Session, options: Namespace) -> None:
         search = find_stack(session, settings["cluster_name"])
 
         previous = read_previous(path, settings["cluster_name"])
+        pin_warnings = warn_if_unreadable(path, settings["cluster_name"])
         release = choose_release(settings, previous, search, datetime.fromtimestamp(options.clock.now(), UTC))
         written = _with_release(settings, release.settings)
 
@@ -119,7 +124,7 @@ def init(session: Session, options: Namespace) -> None:
             other_context = {key: value for key, value in context.items() if not key.startswith(PREFIX)}
             config["context"] = with_prefix(written) | other_context
         document = config if in_clone else written
-        path.write_text(json.dumps(document, indent=2) + "\n", encoding="utf-8")
+        _write_settings(path, document)
     except (OSError, ValueError) as error:
         raise CommandError(f"{path}: {error}") from error
 
@@ -128,13 +133,23 @@ def init(session: Session, options: Namespace) -> None:
 
     is_deployed = search.has_found(settings["cluster_name"])
     defects = describe_defects(written) if release.is_deployable and not is_deployed else ()
-    say("\n".join([release.message, *defects]))
+    say("\n".join([release.message, *pin_warnings, *defects]))
 
     guesses = () if advice.knows_limits else _limit_hints(settings)
     say("\n".join([*_warnings(settings, is_deployed=is_deployed), *guesses, cost, *advice.messages]))
 
     target = written if release.is_deployable else settings
     say("\n".join(next_steps(written, target, search.stack, route)))
+
+
+def _write_settings(path: Path, document: Mapping[str, Any]) -> None:
+    content = f"{json.dumps(document, indent=2)}\n".encode()
+    try:
+        write_atomically(path, content)
+    except OSError as error:
+        if error.errno not in _CANNOT_REPLACE:
+            raise
+        path.write_bytes(content)
 
 
 def _agree_to_replace(path: Path, cluster: str, *, is_interactive: bool) -> None:

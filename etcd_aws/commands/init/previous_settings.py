@@ -34,8 +34,22 @@ def read_previous(path: Path, cluster_name: str) -> PreviousSettings | None:
     return PreviousSettings(_pin(typed), instance_type)
 
 
-def _settings_of(path: Path, cluster_name: str) -> dict[str, Any]:
-    """Return a cluster's settings without validating them, because a mistake in another setting must not lose a pin."""
+def warn_if_unreadable(path: Path, cluster_name: str) -> list[str]:
+    """Return a warning if the file exists but cannot be read, because it may have pinned a newer release."""
+    if not path.exists() or _settings_of(path, cluster_name) is not None:
+        return []
+    warning = (
+        f"Warning: the previous {path} was invalid, so any release that it pinned was not kept. If the cluster "
+        f"exists, keep the release that etcd-aws list shows: etcd-aws pin {cluster_name} RELEASE"
+    )
+    return [warning]
+
+
+def _settings_of(path: Path, cluster_name: str) -> dict[str, Any] | None:
+    """Return a cluster's settings, or None if the file cannot be read.
+
+    They are not validated, because a mistake in another setting must not lose a pin.
+    """
     # Importing the settings would slow down all commands.
     from etcd_aws_cdk.settings.model import SettingsError  # noqa: PLC0415
 
@@ -44,7 +58,7 @@ def _settings_of(path: Path, cluster_name: str) -> dict[str, Any]:
     try:
         clusters = clusters_as_typed(read_context(path), path, cluster_name)
     except SettingsError:
-        return {}
+        return None
     return clusters[cluster_name].settings if cluster_name in clusters else {}
 
 

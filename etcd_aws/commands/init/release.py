@@ -25,7 +25,7 @@ class ReleaseChoice(NamedTuple):
     """A release, and the reason for it.
 
     Attributes:
-        settings: The settings that select the release. Empty for the newest listed one.
+        settings: The settings that select the release. Empty for the newest one in the project's list.
         is_deployable: False if synthesis refuses a kept pin, so that the user must first choose a release.
     """
 

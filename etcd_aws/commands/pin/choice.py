@@ -15,16 +15,18 @@ from .old_pin import CHECKSUMS, OldPin
 
 
 class Choice(NamedTuple):
-    """The release to pin, and the newer ones that were passed over.
+    """The release to pin, and the ones that were passed over.
 
     Attributes:
         reverted: The patch from which the user has gone back.
         too_young: The newest patch, if it is less than a week old.
+        earlier: On a return to a minor version, a lower patch to which the user may have gone back.
     """
 
     release: str
     reverted: str | None = None
     too_young: str | None = None
+    earlier: str | None = None
 
 
 def choose_patch(minor: str, old: OldPin, patches: Patches) -> Choice:
@@ -44,7 +46,17 @@ def choose_patch(minor: str, old: OldPin, patches: Patches) -> Choice:
     has_gone_back = chosen != lowest and chosen in releases_of(old.entries)
     if has_gone_back:
         return Choice(lowest, reverted=chosen, too_young=too_young)
-    return Choice(chosen, too_young=too_young)
+    return Choice(chosen, too_young=too_young, earlier=_earlier_patch(chosen, old))
+
+
+def _earlier_patch(chosen: str, old: OldPin) -> str | None:
+    """Return ``Choice.earlier``. For another minor version, the file does not show which patch ran last."""
+    if old.release and minor_of(old.release) == minor_of(chosen):
+        return None
+    used_patches = [version for version in releases_of(old.entries) if minor_of(version) == minor_of(chosen)]
+    if chosen not in used_patches or len(used_patches) == 1:
+        return None
+    return min(used_patches, key=release)
 
 
 def known_entries(version: str, old: OldPin) -> dict[str, str]:
@@ -88,5 +100,5 @@ def entries_to_keep(version: str, old: OldPin) -> dict[str, str]:
         if not is_newer(oldest_to_keep, other):
             kept |= entries_of(other, old.entries)
     if is_newer(old.release, version):
-        kept |= known_entries(old.release, old)  # a listed release may have had no entries
+        kept |= known_entries(old.release, old)  # a release from the project's list may have had no entries
     return kept

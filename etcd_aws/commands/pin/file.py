@@ -13,8 +13,8 @@ from etcd_aws_cdk.settings.clusters import CLUSTERS_KEY, check_names, read_entri
 from etcd_aws_cdk.settings.model import KEY_PREFIX, SettingsError
 
 from ...errors import CommandError
+from ...files.atomic_write import write_atomically
 from ...settings_file import clusters_as_typed, parse_context, read_content
-from .atomic_write import replace_file
 from .json_text import JsonText, Location, UnsafeEditError
 from .old_pin import CHECKSUMS, VERSION, read_entry
 
@@ -50,6 +50,11 @@ class ClusterFile:
         self.typed = clusters[cluster].settings
         self._entry_index = clusters[cluster].entry_index
 
+    @property
+    def has_list_of_clusters(self) -> bool:
+        """Whether the file has ``etcd:clusters``, so that CDK may need the name of a stack."""
+        return self._entry_index is not None
+
     def write_pin(self, version: str, entries: Mapping[str, str]) -> None:
         """Set the release and its checksums, and change nothing else.
 
@@ -57,7 +62,7 @@ class ClusterFile:
             CommandError: The file is unchanged. The message has the lines to paste.
         """
         try:
-            replace_file(self.path, self._content, self._edited(version, entries))
+            write_atomically(self.path, self._edited(version, entries), expected_content=self._content)
         except (UnsafeEditError, OSError) as error:
             reason = error.strerror if isinstance(error, OSError) else error
             raise CommandError(

@@ -13,7 +13,7 @@ from etcd_aws_cluster.core.facts.releases import format_minor, is_newer, minor_c
 from .choice import Choice
 from .old_pin import CHECKSUMS, OldPin
 
-_RELEASES = "https://github.com/etcd-io/etcd/releases"
+RELEASES_URL = "https://github.com/etcd-io/etcd/releases"
 
 
 class Report(NamedTuple):
@@ -34,24 +34,26 @@ class Report(NamedTuple):
         yield f"{self.path} is unchanged: {self.cluster} stays pinned to etcd {self.choice.release}."
         yield from self._passed_over()
 
-    def written(self, entries: Mapping[str, str], *, has_mirror: bool) -> Iterator[str]:
+    def written(self, entries: Mapping[str, str], mirror_url: str | None) -> Iterator[str]:
         """Yield the lines for a file that now has the chosen release, and these checksums."""
         new_release = self.choice.release
         yield f"Pinned etcd for {self.cluster} in {self.path}."
         yield f"  Old release:   {self._old_release()}"
         yield f"  New release:   {new_release}"
-        yield f"  Release notes: {_RELEASES}/tag/v{new_release}"
+        yield f"  Release notes: {RELEASES_URL}/tag/v{new_release}"
 
         if self.old.has_invalid_checksums:
             yield f"The invalid checksums in {CHECKSUMS} were removed."
         yield from self._passed_over()
         yield from self._warnings(entries)
 
-        if has_mirror:
+        if mirror_url:
             yield "Before you deploy, upload these archives to your mirror in etcd_url:"
             for archive in entries_of(new_release, entries):
-                yield f"  {_RELEASES}/download/v{new_release}/{archive}"
-        yield "Next: deploy as usual (docs/patching.md#upgrade-etcd)."
+                yield f"  {RELEASES_URL}/download/v{new_release}/{archive}"
+            if mirror_url.startswith("s3://"):
+                yield "IAM policies name the archives in S3, so cdk deploy asks for an approval."
+                yield "  Without a terminal, add --require-approval never."
 
     def _old_release(self) -> str:
         old = self.old
@@ -67,6 +69,9 @@ class Report(NamedTuple):
         if reverted := self.choice.reverted:
             yield f"{reverted} is newer. The file has its checksums, so you seem to have gone back."
             yield f"  To select it again: {self._command(reverted)}"
+        if earlier := self.choice.earlier:
+            yield f"The file also has the checksums of {earlier}."
+            yield f"  If you had gone back to that release, select it again: {self._command(earlier)}"
         if too_young := self.choice.too_young:
             yield f"{too_young} is newer, but less than a week old."
             yield f"  To select it now: {self._command(too_young)}"

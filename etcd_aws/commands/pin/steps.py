@@ -16,16 +16,17 @@ from etcd_aws_cluster.core.facts.releases import format_minor, parse_release
 
 from ...console import say
 from ...errors import CommandError
-from ...release_page import ReleasePage, ReleasePageError
+from ...release_page import RateLimitError, ReleasePage, ReleasePageError
 from ...settings_file import describe_problems
 from .choice import Choice, choose_patch, entries_to_keep, known_entries, refuse_contradictions
 from .file import ClusterFile
+from .next_step import next_step
 from .old_pin import CHECKSUMS, VERSION, OldPin, read_old_pin
-from .report import Report
+from .report import RELEASES_URL, Report
 from .search import find_file
 
 DEADLINE_S = 60.0
-"""For each of at most two requests."""
+"""For each of at most two lookups."""
 _RELEASE_COUNT = 100
 _V2 = "2.3"
 
@@ -64,9 +65,11 @@ def _pin(file: ClusterFile, typed_release: str | None, now: datetime, *, is_file
 
     report = Report(file.path, file.cluster, old, choice, is_file_named)
     if _is_pinned(choice.release, old):
-        return list(report.unchanged())
+        return [*report.unchanged(), *next_step(file, "Next, unless the cluster already runs it")]
+
     file.write_pin(choice.release, entries)
-    return list(report.written(entries, has_mirror=not other_settings.copies_etcd))
+    mirror_url = None if other_settings.copies_etcd else other_settings.etcd_url
+    return [*report.written(entries, mirror_url), *next_step(file, "Next")]
 
 
 def _context(file: ClusterFile, pin: Mapping[str, Any]) -> dict[str, Any]:
@@ -138,7 +141,13 @@ def _choose(version: str, old: OldPin, now: datetime) -> Choice:
     if is_exact(version):
         return Choice(version)
     page = ReleasePage.from_environment(DEADLINE_S)
-    patches = page.within_timeout(lambda: page.patches(version, _RELEASE_COUNT, now))
+    try:
+        patches = page.within_timeout(lambda: page.patches(version, _RELEASE_COUNT, now))
+    except RateLimitError as error:
+        raise ReleasePageError(
+            f"{error}. An exact RELEASE needs no such lookup: choose one at {RELEASES_URL}, and give it after the "
+            f"cluster's name, in the form {version}.N"
+        ) from error
     return choose_patch(version, old, patches)
 
 

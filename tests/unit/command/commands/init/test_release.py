@@ -5,12 +5,14 @@ tests/infra/test_init_with_existing_stack.py has the cases with a stack.
 Also tests etcd_aws/release_page.py and etcd_aws/commands/init/previous_settings.py.
 """
 
+import errno
 import json
 import os
 import subprocess
 import sys
 import urllib.request
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -97,7 +99,7 @@ def test_the_minor_version_stays_if_the_list_is_current(github, init):
         (RELEASES_PATH, Response(200, b'{"message": "moved"}'), "did not return a list of releases"),
         (RELEASES_PATH, Response(200, b'[{"tag_name": 3}]'), "did not return a list of releases"),
         (RELEASES_PATH, Response(200, b"[" * 200_000), "did not return a list of releases"),
-        (RELEASES_PATH, Response(200, b"[]"), f"lists no recent release of etcd {RECOMMENDED}"),
+        (RELEASES_PATH, Response(200, b"[]"), "returned no releases"),
         (RELEASES_PATH, Response(302, b"", (("Location", RELEASES_PATH),)), "HTTP 302"),
         (checksums_path(NEWER), NOT_FOUND, "SHA256SUMS returned HTTP 404"),
         (checksums_path(NEWER), Response(200, b"\xff<html>"), "SHA256SUMS has no checksum for"),
@@ -303,3 +305,42 @@ def test_a_pin_is_kept_however_its_release_was_typed(init, typed):
     Path("etcd.json").write_text(json.dumps({"etcd_version": typed}))
     init("--force")
     assert written() == UNPINNED | {"etcd_version": LISTED}
+
+
+def test_a_list_without_the_recommended_minor_version_is_a_failed_lookup(github, init):
+    for patch in range(30):
+        github.publish(f"3.99.{patch}")
+
+    assert f"lists no recent release of etcd {RECOMMENDED}" in init()
+
+
+def test_repeated_comment_keys_do_not_hide_a_pin(init):
+    make_clone()
+    context = {f"etcd:{name}": value for name, value in (UNPINNED | PIN).items()}
+    Path("cdk.json").write_text(json.dumps({"context": context}).replace("{", '{"//": "a", "//": "b", ', 2))
+
+    assert f"etcd {PIN['etcd_version']} stays" in init("--force")
+
+
+def test_replacing_an_invalid_file_warns_that_its_pin_is_lost(init):
+    Path("etcd.json").write_text(json.dumps(PIN).removesuffix("}"))
+
+    assert "any release that it pinned was not kept" in init("--force")
+    assert "was not kept" not in init("--force")
+
+
+def test_a_full_disk_leaves_the_previous_settings_whole(init, monkeypatch):
+    Path("etcd.json").write_text(json.dumps(PIN))
+    monkeypatch.setattr("os.fsync", Mock(side_effect=OSError(errno.ENOSPC, "No space left on device")))
+
+    assert "No space left on device" in init("--force", exit_code=2)
+    assert written() == PIN
+
+
+def test_a_file_that_is_mounted_into_a_container_is_written_in_place(init, monkeypatch):
+    Path("etcd.json").write_text("{}")
+    monkeypatch.setattr(Path, "replace", Mock(side_effect=OSError(errno.EBUSY, "Device or resource busy")))
+
+    init("--force")
+
+    assert written() == UNPINNED

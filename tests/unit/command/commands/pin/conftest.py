@@ -11,9 +11,10 @@ from tests.support.release_server import release_server
 
 @pytest.fixture(autouse=True)
 def github(tmp_path, monkeypatch):
-    """A release page without releases. The current folder is empty."""
+    """A release page without a release of a supported version. The current folder is empty."""
     monkeypatch.chdir(tmp_path)
     with release_server() as server:
+        server.publish("3.3.27")
         monkeypatch.setenv(SERVER_VARIABLE, server.url)
         yield server
 

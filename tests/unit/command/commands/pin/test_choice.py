@@ -28,6 +28,7 @@ def test_the_newest_patch_that_is_a_week_old_is_pinned_and_a_younger_one_is_ment
         f"{NEWEST} is newer, but less than a week old.",
         f"  To select it now: etcd-aws pin orders {NEWEST}",
         "Next: deploy as usual (docs/patching.md#upgrade-etcd).",
+        "  If you deploy the plain template, first write it again: etcd-aws template orders",
     ]
 
 
@@ -48,7 +49,7 @@ def test_a_current_pin_stays_byte_for_byte_even_if_the_release_page_has_only_old
     before = FILE.read_bytes()
     github.publish(OLD)
 
-    assert pin(*arguments) == f"etcd.json is unchanged: orders stays pinned to etcd {NEW}.\n"
+    assert pin(*arguments).startswith(f"etcd.json is unchanged: orders stays pinned to etcd {NEW}.\nNext, unless")
     assert FILE.read_bytes() == before
 
 
@@ -154,8 +155,16 @@ def test_the_next_minor_version_gets_no_warning_and_the_way_back_keeps_the_patch
     assert "Warning" not in pin("3.7")
     assert read() == pinned(NEW, "3.6.90")
 
-    pin("3.6")
+    assert "gone back" not in pin("3.6")
     assert read() == pinned("3.6.90", NEW)
+
+
+def test_a_return_to_a_minor_version_names_the_patch_to_which_the_user_had_gone_back(pin):
+    write(pinned("3.6.91", "3.6.90"))
+    pin("3.6.90")
+    pin("3.7")
+
+    assert "If you had gone back to that release, select it again: etcd-aws pin orders 3.6.90\n" in pin("3.6")
 
 
 @pytest.mark.parametrize(

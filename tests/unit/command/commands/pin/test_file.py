@@ -1,7 +1,7 @@
 """Which file ``etcd-aws pin`` edits, and that only the pin changes.
 
 Also tests etcd_aws/commands/pin/json_text.py, etcd_aws/commands/pin/search.py and
-etcd_aws/commands/pin/atomic_write.py.
+etcd_aws/files/atomic_write.py.
 """
 
 import errno
@@ -265,3 +265,12 @@ def test_a_link_and_the_files_permissions_stay(pin):
     assert read(target) == pinned(NEW, OLD)
     assert stat.S_IMODE(target.stat().st_mode) == 0o640
     assert sorted(Path().iterdir()) == [FILE, target]
+
+
+def test_repeated_comment_keys_stay(pin):
+    start = '{"//": "a", "//": "b", "context": {"//": "c", "//": "d", "etcd:cluster_name": "orders", '
+    Path("cdk.json").write_text(start + '"etcd:etcd_version": "3.7"}}')
+
+    pin("--settings=cdk.json")
+
+    assert Path("cdk.json").read_text().startswith(f'{start}"etcd:etcd_version": "{NEW}"')

@@ -65,7 +65,9 @@ def test_a_release_on_the_command_line_replaces_a_missing_or_invalid_version(pin
 
 
 @pytest.mark.parametrize("path", [RELEASES_PATH, checksums_path(NEW)])
-@pytest.mark.parametrize("response", [NOT_FOUND, RATE_LIMITED, Response(200, b"<html>Sign in</html>"), TRICKLE])
+@pytest.mark.parametrize(
+    "response", [NOT_FOUND, RATE_LIMITED, Response(200, b"<html>Sign in</html>"), Response(200, b"[]"), TRICKLE]
+)
 def test_a_failed_lookup_changes_nothing(github, refused, monkeypatch, path, response):
     write({"etcd_version": "3.7"})
     github.publish(NEW)
@@ -74,6 +76,17 @@ def test_a_failed_lookup_changes_nothing(github, refused, monkeypatch, path, res
         monkeypatch.setattr(steps, "DEADLINE_S", 0.2)
 
     assert f"because the lookup failed: {github.url}" in refused()
+
+
+def test_an_exact_release_avoids_the_rate_limit_as_the_error_says(github, refused, pin):
+    write(pinned(OLD))
+    github.publish(NEW)
+    github.overrides[RELEASES_PATH] = RATE_LIMITED
+
+    assert "An exact RELEASE needs no such lookup" in refused()
+    pin(NEW)
+
+    assert read() == pinned(NEW, OLD)
 
 
 def test_it_needs_neither_credentials_nor_a_region_nor_cdk(github, tmp_path):

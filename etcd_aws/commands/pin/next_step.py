@@ -1,0 +1,49 @@
+"""Says how a pin reaches the cluster. Only the files beside the settings show how the user deploys."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+from pathlib import Path
+
+from etcd_aws_cluster.api.names import stack_name
+
+from ...client.clone import default_settings_path, is_clone
+from ..template.bucket import custom_bucket_in
+from .file import ClusterFile
+
+_MANUAL = "docs/patching.md#upgrade-etcd"
+
+
+def next_step(file: ClusterFile, introduction: str) -> Iterator[str]:
+    """Yield the lines that say how to deploy the settings. The first line begins with ``introduction``."""
+    template_path = file.path.with_name(f"{file.cluster}.template.json")
+    url_path = template_path.with_suffix(".url")
+
+    if template_path.exists() or url_path.exists():
+        yield f"{introduction}: {_template_command(file, url_path)}"
+        yield "  Add --profile, --region or --stack if you used them before."
+        yield f"  Then deploy the new template ({_MANUAL})."
+    elif is_clone() and file.path.samefile("cdk.json"):
+        stack = f" {stack_name(file.cluster)}" if file.has_list_of_clusters else ""
+        yield f"{introduction}: npx cdk deploy{stack}"
+        yield f"  For what to check before and afterwards, see {_MANUAL}."
+    else:
+        yield f"{introduction}: deploy as usual ({_MANUAL})."
+        yield f"  If you deploy the plain template, first write it again: {_template_command(file, url_path)}"
+
+
+def _template_command(file: ClusterFile, url_path: Path) -> str:
+    words = ["etcd-aws", "template", file.cluster]
+    if file.path != default_settings_path():
+        words += ["--settings", str(file.path)]
+    if bucket := _previous_bucket(url_path):  # without it, the command would create another bucket
+        words += ["--bucket", bucket]
+    return shlex.join(words)
+
+
+def _previous_bucket(url_path: Path) -> str | None:
+    try:
+        return custom_bucket_in(url_path.read_text(encoding="utf-8", errors="replace"))
+    except OSError:
+        return None
