@@ -145,7 +145,7 @@ class Arguments(TypedDict, total=False):
     """
 
     etcd_version: str
-    """etcd release to install. A minor version means the newest one listed.
+    """etcd release to install. A minor version means its default patch.
 
     Default: 3.5. Expected: one of 2.3, 3.4, 3.5, 3.6, 3.7, or a release such as 3.7.4.
     """
