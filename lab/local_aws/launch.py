@@ -99,6 +99,7 @@ def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement f
         secret_versions,
         shared_code,
         stack_updates,
+        taken_names,
         zones,
     )
     from .alarms import Alarms  # noqa: PLC0415
@@ -148,6 +149,7 @@ def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement f
     authorization.install(lambda instance_id: _group_of(simulator, instance_id), recorder)
     ec2_api.install(fleet, simulator.wake)
     secret_versions.install()
+    taken_names.install()
     principals.install()
     shared_code.install()
     error_types.install()

@@ -35,6 +35,7 @@ _NAMES: Final[dict[str, tuple[str, ...]]] = {
     "ministack.core.router": ("SERVICE_PATTERNS",),
     "ministack.services.autoscaling": ("_ACTION_MAP", "_scheduled_actions"),
     "ministack.services.cloudwatch": ("_alarms", "_dims_key", "_evaluate_alarm", "_metrics", "_set_alarm_state"),
+    "ministack.services.cloudwatch_logs": ("_log_groups",),
     "ministack.services.ec2": (
         "_ACTION_MAP",
         "_STUB_AMIS",
@@ -79,7 +80,7 @@ _NAMES: Final[dict[str, tuple[str, ...]]] = {
         "_parse_range",
         "_qp",
     ),
-    "ministack.services.secretsmanager": ("_put_secret_value", "_resolve", "_resource_policies"),
+    "ministack.services.secretsmanager": ("_put_secret_value", "_resolve", "_resource_policies", "_secrets"),
     "ministack.services.ssm": ("_parameters", "_put_parameter", "_reserved_name_error", "_select_parameter"),
     "ministack.services.sts": ("_sessions", "register_session"),
     "ministack.services.cloudformation.provisioners": (
