@@ -93,6 +93,11 @@ def has_restore_test(settings: Settings) -> bool:
     return settings.has_backups and any(restore_test_archive(settings))
 
 
+def _exempt(denial: iam.PolicyStatement, role: iam.IRole) -> None:
+    exempt_roles = denial.conditions["ArnNotLike"]["aws:PrincipalArn"]
+    denial.add_condition("ArnNotLike", {"aws:PrincipalArn": [*exempt_roles, role.role_arn]})
+
+
 class Backups(Construct):
     """The backup bucket and the function that takes snapshots.
 
@@ -107,6 +112,7 @@ class Backups(Construct):
         super().__init__(scope, construct_id)
         self._settings = settings
         self.read_denial: iam.PolicyStatement | None = None  # _make_bucket sets it
+        self._denials_with_exceptions: list[iam.PolicyStatement] = []
         self._key = kms.Key.from_key_arn(self, "BucketKey", settings.kms_key) if settings.kms_key else None
         self._test_archive_url, test_archive_sha256 = restore_test_archive(settings)
 
@@ -134,9 +140,7 @@ class Backups(Construct):
             memory_size=settings.backup_memory_mib,
             ephemeral_storage_size=disk_for_snapshots(settings),
         )
-        # The buckets' policies admit the function's role by its IAM path.
-        role = cast("iam.Role", self.function.role)
-        cast("iam.CfnRole", role.node.default_child).path = role_path("backup", settings.cluster_name)
+        self._admit_function(self.function)
         self._grant(settings)
 
         # A VPC that the stack creates has a free gateway endpoint "S3". In others, uploads may use a paid NAT gateway.
@@ -213,16 +217,27 @@ class Backups(Construct):
 
     def allow_reading(self, function: lambda_.Function) -> None:
         """Let a function read snapshots and the continuous backup's changes."""
-        # Bucket policies admit the backup function by its role's IAM path, so this role gets the same path. That also
-        # works for a bucket that an earlier stack left behind, whose policy this stack cannot change.
-        role = cast("iam.Role", function.role)
-        cast("iam.CfnRole", role.node.default_child).path = role_path("backup", self._settings.cluster_name)
-
+        self._admit_function(function)
         function.add_environment("BACKUP_BUCKET", self.bucket.bucket_name)
         listing = iam.PolicyStatement(actions=["s3:ListBucketVersions"], resources=[self.bucket.bucket_arn])
         function.add_to_role_policy(listing)
         allow_wildcard(function, ["s3:GetObjectVersion"], self.bucket.arn_for_objects("*"), "This cluster's snapshots.")
         self._allow_access_to_changes(function, ["s3:GetObject"], "changes/*")
+
+    def admit_reader(self, role: iam.IRole) -> None:
+        """Exempt a role from ``read_denial`` by its ARN, whatever its IAM path is. This grants nothing."""
+        if self.read_denial:
+            _exempt(self.read_denial, role)
+
+    def _admit_function(self, function: lambda_.Function) -> None:
+        """Exempt a function's role from the buckets' denials of reads and writes. This grants nothing."""
+        # The path also works for a bucket that an earlier stack left behind, whose policy this stack cannot change.
+        role = cast("iam.Role", function.role)
+        cast("iam.CfnRole", role.node.default_child).path = role_path("backup", self._settings.cluster_name)
+
+        # An aspect of the user's app may replace that path. A pattern for the new path would admit unrelated roles.
+        for denial in self._denials_with_exceptions:
+            _exempt(denial, role)
 
     def _allow_access_to_changes(self, function: lambda_.Function, actions: list[str], key_pattern: str) -> None:
         """Give a function the name of the continuous backup's bucket and access to it, if the cluster has one."""
@@ -265,7 +280,8 @@ class Backups(Construct):
         bucket = self._make_retained_bucket("Bucket", versioned=True, lifecycle_rules=rules)
         self._restrict_access(bucket)
         if self._settings.backup_copy:
-            BackupCopy(self, "BucketCopy", settings=self._settings, bucket=bucket)
+            copy = BackupCopy(self, "BucketCopy", settings=self._settings, bucket=bucket)
+            self.admit_reader(copy.role)
         return bucket
 
     def _make_bucket_of_changes(self) -> s3.Bucket:
@@ -358,6 +374,8 @@ class Backups(Construct):
             conditions=conditions,
         )
         bucket.add_to_resource_policy(denial)
+        if except_roles:
+            self._denials_with_exceptions.append(denial)
         return denial
 
     def _role_pattern(self, purpose: str) -> str:

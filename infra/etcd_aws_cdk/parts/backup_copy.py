@@ -24,7 +24,7 @@ class BackupCopy(Construct):
     def __init__(self, scope: Construct, construct_id: str, *, settings: Settings, bucket: s3.Bucket) -> None:
         super().__init__(scope, construct_id)
         destination = f"arn:{Aws.PARTITION}:s3:::{settings.backup_copy}"
-        role = self._make_role(settings, bucket, destination)
+        self.role = self._make_role(settings, bucket, destination)
 
         # The destination bucket has no ACLs, so its account owns each replica without an owner override.
         destination_options: dict[str, object] = {"bucket": destination}
@@ -40,7 +40,7 @@ class BackupCopy(Construct):
             destination_options["encryptionConfiguration"] = {"replicaKmsKeyId": settings.backup_copy_kms_key}
             rule["sourceSelectionCriteria"] = {"sseKmsEncryptedObjects": {"status": "Enabled"}}
 
-        replication = s3.CfnBucket.ReplicationConfigurationProperty(role=role.role_arn, rules=[rule])
+        replication = s3.CfnBucket.ReplicationConfigurationProperty(role=self.role.role_arn, rules=[rule])
         cast("s3.CfnBucket", bucket.node.default_child).replication_configuration = replication
 
     def _make_role(self, settings: Settings, source: s3.Bucket, destination_arn: str) -> iam.Role:
