@@ -23,6 +23,7 @@ class Shop(cdk.Stack):
         cluster = EtcdCluster(
             self,
             "Orders",
+            cluster_name="Orders",
             size=3,
             etcd_version="3.7",
             operating_system="amazon-linux-2023-latest-kernel",

@@ -20,6 +20,7 @@ vpc = ec2.Vpc(data, "Vpc", max_azs=3, nat_gateways=1)
 cluster = EtcdCluster(
     data,
     "orders",
+    cluster_name="orders",
     size=3,
     etcd_version="3.7",
     operating_system="amazon-linux-2023-latest-kernel",

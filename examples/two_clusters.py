@@ -21,6 +21,7 @@ class Shop(cdk.Stack):
         orders = EtcdCluster(
             self,
             "Orders",
+            cluster_name="Orders",
             size=3,
             etcd_version="3.7",
             operating_system="amazon-linux-2023-latest-kernel",
@@ -34,6 +35,7 @@ class Shop(cdk.Stack):
         EtcdCluster(
             self,
             "Tests",
+            cluster_name="Tests",
             size=1,
             etcd_version="3.7",
             operating_system="amazon-linux-2023-latest-kernel",

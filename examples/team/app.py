@@ -35,6 +35,7 @@ stack = cdk.Stack(app, "Etcd", env=ACCOUNTS[environment])
 EtcdCluster(
     stack,
     "orders",
+    cluster_name="orders",
     operating_system="amazon-linux-2023-latest-kernel",
     auth=True,
     member_logs=True,
