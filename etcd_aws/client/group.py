@@ -12,7 +12,7 @@ from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.group_problems import Operation, hook_obstacle
 from etcd_aws_cluster.api.group_remedies import suspension_obstacle, terminate_command, terminate_loop
-from etcd_aws_cluster.api.names import LAUNCH_AND_TERMINATE, MAX_MEMBERS
+from etcd_aws_cluster.api.names import GROUP_LOGICAL_ID, LAUNCH_AND_TERMINATE, MAX_MEMBERS
 
 from ..clock import Clock
 from ..console import say
@@ -22,7 +22,6 @@ from .status import Status
 
 _DEPLOYED_MAXIMUM = MAX_MEMBERS + 1
 """The maximum size that the stack gives its own group."""
-_OWN_LOGICAL_ID = "MembersGroupASG"
 
 
 class Size(NamedTuple):
@@ -129,7 +128,7 @@ def may_be_attached(group: Mapping[str, Any]) -> bool:
     https://docs.aws.amazon.com/AWSCloudFormation/latest/TemplateReference/aws-properties-autoscaling-autoscalinggroup-tagproperty.html
     """
     tags = {tag["Key"]: tag["Value"] for tag in group.get("Tags", ())}
-    return _OWN_LOGICAL_ID not in tags.get("aws:cloudformation:logical-id", "")
+    return GROUP_LOGICAL_ID not in tags.get("aws:cloudformation:logical-id", "")
 
 
 def in_service(group: Mapping[str, Any]) -> int:

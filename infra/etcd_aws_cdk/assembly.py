@@ -67,8 +67,7 @@ def make_parts(
     settings = functions.settings
     shared: dict[str, Any] = {"settings": settings, "functions": functions}
 
-    # Construct ids are part of the resources' names, so the preflight check and its egress test keep their old ids.
-    preflight = Preflight(scope, "Rehearsal", **shared)
+    preflight = _make_preflight(scope, functions, has_own_stack=has_own_stack)
     archives = Archives(scope, "Archives", settings=settings, preflight=preflight) if settings.copies_etcd else None
     etcd_copy_url = archives.url_for_members if archives else ""
     # A monitored stack keeps an egress check that it never invokes, so that an upgrade removes no resource.
@@ -118,6 +117,7 @@ def make_parts(
         if backups:
             preflight.report_rollbacks_to(backups.function)
             backups.take_before_new_image(members)
+            backups.admit_reader(members.role)
         # The image is a stack parameter only with a maintenance window.
         if image := members.image.parameter:
             window = Maintenance(scope, "Maintenance", settings=settings, image=image, status=status.function)
@@ -230,6 +230,8 @@ def _order_own_group(parts: Parts, group: Construct, guard: Guard, *network: Con
     guard.resource.node.add_dependency(cast("Construct", parts.preflight.egress_step))
     _resource(parts.controller.function).node.add_dependency(guard.resource)
     parts.certificates.change_after(guard.resource)
+    if parts.dns:  # otherwise a rollback could delete the records of a running cluster that has the same name
+        parts.dns.node.add_dependency(guard.resource)
 
     deletion_permit = guard.allow_deletion_of(group, parts.certificates, *network)
 
@@ -239,6 +241,15 @@ def _order_own_group(parts: Parts, group: Construct, guard: Guard, *network: Con
         # The snapshot before an upgrade thus comes after the guard has accepted the change. The group waits for it.
         group.node.add_dependency(backups.before_upgrade)
         backups.take_before_deletion_of(deletion_permit, group, parts.controller, parts.certificates, *network)
+
+
+def _make_preflight(scope: Construct, functions: Functions, *, has_own_stack: bool) -> Preflight:
+    # Construct ids are part of the resources' names, so the preflight check and its egress test keep their old ids.
+    preflight = Preflight(scope, "Rehearsal", settings=functions.settings, functions=functions)
+    # In a stack of its own, the cluster's logical ids are fixed, so the guard sees a new name and refuses it.
+    if functions.settings.preflight and not has_own_stack:
+        preflight.refuse_replacing_a_cluster()
+    return preflight
 
 
 def _make_egress_check(

@@ -37,7 +37,7 @@ class EtcdCluster(Construct):
     """An etcd cluster that you can add to any stack (docs/construct.md).
 
     Args:
-        construct_id: Also the cluster's name, if the arguments have no ``cluster_name``.
+        construct_id: Also the cluster's name, if the arguments have no ``cluster_name``. Neither can change later.
         vpc: A VPC of your app, in place of ``vpc_id``.
         vpc_subnets: The subnets of ``vpc`` for members and functions, in place of ``subnet_ids``.
         settings: Settings that are already validated, in place of ``arguments``.
@@ -230,13 +230,10 @@ class EtcdCluster(Construct):
         if self._backups is None:
             raise SettingsError("grant_read_backups: expected a cluster with backups")
 
-        read_denial = self._backups.read_denial
-        if read_denial:  # the stack's own bucket denies reading to all roles except those in this condition
-            exempt_roles = read_denial.conditions["ArnNotLike"]["aws:PrincipalArn"]
-            read_denial.add_condition("ArnNotLike", {"aws:PrincipalArn": [*exempt_roles, role.role_arn]})
+        self._backups.admit_reader(role)
 
         is_in_other_stack = Stack.of(role).node.path != Stack.of(self).node.path
-        if read_denial and is_in_other_stack:
+        if self._backups.read_denial and is_in_other_stack:
             # The bucket's policy now refers to the role. If the role's policy referred to the bucket, the two stacks
             # would depend on each other. So the grant goes into the bucket's policy too.
             self._backups.bucket.grant_read(iam.ArnPrincipal(role.role_arn))
@@ -288,11 +285,21 @@ def _add_tags_and_protection(cluster: EtcdCluster, settings: Settings) -> None:
         Tags.of(cluster).add(key, value, exclude_resource_types=excluded_types)
 
     if settings.deletion_protection:
-        Stack.of(cluster).termination_protection = True
+        stack = _top_level_stack(cluster)
+        stack.termination_protection = True
         has_own_stack = isinstance(cluster.node.scope, EtcdClusterStack)
         if not has_own_stack:
             Annotations.of(cluster).add_info_v2(
                 "etcd-aws-cluster:deletion_protection",
-                f"{KEY_PREFIX}deletion_protection protects the whole stack, including the resources that are not part "
-                "of the cluster.",
+                f"{KEY_PREFIX}deletion_protection prevents the deletion of the whole stack {stack.node.path}, unless "
+                "CDK Pipelines deploys it. A deployment without this construct still deletes the cluster "
+                "(docs/construct.md#what-deletes-the-cluster).",
             )
+
+
+def _top_level_stack(construct: Construct) -> Stack:
+    """Return the stack that CDK deploys. A nested stack has no termination protection of its own."""
+    stack = Stack.of(construct)
+    while stack.nested_stack_parent:
+        stack = stack.nested_stack_parent
+    return stack

@@ -95,6 +95,14 @@ class KeptCredentials:
         }
         return Can(sum(ability.value for ability, is_allowed in results.items() if is_allowed))
 
+    def read(self, key):
+        """Return a key's value, as the certificate's user reads it."""
+        (url,) = self._lab.client_urls()
+        with self._start(url, "get", key, "--print-value-only", output=subprocess.PIPE) as etcdctl:
+            output, _ = etcdctl.communicate()
+        assert etcdctl.returncode == 0, output
+        return output.strip()
+
     def accepts_password(self):
         """Whether etcd accepts a login with the password."""
         (url,) = self._lab.client_urls()

@@ -14,6 +14,8 @@ aws() {
   case "$*" in
     # test_template.py runs them.
     "s3 mb "* | "cloudformation deploy "* | "iam create-role "* | "iam attach-role-policy "*) ;;
+    # The reader writes the policy's file. The acceptance run sets that policy.
+    "cloudformation set-stack-policy "*) echo "{}" >stack-policy.json && command aws "$@" --generate-cli-skeleton output ;;
     # The lab does not detect drift.
     "cloudformation wait "*) ;;
     "cloudformation "*"-change-set "*) command aws "$@" --generate-cli-skeleton output ;;

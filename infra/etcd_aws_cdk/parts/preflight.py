@@ -107,6 +107,19 @@ class _ExistingRoles:
         return [arn for arn, name in self._names_by_arn.items() if name not in created_names]
 
 
+@jsii.implements(IStableListProducer)
+class _ClusterNames:
+    """The names of a stack's clusters. CDK evaluates this list at synthesis, when the stack has all of them."""
+
+    def __init__(self, stack: Stack) -> None:
+        self._stack = stack
+
+    def produce(self) -> list[str]:
+        """Return the names, without those in nested stacks."""
+        checks = [child for child in self._stack.node.find_all() if isinstance(child, Preflight)]
+        return sorted(check.cluster_name for check in checks if Stack.of(check).node.path == self._stack.node.path)
+
+
 class Preflight(Construct):
     """A function that checks the account, and has other functions test their AWS calls.
 
@@ -125,6 +138,7 @@ class Preflight(Construct):
     def __init__(self, scope: Construct, construct_id: str, *, settings: Settings, functions: Functions) -> None:
         super().__init__(scope, construct_id)
         self._settings = settings
+        self.cluster_name = settings.cluster_name
         self._subnet_ids = [subnet.subnet_id for subnet in functions.subnets]
         self._roles = _ExistingRoles(self)
         self._steps: list[CustomResource] = []
@@ -209,6 +223,11 @@ class Preflight(Construct):
         )
         self._steps.append(step)
         return step
+
+    def refuse_replacing_a_cluster(self) -> None:
+        """Have the cluster's creation fail if the same deployment would delete another cluster of the stack."""
+        names = Lazy.list(_ClusterNames(Stack.of(self)))
+        cast("CfnResource", self.account_step.node.default_child).add_property_override("Clusters", names)
 
     def require_role(self, arn: str, name: str) -> None:
         """Have the deployment check that an IAM role with this ARN exists, unless this app creates the role."""

@@ -5,6 +5,8 @@ import re
 
 LAUNCH_HOOK = "etcd-launch"
 TERMINATE_HOOK = "etcd-terminate"
+GROUP_LOGICAL_ID = "MembersGroupASG"
+"""Part of the logical id of each Auto Scaling group that the stack or the construct creates."""
 METRICS_NAMESPACE = "EtcdAwsCluster"
 PORT_FORWARDING = "AWS-StartPortForwardingSession"
 AGENT_FILE = "etcd-aws-agent.pyz"

@@ -34,6 +34,7 @@ from .function_checks import (
     retry_check,
     with_remedies,
 )
+from .replacement import check_replacement
 
 if TYPE_CHECKING:
     from mypy_boto3_autoscaling.client import AutoScalingClient
@@ -74,6 +75,11 @@ def _respond_with_findings(event: Mapping[str, Any]) -> None:
         warnings.append(earlier_warnings)
 
     def run_step() -> str | None:
+        if replacement := _replacement_finding(event):
+            if replacement.is_problem:
+                return replacement.message
+            warnings.append(as_sentence(replacement))
+
         problems = []
         for finding in _findings(event):
             if finding.is_problem:
@@ -91,6 +97,15 @@ def _respond_with_findings(event: Mapping[str, Any]) -> None:
         return {"Warnings": " ".join(warnings)[:_MAX_WARNING_CHARACTERS] or _NO_WARNINGS}
 
     respond_to(event, run_step, on_error=f"The preflight check failed. {_SKIP_INSTRUCTIONS}", attributes=attributes)
+
+
+def _replacement_finding(event: Mapping[str, Any]) -> Finding | None:
+    """Check whether a new cluster replaces another. Only the account check in a user's own stack has ``Clusters``."""
+    if event["RequestType"] != "Create" or "Clusters" not in event["ResourceProperties"]:
+        return None
+    session = shared_session()
+    autoscaling = session.client("autoscaling", config=CLIENT_CONFIG)
+    return check_replacement(autoscaling, event, partial(_creates_cluster, session, event))
 
 
 def _refusal_headline(event: Mapping[str, Any]) -> str:
@@ -191,15 +206,6 @@ def _as_warnings(findings: Sequence[Finding]) -> list[Finding]:
     return [finding.as_warning() for finding in findings]
 
 
-def _stack_status(session: boto3.session.Session, event: Mapping[str, Any]) -> str | None:
-    """Return the stack's status, or None if it cannot be read."""
-    try:
-        (stack,) = session.client("cloudformation").describe_stacks(StackName=event["StackId"])["Stacks"]
-    except (ClientError, BotoCoreError):
-        return None
-    return stack["StackStatus"]
-
-
 def _is_forward_update(session: boto3.session.Session, event: Mapping[str, Any]) -> bool:
     """Whether it is certain that this update is not a rollback. A rollback must never fail."""
     return is_rolling_back(session, event["StackId"]) is False
@@ -207,16 +213,21 @@ def _is_forward_update(session: boto3.session.Session, event: Mapping[str, Any])
 
 def _is_new_cluster(session: boto3.session.Session, event: Mapping[str, Any]) -> bool:
     """Whether it is certain that this deployment creates the cluster."""
-    status = _stack_status(session, event)
-    if status != "UPDATE_IN_PROGRESS":
-        return status == "CREATE_IN_PROGRESS"
+    try:
+        return _creates_cluster(session, event)
+    except (ClientError, BotoCoreError):
+        return False
+
+
+def _creates_cluster(session: boto3.session.Session, event: Mapping[str, Any]) -> bool:
+    """Whether this deployment creates the cluster. It raises boto3's error if that is unknown."""
+    (stack,) = session.client("cloudformation").describe_stacks(StackName=event["StackId"])["Stacks"]
+    if stack["StackStatus"] != "UPDATE_IN_PROGRESS":
+        return stack["StackStatus"] == "CREATE_IN_PROGRESS"
 
     # Either the cluster is upgraded, or it is added to a stack that has other resources.
     group = event["ResourceProperties"]["Group"]
-    try:
-        response = session.client("autoscaling").describe_auto_scaling_groups(AutoScalingGroupNames=[group])
-    except (ClientError, BotoCoreError):
-        return False
+    response = session.client("autoscaling").describe_auto_scaling_groups(AutoScalingGroupNames=[group])
     return not response["AutoScalingGroups"]
 
 

@@ -77,4 +77,4 @@ def test_a_key_of_the_same_app_gets_its_policy_and_protection_covers_the_whole_s
     policy = json.dumps(only(Template.from_stack(stack).to_json(), "AWS::KMS::Key")["KeyPolicy"])
     assert all(each in policy for each in ("logs.", "cloudwatch.amazonaws.com", "AWSServiceRoleForAutoScaling"))
     assert stack.termination_protection
-    Annotations.from_stack(stack).has_info("*", Match.string_like_regexp("protects the whole stack"))
+    Annotations.from_stack(stack).has_info("*", Match.string_like_regexp("deletion of the whole stack"))

@@ -50,6 +50,12 @@ def test_an_administrator_can_connect_to_the_cluster_of_each_example(source):
         assert arguments.items() >= {"session_manager": True, **for_administrator("Admin")}.items()
 
 
+@pytest.mark.parametrize("source", [SNIPPET, *APPS.values()], ids=["construct.md", *APPS])
+def test_no_example_takes_the_clusters_name_from_the_constructs_id(source):
+    for arguments in clusters_in(source):
+        assert "cluster_name" in arguments
+
+
 def python_blocks(page):
     return [textwrap.dedent(block) for block in re.findall(r"```python\n(.*?) *```", page, re.DOTALL)]
 
