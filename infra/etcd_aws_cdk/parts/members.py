@@ -21,6 +21,7 @@ from ..support.bundling import AgentFile
 from ..support.encryption import allow_key, allow_key_for_logs
 from ..support.functions import make_log_group
 from ..support.nag import acknowledge, acknowledge_wildcard
+from ..support.synthesis import at_synthesis
 from ..user_data import DeployTimeValues, etcd_sha256, etcd_url, render_user_data
 from .image import Image, processor_names, root_device
 from .network import Network
@@ -73,6 +74,8 @@ class Members(Construct):
 
         self.template = self._launch_template(security_group, network.subnets)
         self.group = self._make_group(network)
+        self._own_user_data = self.group.user_data.render()
+        at_synthesis(self, self._report_added_user_data)
         if settings.working_hours:
             self._schedule_working_hours()
 
@@ -127,6 +130,19 @@ class Members(Construct):
             default_instance_warmup=Duration.seconds(0),
             group_metrics=[autoscaling.GroupMetrics.all()],
         )
+
+    def _report_added_user_data(self) -> None:
+        """Add a notice if the app has added commands. A CDK warning would fail `cdk deploy --strict`.
+
+        They never reach the template, because CDK keeps the user data that it has rendered for ``_content_hash``. Nor
+        could they run: the user data is a configuration for cloud-init or Ignition, and not a shell script.
+        """
+        if self.group.user_data.render() != self._own_user_data:
+            Annotations.of(self).add_info_v2(
+                "etcd-aws-cluster:user_data",
+                "Commands that are added with add_user_data do not run on the members. To install software, build "
+                "your own image and pass it as ami_id (docs/patching.md#your-own-image).",
+            )
 
     def _schedule_working_hours(self) -> None:
         """Scale the group up when the working hours begin, and to 0 when they end."""

@@ -1,11 +1,15 @@
 """The group and its instances."""
 
+import json
 import re
 from typing import Any
 
+import jsii
 import pytest
-from aws_cdk import assertions
+from aws_cdk import Aspects, IAspect, assertions
+from aws_cdk import aws_autoscaling as autoscaling
 
+from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.settings.hours import is_canonical
 from tests.infra.parts.launch_template import launch_data, user_data
 from tests.infra.permissions import IamCall, Policies
@@ -199,3 +203,27 @@ def test_instances_and_volumes_have_tags(template: Template) -> None:
             "Name": "etcd",
             "etcd-aws-cluster": "etcd",
         }
+
+
+@jsii.implements(IAspect)
+class InstallScanner:
+    """A company's aspect, which adds a command to each Auto Scaling group."""
+
+    def visit(self, node):
+        if isinstance(node, autoscaling.AutoScalingGroup):
+            node.add_user_data("install-scanner")
+
+
+def test_added_user_data_gets_a_notice_that_it_does_not_run(stack, vpc):
+    EtcdCluster(stack, "Unchanged", vpc=vpc)
+    EtcdCluster(stack, "Direct", vpc=vpc).auto_scaling_group.add_user_data("install-scanner")
+    Aspects.of(EtcdCluster(stack, "ByAspect", vpc=vpc)).add(InstallScanner())
+
+    (artifact,) = stack.node.root.synth().stacks
+
+    assert "install-scanner" not in json.dumps(artifact.template)
+    notices = [message for message in artifact.messages if "add_user_data" in str(message.entry.data)]
+    assert sorted(notice.id for notice in notices) == ["/Shop/ByAspect/Members", "/Shop/Direct/Members"]
+    for notice in notices:
+        assert notice.entry.type == "aws:cdk:info"  # a warning would fail `cdk deploy --strict`
+        assert "docs/patching.md#your-own-image" in notice.entry.data
