@@ -3,21 +3,16 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from aws_cdk import Annotations, Fn, Stack, Token
+from aws_cdk import Annotations, Stack
 from aws_cdk import aws_ec2 as ec2
 from aws_cdk import aws_iam as iam
-from aws_cdk import aws_s3 as s3
 from constructs import Construct
 
 from .settings.lookalikes import lookalikes
-from .settings.markers import MayBeConstruct
-from .settings.model import KEY_PREFIX, Settings, SettingsError, expected, marked, problem
+from .settings.model import KEY_PREFIX, Settings, SettingsError, problem
 from .settings.rules import read_settings
-from .support.lookups import is_placeholder
+from .support.argument_values import read_values
 
-_CONSTRUCT_ATTRIBUTES = {name: marker.attribute for name, marker in marked(MayBeConstruct).items()}
-"""For each setting that accepts a construct, the construct's attribute that has the setting's value."""
-_MAY_BE_TOKEN = {*_CONSTRUCT_ATTRIBUTES, "alarm_email"}
 _LOG_KEY_ACTIONS = ("kms:Encrypt", "kms:Decrypt", "kms:ReEncrypt*", "kms:GenerateDataKey*", "kms:DescribeKey")
 _VOLUME_KEY_ACTIONS = (*_LOG_KEY_ACTIONS, "kms:CreateGrant")
 _ALARM_KEY_ACTIONS = ("kms:Decrypt", "kms:GenerateDataKey*")
@@ -29,25 +24,31 @@ def read_arguments(cluster: Construct, arguments: Mapping[str, Any], vpc: ec2.IV
     Raises:
         SettingsError: An argument is invalid, or conflicts with another argument.
     """
+    if vpc and isinstance(vpc, str):
+        raise SettingsError(f"vpc: got {vpc!r}, expected a VPC construct. Use Vpc.from_lookup, or the argument vpc_id")
     if vpc and "vpc_id" in arguments:
         expectation = "nothing, because the argument vpc is set too. Pass only one of the two"
         raise SettingsError(problem("vpc_id", arguments["vpc_id"], expectation))
     _warn_of_ignored_context(cluster, arguments)
 
-    known_values, tokens = _separate_tokens(cluster, arguments)
+    values = read_values(cluster, arguments)
     # A CDK token stands for a value that only the deployment knows, so it cannot be validated. The rules that compare
     # settings get a printable stand-in for each token. The last line puts the real tokens back.
-    unvalidated = {key: str(Stack.of(cluster).resolve(token)) for key, token in tokens.items()}
+    unvalidated = {key: str(Stack.of(cluster).resolve(token)) for key, token in values.tokens.items()}
+    unvalidated |= dict.fromkeys(values.pending, "(pending lookup)")  # the app's next run validates the real values
     if vpc:
         unvalidated["vpc_id"] = vpc.node.path  # a stand-in, which tells the rules that the VPC is not the cluster's own
-    context = {f"{KEY_PREFIX}{key}": value for key, value in known_values.items()}
+    context = {f"{KEY_PREFIX}{key}": value for key, value in values.known.items()}
     settings = read_settings(context, stand_ins=unvalidated)
 
     # Flatcar's user data is URL-encoded, so CloudFormation could not replace a token in it.
-    if "host_tls_source" in tokens and settings.operating_system == "flatcar":
-        expectation = "an ARN that is known before the deployment, because the operating system is Flatcar"
+    if "host_tls_source" in values.tokens and settings.operating_system == "flatcar":
+        expectation = (
+            "an ARN that is known before the deployment, because the operating system is Flatcar. Use "
+            "Secret.from_secret_complete_arn with the ARN itself"
+        )
         raise SettingsError(problem("host_tls_source", unvalidated["host_tls_source"], expectation))
-    return settings.model_copy(update=tokens)
+    return settings.model_copy(update=values.tokens | values.pending)
 
 
 def _warn_of_ignored_context(cluster: Construct, arguments: Mapping[str, Any]) -> None:
@@ -72,28 +73,26 @@ def _warn_of_ignored_context(cluster: Construct, arguments: Mapping[str, Any]) -
 
 
 def select_subnets(
-    settings: Settings, vpc: ec2.IVpc | None, selection: ec2.SubnetSelection | None
+    settings: Settings, vpc: ec2.IVpc | None, selection: ec2.SubnetSelection | Mapping[str, Any] | None
 ) -> Sequence[ec2.ISubnet]:
     """Return the subnets that the argument ``vpc_subnets`` selects, or an empty sequence if it is not set.
 
     Raises:
-        SettingsError: The selection is empty, has public subnets, or conflicts with other arguments.
+        SettingsError: There are no usable subnets, or the selection conflicts with other arguments.
     """
     if selection is None:
+        if vpc and not (vpc.private_subnets or vpc.isolated_subnets):
+            raise SettingsError(
+                f"vpc: got {vpc.node.path!r}, expected a VPC with private or isolated subnets. If it has some, import "
+                "it with Vpc.from_lookup, or pass private_subnet_ids to Vpc.from_vpc_attributes"
+            )
         return ()
     if vpc is None or settings.subnet_ids:
         raise SettingsError(
             "vpc_subnets: this argument requires the argument vpc, and cannot be combined with subnet_ids"
         )
 
-    selected = vpc.select_subnets(
-        availability_zones=selection.availability_zones,
-        one_per_az=selection.one_per_az,
-        subnet_filters=selection.subnet_filters,
-        subnet_group_name=selection.subnet_group_name,
-        subnet_type=selection.subnet_type,
-        subnets=selection.subnets,
-    )
+    selected = _apply_selection(vpc, selection)
     if selected.has_public:
         raise SettingsError(
             "vpc_subnets: got public subnets, expected private or isolated subnets, because a Lambda function in a "
@@ -104,6 +103,40 @@ def select_subnets(
     if not selected.subnets and not selected.is_pending_lookup:
         raise SettingsError(f"vpc_subnets: got no subnet of {vpc.node.path}, expected one or more")
     return selected.subnets
+
+
+def _apply_selection(vpc: ec2.IVpc, selection: object) -> ec2.SelectedSubnets:
+    """Let CDK select the subnets. Its errors do not name the argument, so they are replaced."""
+    if isinstance(selection, Mapping):  # CDK's own constructs accept a dictionary too
+        selection = ec2.SubnetSelection(**selection)
+    if not isinstance(selection, ec2.SubnetSelection):
+        raise SettingsError(
+            f"vpc_subnets: got a {type(selection).__name__}, expected a selection such as SubnetSelection(subnets=...)"
+        )
+
+    try:
+        return vpc.select_subnets(
+            availability_zones=selection.availability_zones,
+            one_per_az=selection.one_per_az,
+            subnet_filters=selection.subnet_filters,
+            subnet_group_name=selection.subnet_group_name,
+            subnet_type=selection.subnet_type,
+            subnets=selection.subnets,
+        )
+    except RuntimeError as error:
+        for subnet in selection.subnets or ():
+            _require_zone(subnet)
+        raise SettingsError(f"vpc_subnets: CDK cannot select these subnets of {vpc.node.path}: {error}") from None
+
+
+def _require_zone(subnet: ec2.ISubnet) -> None:
+    try:
+        _ = subnet.availability_zone
+    except RuntimeError:
+        raise SettingsError(
+            f"vpc_subnets: got {subnet.node.path!r}, expected a subnet with an availability zone. Import it with "
+            "Subnet.from_subnet_attributes, and pass availability_zone"
+        ) from None
 
 
 def allow_keys(arguments: Mapping[str, Any], function_roles: Sequence[iam.IRole], members_role: iam.IRole) -> None:
@@ -156,52 +189,3 @@ def _auto_scaling_key_statement(stack: Stack) -> iam.PolicyStatement:
         resources=["*"],
         conditions={"ArnEquals": {"aws:PrincipalArn": role}},
     )
-
-
-def _separate_tokens(cluster: Construct, arguments: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
-    """Split the arguments into those whose values are known now, and those whose values are CDK tokens.
-
-    An argument that is a construct is first replaced with its id, name or ARN.
-
-    Raises:
-        SettingsError: A value that synthesis needs is a token, or the backup bucket is not versioned.
-    """
-    known_values = dict(arguments)
-    tokens = {}
-    problems = []
-    for key, value in arguments.items():
-        # A machine image has a method for its id, where other constructs have an attribute.
-        if key == "ami_id" and hasattr(value, "get_image"):
-            known_values[key] = value.get_image(cluster).image_id
-        elif key in _CONSTRUCT_ATTRIBUTES and hasattr(value, _CONSTRUCT_ATTRIBUTES[key]):
-            known_values[key] = getattr(value, _CONSTRUCT_ATTRIBUTES[key])
-            # The zone's name defaults to the construct's. It is read only if needed, because a zone that was imported
-            # by its id has no name.
-            if key == "dns_zone_id" and "dns_zone_name" not in arguments:
-                known_values["dns_zone_name"] = value.zone_name
-            if _is_unversioned_bucket(value):
-                problems.append(problem(key, value.node.path, "a bucket with versioned=True, because restores need it"))
-
-        if key in _MAY_BE_TOKEN and is_placeholder(known_values[key], is_from_construct=not isinstance(value, str)):
-            tokens[key] = Fn.sub(known_values.pop(key))  # as a token, it passes CDK's own validation too
-        elif isinstance(known_values[key], str) and Token.is_unresolved(known_values[key]):
-            tokens[key] = known_values.pop(key)
-            if key not in _MAY_BE_TOKEN:
-                problems.append(_token_problem(key))
-
-    if problems:
-        raise SettingsError("\n".join(problems))
-    return known_values, tokens
-
-
-def _is_unversioned_bucket(construct: Construct) -> bool:
-    """Whether this is a bucket that the app creates without versioning. An imported bucket cannot be checked."""
-    resource = construct.node.default_child
-    return isinstance(resource, s3.CfnBucket) and not resource.versioning_configuration
-
-
-def _token_problem(key: str) -> str:
-    """Return the error message for an argument that must not be a CDK token."""
-    field = Settings.model_fields.get(key)  # None if the argument is not a setting at all
-    expectation = expected(field) if field else "the name of a setting"
-    return f"{KEY_PREFIX}{key}: got a value that is unknown until the deployment (a CDK token), expected {expectation}"

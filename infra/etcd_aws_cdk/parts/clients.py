@@ -39,6 +39,7 @@ from ..settings.model import KEY_PREFIX, Settings, SettingsError
 from ..settings.rules import needed_endpoints
 from ..support.encryption import encrypt, key_statement
 from ..support.functions import Functions, allow_wildcard, role_arn
+from ..support.lookups import as_token, is_pending_role
 from ..support.nag import acknowledge
 from .guard import Guard
 from .preflight import Preflight
@@ -52,7 +53,7 @@ class _RoleIdentity(NamedTuple):
 
     Attributes:
         name_with_path: The path and name as a setting gives them. Empty if the role is a construct.
-        account: Empty if a setting gives only the role's name.
+        account: Empty if a setting gives only the role's name, or if CDK has yet to look up the role.
     """
 
     name: str
@@ -170,6 +171,8 @@ class Clients(Construct):
         ``client.role`` is a name, a name with a path, an ARN, or empty for a client without a role.
         """
         name_with_path = role_with_path(client.role)
+        if role and is_pending_role(role):  # its account may be fictitious, and its name equal to another role's
+            return _RoleIdentity(as_token(role.role_name), name_with_path, role.role_arn, account="")
         if role:
             return _RoleIdentity(role.role_name, name_with_path, role.role_arn, role.env.account)
 

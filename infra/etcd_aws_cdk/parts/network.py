@@ -190,6 +190,18 @@ def _is_dummy(vpc: ec2.IVpc) -> bool:
     return bool(vpc.select_subnets(subnets=[]).is_pending_lookup)
 
 
+def _require_route_tables(subnets: Sequence[ec2.ISubnet]) -> None:
+    """Refuse subnets that were all imported without their route tables, because a gateway endpoint adds routes."""
+    for subnet in subnets:
+        with suppress(RuntimeError):  # this subnet's route table is unknown
+            if subnet.route_table.route_table_id:
+                return
+    raise SettingsError(
+        f"vpc, vpc_subnets: got subnets without route tables, which {KEY_PREFIX}create_vpc_endpoints needs for S3. Use "
+        "Vpc.from_lookup, or import the subnets with the ids of their route tables"
+    )
+
+
 def allow_dns(group: ec2.ISecurityGroup) -> None:
     """Allow connections to an existing VPC's custom DNS servers. Amazon's own DNS server needs no rule."""
     for port in (ec2.Port.tcp(53), ec2.Port.udp(53)):
@@ -313,6 +325,7 @@ class SecurityGroups(Construct):
         construct_id = f"{name.capitalize()}Endpoint"
         subnets = self._network.subnets
         if name == "s3":
+            _require_route_tables(subnets)
             ec2.GatewayVpcEndpoint(
                 self._network,
                 construct_id,

@@ -7,20 +7,23 @@ https://docs.aws.amazon.com/cdk/v2/guide/context.html
 CDK's list of pending lookups is private, so the placeholders are recognized by their values.
 """
 
-_PARAMETER = "dummy-value-for-"  # followed by the SSM parameter's name
-_HOSTED_ZONE = "DUMMY"
-_MACHINE_IMAGE = "ami-1234"
-_ROLE = ":role/DUMMY_ARN"
+from aws_cdk import Fn
+from aws_cdk import aws_iam as iam
+
+PLACEHOLDER_IDS = {"ami_id": "ami-1234", "dns_zone_id": "DUMMY", "vpc_id": "vpc-12345"}
+"""By setting, the id of a construct whose lookup is pending. A KMS key's placeholder is a valid id."""
 
 
-def is_placeholder(value: object, *, is_from_construct: bool) -> bool:
-    """Return whether an id, a name or an ARN stands in for the result of a pending lookup.
+def has_pending_parameter(value: object) -> bool:
+    """Return whether a value contains the placeholder for an SSM parameter."""
+    return isinstance(value, str) and "dummy-value-for-" in value
 
-    Args:
-        is_from_construct: False if the app has passed a string, in which ``ami-1234`` is a typing mistake.
-    """
-    if not isinstance(value, str):
-        return False
-    if _PARAMETER in value:
-        return True
-    return is_from_construct and (value in {_HOSTED_ZONE, _MACHINE_IMAGE} or value.endswith(_ROLE))
+
+def is_pending_role(role: iam.IRole) -> bool:
+    """Return whether CDK has yet to look up a role, or the SSM parameter with its name."""
+    return role.role_arn.endswith(":role/DUMMY_ARN") or has_pending_parameter(role.role_arn)
+
+
+def as_token(placeholder: str) -> str:
+    """Return a new token for a placeholder, which CDK's constructs would otherwise refuse as an ARN or a name."""
+    return Fn.sub(placeholder)

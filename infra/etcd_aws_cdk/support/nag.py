@@ -1,9 +1,11 @@
 """Accepts cdk-nag findings, each only for the resource that has it."""
 
-from typing import Any
+import json
 
 import aws_cdk as cdk
 from constructs import IConstruct
+
+from .synthesis import at_synthesis
 
 _WILDCARD_RULE = "IAM5"
 
@@ -22,22 +24,38 @@ def acknowledge(construct: IConstruct, rule: str, reason: str) -> None:
 
 def acknowledge_wildcard(role: IConstruct, resource: str, reason: str) -> None:
     """Suppress cdk-nag's finding for one wildcard ARN in a role's policy. The ARN may contain CDK tokens."""
-    resolved = cdk.Stack.of(role).resolve(resource)
-    # An ARN with tokens resolves to {"Fn::Join": [separator, parts]}.
-    parts = [resolved] if isinstance(resolved, str) else resolved["Fn::Join"][1]
-    arn = "".join(_as_substitution(part) for part in parts)
+    stack = cdk.Stack.of(role)
+    arn = _as_in_finding(stack.resolve(resource))
+    _acknowledge_arn(role, arn, reason)
 
-    # cdk-nag writes a value that is not known yet as <Name>.
-    arn_in_finding = arn.replace("${", "<").replace("}", ">")
-    acknowledge(role, f"{_WILDCARD_RULE}[Resource::{arn_in_finding}]", reason)
+    def acknowledge_final_arn() -> None:
+        """The ARN changes if it refers to another stack, because CDK replaces that reference with an import."""
+        final_arn = _as_in_finding(stack.resolve(resource))
+        if final_arn != arn:
+            _acknowledge_arn(role, final_arn, reason)
+
+    if cdk.Token.is_unresolved(resource):
+        at_synthesis(role, acknowledge_final_arn)
 
 
-def _as_substitution(part: str | dict[str, Any]) -> str:
-    """Return one part of an ``Fn::Join`` as a string in which references have the form ``${Name}``."""
-    if isinstance(part, str):
-        return part
-    if part.get("Fn::Sub"):
-        return str(part["Fn::Sub"])
+def _acknowledge_arn(role: IConstruct, arn: str, reason: str) -> None:
+    # cdk-nag writes a dynamic reference as {{resolve:...>>, and CDK refuses a rule's id with unmatched braces.
+    if arn.count("{") == arn.count("}"):
+        acknowledge(role, f"{_WILDCARD_RULE}[Resource::{arn}]", reason)
 
-    name = part["Ref"] if "Ref" in part else ".".join(part["Fn::GetAtt"])
-    return "${" + str(name) + "}"
+
+def _as_in_finding(expression: object) -> str:
+    """Return a CloudFormation expression as cdk-nag writes it in a finding, where a reference is ``<Name>``."""
+    match expression:
+        case str():
+            return expression.replace("${", "<").replace("}", ">")
+        case {"Fn::Join": [str(separator), list(parts)]}:
+            return separator.join(_as_in_finding(part) for part in parts)
+        case {"Fn::Sub": operand} | {"Fn::ImportValue": operand}:
+            return _as_in_finding(operand)
+        case {"Fn::GetAtt": [resource, attribute]}:
+            return f"<{resource}.{attribute}>"
+        case {"Ref": name}:
+            return f"<{name}>"
+        case _:
+            return json.dumps(expression, separators=(",", ":"))
