@@ -13,6 +13,7 @@ from datetime import UTC, datetime
 import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
+from tests.fakes.fake_membership import READ_TIMEOUT_S
 from tests.infra.faults import Situation, Trait, situations
 from tests.infra.incident import IncidentRecorder, Minute
 from tests.infra.incident_rules import MAX_MINUTES, RULES, IncidentTimeline
@@ -125,6 +126,18 @@ def test_a_slow_cluster_pages_nobody_keeps_its_members_and_is_backed_up(incident
     assert incident.world.voters() == members
     assert [time for time, _ in incident.points[Metric.BACKUP_SIZE] if time > began], "a snapshot was taken"
     assert {value for time, value in incident.points[Metric.CHANGES_STORED] if time > began} == {1}
+
+
+@pytest.mark.parametrize("has_root_certificate", [True, False])
+def test_quorum_reads_that_outlast_the_usual_timeout_page_nobody(incident, has_root_certificate):
+    incident.gateway.has_root_certificate = has_root_certificate
+    etcd = incident.world.etcd
+    voters = incident.world.voters()
+    for voter in voters:
+        etcd.slow_disk(voter, 1.5)
+    assert all(etcd.quorum_read_s(voter) > READ_TIMEOUT_S for voter in voters)
+
+    assert not any(minute.pages for minute in incident.record(5))
 
 
 @pytest.mark.parametrize(("sync_s", "alarms"), [(0.01, set()), (0.08, {"SlowDisk"})], ids=["gp3", "slow"])
