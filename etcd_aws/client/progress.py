@@ -20,7 +20,8 @@ from ..clock import Clock
 from ..console import say
 from ..errors import CommandError, InconclusiveError, TentativeError
 from .group import start_instances_command
-from .health import unhealthy_members
+from .health import status_hint, unhealthy_members
+from .join_timeout import has_failed_join
 from .plan_words import detail_suffix
 from .retries import FAILED_CALL, MAX_READ_LAG_S, retry
 from .status import Status
@@ -198,12 +199,14 @@ def _reasons(status: Status) -> Iterator[str]:
     group = status.group
     if group and group["launch_error"]:
         yield f"AWS could not launch an instance: {group['launch_error']}"
-    if "JoinTimeout" in status.alarms:
+    if has_failed_join(status):
         yield "A new instance did not become a member in time. For the remedy: etcd-aws explain JoinTimeout"
     if group and (suspended := set(group["suspended"]).intersection(LAUNCH_AND_TERMINATE)):
         yield f"Manual change: {suspension_obstacle(status.cluster, suspended)}"
     if hint := stopped_instances_hint(status):
         yield hint
+    elif status.has_lost_quorum and not status.is_restoring:
+        yield f"No instance can join without a quorum. {status_hint(status.cluster)}"
     if hint := waiting_refresh_hint(status):
         yield hint
     for members_are, cause in unhealthy_members(status.members or ()):

@@ -11,10 +11,9 @@ from etcd_aws_cluster.api.payloads import InstanceRow, MemberRow
 from etcd_aws_cluster.api.reasons import Reason
 
 from ..client.health import lacks_healthy_majority, unhealthy_members
+from ..client.join_timeout import has_failed_join
 from ..client.status import DecisionKind, Status
 from .failed_launches import has_failed_launch
-
-_ALARMS_OF_OVERDUE_JOINS = frozenset({"JoinTimeout", "RestoreStuck"})
 
 
 def is_booting(status: Status, member: MemberRow) -> bool:
@@ -69,7 +68,7 @@ def _launching_instances(status: Status) -> set[str | None]:
 
 
 def _is_overdue(status: Status) -> bool:
-    return status.plan.reason is Reason.LEARNER_OVERDUE or not _ALARMS_OF_OVERDUE_JOINS.isdisjoint(status.alarms)
+    return status.plan.reason is Reason.LEARNER_OVERDUE or "RestoreStuck" in status.alarms or has_failed_join(status)
 
 
 def _needs_operator(status: Status) -> bool:

@@ -8,6 +8,7 @@ from enum import Enum, auto
 from typing import Any, NamedTuple
 
 from ..client.group import in_service, may_be_attached
+from ..client.join_timeout import has_failed_join
 from ..client.status import Status
 
 _RECENT_LAUNCH = timedelta(hours=1)
@@ -49,7 +50,7 @@ def launch_risks(status: Status, group: Mapping[str, Any]) -> Iterator[LaunchRis
     if status.image and not status.image["created_at"]:
         yield _lost_image_risk(status.image["id"], group)
 
-    if "JoinTimeout" in status.alarms:  # it stays on for minutes after an instance has joined
+    if has_failed_join(status):  # the alarm stays on for minutes after an instance has joined
         yield LaunchRisk(
             Evidence.LIKELY if _lacks_member(status, group) else Evidence.POSSIBLE,
             "A new instance did not become a member in time.",

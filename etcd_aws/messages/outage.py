@@ -18,6 +18,7 @@ from ..client.health import (
     may_have_unconfirmed_quorum,
     unhealthy_members,
 )
+from ..client.join_timeout import has_failed_join
 from ..client.status import DecisionKind, Status
 from ..times import between, to_minute
 from .controller import first_step_for
@@ -27,6 +28,9 @@ from .member_warnings import describe_remedies
 
 _MAKE_VOTER_REACHABLE = (
     "Terminate nothing. The voter still takes part in the cluster, so make it reachable before you deploy or refresh."
+)
+_JOINS_NEED_QUORUM = (
+    "No instance can join without a quorum, so this alarm is expected during an outage and for a while after it."
 )
 
 
@@ -43,6 +47,9 @@ def describe_alarms(status: Status) -> Iterator[Text]:
             continue  # the quorum is already lost
         if name == "QuorumAtRisk" and lacks_only_new_members(status):
             continue  # the headline says what is tolerated so far, and there is nothing to repair
+        if name == "JoinTimeout" and not has_failed_join(status):
+            yield Text(f"{name}: {_JOINS_NEED_QUORUM}", style="yellow")
+            continue
 
         command = f"etcd-aws explain {name}"
         if advice := ALARMS.get(name):

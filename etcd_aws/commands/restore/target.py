@@ -208,7 +208,8 @@ class FormationWatch:
         was_abandoned = is_retired(record) and record.generation == self._first_generation
         if was_abandoned or record.generation > self._first_generation:
             raise OperationFailedError(
-                "the new cluster did not form. The controller will keep trying with the same snapshot"
+                "the new cluster did not form. The controller will keep trying with the same snapshot\n"
+                "To find the cause: etcd-aws explain docs/runbook.md#a-cluster-does-not-start"
             )
 
 

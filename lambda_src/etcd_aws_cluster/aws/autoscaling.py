@@ -326,7 +326,7 @@ class AutoScalingInstanceGroup:
             return self._autoscaling.describe_instance_refreshes(AutoScalingGroupName=self._name)["InstanceRefreshes"]
 
     def _failed_last_launch(self) -> ActivityTypeDef | None:
-        """Return the group's last finished launch, or None if that launch did not fail."""
+        """Return the group's last finished launch, if it has failed and no later launch has disproved that."""
         with aws_call("DescribeScalingActivities", self._name):
             paginator = self._autoscaling.get_paginator("describe_scaling_activities")
             pages = paginator.paginate(AutoScalingGroupName=self._name)

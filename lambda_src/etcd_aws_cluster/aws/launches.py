@@ -17,16 +17,29 @@ _REQUESTED_SHUTDOWNS = ("Client.UserInitiated", "Client.InstanceInitiated")
 
 
 def find_failed_launch(activities: Iterable[ActivityTypeDef]) -> ActivityTypeDef | None:
-    """Return the last finished launch, if AWS has failed it. A launch that is still running may fail in the same way.
+    """Return the last finished launch, if AWS has failed it. Skip the failures that a later launch has disproved.
 
     Args:
-        activities: The newest first.
+        activities: In AWS's order: those that are still running, however old, and then the newest first.
     """
-    for activity in activities:
-        is_launch = activity.get("Description", "").startswith("Launching")
-        if is_launch and activity["StatusCode"] in _FINISHED:
-            return activity if _has_failed_in_aws(activity) else None
+    launches = (activity for activity in activities if activity.get("Description", "").startswith("Launching"))
+    waiting_launches = []
+    for launch in launches:
+        if launch["StatusCode"] == "MidLifecycleAction":
+            waiting_launches.append(launch)
+        elif launch["StatusCode"] in _FINISHED and not _is_disproved(launch, waiting_launches):
+            return launch if _has_failed_in_aws(launch) else None
     return None
+
+
+def _is_disproved(launch: ActivityTypeDef, waiting_launches: Iterable[ActivityTypeDef]) -> bool:
+    """Whether EC2 has refused this launch, but has accepted a later one. Without a quorum, that one never finishes.
+
+    EC2 had accepted a cancelled launch too, so an instance that waits at its hook may still end in the same way.
+    """
+    if launch["StatusCode"] != "Failed":
+        return False
+    return any(waiting["StartTime"] > launch["StartTime"] for waiting in waiting_launches)
 
 
 def _has_failed_in_aws(launch: ActivityTypeDef) -> bool:

@@ -122,11 +122,13 @@ class OutsideEvent(NamedTuple):
 
     Attributes:
         blocks_successor: Whether the status shows that no new cluster could start.
+        harms_new_instances: Whether a launch or a join may fail after the event.
     """
 
     happen: Callable[[EventHarness], None]
     moments: Moment = Moment.LONG_BEFORE | Moment.JUST_BEFORE | Moment.DURING
     blocks_successor: bool = False
+    harms_new_instances: bool = True
 
 
 def stop_a_member(cluster):
@@ -210,6 +212,20 @@ def allow_launches(cluster):
     del cluster.world.group.instances.launch  # the event has replaced the method
 
 
+def lose_the_quorum(cluster):
+    """Lose two hosts. Their replacements are healthy, but cannot join."""
+    cluster.lose_instances(2)
+
+
+def lose_the_quorum_in_a_brief_shortage(cluster):
+    """AWS refuses the first replacements, and launches the next ones."""
+    refuse_launches(cluster.world)
+    lose_the_quorum(cluster)
+    cluster.wait(minutes=1)
+    assert cluster.status()["group"]["launch_error"]
+    allow_launches(cluster)
+
+
 def disable_the_volume_key(cluster):
     cluster.world.group.instances.launch = fail_on_volume_key
     cluster.repairs["AWS could not launch an instance: .*InvalidKMSKey"] = lambda: allow_launches(cluster)
@@ -244,26 +260,32 @@ def delete_the_agent(cluster):
         world.boot = boot
 
     world.boot = boot_if_installed
-    cluster.repairs["JoinTimeout"] = deploy_again
+    cluster.repairs["explain JoinTimeout"] = deploy_again
 
 
 _BEFORE = Moment.LONG_BEFORE | Moment.JUST_BEFORE
 
 EVENTS = {
-    "stopped_member": OutsideEvent(stop_a_member),
+    "stopped_member": OutsideEvent(stop_a_member, harms_new_instances=False),
+    "outage": OutsideEvent(lose_the_quorum, Moment.LONG_BEFORE, harms_new_instances=False),
+    "brief_shortage": OutsideEvent(lose_the_quorum_in_a_brief_shortage, Moment.LONG_BEFORE, harms_new_instances=False),
     "night": OutsideEvent(stop_everything_for_a_night),
     "stopped_launch": OutsideEvent(stop_the_next_launch, Moment.JUST_BEFORE),
     "stopped_joiner": OutsideEvent(stop_the_next_joining_instance, Moment.JUST_BEFORE),
     "stopped_replacement": OutsideEvent(after_a_lost_host(stop_the_next_launch), _BEFORE),
     "stopped_learner": OutsideEvent(after_a_lost_host(stop_the_next_joining_instance), _BEFORE),
     "launch_suspended": OutsideEvent(suspend_launches, Moment.JUST_BEFORE | Moment.DURING),
-    "sizes_zero": OutsideEvent(set_all_sizes_to_zero),
+    "sizes_zero": OutsideEvent(set_all_sizes_to_zero, harms_new_instances=False),
     "held_voter": OutsideEvent(hold_a_voter, _BEFORE),
     "key_disabled": OutsideEvent(after_a_lost_host(disable_the_volume_key), Moment.LONG_BEFORE, blocks_successor=True),
     "image_deregistered": OutsideEvent(deregister_the_image, Moment.JUST_BEFORE, blocks_successor=True),
     "agent_deleted": OutsideEvent(after_a_lost_host(delete_the_agent), Moment.LONG_BEFORE, blocks_successor=True),
     "versioning_suspended": OutsideEvent(
-        lambda cluster: cluster.set_versioning("Suspended"), Moment.DEPLOYMENT | Moment.JUST_BEFORE | Moment.DURING
+        lambda cluster: cluster.set_versioning("Suspended"),
+        Moment.DEPLOYMENT | Moment.JUST_BEFORE | Moment.DURING,
+        harms_new_instances=False,
     ),
-    "never_versioned": OutsideEvent(lambda cluster: cluster.set_versioning(None), Moment.DEPLOYMENT),
+    "never_versioned": OutsideEvent(
+        lambda cluster: cluster.set_versioning(None), Moment.DEPLOYMENT, harms_new_instances=False
+    ),
 }

@@ -1,11 +1,12 @@
 """Whatever cost tools and people do to the group or the bucket, ``stop``, ``start``, ``restore`` and ``destroy`` hold.
 
-Each event of ``outside_events.py`` meets each task, before its command and at each step of it. Four rules are checked:
+Each event of ``outside_events.py`` meets each task, before its command and at each step of it. Five rules are checked:
 
 1. No acknowledged write is lost beyond what the operator has confirmed.
 2. Each command's last words are true.
 3. The printed remedies lead to the task's goal, and to a healthy cluster.
 4. A restore does not end a cluster that accepts writes if the status shows that no successor can start.
+5. If launches and joins work, no command says that they may not.
 
 ``last_words.py`` checks the second rule, and ``reading_operator.py`` follows the remedies. To read a transcript:
 
@@ -13,11 +14,13 @@ Each event of ``outside_events.py`` meets each task, before its command and at e
 """
 
 import itertools
+import re
 from collections.abc import Callable
 from typing import NamedTuple
 
 import pytest
 
+from etcd_aws.client.health import status_hint
 from etcd_aws_cluster.api.snapshots import HOURLY, MANUAL
 from tests.unit.command import last_words
 from tests.unit.command.outside_events import EVENTS, EventHarness, Moment
@@ -28,6 +31,7 @@ _LONG_MIN = 20
 _MAX_ATTEMPTS = 3
 _PATIENCE_MIN = 40
 _STATUS_INTERVAL_MIN = 4
+_BLAMES_NEW_INSTANCES = re.compile(r"may not start|could not launch|did not become a member|explain JoinTimeout")
 
 
 class Task(NamedTuple):
@@ -128,6 +132,8 @@ class Trial:
         if result.command != "destroy":
             self._return_to_health()
         self._check_data()
+        if not event.harms_new_instances:
+            self._check_that_new_instances_are_not_blamed()
         if name := last_words.named_snapshot(result):  # a remedy may have restored it under another name
             assert last_words.began_with(cluster, name), "the remedy has restored other data"
 
@@ -143,7 +149,8 @@ class Trial:
             if result.exit_code == 0:
                 return
             if "continues without this command" in result.error:
-                assert self.operator.follow(result.output), "the command has waited in vain, and named no remedy"
+                has_remedy = self.operator.follow(result.output) or status_hint("etcd") in result.output
+                assert has_remedy, "the command has waited in vain, and named no remedy"
                 self._let_continue(result)
                 return
             if "will keep trying" in result.error:  # its printed command gives up the goal, and so is not followed
@@ -186,6 +193,10 @@ class Trial:
             self.operator.follow(status.output)
             self.cluster.wait(minutes=_STATUS_INTERVAL_MIN)
         pytest.fail(f"the advice of the status has not helped within {_PATIENCE_MIN} minutes")
+
+    def _check_that_new_instances_are_not_blamed(self):
+        for result in self.operator.results:
+            assert not _BLAMES_NEW_INSTANCES.search(result.output), f"{result.line} blames launches or joins that work"
 
     def _check_data(self):
         """Each new cluster begins with all data of the one before it, or with exactly a confirmed snapshot's data."""

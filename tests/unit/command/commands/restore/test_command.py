@@ -64,7 +64,7 @@ def test_a_cluster_that_does_not_form_is_an_error_that_names_the_replaced_data(c
     keep_new_hosts_from_booting(cluster.world)
     exit_code, output = cluster.run("restore etcd --yes")
     assert exit_code == 2
-    assert re.search(r"(?s)did not form.*etcd-aws restore etcd replaced.db@", output)
+    assert re.search(r"(?s)did not form.*#a-cluster-does-not-start\n.*etcd-aws restore etcd replaced.db@", output)
 
 
 @pytest.mark.parametrize("source", ["snap.db", "snapshot", "2026-12-17T03:00.db", "s3://bucket", "cluster:users"])
