@@ -29,9 +29,6 @@ from .member_warnings import describe_remedies
 _MAKE_VOTER_REACHABLE = (
     "Terminate nothing. The voter still takes part in the cluster, so make it reachable before you deploy or refresh."
 )
-_JOINS_NEED_QUORUM = (
-    "No instance can join without a quorum, so this alarm is expected during an outage and for a while after it."
-)
 
 
 def describe_alarms(status: Status) -> Iterator[Text]:
@@ -48,7 +45,7 @@ def describe_alarms(status: Status) -> Iterator[Text]:
         if name == "QuorumAtRisk" and lacks_only_new_members(status):
             continue  # the headline says what is tolerated so far, and there is nothing to repair
         if name == "JoinTimeout" and not has_failed_join(status):
-            yield Text(f"{name}: {_JOINS_NEED_QUORUM}", style="yellow")
+            yield Text(f"{name}: {_explain_join_timeout(status)}", style="yellow")
             continue
 
         command = f"etcd-aws explain {name}"
@@ -68,6 +65,13 @@ def describe_alarms(status: Status) -> Iterator[Text]:
         else:  # an alarm of a stack that is newer than this command
             yield Text(name, style="red")
         yield Text(f"  Then:  {command}")
+
+
+def _explain_join_timeout(status: Status) -> str:
+    """Return why JoinTimeout needs no remedy of its own."""
+    if health(status) in {"healthy", "degraded"}:
+        return "Each instance is a member now. The alarm stays on for a few more minutes."
+    return "No instance can join without a quorum, so this alarm is expected during an outage."
 
 
 def _alarm_rank(name: str) -> int:

@@ -266,7 +266,7 @@ def delete_the_agent(cluster):
 _BEFORE = Moment.LONG_BEFORE | Moment.JUST_BEFORE
 
 EVENTS = {
-    "stopped_member": OutsideEvent(stop_a_member, harms_new_instances=False),
+    "stopped_member": OutsideEvent(stop_a_member),
     "outage": OutsideEvent(lose_the_quorum, Moment.LONG_BEFORE, harms_new_instances=False),
     "brief_shortage": OutsideEvent(lose_the_quorum_in_a_brief_shortage, Moment.LONG_BEFORE, harms_new_instances=False),
     "night": OutsideEvent(stop_everything_for_a_night),

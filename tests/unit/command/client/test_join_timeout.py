@@ -51,6 +51,10 @@ def test_a_restored_cluster_may_have_a_booting_voter_but_no_leaving_one(lifecycl
     assert has_failed_join(parse_status(response)) is has_failed
 
 
+def test_after_a_restore_the_status_says_that_the_alarm_will_clear(capsys):
+    assert "JoinTimeout: Each instance is a member now" in printed(capsys, status(formed(3)) | ALARM | RESTORED)
+
+
 def test_the_status_explains_an_earlier_alarm_and_calls_booting_members_joining(capsys):
     world = World(desired=3)
     world.boots = dict.fromkeys(["i-0001", "i-0002", "i-0003"], False)
