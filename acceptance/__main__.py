@@ -14,6 +14,7 @@ from acceptance.account_probes import AccountProbes
 from acceptance.boot_probe import BootProbe, boot_context
 from acceptance.clean_up import clean_up_command
 from acceptance.credentials import ExpiringCredentialsError, MfaProfileError, credentials_notice, refuse_mfa_profile
+from acceptance.destructive_probes import DestructiveProbes
 from acceptance.limits import AccountLimitError, check_limits
 from acceptance.names import HOME_STACKS, STACK
 from acceptance.probe_template import SECOND_INSTANCE_TYPE
@@ -67,7 +68,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
             runner.clean_up(AcceptanceSteps(session, overrides).clean_up)
         elif options.first:
             boot_probe = BootProbe(session, overrides, keep=options.keep)
-            _run_probes(runner, boot_probe, AccountProbes(session, settings), keep=options.keep)
+            account_probes = AccountProbes(session, settings)
+            destructive_probes = DestructiveProbes(session, settings)
+            _run_probes(runner, boot_probe, account_probes, destructive_probes, keep=options.keep)
         else:
             _run_full_test(runner, AcceptanceSteps(session, overrides), keep=options.keep)
     return 0 if runner.has_passed else 1
@@ -112,7 +115,7 @@ def _prepare_run(session: boto3.session.Session, context: Mapping[str, str], opt
 
 
 def _refuse_earlier_run(session: boto3.session.Session) -> None:
-    """Refuse to begin beside another run's stacks, which this run's clean-up would delete."""
+    """Refuse to begin beside stacks with the run's names, which its clean-up would delete."""
     stacks = StackReader(session.client("cloudformation"))
     try:
         existing = [stack for stack in HOME_STACKS if stacks.exists(stack)]
@@ -121,8 +124,10 @@ def _refuse_earlier_run(session: boto3.session.Session) -> None:
 
     if existing:
         sys.exit(
-            f"acceptance: nothing was created, because another run has these stacks: {', '.join(existing)}.\n"
-            f"If that run has ended, delete them: {clean_up_command(session.region_name)}"
+            f"acceptance: nothing was created, because stacks with this test's names exist: {', '.join(existing)}.\n"
+            "--clean-up deletes them WITH THEIR BACKUPS and without asking, even if they are your own.\n"
+            "If they are your own, run this test in another account.\n"
+            f"If they are from a run that has ended, delete them: {clean_up_command(session.region_name)}"
         )
 
 
@@ -216,7 +221,14 @@ def _run_while_healthy(runner: StepRunner, steps: AcceptanceSteps, *, is_healthy
             is_healthy = runner.run(steps.recover)
 
 
-def _run_probes(runner: StepRunner, boot_probe: BootProbe, account_probes: AccountProbes, *, keep: bool) -> None:
+def _run_probes(
+    runner: StepRunner,
+    boot_probe: BootProbe,
+    account_probes: AccountProbes,
+    destructive_probes: DestructiveProbes,
+    *,
+    keep: bool,
+) -> None:
     """Find out what AWS's documentation leaves open. With ``keep``, stop at the first failure."""
 
     def may_continue() -> bool:
@@ -230,10 +242,16 @@ def _run_probes(runner: StepRunner, boot_probe: BootProbe, account_probes: Accou
     # The cluster is deleted first, because a new account's vCPU quota has no room for both groups.
     can_create = may_continue() and not runner.is_interrupted
     is_created = runner.run(account_probes.create, can_run=can_create)
-    for step in account_probes.steps_with_stack():
-        runner.run(step, can_run=is_created and may_continue())
+    for step, has_resources in account_probes.questions().items():
+        runner.run(step, can_run=(is_created or has_resources) and may_continue())
     if can_create and may_continue():
         runner.clean_up(account_probes.clean_up)
+
+    for step in (destructive_probes.remove_protected_group, destructive_probes.abandon_first_launch):
+        can_create = may_continue() and not runner.is_interrupted
+        runner.run(step, can_run=can_create)
+        if can_create and may_continue():
+            runner.clean_up(account_probes.clean_up)
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -245,7 +263,9 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--keep", action="store_true", help="keep the cluster; with --first, stop at a failure and keep what exists"
     )
-    parser.add_argument("--clean-up", action="store_true", help="only delete what an earlier run has left")
+    parser.add_argument(
+        "--clean-up", action="store_true", help="only delete the stacks with this test's names, and their backups"
+    )
     parser.add_argument("-c", "--context", action="append", default=[], metavar="KEY=VALUE", help="change a setting")
     return parser
 

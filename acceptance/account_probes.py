@@ -12,16 +12,15 @@ import boto3.session
 from botocore.exceptions import ClientError
 
 from acceptance.clean_up import delete_each
-from acceptance.limits import zones_offering
 from acceptance.names import PROBE_LOG_PREFIX, PROBE_NAME
-from acceptance.probe_group import ProbeGroup
+from acceptance.probe_stack import ProbeStack
 from acceptance.probe_template import (
     FIRST_INSTANCE_TYPE,
     HOOK_TIMEOUT_S,
     MAX_SIZE,
     MISSING_NAME,
     SECOND_INSTANCE_TYPE,
-    probe_template,
+    all_resources,
 )
 from acceptance.report import Step
 from acceptance.stacks import StackReader
@@ -99,52 +98,49 @@ class AccountProbes:
     def __init__(self, session: boto3.session.Session, settings: Settings) -> None:
         self._session = session
         self._settings = settings
-        self._stack_id = ""
-        self._zone: str | None = None
+        self._created_resources: set[str] = set()
 
         self._autoscaling = session.client("autoscaling")
         self._cloudformation = session.client("cloudformation")
         self._lambda = session.client("lambda")
         self._ssm = session.client("ssm")
-        self._group = ProbeGroup(session)
+        self._stack = ProbeStack(session, settings)
+        self._group = self._stack.group
         self._stacks = StackReader(self._cloudformation)
 
-    def steps_with_stack(self) -> Sequence[Step]:
-        """Return the probes that need the stack of :meth:`create`, the quick ones first."""
-        return (
-            self.sign,
-            self.start_cold,
-            self.use_memory,
-            self.complete_without_group,
-            self.read_errors,
-            self.read_what_was_written,
-            self.read_history,
-            self.read_null_version,
-            self.update_nothing,
-            self.use_zone_alias,
-            self.terminate_at_once,
-            self.replace_early,
-            self.go_back,
-            self.watch_alarms,
-            self.delete,
-        )
+    def questions(self) -> Mapping[Step, bool]:
+        """Return the probes that follow :meth:`create`, the quick ones first, and whether their resources exist."""
+        whole_stack = set(all_resources(FIRST_INSTANCE_TYPE))
+        needed_resources: Mapping[Step, set[str]] = {
+            self.sign: {"Sign"},
+            self.start_cold: {"Nothing"},
+            self.use_memory: {"Sign"},
+            self.complete_without_group: {"Complete"},
+            self.read_errors: {"Group"},
+            self.read_what_was_written: {"Group"},
+            self.read_history: set(),
+            self.read_null_version: {"Bucket"},
+            self.update_nothing: {"Group"},
+            self.use_zone_alias: {"Group"},
+            self.terminate_at_once: {"Group"},
+            self.replace_early: {"Group"},
+            self.go_back: whole_stack,
+            self.watch_alarms: {"Plain", "WarmingUp"},
+            self.delete: {"Group"},
+        }
+        return {probe: resources <= self._created_resources for probe, resources in needed_resources.items()}
 
-    def create(self) -> Iterator[str]:
-        """Does CloudFormation survive that the first instance of a group is abandoned?"""
-        yield "expected: yes, the group launches another one"
-        began_at = time.monotonic()
+    def create(self) -> None:
+        """Create a group, three functions, two alarms and a bucket for the next questions."""
         data_point: Any = {"MetricName": PROBE_NAME, "Value": 1}  # for watch_alarms
         self._session.client("cloudwatch").put_metric_data(Namespace=PROBE_NAME, MetricData=[data_point])
 
-        zones = zones_offering(self._session.client("ec2"), FIRST_INSTANCE_TYPE, SECOND_INSTANCE_TYPE)
-        self._zone = zones[0] if zones else None
-        self._stack_id = self._cloudformation.create_stack(**self._stack_request(FIRST_INSTANCE_TYPE))["StackId"]
-        self._group.abandon_next_launch()
-        status = self._wait_for_deployment()
-
-        yield f"AWS: {status} after {time.monotonic() - began_at:.0f} s"
-        if status != "CREATE_COMPLETE":
-            raise RuntimeError(self._stacks.creation_failure(self._stack_id) or status)
+        self._stack.begin_creation(all_resources(FIRST_INSTANCE_TYPE))
+        try:
+            self._stack.wait_until_created()
+        finally:
+            statuses = self._stack.resource_statuses()
+            self._created_resources = {name for name, status in statuses.items() if status == "CREATE_COMPLETE"}
 
     def sign(self) -> Iterator[str]:
         """Can the curl of Amazon Linux 2023 sign a request? New hosts download the agent with it."""
@@ -245,7 +241,7 @@ class AccountProbes:
         """Can the version null be read and copied in a bucket that has never had versioning? Restores name it."""
         yield "expected: yes"
         s3 = self._session.client("s3")
-        bucket = self._stacks.physical_id(self._stack_id, _BUCKET_TYPE, "Bucket")
+        bucket = self._stacks.physical_id(PROBE_NAME, _BUCKET_TYPE, "Bucket")
         source: Any = {"Bucket": bucket, "Key": "original", "VersionId": NULL_VERSION}
         try:
             s3.put_object(Bucket=bucket, Key="original", Body=b"data")
@@ -321,12 +317,12 @@ class AccountProbes:
         """Which version of its launch template does a group have after a cancelled refresh?"""
         yield "expected: 1, as before, or 3 with the content of 1"
         old_instances = set(self._group.instance_ids())
-        self._cloudformation.update_stack(**self._stack_request(SECOND_INSTANCE_TYPE))
+        self._stack.begin_update(all_resources(SECOND_INSTANCE_TYPE))
         _wait_for(lambda: self._group.instance_ids("Pending:Wait"), "a new instance")
 
         self._autoscaling.cancel_instance_refresh(AutoScalingGroupName=PROBE_NAME)
         self._group.abandon_next_launch()
-        status = self._wait_for_deployment()
+        status = self._stack.wait_for_deployment()
 
         version = self._group.describe()["LaunchTemplate"]["Version"]
         outcome = "is left" if old_instances <= set(self._group.instance_ids()) else "was replaced"
@@ -353,7 +349,7 @@ class AccountProbes:
             states = self._group.complete_hooks()
             return not states
 
-        self._cloudformation.delete_stack(StackName=self._stack_id)
+        self._cloudformation.delete_stack(StackName=PROBE_NAME)
         _wait_for(is_group_empty, "the group to be deleted")
         yield f"AWS: yes, after {time.monotonic() - began_at:.0f} s"
 
@@ -369,29 +365,6 @@ class AccountProbes:
         )
 
     # -- private ------------------------------------------------------------------------------------------------------
-
-    def _stack_request(self, instance_type: str) -> dict[str, Any]:
-        parameters = {
-            "Cidr": self._settings.vpc_cidr,
-            "Runtime": self._settings.function_runtime,
-            "Cpu": self._settings.function_architecture,
-        }
-        return {
-            "StackName": PROBE_NAME,
-            "TemplateBody": probe_template(instance_type, self._zone),
-            "Capabilities": ["CAPABILITY_IAM"],
-            "Parameters": [{"ParameterKey": key, "ParameterValue": value} for key, value in parameters.items()],
-        }
-
-    def _wait_for_deployment(self) -> str:
-        """Complete the group's hooks until the stack's creation or update has ended. Return the stack's status."""
-
-        def final_status() -> str | None:
-            self._group.complete_hooks()
-            status = self._stacks.status(self._stack_id)
-            return None if status.endswith("_IN_PROGRESS") else status
-
-        return _wait_for(final_status, "the deployment to end")
 
     def _invoke(self, handler: str, event: Mapping[str, str] | None = None) -> str:
         response = self._lambda.invoke(FunctionName=f"{PROBE_NAME}-{handler}", Payload=json.dumps(event or {}))

@@ -93,5 +93,5 @@ class BootProbe:
         if status == "CREATE_COMPLETE":
             return None
         if status == "CREATE_IN_PROGRESS":
-            return f"the stack is {status}"
+            return self._stacks.progress(PLAIN_STACK) or "the creation has just ended"
         raise RuntimeError(self._stacks.creation_failure(PLAIN_STACK) or f"the stack is {status}")

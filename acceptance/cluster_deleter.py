@@ -9,6 +9,7 @@ from typing import Any
 import boto3.session
 from botocore.exceptions import ClientError
 
+from acceptance.buckets import empty_protected_bucket
 from acceptance.clean_up import delete_each
 from acceptance.credentials import needs_mfa_codes
 from acceptance.names import is_generated_log_group
@@ -30,17 +31,16 @@ class ClusterDeleter:
         self._stacks = StackReader(self._cloudformation)
         self._workspace = workspace
 
-    def delete(self, cluster: str, *possible_stacks: str) -> None:
+    def delete(self, cluster: str, stack: str) -> None:
         """Delete the cluster's stack if it exists, and then the resources that the stack retains."""
-        for stack in possible_stacks:
-            if self._stacks.exists(stack):
-                self._force_destroy(cluster, stack)
+        if self._stacks.exists(stack):
+            self._force_destroy(cluster, stack)
 
         delete_each(
             {
-                f"the backups of {cluster}": lambda: self._delete_backups(possible_stacks),
+                f"the backups of {cluster}": lambda: self._delete_backups(stack),
                 f"the parameters of {cluster}": lambda: self._delete_parameters(cluster),
-                f"the logs of {cluster}": lambda: self._delete_logs(cluster, possible_stacks),
+                f"the logs of {cluster}": lambda: self._delete_logs(cluster, stack),
             }
         )
 
@@ -52,13 +52,12 @@ class ClusterDeleter:
         env = environment_with_keys(self._session) if needs_mfa_codes(self._session) else None
         self._workspace.run("etcd-aws", "destroy", cluster, f"--stack={stack}", "--yes", "--force", env=env)
 
-    def _delete_backups(self, stacks: Collection[str]) -> None:
-        for name, region in backup_buckets(self._session.client("s3"), stacks).items():
+    def _delete_backups(self, stack: str) -> None:
+        for name, region in backup_buckets(self._session.client("s3"), [stack]).items():
             if region == self._session.region_name:  # a run in another region has stacks of the same names
                 print(f"Deleting the backups in {name}, which the stack's deletion has kept.")
                 bucket = self._s3.Bucket(name)
-                bucket.Policy().delete()  # the policy denies the deletion of snapshots
-                bucket.object_versions.delete()
+                empty_protected_bucket(bucket)
                 bucket.delete()
 
     def _delete_parameters(self, cluster: str) -> None:
@@ -67,10 +66,10 @@ class ClusterDeleter:
         for name in list(pages.search("Parameters[].Name")):
             self._ssm.delete_parameters(Names=[name])  # unlike delete_parameter, this ignores a missing parameter
 
-    def _delete_logs(self, cluster: str, stacks: Collection[str]) -> None:
+    def _delete_logs(self, cluster: str, stack: str) -> None:
         pages = self._logs.get_paginator("describe_log_groups").paginate(logGroupNamePattern=cluster)
         for name in list(pages.search("logGroups[].logGroupName")):
-            if is_generated_log_group(name, stacks):
+            if is_generated_log_group(name, [stack]):
                 self._logs.delete_log_group(logGroupName=name)
 
 
@@ -89,8 +88,6 @@ def backup_buckets(s3: Any, stacks: Collection[str]) -> dict[str, str]:  # noqa:
 
 def _is_backup_bucket(s3: Any, bucket: str, stacks: Collection[str]) -> bool:  # noqa: ANN401 - boto3's client
     """Whether one of these stacks has created the bucket."""
-    if any(bucket.startswith(f"{stack}-backups") for stack in stacks):
-        return True
     if not bucket.startswith(stack_name("etcd")):
         return False
 
@@ -98,5 +95,7 @@ def _is_backup_bucket(s3: Any, bucket: str, stacks: Collection[str]) -> bool:  #
     try:
         tags = {tag["Key"]: tag["Value"] for tag in s3.get_bucket_tagging(Bucket=bucket)["TagSet"]}
     except ClientError:  # the bucket has no tags, or belongs to somebody else
-        return False
-    return tags.get("aws:cloudformation:stack-name") in stacks
+        tags = {}
+    if creator := tags.get("aws:cloudformation:stack-name"):
+        return creator in stacks
+    return any(bucket.startswith(f"{stack}-backups") for stack in stacks)

@@ -62,6 +62,7 @@ def credentials_notice(session: boto3.session.Session, hours: int) -> str:
     if source == "login":  # https://github.com/aws/aws-cli/issues/10628
         notice += (
             "\nWarning: these credentials are from `aws login`. Its session can be lost when several processes renew "
-            "it at once, as they do here. Prefer IAM Identity Center or a profile that assumes a role."
+            "it at once, as they do here. If that happens, sign in again and clean up. For a run that you do not "
+            "watch, prefer IAM Identity Center or a profile that assumes a role."
         )
     return notice

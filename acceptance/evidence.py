@@ -46,7 +46,7 @@ class Evidence:
     def state_sources(self, since_s: float) -> Mapping[str, Source]:
         """Return the sources other than logs, by heading."""
         return {
-            "Failed events of the stacks": partial(self._failed_events, since_s),
+            "Events of the stacks": partial(self._events, since_s),
             "Activities of the groups": partial(self._activities, since_s),
             "Status": self._statuses,
             "Console output of the newest instances": self._console_output,
@@ -56,14 +56,17 @@ class Evidence:
         """Return the sources in CloudWatch Logs, by heading."""
         return {"Logs of the functions and the members": LogReader(self._logs, since_s).read}
 
-    def _failed_events(self, since_s: float) -> Iterator[Section]:
+    def _events(self, since_s: float) -> Iterator[Section]:
         for stack in filter(self._stacks.exists, HOME_STACKS):
             pages = self._cloudformation.get_paginator("describe_stack_events").paginate(StackName=stack)
             newest_first = takewhile(
                 lambda event: event["Timestamp"].timestamp() >= since_s, pages.search("StackEvents")
             )
-            lines = [_describe_event(event) for event in newest_first if _is_failure(event)]
-            yield stack, lines[::-1]
+            lines = [_describe_event(event) for event in newest_first]
+            lines.reverse()
+            if progress := self._stacks.progress(stack):
+                lines.append(f"Now {progress}")
+            yield stack, lines
 
             # For a template that fails CloudFormation's validation, the stack's events only refer to this call.
             if any("DescribeEvents" in line for line in lines):
@@ -106,11 +109,6 @@ class Evidence:
                 yield f"{instance_id} (unreadable)", [str(error)]
             else:
                 yield instance_id, mask(output).splitlines()[-_CONSOLE_LINES:]
-
-
-def _is_failure(event: Mapping[str, Any]) -> bool:
-    """Whether an event reports a failure. Some causes appear only as the reason for the stack's rollback."""
-    return bool(event.get("ResourceStatus", "").endswith(("FAILED", "ROLLBACK_IN_PROGRESS")))
 
 
 def _describe_event(event: Mapping[str, Any]) -> str:

@@ -42,7 +42,11 @@ def is_generated_log_group(name: str, stacks: Collection[str]) -> bool:
     return any(re.search(rf"(^|/){stack}[-/]\w*Log[0-9A-F]{{8}}\b", name) for stack in stacks)
 
 
+def is_member_log_group(name: str) -> bool:
+    """Whether this log group has the logs of the test's members."""
+    return name in map(member_log_group, STACKS_BY_CLUSTER)
+
+
 def is_own_log_group(name: str) -> bool:
     """Whether this log group belongs to the test. The name of a user's cluster can contain the test's name."""
-    is_member_log = name in map(member_log_group, STACKS_BY_CLUSTER)
-    return is_member_log or name.startswith(PROBE_LOG_PREFIX) or is_generated_log_group(name, HOME_STACKS)
+    return is_member_log_group(name) or name.startswith(PROBE_LOG_PREFIX) or is_generated_log_group(name, HOME_STACKS)

@@ -49,10 +49,11 @@ def nothing(event, context):
 """
 
 _Resource = Mapping[str, object]
+Resources = Mapping[str, _Resource]
 
 
-def probe_template(instance_type: str, zone: str | None) -> str:
-    """Return the template as JSON. Deploying it with another instance type starts an instance refresh.
+def probe_template(resources: Resources, zone: str | None) -> str:
+    """Return a template with a VPC and these resources, as JSON.
 
     Args:
         zone: The subnet's availability zone. None lets AWS choose.
@@ -64,33 +65,46 @@ def probe_template(instance_type: str, zone: str | None) -> str:
         "Cpu": {"Type": "String"},
         "Image": {"Type": "AWS::SSM::Parameter::Value<AWS::EC2::Image::Id>", "Default": _IMAGE_PARAMETER},
     }
-    warm_up = {"WarmUpPeriodDurationInMinutes": 120, "OnlyStartEvaluatingAfterWarmUpPeriodEnds": True}
-    vpc_config = {
-        "SubnetIds": [{"Ref": "Subnet"}],
-        "SecurityGroupIds": [{"Fn::GetAtt": ["Vpc", "DefaultSecurityGroup"]}],
-    }
-    resources = {
-        "Plain": _alarm("Plain"),
-        "WarmingUp": _alarm("WarmingUp", WarmUpConfiguration=warm_up),
-        "Bucket": {"Type": "AWS::S3::Bucket"},
+    network = {
         "Vpc": {"Type": "AWS::EC2::VPC", "Properties": {"CidrBlock": {"Ref": "Cidr"}}},
         "Subnet": {
             "Type": "AWS::EC2::Subnet",
             "Properties": {"VpcId": {"Ref": "Vpc"}, "CidrBlock": {"Ref": "Cidr"}, **placement},
         },
+    }
+    # etcd-aws destroy recognizes the stack by this output's value. No stack imports the export.
+    outputs = {"Status": {"Value": status_name(PROBE_NAME), "Export": {"Name": PROBE_NAME}}}
+    return json.dumps({"Parameters": parameters, "Resources": {**network, **resources}, "Outputs": outputs})
+
+
+def all_resources(instance_type: str) -> Resources:
+    """Return what the account probes need. Deploying it with another instance type starts an instance refresh."""
+    warm_up = {"WarmUpPeriodDurationInMinutes": 120, "OnlyStartEvaluatingAfterWarmUpPeriodEnds": True}
+    vpc_config = {
+        "SubnetIds": [{"Ref": "Subnet"}],
+        "SecurityGroupIds": [{"Fn::GetAtt": ["Vpc", "DefaultSecurityGroup"]}],
+    }
+    return {
+        "Plain": _alarm("Plain"),
+        "WarmingUp": _alarm("WarmingUp", WarmUpConfiguration=warm_up),
+        "Bucket": {"Type": "AWS::S3::Bucket"},
         "Role": _function_role(),
         "Sign": _function("sign", Environment={"Variables": {"STS": {"Fn::Sub": _STS_URL}}}),
         "Complete": _function("complete"),
         "Nothing": _function("nothing", VpcConfig=vpc_config),
+        **group_resources(instance_type),
+    }
+
+
+def group_resources(instance_type: str = FIRST_INSTANCE_TYPE, *, size: int = 1, max_size: int = MAX_SIZE) -> Resources:
+    """Return only the group and its launch template."""
+    return {
         "Template": {
             "Type": "AWS::EC2::LaunchTemplate",
             "Properties": {"LaunchTemplateData": {"ImageId": {"Ref": "Image"}, "InstanceType": instance_type}},
         },
-        "Group": _group(),
+        "Group": _group(size, max_size),
     }
-    # etcd-aws destroy recognizes the stack by this output's value. No stack imports the export.
-    outputs = {"Status": {"Value": status_name(PROBE_NAME), "Export": {"Name": PROBE_NAME}}}
-    return json.dumps({"Parameters": parameters, "Resources": resources, "Outputs": outputs})
 
 
 def _alarm(name: str, **properties: object) -> _Resource:
@@ -145,15 +159,15 @@ def _function_role() -> _Resource:
     return iam_role(LAMBDA_PRINCIPAL, ManagedPolicyArns=[VPC_ACCESS_POLICY], Policies=[policy])
 
 
-def _group() -> _Resource:
+def _group(size: int, max_size: int) -> _Resource:
     refresh_preferences = {"MinHealthyPercentage": 100, "MaxHealthyPercentage": 100, "InstanceWarmup": 0}
     return {
         "Type": "AWS::AutoScaling::AutoScalingGroup",
         "Properties": {
             "AutoScalingGroupName": PROBE_NAME,
-            "MinSize": "1",
-            "MaxSize": str(MAX_SIZE),
-            "DesiredCapacity": "1",
+            "MinSize": str(size),
+            "MaxSize": str(max_size),
+            "DesiredCapacity": str(size),
             "VPCZoneIdentifier": [{"Ref": "Subnet"}],
             "LaunchTemplate": {
                 "LaunchTemplateId": {"Ref": "Template"},

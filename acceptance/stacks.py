@@ -33,6 +33,21 @@ class StackReader:
         """Return a status such as ``CREATE_COMPLETE``."""
         return str(self._describe(stack)["StackStatus"])
 
+    def progress(self, stack: str) -> str | None:
+        """Describe which resources the stack is waiting for. Return None if no operation is in progress."""
+        status = self.status_if_exists(stack)
+        if not status or not status.endswith("_IN_PROGRESS"):
+            return None
+
+        unfinished = [
+            f"{resource['LogicalResourceId']} ({resource['ResourceType']})"
+            for resource in self._resources(stack)
+            if resource["ResourceStatus"].endswith("_IN_PROGRESS")
+        ]
+        if not unfinished:
+            return f"the stack is {status}"
+        return f"the stack is {status}, and waits for {', '.join(unfinished)}"
+
     def has_termination_protection(self, stack: str) -> bool:
         """Whether CloudFormation would refuse to delete the stack."""
         return bool(self._describe(stack).get("EnableTerminationProtection"))
@@ -44,8 +59,7 @@ class StackReader:
 
     def existing_resources(self, stack: str) -> list[Mapping[str, Any]]:
         """Return the summaries of the resources that were created and not deleted."""
-        pages = self._cloudformation.get_paginator("list_stack_resources").paginate(StackName=stack)
-        return list(filter(resource_exists, pages.search("StackResourceSummaries")))
+        return list(filter(resource_exists, self._resources(stack)))
 
     def physical_ids(self, stack: str, resource_type: str) -> Mapping[str, str]:
         """Return the physical ids of the existing resources of one type, by logical id."""
@@ -73,6 +87,10 @@ class StackReader:
 
     def _describe(self, stack: str) -> Any:  # noqa: ANN401 - boto3's response
         return self._cloudformation.describe_stacks(StackName=stack)["Stacks"][0]
+
+    def _resources(self, stack: str) -> list[Mapping[str, Any]]:
+        pages = self._cloudformation.get_paginator("list_stack_resources").paginate(StackName=stack)
+        return list(pages.search("StackResourceSummaries"))
 
     def _reasons_newest_first(self, stack: str, resource_status: str) -> list[str]:
         pages = self._cloudformation.get_paginator("describe_stack_events").paginate(StackName=stack)

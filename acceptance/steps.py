@@ -425,8 +425,7 @@ class AcceptanceSteps(ClusterDriver):
             {
                 f"the stack {CLIENT_STACK}": self._delete_client_stack,
                 f"the cluster {PLAIN_CLUSTER}": lambda: self._deleter.delete(PLAIN_CLUSTER, PLAIN_STACK),
-                # Releases up to 0.4.0 named the stack after the cluster.
-                f"the cluster {CLUSTER} and its KMS key": lambda: self._deleter.delete(CLUSTER, STACK, CLUSTER),
+                f"the cluster {CLUSTER} and its KMS key": lambda: self._deleter.delete(CLUSTER, STACK),
                 "the roles, the key and the copy": delete_support_stacks,
             }
         )

@@ -5,11 +5,13 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
 import boto3.session
 from botocore.exceptions import ClientError, WaiterError
 
+from acceptance.buckets import empty_protected_bucket
 from acceptance.clean_up import delete_each
 from acceptance.names import CLIENT_ROLE, CLUSTER, COPY_STACK, KEY_STACK, OPERATOR_ROLE, ROLES_STACK
 from acceptance.report import NotTriedError
@@ -126,8 +128,9 @@ class SupportStacks:
 
     def _delete_copy(self) -> list[str]:
         """Empty the copy's bucket, and delete its stack. Return a note if it has to be left alone."""
+        stacks = StackReader(self._cloudformation_for(COPY_STACK))
         try:
-            if not StackReader(self._cloudformation_for(COPY_STACK)).exists(COPY_STACK):
+            if not stacks.exists(COPY_STACK):
                 return []
         except ClientError as error:
             if not REGION_DENIED.search(str(error)):
@@ -137,10 +140,10 @@ class SupportStacks:
         if self._has_run_in_another_region():
             return [f"kept the stack {COPY_STACK} in {self._copy_region}, because a run in another region uses it"]
 
-        for bucket in self._session.resource("s3", region_name=self._copy_region).buckets.all():
-            if bucket.name.startswith(COPY_STACK):
-                bucket.Policy().delete()
-                bucket.object_versions.delete()
+        s3 = self._session.resource("s3", region_name=self._copy_region)
+        for bucket in stacks.physical_ids(COPY_STACK, "AWS::S3::Bucket").values():
+            with suppress(s3.meta.client.exceptions.NoSuchBucket):  # the stack's deletion has begun
+                empty_protected_bucket(s3.Bucket(bucket))
         self._delete_stack(COPY_STACK)
         return []
 

@@ -98,6 +98,7 @@ def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement f
         schedules,
         secret_versions,
         shared_code,
+        stack_policies,
         stack_updates,
         taken_names,
         zones,
@@ -156,6 +157,7 @@ def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement f
     stack_updates.install()
     failed_stacks.install()
     exports.install()
+    stack_policies.install()
     alarms = Alarms(scope)
     alarms.install()
     schedules.start(simulator, scope)

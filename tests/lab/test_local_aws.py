@@ -353,6 +353,9 @@ def test_the_first_acceptance_checks_find_only_the_memory_limit_of_a_new_account
     assert "AWS: ValidationError (botocore " in report
     assert "AWS: yes. Warnings of the preflight check" in report
     assert "AWS: CREATE_COMPLETE" in report
+    assert "AWS: yes, the removal was rolled back" in report
+    assert "No stack, instance or backup of this test is left" in report
+    assert "Deleting the backups in" in report
     assert "AWS: yes (curl " in report
     assert "it reached its terminate hook" in report
     assert "AWS: yes, the old instance was still running" in report

@@ -8,7 +8,12 @@ import pytest
 from acceptance import __main__ as acceptance
 from tests.unit.acceptance.fake_account import FakeAccount
 
-PREFIXES = {acceptance.AcceptanceSteps: "", acceptance.BootProbe: "boot_", acceptance.AccountProbes: "probe_"}
+PREFIXES = {
+    acceptance.AcceptanceSteps: "",
+    acceptance.BootProbe: "boot_",
+    acceptance.AccountProbes: "probe_",
+    acceptance.DestructiveProbes: "probe_",
+}
 
 
 @pytest.fixture
@@ -30,14 +35,15 @@ def _harmless_signals():
 def run(monkeypatch, tmp_path, account, _harmless_signals):
     """Run the program, and return the exit code and the steps that ran.
 
-    A step does nothing, unless a keyword argument gives it an error to raise or a function to call.
+    A step does nothing, unless it is in ``real_steps``, or a keyword argument gives it an error to raise or a function
+    to call.
     """
     monkeypatch.setattr(acceptance, "BUILD_FOLDER", tmp_path)
     monkeypatch.setattr("acceptance.output._CONTROLLING_TERMINAL", str(tmp_path / "terminal"))
     monkeypatch.setattr("boto3.session.Session", lambda **_: account)
     monkeypatch.setattr("acceptance.evidence.run_status", lambda *_, **__: CompletedProcess([], 1, "no quorum", ""))
 
-    def run(*arguments, **behaviours):
+    def run(*arguments, real_steps=(), **behaviours):
         ran = []
 
         def stand_in(name):
@@ -53,7 +59,7 @@ def run(monkeypatch, tmp_path, account, _harmless_signals):
 
         for steps, prefix in PREFIXES.items():
             for name in vars(steps):
-                if not name.startswith("_") and name != "steps_with_stack":
+                if not name.startswith("_") and name != "questions" and prefix + name not in real_steps:
                     monkeypatch.setattr(steps, name, stand_in(prefix + name))
         return acceptance.main(["--yes", *arguments]), ran
 

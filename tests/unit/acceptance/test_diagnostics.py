@@ -2,11 +2,12 @@
 
 import json
 import threading
+from functools import partial
 
 import pytest
 
-from acceptance.names import STACK
-from acceptance.waiting import wait_until
+from acceptance.names import PLAIN_STACK, STACK
+from acceptance.waiting import wait_until, wait_until_resolved
 from tests.unit.acceptance.fake_account import INSTANCE, RECENTLY, aws_error
 
 FILE = "diagnostics-01-deploy.txt"
@@ -48,6 +49,22 @@ def test_each_source_is_saved_before_the_clean_up(run, account, saved):
     for cause in ("cdk failed", "did not stabilize", "no capacity", "curl: (22) 403", "no quorum", "Task timed out"):
         assert cause in texts[0]
     assert account.aws.describe_scaling_activities.call_args.kwargs["IncludeDeletedGroups"]
+
+
+def test_a_resource_that_hangs_is_named_in_the_report_and_the_diagnostics(run, account, saved, monkeypatch):
+    monkeypatch.setattr("acceptance.boot_probe.BootProbe._upload_template", lambda _: "url")
+    monkeypatch.setattr("acceptance.boot_probe.wait_until_resolved", partial(wait_until_resolved, timeout_s=-1))
+    hanging = {"LogicalResourceId": "Guard", "ResourceType": "Custom::Guard", "ResourceStatus": "CREATE_IN_PROGRESS"}
+    account.aws.create_stack.side_effect = lambda **_: account.stacks.update({PLAIN_STACK: "CREATE_IN_PROGRESS"})
+    account.aws.describe_stack_events.return_value = {"StackEvents": [hanging | {"Timestamp": RECENTLY}]}
+    account.aws.list_stack_resources.return_value["StackResourceSummaries"].append(hanging)
+
+    run("--first", real_steps=["boot_boot"])
+
+    assert "waits for Guard (Custom::Guard)\n" in saved()
+    events = saved("diagnostics-01-boot.txt").partition("== Events")[2]
+    assert "00:00:00  CREATE_IN_PROGRESS  Guard" in events
+    assert "waits for Guard (Custom::Guard)\n" in events
 
 
 def test_the_status_is_not_requested_without_a_group(run, account, saved):

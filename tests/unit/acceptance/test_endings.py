@@ -124,7 +124,7 @@ def test_a_second_run_does_not_delete_a_kept_cluster(run_until, account, saved):
     run_until("failure", "refresh", "--keep")
     assert "Options:   --keep" in saved()
 
-    with pytest.raises(SystemExit, match=f"another run has these stacks: {STACK}"):
+    with pytest.raises(SystemExit, match=f"exist: {STACK}.\n.*WITH THEIR BACKUPS.*even if they are your own"):
         run_until("failure", "deploy")
 
     assert account.instances == [INSTANCE]
@@ -192,7 +192,9 @@ def test_files_that_cannot_be_written_do_not_prevent_the_clean_up(run, tmp_path)
     assert ran[-1] == "clean_up"
 
 
-@pytest.mark.parametrize("step", ["boot_boot", "boot_destroy", "probe_create", "probe_sign"])
+@pytest.mark.parametrize(
+    "step", ["boot_boot", "boot_destroy", "probe_create", "probe_sign", "probe_remove_protected_group"]
+)
 def test_with_keep_the_short_form_stops_at_a_failure(run, step):
     code, ran = run("--first", "--keep", **{step: RuntimeError()})
     assert (code, ran[-1]) == (1, step)
@@ -210,7 +212,14 @@ def test_only_keep_disables_the_rollback_of_the_short_forms_cluster(account, kee
     assert account.aws.create_stack.call_args.kwargs["DisableRollback"] == keep
 
 
-@pytest.mark.parametrize(("step", "clean_up"), [("boot_boot", "boot_clean_up"), ("probe_sign", "probe_clean_up")])
+@pytest.mark.parametrize(
+    ("step", "clean_up"),
+    [
+        ("boot_boot", "boot_clean_up"),
+        ("probe_sign", "probe_clean_up"),
+        ("probe_remove_protected_group", "probe_clean_up"),
+    ],
+)
 def test_the_short_form_cleans_up_after_a_hangup(run, step, clean_up):
     code, ran = run("--first", **{step: lambda: signal.raise_signal(signal.SIGHUP)})
     assert (code, ran[-2:]) == (1, [step, clean_up])

@@ -24,15 +24,17 @@ OWN_GROUPS = [
 def shared_account(request, account):
     names = [*OWN_GROUPS, signer_log(request.param), member_log_group(request.param)]
     account.aws.describe_log_groups.return_value = {"logGroups": [{"logGroupName": name} for name in names]}
-    account.aws.filter_log_events.return_value = {"events": []}
+    account.aws.filter_log_events.return_value = {
+        "events": [{"timestamp": 0, "logStreamName": "i-1", "message": "failed"}]
+    }
     return account
 
 
 def test_only_the_runs_logs_are_saved(shared_account):
     summaries = dict(LogReader(shared_account.aws, since_s=0).read())
-    assert list(summaries) == OWN_GROUPS
+    assert [title.removeprefix("i-1 in ") for title in summaries] == OWN_GROUPS
 
 
 def test_only_the_clusters_retained_logs_are_deleted(shared_account):
-    ClusterDeleter(shared_account, workspace=None).delete(CLUSTER, STACK, CLUSTER)
+    ClusterDeleter(shared_account, workspace=None).delete(CLUSTER, STACK)
     shared_account.aws.delete_log_group.assert_called_once_with(logGroupName=signer_log(CLUSTER))

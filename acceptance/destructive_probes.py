@@ -1,0 +1,67 @@
+"""Questions of ``--first`` that lose their group if AWS's answer is no. So each has a stack of its own."""
+
+from __future__ import annotations
+
+import json
+import re
+import time
+from collections.abc import Iterator
+from typing import Any
+
+import boto3.session
+
+from acceptance.probe_stack import ProbeStack
+from acceptance.probe_template import MAX_SIZE, group_resources
+from acceptance.workspace import ROOT
+from etcd_aws_cdk.settings.model import Settings
+
+_POLICY_PAGE = ROOT / "docs" / "roles.md"
+
+
+class DestructiveProbes:
+    """Steps like those of ``AccountProbes``, whose clean-up must run after each of them."""
+
+    def __init__(self, session: boto3.session.Session, settings: Settings) -> None:
+        self._stack = ProbeStack(session, settings)
+
+    def remove_protected_group(self) -> Iterator[str]:
+        """Does the manual's stack policy stop a deployment that removes the group, before anything is deleted?"""
+        yield "expected: yes. Other updates pass, and so does the removal once the policy is lifted"
+        policy = documented_stack_policy("Group")
+        self._stack.begin_creation(group_resources(size=0))
+        self._stack.wait_until_created()
+        self._stack.set_policy(policy)
+
+        status = self._stack.update(group_resources(size=0, max_size=MAX_SIZE + 1))
+        if status != "UPDATE_COMPLETE":
+            raise RuntimeError(f"with the policy, an ordinary update of the group ended as {status}")
+
+        # This also removes the launch template. Like a cluster's controller, it is not named in the policy.
+        resources_before = set(self._stack.resource_statuses())
+        status = self._stack.update({})
+        if removed := resources_before - set(self._stack.resource_statuses()):
+            raise RuntimeError(f"despite the policy, the stack has lost {', '.join(sorted(removed))}")
+        if status != "UPDATE_ROLLBACK_COMPLETE":
+            raise RuntimeError(f"with the policy, the removal ended as {status}")
+        yield "AWS: yes, the removal was rolled back"
+
+        self._stack.set_policy({"Statement": policy["Statement"][:1]})
+        status = self._stack.update({})
+        if status != "UPDATE_COMPLETE":
+            raise RuntimeError(f"after the policy was lifted, the removal ended as {status}")
+
+    def abandon_first_launch(self) -> Iterator[str]:
+        """Does CloudFormation survive that the first instance of a group is abandoned?"""
+        yield "expected: yes, the group launches another one"
+        began_at = time.monotonic()
+        self._stack.begin_creation(group_resources())
+        self._stack.group.abandon_next_launch()
+        self._stack.wait_until_created()
+        yield f"AWS: CREATE_COMPLETE after {time.monotonic() - began_at:.0f} s"
+
+
+def documented_stack_policy(logical_id: str) -> dict[str, Any]:
+    """Return the manual's stack policy for the group with this logical id."""
+    examples = re.findall(r"```json\n(.*?)```", _POLICY_PAGE.read_text("utf-8"), re.DOTALL)
+    (policy,) = (example for example in examples if "Update:Delete" in example)
+    return dict(json.loads(policy.replace("GROUP_ID", logical_id)))

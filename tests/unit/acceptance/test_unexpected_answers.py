@@ -1,0 +1,75 @@
+"""``--first`` when AWS's answers differ from the lab's.
+
+This tests acceptance/account_probes.py, acceptance/destructive_probes.py and acceptance/probe_stack.py.
+"""
+
+from unittest.mock import create_autospec
+
+import pytest
+
+from acceptance.account_probes import AccountProbes
+from acceptance.destructive_probes import DestructiveProbes
+from acceptance.names import PROBE_NAME
+from acceptance.probe_stack import ProbeStack
+from acceptance.probe_template import FIRST_INSTANCE_TYPE, all_resources
+from etcd_aws_cdk.settings.rules import read_settings
+from tests.unit.acceptance.fake_account import aws_error
+
+METHODS = {name for name in (*vars(AccountProbes), *vars(DestructiveProbes)) if not name.startswith("_")}
+QUESTIONS = {f"probe_{name}" for name in METHODS - {"questions", "create", "clean_up"}}
+COMPLETE = "UPDATE_COMPLETE"
+ROLLED_BACK = "UPDATE_ROLLBACK_COMPLETE"
+
+
+def test_each_question_is_asked_although_all_others_have_failed(run):
+    code, ran = run("--first", boot_boot=RuntimeError(), **{name: RuntimeError() for name in QUESTIONS})
+
+    assert code == 1
+    assert set(ran) >= QUESTIONS
+    for question in ("probe_delete", "probe_remove_protected_group", "probe_abandon_first_launch"):
+        assert ran[ran.index(question) + 1] == "probe_clean_up"
+
+
+@pytest.mark.parametrize("status", ["CREATE_FAILED", "CREATE_IN_PROGRESS"], ids=["fails", "hangs"])
+def test_a_resource_that_is_not_created_skips_only_its_questions(run, account, monkeypatch, status):
+    monkeypatch.setattr("acceptance.probe_stack._TIMEOUT_S", -1)
+    statuses = dict.fromkeys(all_resources(FIRST_INSTANCE_TYPE), "CREATE_COMPLETE") | {"WarmingUp": status}
+    resources = [
+        {"LogicalResourceId": name, "PhysicalResourceId": name, "ResourceType": "Type", "ResourceStatus": state}
+        for name, state in statuses.items()
+    ]
+    account.aws.list_stack_resources.return_value = {"StackResourceSummaries": resources}
+    account.aws.create_stack.side_effect = lambda **_: account.stacks.update({PROBE_NAME: status})
+
+    _, ran = run("--first", real_steps=["probe_create"])
+
+    assert QUESTIONS - set(ran) == {"probe_watch_alarms", "probe_go_back"}
+    assert account.aws.create_stack.call_args.kwargs["DisableRollback"]
+
+
+def test_a_refused_stack_does_not_skip_the_questions_that_do_not_need_it(run, account):
+    account.aws.create_stack.side_effect = aws_error("ValidationError")
+    _, ran = run("--first", real_steps=["probe_create"])
+    assert QUESTIONS & set(ran) == {"probe_read_history", "probe_remove_protected_group", "probe_abandon_first_launch"}
+
+
+@pytest.mark.parametrize(
+    ("statuses", "remaining_resources", "message"),
+    [
+        ([ROLLED_BACK], ["Group", "Template"], "an ordinary update"),
+        ([COMPLETE, COMPLETE], [], "has lost Group, Template"),
+        ([COMPLETE, ROLLED_BACK], ["Group"], "has lost Template"),
+        ([COMPLETE, COMPLETE], ["Group", "Template"], "the removal ended as UPDATE_COMPLETE"),
+        ([COMPLETE, ROLLED_BACK, ROLLED_BACK], ["Group", "Template"], "after the policy was lifted"),
+    ],
+)
+def test_a_stack_policy_that_does_not_work_as_documented_fails_its_question(
+    account, statuses, remaining_resources, message
+):
+    probes = DestructiveProbes(account, read_settings({}))
+    probes._stack = create_autospec(ProbeStack, instance=True)
+    probes._stack.update.side_effect = statuses
+    probes._stack.resource_statuses.side_effect = [["Group", "Template"], remaining_resources]
+
+    with pytest.raises(RuntimeError, match=message):
+        list(probes.remove_protected_group())
