@@ -135,7 +135,8 @@ def test_the_agent_waits_until_the_record_lists_its_instance(
 def test_a_deadline_of_zero_means_no_deadline(host: AgentHost, aws: FakeAws) -> None:
     host.env["AGENT_DEADLINE_S"] = "0"
 
-    assert host.run(ends_after_s=2 * 3600) is None
+    longer_than_default_s = 3600 + 300
+    assert host.run(ends_after_s=longer_than_default_s) is None
 
 
 @pytest.mark.parametrize(
