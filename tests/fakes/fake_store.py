@@ -48,6 +48,11 @@ class Parameters(UserDict[str, str]):
         del self.versions[name]
         super().__delitem__(name)
 
+    def clear(self) -> None:
+        """Delete all parameters with their versions. Since Python 3.15, UserDict would bypass ``__delitem__``."""
+        for name in list(self):
+            del self[name]
+
     def get_parameters(self, *, Names: list[str]) -> dict[str, Any]:  # noqa: N803 - boto3's
         parameters = []
         for reference in Names:

@@ -10,7 +10,7 @@ import sys
 from functools import cache
 from pathlib import Path
 
-_VERSIONS = ("3.9", "3.10", "3.11", "3.12", "3.13", "3.14")
+_VERSIONS = ("3.9", "3.10", "3.11", "3.12", "3.13", "3.14", "3.15")
 
 
 def host_pythons() -> list[str]:

@@ -14,7 +14,6 @@ import zlib
 from base64 import b64encode
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from os.path import commonprefix
 from typing import TYPE_CHECKING, Any
 
 from ..aws.errors import aws_call, expect
@@ -134,7 +133,7 @@ class ChangeBucket:
         key_pattern = re.compile(f'"key":"(?:{alternatives})'.encode())
 
         # A substring search is faster than the regular expression, so it comes first.
-        common_prefix = commonprefix(encoded_prefixes)  # noqa: RUF071 - these are not paths
+        common_prefix = _common_prefix(encoded_prefixes)
         key_substring = f'"key":"{common_prefix}'.encode()
 
         try:
@@ -164,6 +163,14 @@ class ChangeBucket:
         key = f"notes/{name}.json"
         with aws_call("PutObject", key):
             self._s3.put_object(Bucket=self._bucket, Key=key, Body=json.dumps(state).encode())
+
+
+def _common_prefix(strings: Sequence[str]) -> str:
+    prefix = min(strings, default="")
+    for string in strings:
+        while not string.startswith(prefix):
+            prefix = prefix[:-1]
+    return prefix
 
 
 def _base64_prefixes(prefix: bytes) -> Sequence[str]:
