@@ -101,7 +101,7 @@ WORKERS ?= 4
 LAB_OPTIONS = -n $(WORKERS) --dist loadfile --no-loadscope-reorder -r fEs --durations 15
 # These follow the manual's longer procedures, each in a lab of its own.
 LONG_LAB_TESTS := $(patsubst %,tests/end_to_end/test_%.py,acceptance disaster_recovery documented_commands \
-	first_deployment own_pki patching revocation strictest_account template transfers two_clusters versions)
+	first_deployment own_pki patching project_upgrade revocation strictest_account template transfers two_clusters versions)
 
 lab-tests: etcds function-python
 	pytest $(LAB_OPTIONS) tests/contract tests/lab tests/planted tests/end_to_end $(addprefix --ignore=,$(LONG_LAB_TESTS))
