@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Iterator
 from pathlib import Path
@@ -9,10 +10,11 @@ from pathlib import Path
 from etcd_aws_cluster.api.names import stack_name
 
 from ...client.clone import default_settings_path, is_clone
-from ..template.bucket import custom_bucket_in
 from .file import ClusterFile
 
 _MANUAL = "docs/patching.md#upgrade-etcd"
+_TEMPLATE_URL = re.compile(r"https?://[^/]+/(?P<bucket>[a-z0-9.-]+)/etcd-aws-cluster/")
+_DEFAULT_BUCKET = re.compile(r"etcd-aws-cluster-\d{12}-[a-z-]+-\d+")
 
 
 def next_step(file: ClusterFile, introduction: str) -> Iterator[str]:
@@ -43,7 +45,12 @@ def _template_command(file: ClusterFile, url_path: Path) -> str:
 
 
 def _previous_bucket(url_path: Path) -> str | None:
+    """Return the bucket in the URL that ``etcd-aws template`` has saved, unless it is the default bucket."""
     try:
-        return custom_bucket_in(url_path.read_text(encoding="utf-8", errors="replace"))
+        url = _TEMPLATE_URL.match(url_path.read_text(encoding="utf-8", errors="replace"))
     except OSError:
         return None
+
+    if url is None or _DEFAULT_BUCKET.fullmatch(url["bucket"]):
+        return None
+    return url["bucket"]

@@ -3,7 +3,6 @@
 import hashlib
 import io
 import json
-import re
 import zipfile
 from collections.abc import Mapping
 from contextlib import suppress
@@ -125,15 +124,6 @@ class Bucket:
 
     def _refusal(self, expected: str) -> CommandError:
         return CommandError(f"--bucket: got {self._place.bucket!r}, expected {expected}")
-
-
-def custom_bucket_in(template_url: str) -> str | None:
-    """Return the bucket in a URL that ``publish`` has returned. None for the default bucket, or for another URL."""
-    match = re.match(rf"https?://[^/]+/([a-z0-9.-]+)/{PREFIX}", template_url)
-    if match is None:
-        return None
-    is_default = re.fullmatch(r"etcd-aws-cluster-\d{12}-[a-z-]+-\d+", match[1])
-    return None if is_default else match[1]
 
 
 def may_delete_or_archive_files(rule: Mapping[str, Any]) -> bool:

@@ -286,7 +286,10 @@ def test_a_single_checksum_for_another_instance_type_is_pointed_out(init):
         ({"etcd_version": f"{RECOMMENDED}.0", "etcd_sha256": "a" * 64}, "because etcd:auth is true"),
         ({"etcd_version": NEWER}, f"expected the checksums of etcd {NEWER}"),
         ({"etcd_version": NEWER, "etcd_sha256": "a" * 63}, "64 hexadecimal digits"),
-        ({"etcd_version": LISTED, "etcd_sha256": made_up_checksums(LISTED)}, "as in this project's list"),
+        (
+            {"etcd_version": LISTED, "etcd_sha256": dict.fromkeys(made_up_checksums(LISTED), "a" * 64)},
+            "as in this project's list",
+        ),
     ],
     ids=["no authentication", "checksums from -c", "typo", "contradicts the list"],
 )
