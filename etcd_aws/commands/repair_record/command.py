@@ -84,6 +84,8 @@ def _revert_to_valid_version(repair: RepairClient, report: RecordReport, group: 
         "up to date within a minute."
     )
     repair.consent.agree()
+    if is_stopped(describe_group(repair.session.client("autoscaling"), repair.cluster)):
+        raise CommandError(f"nothing was changed, because {repair.cluster} has stopped meanwhile. Run this again")
     _write(repair, report["record"])
     say("The record is written.")
 

@@ -95,8 +95,7 @@ class ParameterCleanup:
     def _require_no_change(self, generations: set[int]) -> None:
         # A restore may have begun a moment ago, which AWS does not show yet. Without its request, it would start empty.
         say(f"Checking that {self._cluster} stays stopped.")
-        stays_stopped = reread(self._is_stopped_without_record, self._clock, may_be_late=bool, for_s=USUAL_READ_LAG_S)
-        if not stays_stopped or self._list_generations() != generations:
+        if not self._stays_stopped() or self._list_generations() != generations:
             raise CommandError(
                 f"nothing was changed, because the size or the parameters of {self._cluster} have changed meanwhile. "
                 "Run this command again"
@@ -117,11 +116,17 @@ class ParameterCleanup:
             self._ssm.delete_parameters(Names=names)
 
     def _require_not_started(self) -> None:
-        if not self._is_stopped_without_record():
+        if self._is_stopped_without_record():
+            return
+        if not self._stays_stopped():  # the first read may have shown the group from before its stop
             raise CommandError(
                 f"{self._cluster} was started during the repair, so it may start empty or without a quorum. To recover "
                 "its data, follow docs/runbook.md#the-record-was-changed-or-deleted"
             )
+
+    def _stays_stopped(self) -> bool:
+        """Whether every read shows a stopped cluster without a record, for as long as reads are usually late."""
+        return reread(self._is_stopped_without_record, self._clock, may_be_late=bool, for_s=USUAL_READ_LAG_S)
 
     def _is_stopped_without_record(self) -> bool:
         # The group is read last, because a start changes the group first.

@@ -48,8 +48,9 @@ def refusal_of(
     functions = FakeFunctions()
     functions.respond_in_turn("record", *found)
     functions.install(monkeypatch)
-    with scripted(clients["autoscaling"]) as group, scripted(clients["ssm"]) as ssm:
-        group.add_response("describe_auto_scaling_groups", asg(*map(asg_instance, instances)))
+    groups = asg(*map(asg_instance, instances))
+    monkeypatch.setattr(clients["autoscaling"], "describe_auto_scaling_groups", lambda **_: groups)
+    with scripted(clients["ssm"]) as ssm:
         written = {"Name": "/etcd-aws-cluster/orders/record", "Value": "good", "Type": "String", "Tier": "Standard"}
         if is_written:
             ssm.add_response("put_parameter", {"Version": 2}, {**written, "Description": ANY, "Overwrite": True})

@@ -79,6 +79,10 @@ def after_deletion(cluster, number, action):
     cluster.delete_parameters = delete_and_act
 
 
+def forbid_deletions(cluster):
+    cluster.delete_parameters = lambda **request: pytest.fail(f"the command has deleted {request['Names']}")
+
+
 def scale_up(cluster):
     cluster.world.group.desired = 1
 
@@ -143,11 +147,20 @@ def test_nothing_is_deleted_after_a_change_during_the_question(cluster, monkeypa
 
 def test_nothing_is_deleted_if_aws_shows_a_start_late(cluster):
     stop_and_lose_record(cluster)
-    names = parameter_names(cluster)
     cluster.at_step(0, lambda: scale_up(cluster))
+    forbid_deletions(cluster)
 
-    assert cluster.run(REPAIR)[0] == 2
-    assert names <= parameter_names(cluster)
+    assert "nothing was changed" in cluster.run(REPAIR)[1]
+
+
+def test_nothing_is_deleted_while_a_restore_waits_for_its_first_instance(cluster):
+    stop_and_lose_record(cluster)
+    cluster.interrupt_at_step(0)
+    cluster.run("restore etcd --yes")
+    cluster.world.group.advance = lambda: None  # Auto Scaling launches nothing
+    forbid_deletions(cluster)
+
+    assert "nothing was changed, because etcd is starting" in cluster.run(REPAIR)[1]
 
 
 def test_a_group_at_size_0_whose_members_still_run_gets_its_record_back(cluster):
@@ -156,6 +169,23 @@ def test_a_group_at_size_0_whose_members_still_run_gets_its_record_back(cluster)
 
     assert succeed(cluster, REPAIR).endswith("The record is written.\n")
     assert generation_names(cluster)
+
+
+def test_no_record_is_written_if_the_group_has_become_empty_during_the_question(cluster, monkeypatch):
+    stop(cluster)
+    cluster.world.check_promises = lambda: None  # it needs a valid record
+    cluster.world.store.parameters["record"] = "{"
+    scale(cluster.world, 1, minutes=1)
+
+    def empty_group_and_agree(_question):
+        empty_group = cluster.describe_group() | {"DesiredCapacity": 0, "Instances": []}
+        cluster.describe_auto_scaling_groups = lambda **_: {"AutoScalingGroups": [empty_group]}
+        return "yes"
+
+    monkeypatch.setattr("builtins.input", empty_group_and_agree)
+
+    assert "has stopped meanwhile" in cluster.run("repair-record etcd")[1]
+    assert not cluster.record_writes
 
 
 def test_without_generations_a_restore_request_is_kept(cluster):
@@ -313,11 +343,10 @@ def test_a_late_repair_leads_to_no_empty_or_older_cluster(cluster, line, step, g
     cluster.interrupt_at_step(step)
     assert "etcd-aws repair-record etcd" in cluster.run(line)[1]
     cluster.on_step = lambda: None
-    names = parameter_names(cluster)
+    forbid_deletions(cluster)
 
     cluster.run(REPAIR)
 
-    assert names <= parameter_names(cluster)
     cluster.has_controller = True
     cluster.world.live(minutes=2)
     assert not cluster.world.write() or data <= cluster.world.data()
