@@ -10,9 +10,11 @@ from typing import Final
 _HOME: Final = Path(__file__).parents[1] / ".cache" / "mamba"
 
 
-def install(prefix: Path, *packages: str) -> None:
-    """Create an environment with these packages."""
+def install(prefix: Path, *packages: str, platform: str | None = None) -> None:
+    """Create an environment with these packages, for this machine or for a platform such as ``linux-aarch64``."""
     channel = ["--no-rc", "--override-channels", "--channel=conda-forge"]
     folders = [f"--root-prefix={_HOME}", f"--prefix={prefix}"]
     command = ["micromamba", "create", "--yes", "--quiet", *channel, *folders, *packages]
+    if platform:
+        command.append(f"--platform={platform}")
     subprocess.run(command, env={**os.environ, "HOME": str(_HOME)}, check=True)
