@@ -1,4 +1,4 @@
-"""``make PYTHON=...`` takes effect although ``.venv`` exists."""
+"""make installs with the Python that the user names, and recovers from an interrupted installation."""
 
 import os
 import shutil
@@ -9,11 +9,15 @@ import pytest
 from lab.paths import ROOT
 
 
+def write_program(path, script):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(f"#!/bin/sh\n{script}\n")
+    path.chmod(0o755)
+
+
 def write_python(path, version):
     """Write a program that only reports a version, because the machine may have no second Python."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(f"#!/bin/sh\necho Python {version}\n")
-    path.chmod(0o755)
+    write_program(path, f"echo Python {version}")
 
 
 @pytest.fixture
@@ -21,12 +25,19 @@ def clone(tmp_path):
     """A clone that was installed with Python 3.11, on a machine whose ``python3`` is 3.15."""
     clone = tmp_path / "my clone"
     (clone / "lambda_src").mkdir(parents=True)
-    for name in ("Makefile", "pyproject.toml", "requirements.txt", "lambda_src/requirements.txt"):
+    for name in (
+        "Makefile",
+        "pyproject.toml",
+        "requirements.txt",
+        "requirements-dev.txt",
+        "lambda_src/requirements.txt",
+    ):
         shutil.copy(ROOT / name, clone / name)
 
     write_python(clone / "bin/python3", "3.15.1")
     for name in ("bin/python3.11", ".venv/bin/python", ".venv/bin/python3"):
         write_python(clone / name, "3.11.9")
+    write_program(clone / "bin/pip", "echo installed outside the clone")
     (clone / ".venv/.installed").touch()
     return clone
 
@@ -53,3 +64,29 @@ def test_a_missing_python_is_reported_and_the_environment_stays(clone):
     assert result.returncode != 0
     assert "python3.111: command not found" in result.stderr
     assert (clone / ".venv/.installed").exists()
+
+
+@pytest.mark.parametrize(
+    ("target", "option"),
+    [(".venv/.installed", "--ignore-installed"), (".venv/.installed", "--reinstall"), (".venv/.dev", "--reinstall")],
+)
+def test_packages_are_reinstalled_only_after_an_interrupted_installation(clone, target, option):
+    (clone / target).unlink(missing_ok=True)
+    write_program(clone / ".venv/bin/uv", "exit 130")
+    assert option not in install(clone, target).stdout
+
+    write_program(clone / ".venv/bin/uv", "exit 0")
+    assert option in install(clone, target).stdout
+
+    (clone / target).unlink()
+    assert option not in install(clone, target).stdout
+
+
+def test_an_environment_without_the_pip_command_does_not_use_another_pip(clone):
+    (clone / ".venv/.installed").unlink()
+    write_program(clone / ".venv/bin/uv", "exit 0")
+
+    result = install(clone)
+
+    assert result.returncode == 0
+    assert "installed outside the clone" not in result.stdout
