@@ -1,9 +1,12 @@
 """What protects a cluster in a user's stack when its construct is renamed, or its stack is deleted."""
 
+import json
+
 import aws_cdk as cdk
 import pytest
 from aws_cdk import aws_kms as kms
 from aws_cdk.assertions import Template
+from aws_cdk.cloudformation_include import CfnInclude
 
 from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.parts.archives import ARCHIVES
@@ -30,6 +33,17 @@ def test_each_account_check_lists_the_clusters_of_its_stack_unless_it_is_disable
 
 def test_a_plain_template_lists_no_clusters_because_an_app_may_include_several_in_one_stack(template):
     assert "Clusters" not in only(template, ACCOUNT_CHECK)
+
+
+def test_a_cluster_from_an_included_template_does_not_count_as_removed(stack, vpc, template, tmp_path):
+    file = tmp_path / "etcd.template.json"
+    parameters = {name: body for name, body in template["Parameters"].items() if name != "BootstrapVersion"}
+    file.write_text(json.dumps({"Parameters": parameters, "Resources": template["Resources"]}))
+    CfnInclude(stack, "Included", template_file=str(file))
+    EtcdCluster(stack, "Orders", vpc=vpc, ami_id="ami-0123456789abcdef0")
+
+    checks = properties_of(Template.from_stack(stack).to_json(), ACCOUNT_CHECK).values()
+    assert {check["Group"]: check.get("Clusters") for check in checks} == {"Orders": ["Orders", "etcd"], "etcd": None}
 
 
 @pytest.mark.parametrize("preflight", [True, False])

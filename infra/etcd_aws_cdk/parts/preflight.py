@@ -4,12 +4,13 @@ from typing import cast
 
 import jsii
 from aws_cdk import Aws, CfnResource, CustomResource, Duration, IStableListProducer, Lazy, Stack, Token
+from aws_cdk import aws_autoscaling as autoscaling
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_lambda as lambda_
-from constructs import Construct
+from constructs import Construct, IConstruct
 
 from etcd_aws_cluster.api.handlers import Handler
-from etcd_aws_cluster.api.names import LAUNCH_HOOK, signer_name
+from etcd_aws_cluster.api.names import GROUP_LOGICAL_ID, LAUNCH_HOOK, signer_name
 
 from ..settings.model import Settings
 from ..support.functions import Functions, allow_wildcard, invoke_statement, role_arn
@@ -116,8 +117,22 @@ class _ClusterNames:
 
     def produce(self) -> list[str]:
         """Return the names, without those in nested stacks."""
-        checks = [child for child in self._stack.node.find_all() if isinstance(child, Preflight)]
-        return sorted(check.cluster_name for check in checks if Stack.of(check).node.path == self._stack.node.path)
+        names = []
+        for child in self._stack.node.find_all():
+            name = _cluster_name(child)
+            if name and Stack.of(child).node.path == self._stack.node.path:
+                names.append(name)
+        return sorted(names)
+
+
+def _cluster_name(construct: IConstruct) -> str | None:
+    """Return a cluster's name if the construct is its preflight check, or its group in an included plain template."""
+    if isinstance(construct, Preflight):
+        return construct.cluster_name
+    # CfnInclude uses the template's logical ids as construct ids.
+    if isinstance(construct, autoscaling.CfnAutoScalingGroup) and construct.node.id.startswith(GROUP_LOGICAL_ID):
+        return construct.auto_scaling_group_name
+    return None
 
 
 class Preflight(Construct):
