@@ -268,6 +268,14 @@ UNUSABLE_FORMS = {
         lambda stack: {"kms_key": kms.Alias.from_alias_name(stack, "Key", "alias/data")},
         "etcd:kms_key: got 'arn:.*alias/data', .* Key.from_lookup",
     ),
+    "a new alias of a key": (
+        lambda stack: {"kms_key": kms.Key(stack, "Key").add_alias("alias/data")},
+        "etcd:kms_key: .* pass its target key",
+    ),
+    "a new alias of the volumes' key": (
+        lambda stack: {"volume_kms_key": kms.Key(stack, "Key").add_alias("alias/data")},
+        "etcd:volume_kms_key: .* pass its target key",
+    ),
     "an exported secret for Flatcar": (
         lambda stack: {"host_tls_source": forms.secret(stack, Form.EXPORT, "host"), **FLATCAR},
         "etcd:host_tls_source: .* Secret.from_secret_complete_arn",

@@ -6,7 +6,6 @@ from aws_cdk import Annotations, CfnResource, CustomResource, Duration, RemovalP
 from aws_cdk import aws_events as events
 from aws_cdk import aws_events_targets as targets
 from aws_cdk import aws_iam as iam
-from aws_cdk import aws_kms as kms
 from aws_cdk import aws_lambda as lambda_
 from aws_cdk import aws_s3 as s3
 from constructs import Construct
@@ -19,6 +18,7 @@ from etcd_aws_cluster.api.snapshots import FINAL, KEPT_DAYS
 
 from ..settings.known_releases import known_sha256, newest
 from ..settings.model import Settings
+from ..support.encryption import import_key
 from ..support.functions import (
     Functions,
     allow_parameters,
@@ -113,7 +113,7 @@ class Backups(Construct):
         self._settings = settings
         self.read_denial: iam.PolicyStatement | None = None  # _make_bucket sets it
         self._denials_with_exceptions: list[iam.PolicyStatement] = []
-        self._key = kms.Key.from_key_arn(self, "BucketKey", settings.kms_key) if settings.kms_key else None
+        self._key = import_key(self, "BucketKey", settings, "kms_key")
         self._test_archive_url, test_archive_sha256 = restore_test_archive(settings)
 
         self.bucket: s3.IBucket

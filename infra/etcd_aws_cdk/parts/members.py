@@ -9,7 +9,6 @@ from aws_cdk import Annotations, Aws, Duration, Stack, Tags
 from aws_cdk import aws_autoscaling as autoscaling
 from aws_cdk import aws_ec2 as ec2
 from aws_cdk import aws_iam as iam
-from aws_cdk import aws_kms as kms
 from constructs import Construct
 
 from etcd_aws_cluster.api.names import LAUNCH_HOOK, MAX_MEMBERS, TERMINATE_HOOK, member_log_group, role_path
@@ -18,7 +17,7 @@ from etcd_aws_cluster.api.parameters import Parameter
 from ..settings.hours import Hours, is_canonical
 from ..settings.model import Settings
 from ..support.bundling import AgentFile
-from ..support.encryption import allow_key, allow_key_for_logs
+from ..support.encryption import allow_key, allow_key_for_logs, import_key
 from ..support.functions import make_log_group
 from ..support.nag import acknowledge, acknowledge_wildcard
 from ..support.synthesis import at_synthesis
@@ -265,8 +264,8 @@ class Members(Construct):
     def _volumes(self) -> list[ec2.BlockDevice]:
         """Return the root volume, and the data volume if etcd has its own EBS volume."""
         settings = self._settings
-        key_arn = settings.volume_kms_key or settings.kms_key
-        key = kms.Key.from_key_arn(self, "VolumeKey", key_arn) if key_arn else None
+        key_setting = "volume_kms_key" if settings.volume_kms_key else "kms_key"
+        key = import_key(self, "VolumeKey", settings, key_setting)
         keeps_data = settings.data_volume_on_termination == "keep"
         keeps_root_volume = keeps_data and settings.data_volume == "root"
 

@@ -2,9 +2,10 @@
 
 from aws_cdk import Aws, CfnResource
 from aws_cdk import aws_iam as iam
+from aws_cdk import aws_kms as kms
 from constructs import Construct
 
-from ..settings.model import Settings
+from ..settings.model import KEY_PREFIX, Settings, SettingsError
 
 _LOG_ACTIONS = [
     "kms:Decrypt",
@@ -15,6 +16,24 @@ _LOG_ACTIONS = [
     "kms:ReEncryptFrom",
     "kms:ReEncryptTo",
 ]
+
+
+def import_key(scope: Construct, construct_id: str, settings: Settings, setting_name: str) -> kms.IKey | None:
+    """Return the KMS key that a setting names, or None if the setting is empty.
+
+    Raises:
+        SettingsError: CDK refuses the ARN. An ARN that contains a token has not been validated before.
+    """
+    arn = getattr(settings, setting_name)
+    if not arn:
+        return None
+    try:
+        return kms.Key.from_key_arn(scope, construct_id, arn)
+    except RuntimeError:
+        raise SettingsError(
+            f"{KEY_PREFIX}{setting_name}: got an ARN without a key's id, expected a KMS key. If this is an alias, pass "
+            "its target key"
+        ) from None
 
 
 def encrypt(construct: Construct, settings: Settings, key_property: str = "kms_key_id") -> None:
