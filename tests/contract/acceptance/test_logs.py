@@ -5,8 +5,8 @@ from contextlib import closing
 import pytest
 
 from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
+from tests.support.member_logs import FORMS, summaries_by_instance
 from tests.support.real_etcd import RealEtcd, eventually, find_binary
-from tests.unit.acceptance.member_logs import FORMS, summaries_by_instance
 
 pytestmark = pytest.mark.real_etcd
 

@@ -5,7 +5,7 @@ from functools import partial
 
 import pytest
 
-from tests.unit.acceptance.member_logs import FORMS, boot_event, journal_event, summaries_by_instance
+from tests.support.member_logs import FORMS, boot_event, journal_event, summaries_by_instance
 
 
 def etcd_lines(level, subject):

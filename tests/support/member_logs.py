@@ -2,10 +2,12 @@
 
 import json
 
+import boto3.session
+from botocore.stub import Stubber
+
 from acceptance.logs import LogReader
 from acceptance.names import CLUSTER
 from etcd_aws_cluster.api.names import member_log_group
-from tests.unit.acceptance.fake_account import FakeAccount
 
 
 def journal_event(instance, line):
@@ -27,9 +29,11 @@ def summaries_by_instance(form, lines_by_instance):
         for instance, lines in lines_by_instance.items()
         for number, line in enumerate(lines)
     ]
-    aws = FakeAccount().aws
-    aws.describe_log_groups.return_value = {"logGroups": [{"logGroupName": member_log_group(CLUSTER)}]}
-    aws.filter_log_events.return_value = {"events": sorted(events, key=lambda event: event["timestamp"])}
+    events.sort(key=lambda event: event["timestamp"])
 
-    sections = LogReader(aws, since_s=0).read()
+    logs = boto3.session.Session("key", "secret", region_name="eu-west-1").client("logs")
+    with Stubber(logs) as stubber:
+        stubber.add_response("describe_log_groups", {"logGroups": [{"logGroupName": member_log_group(CLUSTER)}]})
+        stubber.add_response("filter_log_events", {"events": events})
+        sections = list(LogReader(logs, since_s=0).read())
     return {title.split()[0].removesuffix("-boot"): "\n".join(lines) for title, lines in sections}
