@@ -15,6 +15,8 @@ from xml.sax.saxutils import escape
 INSTANCE = "i-0a1b2c3d"
 ADDRESS = "10.0.0.4"
 TOKEN = "imds-token"
+SECRET_KEY = "role-secret-key"
+SESSION_TOKEN = "role-session-token"
 _AUTO_SCALING_NAMESPACE = "http://autoscaling.amazonaws.com/doc/2011-01-01/"
 
 
@@ -132,7 +134,7 @@ class FakeAws:
         if path.endswith("/security-credentials/"):
             return self._role_name()
         if path.endswith("/security-credentials/etcd-role"):
-            keys = {"AccessKeyId": "ROLEKEY", "SecretAccessKey": "s", "Token": "session", "Code": "Success"}
+            keys = {"AccessKeyId": "ROLEKEY", "SecretAccessKey": SECRET_KEY, "Token": SESSION_TOKEN, "Code": "Success"}
             return json_response(keys | {"Expiration": "2099-01-01T00:00:00Z"})
         return Scripted(404, b"")
 

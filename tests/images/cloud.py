@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import operator
 import re
 import socket
 import socketserver
+import ssl
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -13,15 +15,16 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from tests.fakes.fake_host_aws import FakeAws, FakeAwsHandler, Scripted
+from tests.fakes.fake_host_aws import SECRET_KEY, SESSION_TOKEN, FakeAws, FakeAwsHandler, Scripted
 from tests.fakes.fake_signer_aws import SIGNER, PkiAws
 
 ADDRESS = "169.254.169.254"
+MIRROR = "mirror.test"
 _AUTHORIZATION = re.compile(
     r"AWS4-HMAC-SHA256 Credential=([^/]+)/[^ ]*, ?SignedHeaders=([^,]+), ?Signature=([0-9a-f]+)"
 )
 # The credentials that FakeAws gives the instance.
-_ROLE = Credentials("ROLEKEY", "s", "session")
+_ROLE = Credentials("ROLEKEY", SECRET_KEY, SESSION_TOKEN)
 
 
 @dataclass
@@ -30,21 +33,28 @@ class Cloud(FakeAws):
 
     Attributes:
         objects: The contents of S3, by ``bucket/key``.
+        mirror: The files of the web server ``MIRROR``, by path and query.
         before_download: Is called with the object's name, and may delay the response.
     """
 
     objects: dict[str, bytes] = field(default_factory=dict)
+    mirror: dict[str, bytes] = field(default_factory=dict)
     signer: PkiAws = field(default_factory=PkiAws)
     before_download: Callable[[str], object] = str
 
     def answer(self, method: str, path: str, headers: dict[str, str], body: str) -> Scripted:
         """Return the response to one request."""
+        if headers["host"] == MIRROR:
+            return Scripted(200, self.mirror[path]) if path in self.mirror else Scripted(404, b"")
         if SIGNER in path:
             return self.signer.answer(method, path, headers, body)
         if method != "GET" or path.startswith("/latest/"):
             return super().answer(method, path, headers, body)
 
         self.requests.append((method, path, headers, body))
+        return self._get_object(path, headers)
+
+    def _get_object(self, path: str, headers: dict[str, str]) -> Scripted:
         if not is_signed(path, headers, _ROLE):
             return Scripted(403, b"<Error><Code>SignatureDoesNotMatch</Code></Error>")
         if path.startswith("/in-another-region/"):
@@ -88,13 +98,22 @@ class _ThreadedTcpServer(socketserver.ThreadingMixIn, socketserver.TCPServer):
 
 
 class CloudServer:
-    """Serves a cloud inside a machine's network namespace. ``enter`` runs a function there."""
+    """Serves a cloud inside a machine's network namespace. ``enter`` runs a function there, if this thread is not."""
 
-    def __init__(self, cloud: Cloud, enter: Callable[[Callable[[], socket.socket]], socket.socket]) -> None:
+    def __init__(
+        self,
+        cloud: Cloud,
+        enter: Callable[[Callable[[], socket.socket]], socket.socket] = operator.call,
+        *,
+        tls: ssl.SSLContext | None = None,
+    ) -> None:
+        port = 443 if tls else 80
         handler = type("HandlerOfThisCloud", (FakeAwsHandler,), {"fake": cloud, "stopping": threading.Event()})
-        self._server = _ThreadedTcpServer((ADDRESS, 80), handler, bind_and_activate=False)
+        self._server = _ThreadedTcpServer((ADDRESS, port), handler, bind_and_activate=False)
         self._server.socket.close()
-        self._server.socket = enter(lambda: socket.create_server((ADDRESS, 80)))
+        self._server.socket = enter(lambda: socket.create_server((ADDRESS, port)))
+        if tls:
+            self._server.socket = tls.wrap_socket(self._server.socket, server_side=True, do_handshake_on_connect=False)
         self._thread = threading.Thread(target=self._server.serve_forever, kwargs={"poll_interval": 0.02}, daemon=True)
         self._thread.start()
 

@@ -13,7 +13,8 @@ from lab import Lab
 from lab.site import METADATA_PORT
 from tests.images import vpc
 from tests.images.firewall import DeniedConnection, Template, apply_security_group, denied_connections
-from tests.images.machine import Machine
+from tests.images.guest_image import write_files
+from tests.images.machine import Machine, seed_cloud_init
 
 _CLOUDWATCH_AGENT = "opt/aws/amazon-cloudwatch-agent/bin/amazon-cloudwatch-agent-ctl"
 
@@ -60,15 +61,13 @@ class FleetHost:
             f"AWS_ENDPOINT_URL={self._lab.state.aws_endpoint} "
             f"AWS_EC2_METADATA_SERVICE_ENDPOINT=http://127.0.0.1:{METADATA_PORT}"
         )
-        self.machine.seed_cloud_init(self._user_data, self.instance_id)
+        seed_cloud_init(root, self._user_data, self.instance_id)
         files = {
             "etc/resolv.conf": "",
             "etc/systemd/system.conf.d/lab.conf": f"[Manager]\nDefaultEnvironment={endpoints}\n",
             _CLOUDWATCH_AGENT: "#!/bin/sh\n",  # Debian has no package of it
         }
-        for path, content in files.items():
-            (root / path).parent.mkdir(parents=True, exist_ok=True)
-            (root / path).write_text(content)
+        write_files(root, files)
         (root / _CLOUDWATCH_AGENT).chmod(0o755)
         (root / "etc/systemd/system/console-getty.service").symlink_to("/dev/null")  # it would fail without a console
         subprocess.run(["chroot", root, "/usr/sbin/useradd", "--system", "cwagent"], check=True)

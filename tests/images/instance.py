@@ -5,17 +5,20 @@ from __future__ import annotations
 import hashlib
 import io
 import json
+import shutil
 import tarfile
 from dataclasses import dataclass
+from pathlib import Path
 
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cdk.user_data import DeployTimeValues, render_user_data
 from tests.fakes.fake_host_aws import INSTANCE, parameter
 from tests.images.cloud import ADDRESS, Cloud
-from tests.images.machine import Machine, eventually
+from tests.images.machine import Machine, eventually, seed_cloud_init
 from tests.support.agent_records import a_record, an_entry
 from tests.support.templates import HTTP
+from tools.debian import NATIVE
 from tools.etcd import etcd
 
 ALONE = parameter(a_record(an_entry(), state="new"))
@@ -52,7 +55,7 @@ class MachineInstance:
         )
         user_data = render_user_data(self.settings(**overrides), architecture="amd64", unknown=deploy_time_values)
 
-        self.machine.seed_cloud_init(user_data, "i-0a1b2c3d")
+        seed_cloud_init(self.machine.root, user_data, "i-0a1b2c3d")
         self.set_aws_endpoint()
         return user_data
 
@@ -77,10 +80,24 @@ def member_id(machine: Machine) -> int:
     return int(member["ID"])
 
 
-def etcd_archive(version: str) -> bytes:
+def add_cloudwatch_agent(root: Path) -> None:
+    """Put the stand-in for the CloudWatch agent into a root directory."""
+    program = root / "opt/aws/amazon-cloudwatch-agent/bin/amazon-cloudwatch-agent-ctl"
+    program.parent.mkdir(parents=True)
+    shutil.copy(Path(__file__).with_name("cloudwatch_agent_ctl.py"), program)
+
+    # As in AWS's package, the unit starts the launcher as root.
+    unit = root / "etc/systemd/system/amazon-cloudwatch-agent.service"
+    unit.parent.mkdir(parents=True, exist_ok=True)
+    unit.write_text("[Service]\nType=exec\nExecStart=/bin/sleep infinity\n")
+
+
+def etcd_archive(version: str, architecture: str = NATIVE) -> bytes:
     """Return etcd in an archive that has one folder, like upstream's."""
     archive = io.BytesIO()
     with tarfile.open(fileobj=archive, mode="w:gz", compresslevel=1) as tar:
         for name in ("etcd", "etcdctl", "etcdutl"):
-            tar.add(etcd(version) / name, arcname=f"etcd-v{version}-linux-amd64/{name}")
+            tar.add(
+                etcd(version, architecture=architecture) / name, arcname=f"etcd-v{version}-linux-{architecture}/{name}"
+            )
     return archive.getvalue()

@@ -62,6 +62,16 @@ def eventually(condition: Callable[[], _T], what: str, explain: Callable[[], str
     return result
 
 
+def seed_cloud_init(root: Path, user_data: str, instance_id: str) -> None:
+    """Have cloud-init run this user data at the first boot."""
+    seed = root / "var/lib/cloud/seed/nocloud"
+    seed.mkdir(parents=True)
+    (seed / "user-data").write_text(user_data)
+    (seed / "meta-data").write_text(f"instance-id: {instance_id}\n")
+    config = "datasource_list: [NoCloud]\nnetwork: {config: disabled}\nlocale: false\n"
+    (root / "etc/cloud/cloud.cfg.d/99-here.cfg").write_text(config)
+
+
 @dataclass
 class Machine:
     """A machine, which is off until :meth:`power_on`.
@@ -95,15 +105,6 @@ class Machine:
         eventually(lambda: self._has_other_network_than(own_network), "a network namespace")
         for command in ("link set lo up", "addr add 169.254.169.254/32 dev lo", "addr add 10.0.0.4/32 dev lo"):
             _check_output("nsenter", f"--net={self.network}", "chroot", str(self.root), "ip", *command.split())
-
-    def seed_cloud_init(self, user_data: str, instance_id: str) -> None:
-        """Have cloud-init run this user data at the first boot."""
-        seed = self.root / "var/lib/cloud/seed/nocloud"
-        seed.mkdir(parents=True)
-        (seed / "user-data").write_text(user_data)
-        (seed / "meta-data").write_text(f"instance-id: {instance_id}\n")
-        config = "datasource_list: [NoCloud]\nnetwork: {config: disabled}\nlocale: false\n"
-        (self.root / "etc/cloud/cloud.cfg.d/99-here.cfg").write_text(config)
 
     def _has_other_network_than(self, namespace: Path) -> bool:
         return self._network_holder is not None and Path(self.network).readlink() != namespace

@@ -96,9 +96,6 @@ def test_an_archive_with_another_checksum_is_not_installed(instance: MachineInst
     assert not (machine.root / "usr/local/bin/etcd").exists()
     assert not machine.unit_is("etcd.service", "active")
 
-    machine.run("ln", "-sf", "/run/console", "/dev/console")  # so that it can be read
-    eventually(lambda: "FAILED" in machine.run("cat", "/run/console").stdout, "the refusal in the console")
-
 
 def test_an_agent_that_somebody_replaced_in_s3_does_not_run(instance: MachineInstance) -> None:
     machine = instance.machine

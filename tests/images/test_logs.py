@@ -2,7 +2,6 @@
 
 import json
 import re
-import shutil
 import socket
 import ssl
 import threading
@@ -11,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.images.instance import etcd_serves
+from tests.images.instance import add_cloudwatch_agent, etcd_serves
 from tests.images.machine import eventually
 
 pytestmark = pytest.mark.debian_root
@@ -78,17 +77,6 @@ def shell(machine, script):
     return done.stdout.strip()
 
 
-def add_agent(root):
-    program = root / HOME / "bin/amazon-cloudwatch-agent-ctl"
-    program.parent.mkdir(parents=True)
-    shutil.copy(Path(__file__).with_name("cloudwatch_agent_ctl.py"), program)
-
-    # As in AWS's package, the unit starts the launcher as root.
-    unit = root / "etc/systemd/system" / AGENT_UNIT
-    unit.parent.mkdir(parents=True, exist_ok=True)
-    unit.write_text("[Service]\nType=exec\nExecStart=/bin/sleep infinity\n")
-
-
 @pytest.fixture
 def machine(instance):
     """A machine whose etcd serves already. It has no CloudWatch agent, and the unit that installs one is stopped."""
@@ -102,7 +90,7 @@ def machine(instance):
 @pytest.fixture
 def bucket(machine):
     """The bucket, with a package that is signed with the key that the machine's script expects."""
-    add_agent(machine.root / "srv/package")
+    add_cloudwatch_agent(machine.root / "srv/package")
     shell(machine, MAKE_CERTIFICATE)
     fingerprint = shell(machine, MAKE_PACKAGE)
     expect_key(machine, fingerprint)
@@ -231,7 +219,7 @@ def test_nothing_large_is_downloaded_without_the_signature_or_gpg(machine, bucke
 
 @pytest.mark.parametrize("agent_section", [{"run_as_user": "root"}, {"debug": True}], ids=["root", "default user"])
 def test_an_agent_that_the_image_has_configured_keeps_its_user(machine, agent_section):
-    add_agent(machine.root)
+    add_cloudwatch_agent(machine.root)
     shell(machine, "useradd --system cwagent")
     own_config = machine.root / HOME / "etc/amazon-cloudwatch-agent.d/file_own.json"
     own_config.parent.mkdir(parents=True)

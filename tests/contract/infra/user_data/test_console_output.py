@@ -1,4 +1,7 @@
-"""The console output of a host whose etcd has failed, with the unit's real command and real etcd logs."""
+"""The lines that etcd's unit selects for the console, from the real logs of each etcd version.
+
+tests/images/test_arm64_console.py checks that the unit can write them to a real console.
+"""
 
 from __future__ import annotations
 
