@@ -121,7 +121,7 @@ class ParameterCleanup:
         if not self._stays_stopped():  # the first read may have shown the group from before its stop
             raise CommandError(
                 f"{self._cluster} was started during the repair, so it may start empty or without a quorum. To recover "
-                "its data, follow docs/runbook.md#the-record-was-changed-or-deleted"
+                "its data, follow docs/runbook.md#a-stopped-cluster-has-lost-its-record"
             )
 
     def _stays_stopped(self) -> bool:

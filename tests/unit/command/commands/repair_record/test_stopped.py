@@ -62,7 +62,7 @@ def follow_runbook_for_started_cluster(cluster, final_snapshot):
     runbook = (ROOT / "docs" / "runbook.md").read_text(encoding="utf-8")
     (steps,) = re.findall(r"\*\*If it has already started.*", runbook)
     for command in re.findall(r"`etcd-aws (.*?)`", steps):
-        line = command.replace("orders", "etcd").replace("TIME", final_snapshot["time"])
+        line = command.replace("orders", "etcd").replace("2026-12-17T03:00:07", final_snapshot["time"])
         succeed(cluster, line if "--list" in line else f"{line} --yes")
 
 
