@@ -138,7 +138,7 @@ def choose(
     if exact_matches:
         return exact_matches[0], True
     if selection.get("key"):  # the operator gave a snapshot's name, so no other snapshot will do
-        raise NoSuchSnapshotError("there is no such snapshot")
+        raise NoSuchSnapshotError("there is no such snapshot. To see the snapshots: etcd-aws backup CLUSTER --list")
 
     until = selection.get("until", math.inf)
     candidates = [snapshot for snapshot in snapshots if seconds_of(snapshot) <= until and snapshot["key"] != REPLACED]

@@ -82,7 +82,7 @@ def test_if_there_are_only_foreign_snapshots_the_message_names_one():
     [
         ("yesterday", "'yesterday' is not a time. Use"),
         ("2026-12-16", "no snapshot of this cluster from before that time.*--list"),
-        ("manual.db@2026-12-17T03:00", "no such snapshot"),
+        ("manual.db@2026-12-17T03:00", "no such snapshot.*--list"),
         ("2026-12-17T14:00", "2 h in the future. A time without an offset is in UTC, where it is now 2026-12-17T12:00"),
         ("2062-12-17T03:00", "in the future"),
     ],
