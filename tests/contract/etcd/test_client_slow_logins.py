@@ -22,6 +22,8 @@ ROOT = User("root", "correct horse")
 LOGIN = "/v3/auth/authenticate"
 QUORUM_READ = "/v3/cluster/member/list"
 DEFAULT_TIMEOUT_S = 2
+FOREIGN_TOKEN = "abcdefghijklmnop.1000000"
+"""A simple token ends with a raft index. etcd 3.5 to 3.7 do not respond until they have applied that index."""
 
 
 class Delays:
@@ -38,8 +40,8 @@ class Delays:
         self.waited_s = 0
         self.while_waiting = []
 
-    def wait(self, endpoint, path, read_timeout):
-        duration_s = self.seconds.get((endpoint, path), 0)
+    def wait(self, endpoint, path, token, read_timeout):
+        duration_s = math.inf if token == FOREIGN_TOKEN else self.seconds.get((endpoint, path), 0)
         timeout_s = DEFAULT_TIMEOUT_S * (read_timeout / TIMEOUT)
         self.waited_s += min(duration_s, timeout_s)
         if duration_s < timeout_s:
@@ -56,7 +58,8 @@ def delays(monkeypatch):
     send = Transport.send
 
     def send_slowly(transport, method, endpoint, path, *body, **options):
-        delays.wait(endpoint, path, options.get("read_timeout") or TIMEOUT)
+        token = options.get("headers", {}).get("Authorization")
+        delays.wait(endpoint, path, token, options.get("read_timeout") or TIMEOUT)
         return send(transport, method, endpoint, path, *body, **options)
 
     monkeypatch.setattr(Transport, "send", send_slowly)
@@ -149,3 +152,16 @@ def test_if_no_member_processes_a_login_the_read_fails_after_two_attempts(endpoi
 
     assert not etcd.read(member).is_linearizable
     assert delays.waited_s == 2 + 5
+
+
+def test_a_member_that_waits_in_vain_for_a_borrowed_token_gets_its_second_login(endpoints, delays):
+    member, _ = endpoints
+    delays.seconds = {(member, LOGIN): 3}
+    login = Login(lambda: ROOT)
+    login.renew("a member of another cluster", lambda _user: FOREIGN_TOKEN)
+
+    with EtcdClient(connect_timeout=TIMEOUT, read_timeout=TIMEOUT, login=login) as etcd:
+        status = etcd.read(member)
+
+    assert (status.error, status.is_linearizable) == ("", True)
+    assert delays.waited_s == 2 + 2 + 3

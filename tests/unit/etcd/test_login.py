@@ -178,6 +178,19 @@ def test_token_renewals_back_off_exponentially_while_a_learner_is_behind() -> No
     assert logins == 8  # the first one, and one after its refusals 1, 2, 4, 8, 16, 32 and 64
 
 
+def test_a_token_that_a_learner_rejects_is_renewed_although_a_slow_member_has_borrowed_it():
+    login = Login(lambda: USER)
+    login.renew("leader", lambda _: "from before the learner joined")
+    login.borrow_token("slow follower")
+    login.renew("learner", lambda _: None)
+
+    with suppress(EtcdError):
+        login.renew("learner", lambda _: None)
+
+    assert not login.token_header("leader")
+    assert not login.token_header("slow follower")
+
+
 def test_an_unreadable_secret_is_reported_and_is_requested_once_per_run() -> None:
     asked: list[int] = []
 
