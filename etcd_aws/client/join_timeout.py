@@ -9,7 +9,6 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 
 from etcd_aws_cluster.api.diagnosis import Service
-from etcd_aws_cluster.api.payloads import InstanceRow
 from etcd_aws_cluster.api.stage import StageName
 from etcd_aws_cluster.core.facts.policy import Policy
 
@@ -42,20 +41,24 @@ def _is_formation_overdue(status: Status) -> bool:
 
 
 def _is_new_and_complete(status: Status) -> bool:
-    """Whether a restore or a start has just made each instance a voter.
+    """Whether a restore or a start has just made each instance a voter, and none of them is overdue."""
+    if status.resumed_at is None:
+        return False
+    age = _time_since(status.resumed_at, status)
+    if age >= _NEW_CLUSTER_AGE:
+        return False
 
-    A voter may still be booting. Once it is overdue, the controller removes it, and the cluster is incomplete.
-    """
-    if status.resumed_at is None or _time_since(status.resumed_at, status) >= _NEW_CLUSTER_AGE:
+    launching = _instances_in("Pending", status)
+    if launching and age >= _DEFAULT_JOIN_TIMEOUT:
         return False
 
     voters = {voter["instance"] for voter in list_voters(status)}
-    staying = {instance["id"] for instance in status.instances if _is_staying(instance)}
+    staying = launching | _instances_in("InService", status)
     return voters == staying and len(voters) >= (status.configured_size or 0)
 
 
-def _is_staying(instance: InstanceRow) -> bool:
-    return (instance["lifecycle"] or "").startswith(("Pending", "InService"))
+def _instances_in(state: str, status: Status) -> set[str]:
+    return {instance["id"] for instance in status.instances if (instance["lifecycle"] or "").startswith(state)}
 
 
 def _time_since(time: str, status: Status) -> timedelta:

@@ -44,9 +44,12 @@ def test_an_outage_explains_the_alarm(facts):
     assert not has_failed_join(parse_status(status(formed(3)) | ALARM | facts))
 
 
-@pytest.mark.parametrize(("lifecycle", "has_failed"), [("Pending:Wait", False), ("Terminating:Wait", True)])
-def test_a_restored_cluster_may_have_a_booting_voter_but_no_leaving_one(lifecycle, has_failed):
-    response = status(formed(3)) | ALARM | RESTORED
+@pytest.mark.parametrize(
+    ("lifecycle", "age_min", "has_failed"),
+    [("Pending:Wait", 14, False), ("Pending:Wait", 15, True), ("Terminating:Wait", 14, True)],
+)
+def test_a_restored_cluster_may_have_a_booting_voter_but_no_overdue_or_leaving_one(lifecycle, age_min, has_failed):
+    response = status(formed(3)) | ALARM | {"resumed_at": minutes_ago(age_min)}
     response["instances"][0]["lifecycle"] = lifecycle
     assert has_failed_join(parse_status(response)) is has_failed
 
