@@ -7,7 +7,7 @@ from argparse import Namespace
 
 from boto3.session import Session
 
-from etcd_aws_cluster.api.snapshots import LATEST
+from etcd_aws_cluster.api.snapshots import LATEST, LISTED_KINDS
 
 from ... import subcommand
 from ...errors import CommandError
@@ -47,12 +47,22 @@ def restore(session: Session, options: Namespace) -> None:
         raise CommandError(f"got both the time {' '.join(options.when)!r} and --at {options.at!r}. Give only one")
 
     when = options.at or " ".join(options.when) or LATEST
+    _refuse_kind_without_time(when, options.cluster)
     _refuse_source_as_time(when, options.clock.now())
 
     restorer = RestoreCommand(
         session, options.cluster, ask=not options.yes, force=options.force, again=options.again, clock=options.clock
     )
     restorer.run(when, with_changes=options.with_changes, source=options.source or "")
+
+
+def _refuse_kind_without_time(when: str, cluster: str) -> None:
+    """Ask for the time of a kind such as ``last.db``, which would otherwise be taken for a local file."""
+    if when in LISTED_KINDS:
+        raise CommandError(
+            f"{when!r} needs a time, in the form {when}@TIME. To see the times: etcd-aws backup {cluster} --list\n"
+            f"If you mean a local file, use --from {when}"
+        )
 
 
 def _refuse_source_as_time(when: str, now: float) -> None:

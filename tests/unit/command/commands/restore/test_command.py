@@ -78,6 +78,13 @@ def test_a_source_in_place_of_the_time_is_pointed_to_its_option(cluster, tmp_pat
     assert f"use --from {source}" in output
 
 
+def test_a_kind_of_snapshot_without_its_time_is_pointed_to_the_list(cluster):
+    exit_code, output = cluster.run("restore etcd last.db --yes")
+
+    assert exit_code == 2
+    assert "last.db@TIME. To see the times: etcd-aws backup etcd --list" in output
+
+
 def test_a_file_does_not_hide_a_time_of_the_same_name(cluster, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "latest").touch()
