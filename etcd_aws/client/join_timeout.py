@@ -57,7 +57,7 @@ def _is_new_and_complete(status: Status) -> bool:
     return voters == staying and len(voters) >= (status.configured_size or 0)
 
 
-def _instances_in(state: str, status: Status) -> set[str]:
+def _instances_in(state: str, status: Status) -> set[str | None]:
     return {instance["id"] for instance in status.instances if (instance["lifecycle"] or "").startswith(state)}
 
 
