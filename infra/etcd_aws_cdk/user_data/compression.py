@@ -7,8 +7,8 @@ import io
 
 def gzip_base64(text: str) -> str:
     """Return the text compressed with gzip, in base64."""
-    # The header that gzip.compress writes depends on Python's version, and other user data would replace the members.
+    # Other user data would replace the members. Python's version changes the default level, and gzip.compress's header.
     compressed = io.BytesIO()
-    with gzip.GzipFile(fileobj=compressed, mode="wb", mtime=0) as file:
+    with gzip.GzipFile(fileobj=compressed, mode="wb", compresslevel=9, mtime=0) as file:
         file.write(text.encode())
     return base64.b64encode(compressed.getvalue()).decode()
