@@ -8,6 +8,7 @@ import subprocess
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from bootstrap_agent.build import build
 from etcd_aws_cdk.settings.recommended import ETCD_VERSION
@@ -79,18 +80,17 @@ def arm64_host(folder, **overrides):
     settings = read_settings(PRODUCTION | {f"etcd:{name}": value for name, value in overrides.items()})
     server_tls = _make_server_certificate(folder)
     _make_client_certificate(folder, cloud.signer.ca)
-    disks = [_make_root_disk(folder, _user_data(settings, agent))]
-    if settings.data_volume == "ebs":
-        disks.append(new_disk(folder / "data.image", settings.data_volume_gib * GIB))
 
-    try:
+    # pytest keeps the folder after a failure or an interruption, and the disks are large.
+    with TemporaryDirectory(dir=folder) as disk_folder:
+        disks = [_make_root_disk(Path(disk_folder), _user_data(settings, agent), folder / "server.crt")]
+        if settings.data_volume == "ebs":
+            disks.append(new_disk(Path(disk_folder, "data.image"), settings.data_volume_gib * GIB))
+
         with virtual_machine(folder, disks) as machine:
             subprocess.run(["ip", "address", "add", f"{aws.ADDRESS}/32", "dev", "lo"], check=True)
             with closing(aws.CloudServer(cloud)), closing(aws.CloudServer(cloud, tls=server_tls)):
                 yield Arm64Host(machine, cloud, folder)
-    finally:
-        for disk in disks:
-            disk.unlink()
 
 
 def _user_data(settings, agent):
@@ -105,7 +105,7 @@ def _user_data(settings, agent):
     return render_user_data(settings, architecture="arm64", unknown=values)
 
 
-def _make_root_disk(folder, user_data):
+def _make_root_disk(folder, user_data, server_certificate):
     root = folder / "root"
     make_root(root)
     seed_cloud_init(root, user_data, INSTANCE)
@@ -113,7 +113,7 @@ def _make_root_disk(folder, user_data):
     environment = f"AWS_CA_BUNDLE=/{_CA_BUNDLE} AWS_METADATA_SERVICE_TIMEOUT=60"
     files = {
         "etc/hosts": f"127.0.0.1 localhost\n{aws.ADDRESS} {' '.join(_SERVER_NAMES)}\n",
-        _CA_BUNDLE: (folder / "server.crt").read_text(),
+        _CA_BUNDLE: server_certificate.read_text(),
         "etc/systemd/system.conf.d/aws.conf": f"[Manager]\nDefaultEnvironment={environment}\n",
         "etc/sysusers.d/cwagent.conf": "u cwagent\n",
     }

@@ -103,6 +103,7 @@ def _qemu_command(console, disks):
     (kernel,) = guest_packages().glob("boot/vmlinuz-*")
     forwards = ",".join(f"hostfwd=tcp:127.0.0.1:{port}-:{port}" for port in (SHELL_PORT, CLIENT_PORT))
     command = [
+        *("setpriv", "--pdeathsig", "KILL"),  # QEMU must not outlive a test run that is killed
         *native_command(native_tools(), "usr/bin/qemu-system-aarch64"),
         *("-machine", "virt", "-accel", "tcg", "-cpu", "neoverse-n1", "-m", "4G"),
         *("-nodefaults", "-no-user-config", "-no-reboot", "-display", "none"),
