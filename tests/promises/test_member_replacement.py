@@ -13,13 +13,13 @@ from etcd_aws_cdk.user_data import DeployTimeValues, render_user_data
 
 CHECKSUMS = {
     "agent": "5a91a6e9eeb84443",
-    "default": "3aae1e186897812e",
-    "production": "ea7f0f4595b7ac32",
-    "http": "75d178d3e22e3246",
-    "own_pki": "3da185e0449db9c8",
-    "flatcar": "e8c4cffeea2ca1b4",
-    "data_volume": "acd6b9027811ee2c",
-    "member_logs": "5deafb13325af046",
+    "default": "f5256893614d0457",
+    "production": "8da3c57559eb41ba",
+    "http": "7c86ed1a11110386",
+    "own_pki": "2efd16f055093848",
+    "flatcar": "8f833860e719d381",
+    "data_volume": "2f88c33a60c13945",
+    "member_logs": "deb1889c2ae0126e",
 }
 """The first digits of the SHA-256 of the agent's file, and of the user data of each variant."""
 

@@ -5,6 +5,7 @@ tests/images/test_arm64_console.py checks that the unit can write them to a real
 
 from __future__ import annotations
 
+import re
 import shlex
 import subprocess
 from contextlib import closing
@@ -57,3 +58,24 @@ def test_the_console_names_a_flag_that_etcd_does_not_have(version: str, tmp_path
         eventually(lambda: not etcd.is_running("a"))
 
     assert "flag provided but not defined: -no-such-flag" in console(tmp_path / "a.log", tmp_path)
+
+
+def test_the_console_shows_no_token_of_a_slow_or_expired_login(tmp_path: Path) -> None:
+    log = tmp_path / "a.log"
+    binary = find_binary(V3[-1])
+    flags = ["--warning-apply-duration=1ns", "--auth-token-ttl=1", "--log-level=debug"]
+    with closing(RealEtcd(binary, tmp_path, flags)) as etcd:
+        etcd.form(["a"])
+        eventually(lambda: "ready to serve client requests" in log.read_text())
+        etcdctl = [binary.with_name("etcdctl"), f"--endpoints={etcd.endpoint('a')}", "--command-timeout=1m"]
+        for command in ("user add root:password", "auth enable", "--user=root:password get key"):
+            subprocess.run([*etcdctl, *command.split()], check=True)
+        eventually(lambda: "deleted a simple token" in log.read_text())
+
+    # etcd could fail after any line.
+    tokens = re.findall(r"simple_token:(\w+)", log.read_text())
+    lines_with_token = [line for line in log.read_text().splitlines() if any(token in line for token in tokens)]
+    assert lines_with_token
+    log.write_text("\n".join([*lines_with_token, "panic: the reason"]))
+
+    assert console(log, tmp_path) == ["panic: the reason"]
