@@ -120,8 +120,9 @@ class ParameterCleanup:
             return
         if not self._stays_stopped():  # the first read may have shown the group from before its stop
             raise CommandError(
-                f"{self._cluster} was started during the repair, so it may start empty or without a quorum. To recover "
-                "its data, follow docs/runbook.md#a-stopped-cluster-has-lost-its-record"
+                f"{self._cluster} was started during the repair, so it may start empty or without a quorum.\n"
+                "If a restore has started it, and that restore succeeds, nothing more is needed.\n"
+                "Otherwise, to recover its data, follow docs/runbook.md#a-stopped-cluster-has-lost-its-record"
             )
 
     def _stays_stopped(self) -> bool:

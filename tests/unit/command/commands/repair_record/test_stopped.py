@@ -322,6 +322,7 @@ def test_a_start_ends_the_deletion_and_the_runbook_recovers_the_data(cluster, re
 
     assert exit_code == 2
     assert "was started during the repair" in output
+    assert "that restore succeeds, nothing more is needed" in output  # another one would undo the writes since
     assert ("generations/1" in parameter_names(cluster)) is keeps_first_generation
 
     cluster.has_controller = True
