@@ -8,7 +8,7 @@ import hashlib
 import json
 import threading
 import time
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import NamedTuple
@@ -140,9 +140,10 @@ class _Handler(BaseHTTPRequestHandler):
             self.send_header("Content-Length", str(len(response.body)))
         self.end_headers()
 
-        self.wfile.write(response.body)
-        while response is TRICKLE and not self.server.stopping.wait(0.01):
+        with suppress(ConnectionError):  # the client gives up on a slow or oversized response
             self.wfile.write(response.body)
+            while response is TRICKLE and not self.server.stopping.wait(0.01):
+                self.wfile.write(response.body)
 
     def log_message(self, *_):
         pass
