@@ -42,6 +42,17 @@ def test_a_clone_with_several_clusters_deploys_only_this_stack(pin):
     assert "Next: npx cdk deploy etcd-aws-cluster-orders\n" in pin(NEW)
 
 
+def test_a_clone_with_a_template_gets_both_routes(pin):
+    Path("infra/etcd_aws_cdk").mkdir(parents=True)
+    write({"context": {"etcd:clusters": [{"cluster_name": "orders", **pinned(OLD, NEW)}]}}, Path("cdk.json"))
+    Path("orders.template.json").touch()
+
+    output = pin(NEW)
+
+    assert "Next: etcd-aws template orders\n" in output
+    assert "If you deploy with CDK instead: npx cdk deploy etcd-aws-cluster-orders\n" in output
+
+
 @pytest.mark.parametrize(("mirror", "needs_approval"), [("s3://mirror", True), ("https://example.com", False)])
 def test_only_a_mirror_in_s3_needs_an_approval(pin, mirror, needs_approval):
     write(pinned(OLD, NEW) | {"etcd_url": mirror + "/etcd-{version}-{architecture}.tar.gz"})
