@@ -13,13 +13,13 @@ from etcd_aws_cdk.user_data import DeployTimeValues, render_user_data
 
 CHECKSUMS = {
     "agent": "5a91a6e9eeb84443",
-    "default": "f5256893614d0457",
-    "production": "8da3c57559eb41ba",
-    "http": "7c86ed1a11110386",
-    "own_pki": "2efd16f055093848",
-    "flatcar": "8f833860e719d381",
-    "data_volume": "2f88c33a60c13945",
-    "member_logs": "deb1889c2ae0126e",
+    "default": "1a33e88ca36001ea",
+    "production": "2a38426965cfd3b0",
+    "http": "498cee478297a8ad",
+    "own_pki": "f711cc533e44bf19",
+    "flatcar": "8068d11ffc8e4e72",
+    "data_volume": "b2ec11ef7b852b4a",
+    "member_logs": "4813577e9b11f5ad",
 }
 """The first digits of the SHA-256 of the agent's file, and of the user data of each variant."""
 

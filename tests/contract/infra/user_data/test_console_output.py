@@ -79,3 +79,11 @@ def test_the_console_shows_no_token_of_a_slow_or_expired_login(tmp_path: Path) -
     log.write_text("\n".join([*lines_with_token, "panic: the reason"]))
 
     assert console(log, tmp_path) == ["panic: the reason"]
+
+
+def test_the_console_shows_a_signature_error_without_the_session_token(tmp_path):
+    """AWS can quote the signed headers (https://github.com/aws/aws-sdk-cpp/issues/17). The agent joins the lines."""
+    log = tmp_path / "agent.log"
+    log.write_text("InvalidSignatureException: 'POST / x-amz-security-token:c2Vj+/cmV0== host;x-amz-date'\n")
+
+    assert console(log, tmp_path) == ["InvalidSignatureException: 'POST / [token] host;x-amz-date'"]
