@@ -73,7 +73,7 @@ class UnreliableAws:
 
     def __init__(self, cluster, faulty_call=None, fault=None):
         self.region_name = cluster.region_name
-        self.profile_name = cluster.profile_name
+        self.profile_name = "default"
         self.exceptions = cluster.exceptions
         self.calls = []
         self.changes = []
