@@ -19,7 +19,7 @@ _POLICY_PAGE = ROOT / "docs" / "roles.md"
 
 
 class DestructiveProbes:
-    """Steps like those of ``AccountProbes``, whose clean-up must run after each of them."""
+    """Probes that each create a stack. Run ``AccountProbes.clean_up`` after each probe, to delete its stack."""
 
     def __init__(self, session: boto3.session.Session, settings: Settings) -> None:
         self._stack = ProbeStack(session, settings)

@@ -26,7 +26,7 @@ from .report import RELEASES_URL, Report
 from .search import find_file
 
 DEADLINE_S = 60.0
-"""For each of at most two lookups."""
+"""The time limit of one lookup. A run makes at most two lookups."""
 _RELEASE_COUNT = 100
 _V2 = "2.3"
 
