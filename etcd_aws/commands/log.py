@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from boto3.session import Session
 
+from ..client.credentials import account_options
 from ..client.health import health, status_hint
 from ..client.retries import retry
 from ..client.status import Status, status_reader
@@ -105,10 +106,8 @@ class ControllerLog:
         return "\n".join(lines)
 
     def _tail_command(self) -> str:
-        words = ["aws", "logs", "tail", self.group, "--since", "1d", "--region", self._session.region_name]
-        if self._session.profile_name != "default":
-            words += ["--profile", self._session.profile_name]
-        return shlex.join(words)
+        options = account_options(self._session.region_name, self._session.profile_name)
+        return shlex.join(["aws", "logs", "tail", self.group, "--since", "1d", *options])
 
 
 def _health_warning(status: Status) -> str | None:

@@ -17,6 +17,7 @@ from botocore.exceptions import ClientError
 from etcd_aws_cluster.api.names import parameter_prefix
 from etcd_aws_cluster.api.parameters import Parameter
 
+from ...client.credentials import account_options
 from ...client.group import describe_group
 from ...client.outdated_parameters import deletion_batches, list_generations
 from ...client.progress import unfinished
@@ -42,10 +43,8 @@ def damaged_record_error(repair: RepairClient) -> CommandError:
     """Return the refusal for a stopped cluster whose record exists, with the steps that lead to its data."""
     cluster = repair.cluster
     # The shell's default account or region may have another cluster of this name.
-    delete_record = f"aws ssm delete-parameter --name {Parameter.RECORD.of(cluster)}"
-    delete_record += f" --region {repair.session.region_name}"
-    if repair.session.profile_name != "default":
-        delete_record += f" --profile {shlex.quote(repair.session.profile_name)}"
+    options = account_options(repair.session.region_name, repair.session.profile_name)
+    delete_record = shlex.join(["aws", "ssm", "delete-parameter", "--name", Parameter.RECORD.of(cluster), *options])
 
     return CommandError(
         f"nothing was changed, because the record of a stopped cluster cannot be repaired. To start {cluster} from "

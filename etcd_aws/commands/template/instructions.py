@@ -7,6 +7,7 @@ from pathlib import Path
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cluster.api.names import stack_name
 
+from ...client.credentials import account_options
 from ...settings_file import PLACEHOLDER_VPC
 from .bucket import Place
 from .content import Template
@@ -20,9 +21,7 @@ class Instructions:
         self._deployed = deployed
         self._settings = settings
         self._bucket = place.bucket
-        self._account_options = ["--region", place.region]
-        if profile != "default":
-            self._account_options += ["--profile", profile]
+        self._account_options = account_options(place.region, profile)
 
     def delete_failed_stack(self) -> Iterator[str]:
         """Yield how to delete a stack whose creation has failed. CloudFormation cannot update it."""
