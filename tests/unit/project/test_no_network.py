@@ -1,19 +1,31 @@
-"""Tests reach this machine and nothing else."""
+"""Tests reach this machine and nothing else. These tests connect only to their own servers, even if the guard fails."""
 
 from __future__ import annotations
 
 import socket
+from ipaddress import ip_network
 
 import pytest
 from pytest_socket import SocketConnectBlockedError
 
 
-def test_a_connection_beyond_loopback_fails_the_test_that_makes_it() -> None:
-    refused = pytest.raises(SocketConnectBlockedError)
-    with pytest.warns(UserWarning, match=r"192\.0\.2\.1"), refused, socket.socket() as attempt:
-        attempt.connect(("192.0.2.1", 80))  # an address for documentation: RFC 5737
+def test_only_loopback_addresses_are_allowed(pytestconfig):
+    allowed_hosts = pytestconfig.getoption("--allow-hosts").split(",")
+
+    assert [host for host in allowed_hosts if not ip_network(host).is_loopback] == []
 
 
-def test_a_connection_to_loopback_is_let_through() -> None:
-    with socket.create_server(("127.0.0.2", 0)) as server, socket.create_connection(server.getsockname()):
-        pass
+@pytest.mark.allow_hosts(["127.0.0.2"])
+def test_a_connection_to_an_address_that_is_not_allowed_fails_the_test_that_makes_it():
+    with (
+        socket.create_server(("127.0.0.1", 0)) as server,
+        socket.socket() as client,
+        pytest.warns(UserWarning, match=r"127\.0\.0\.1"),
+        pytest.raises(SocketConnectBlockedError),
+    ):
+        client.connect(server.getsockname())
+
+
+def test_a_connection_to_loopback_is_let_through():
+    with socket.create_server(("127.0.0.2", 0)) as server, socket.create_connection(server.getsockname()) as client:
+        assert client.getpeername() == server.getsockname()
