@@ -121,7 +121,7 @@ class Demo:
 
     def add_proxy(self) -> None:
         """Add a proxy host in another group, which finds the cluster by its Name tag."""
-        progress = _begin_step("A proxy host of another group follows (PROXY_ASG, ASG_BY_TAG)")
+        progress = _begin_step("A proxy host of another group gets the member list (PROXY_ASG, ASG_BY_TAG)")
         self._lab.add_proxy_group(_PROXY_GROUP, by_tag=True)
         self._lab.wait_in_service(1, _TIMEOUT_S, _PROXY_GROUP)
 
@@ -129,6 +129,7 @@ class Demo:
         self._lab.wait_for(lambda: self._lab.peers_file(proxy), _TIMEOUT_S, "the proxy's peers file")
         progress.say(f"{proxy} wrote its file")
         _print_indented(self._lab.peers_file(proxy))
+        progress.say("this step shows only the file: etcd 3.6 and newer cannot run as a proxy")
 
     def lose_a_host(self) -> None:
         """Kill a voter's host, and wait for its replacement."""
@@ -211,7 +212,7 @@ class Demo:
 
     def check_proxy(self) -> None:
         """Wait until the proxy's peers file lists the current members."""
-        progress = _begin_step("The proxy has followed along")
+        progress = _begin_step("The proxy host's file lists the current members")
         record = self._lab.record() or {}
         peer_urls = {url for member in record["members"] for url in member["peer_urls"]}
         (proxy,) = self._lab.instances(_PROXY_GROUP)
@@ -220,7 +221,7 @@ class Demo:
             peers_file = self._lab.peers_file(proxy)
             return all(url in peers_file for url in peer_urls)
 
-        self._lab.wait_for(lists_all_members, _TIMEOUT_S, "the proxy to catch up")
+        self._lab.wait_for(lists_all_members, _TIMEOUT_S, "the proxy's peers file to catch up")
         self._print_peers_file(progress, proxy)
 
     # -- private ------------------------------------------------------------------------------------------------------
