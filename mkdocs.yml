@@ -75,6 +75,7 @@ nav:
       - contributing/invariants.md
       - contributing/stages.md
       - contributing/agent.md
+      - contributing/edge-cases.md
       - contributing/formats.md
       - contributing/security-review.md
       - contributing/benchmarks.md
