@@ -27,6 +27,7 @@ _RARELY_NEEDED = (
     "host_tls_source",
     "certificate_hours",
     "tls_transition",
+    "http_port_transition",
     "peer_cn_check",
     "function_architecture",
     "function_runtime",

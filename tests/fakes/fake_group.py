@@ -117,6 +117,12 @@ class FakeGroup(AutoScalingInstanceGroup):
         """Put an instance back into service. The desired capacity increases by one."""
         self.api.exit_standby(AutoScalingGroupName=self.name, InstanceIds=[instance_id])
 
+    def set_launch_template(self, instance_id: InstanceId, template: str) -> None:
+        """Let an instance report that it was launched with another launch template, such as ``lt-0:1``."""
+        template_id, _, version = template.partition(":")
+        (instance,) = (instance for instance in self._group.instances if instance.instance_id == instance_id)
+        instance.launch_template = {"LaunchTemplateId": template_id, "Version": version}
+
     def protect(self, instance_id: InstanceId) -> None:
         """Protect an instance from scale-in."""
         self.api.set_instance_protection(

@@ -63,6 +63,8 @@ USERS_BY_HAND = {"etcd_user_secret_arn": _arn("secretsmanager", "secret:etcd-AbC
 SHOP = {"clients": [{"role": "shop", "user": "shop", "write": ["/shop/"]}]}
 HTTP = {"etcd_client_scheme": "http", "etcd_peer_scheme": "http"}
 TRANSITION = {"tls_transition": True}
+HTTP_PORT = {"etcd_http_port": 2382}
+UNUSED_HTTP_PORT = HTTP_PORT | {"http_port_transition": True}
 CENTRAL_BUCKET = {"backup_bucket": "central"}
 NO_BACKUPS = {"backup_interval_min": 0}
 KEPT_VOLUMES = {"data_volume_on_termination": "keep"}
@@ -75,6 +77,7 @@ ATTACHED = {
     "members_role_name": "hosts",
 }
 OWN_DEPLOYMENT = "takes a deployment of its own"
+TRANSITION_FIRST = "First deploy etcd:etcd_http_port=2382 with etcd:http_port_transition=true"
 
 CHANGES = {
     "harmless for the functions and the group": SettingChange(
@@ -162,6 +165,9 @@ CHANGES = {
     "a quota below the data": SettingChange({"quota_mib": 64}, running="accept no writes", stopped="accept no writes"),
     "another client port": SettingChange({"etcd_client_port": 4001}, running="etcd_client_port cannot change"),
     "another peer port": SettingChange({"etcd_peer_port": 7001}, running="etcd_peer_port cannot change"),
+    "an HTTP port at once": SettingChange(HTTP_PORT, running=TRANSITION_FIRST, stopped=TRANSITION_FIRST),
+    "an HTTP port in a transition": SettingChange(UNUSED_HTTP_PORT),
+    "using the HTTP port": SettingChange({"http_port_transition": None}, given=UNUSED_HTTP_PORT),
     # Certificates
     "http at once": SettingChange(HTTP, running="Deploy etcd:tls_transition=true first"),
     "a transition": SettingChange(TRANSITION),

@@ -205,6 +205,12 @@ class Clients(Construct):
         # Without a signer, the operator's own CA can issue the user's certificate.
         if self._signer and (notice := credentials_notice(client, self._settings.all_clients)):
             notices.append(notice)
+        if self._settings.etcd_http_port and client.password:
+            notices.append(
+                f"the user {client.user} logs in with a password, so it probably uses etcd's JSON gateway. "
+                f"etcd:etcd_http_port moves that gateway to port {self._settings.etcd_http_port}. Some JSON clients, "
+                "such as Patroni, need it on the client port (docs/capacity.md#throughput)."
+            )
 
         for notice in notices:
             Annotations.of(self).add_info_v2(f"etcd-aws-cluster:clients:notice:{client.user}", f"{source}: {notice}")

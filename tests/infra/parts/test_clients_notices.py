@@ -67,3 +67,17 @@ def test_a_user_needs_no_role_if_your_own_ca_issues_its_certificate():
         WITHOUT_CREDENTIALS, pki="own", host_tls_source="ssm:/pki/host", controller_tls_source="ssm:/pki/controller"
     )
     assert not messages_about_clients(stack, "info")
+
+
+@pytest.mark.parametrize(("http_port", "notice_count"), [(0, 0), (2382, 1)])
+def test_with_an_http_port_a_client_that_logs_in_with_a_password_gets_a_notice(stack, vpc, http_port, notice_count):
+    cluster = EtcdCluster(stack, "Etcd", vpc=vpc, etcd_version="3.7", auth=True, etcd_http_port=http_port)
+    warnings = messages_about_clients(stack, "warning")
+    cluster.grant_client(user="patroni", write=["/service/"], password=True, secret=True)
+    cluster.grant_client(user="shop", write=["/shop/"], secret=True)  # the gateway rejects its certificate
+
+    notices = messages_about_clients(stack, "info")
+
+    assert len(notices) == notice_count
+    assert all("the user patroni logs in with a password" in notice for notice in notices)
+    assert messages_about_clients(stack, "warning") == warnings

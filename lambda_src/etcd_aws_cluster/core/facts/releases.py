@@ -33,6 +33,12 @@ RESTORABLE_SINCE: Mapping[Minor, int] = {(3, 4): 27, (3, 5): 10}
 SERVES_BOTH_SINCE: Mapping[Minor, int] = {(3, 4): 25, (3, 5): 8}
 """The first patch release that serves http and https on one port: https://github.com/etcd-io/etcd/issues/15495."""
 
+SEPARATES_PORTS_SINCE: Mapping[Minor, int] = {(3, 5): 32, (3, 6): 13}
+"""With a separate HTTP port, earlier releases accept gRPC clients whose certificates are in ``--client-crl-file``.
+
+https://github.com/etcd-io/etcd/security/advisories/GHSA-3wh4-j44w-pg92
+"""
+
 WATCHES_DELETIONS_SINCE: Mapping[Minor, int] = {(3, 4): 36, (3, 5): 18}
 """In earlier patch releases, a watch that starts at the compaction revision misses a deletion at that revision.
 
@@ -148,6 +154,12 @@ def restores_safely(version: str) -> bool:
     """Whether a release can restore a snapshot without letting revisions go backward (see ``RESTORABLE_SINCE``)."""
     minor, patch = parse_release(version)
     return minor >= min(RESTORABLE_SINCE) and patch >= RESTORABLE_SINCE.get(minor, 0)
+
+
+def separates_ports_safely(version: str) -> bool:
+    """Whether a release can serve HTTP on a separate port without a known defect (see ``SEPARATES_PORTS_SINCE``)."""
+    minor, patch = parse_release(version)
+    return minor >= min(SEPARATES_PORTS_SINCE) and patch >= SEPARATES_PORTS_SINCE.get(minor, 0)
 
 
 def permissions_problem(version: str) -> str | None:

@@ -21,7 +21,7 @@ from ...core.rules.restoring import old_instances
 from ...core.stored.record import Stored
 from ...core.stored.stage import has_cluster
 from .health import health_problems
-from .properties import Deployment
+from .properties import Deployment, template_id
 from .rules import connection_problems, version_problems, volume_problems
 
 _MEMBER_STATES = frozenset({Lifecycle.IN_SERVICE, Lifecycle.STANDBY})
@@ -144,7 +144,7 @@ def _members_run_failed_template(group: Group, stored: Stored, proposed: Deploym
         return _changes_template_of_leaving_members(group, stored, proposed, failed)
     if any(_has_proposed_template(member, proposed, failed) for member in members):
         return False
-    return any(_template_id(member.launch_template) == _template_id(failed.launch_template) for member in members)
+    return any(template_id(member.launch_template) == template_id(failed.launch_template) for member in members)
 
 
 def _members(group: Group, stored: Stored) -> dict[InstanceId, Instance]:
@@ -175,9 +175,9 @@ def _outdated_instance_problems(members: Mapping[InstanceId, Instance], deployed
     Any version of that template is accepted: after a rollback, the deployed version can have a new number although
     its content is what the instances run.
     """
-    deployed_id = _template_id(deployed.launch_template)
+    deployed_id = template_id(deployed.launch_template)
     outdated = [
-        instance_id for instance_id, member in members.items() if _template_id(member.launch_template) != deployed_id
+        instance_id for instance_id, member in members.items() if template_id(member.launch_template) != deployed_id
     ]
     if outdated:
         yield (
@@ -342,7 +342,7 @@ def _size_problems(group: Group, deployed: Deployment) -> Iterator[str]:
 
 def _is_certain_rollback(proposed: Deployment, deployed: Deployment, autoscaling: AutoScalingInstanceGroup) -> bool:
     """Whether EC2 confirms that the deployment returns to an older launch template, which only a rollback does."""
-    if _template_id(proposed.launch_template) == _template_id(deployed.launch_template):
+    if template_id(proposed.launch_template) == template_id(deployed.launch_template):
         return False
     return autoscaling.is_older_template(proposed.launch_template, deployed.launch_template, if_unknown=False)
 
@@ -356,16 +356,11 @@ def _has_proposed_template(member: Instance, proposed: Deployment, deployed: Dep
     """
     running = member.launch_template
     failed = deployed.launch_template  # if this is a rollback, the previous deployment is the one that failed
-    is_same_template = _template_id(running) == _template_id(proposed.launch_template) == _template_id(failed)
+    is_same_template = template_id(running) == template_id(proposed.launch_template) == template_id(failed)
     # An instance refresh skips a member on standby, so such a member can have an older version without a rollback.
     is_in_service = member.lifecycle is Lifecycle.IN_SERVICE
     predates_failed = is_in_service and _version(running) < _version(failed)
     return running == proposed.launch_template or (is_same_template and predates_failed)
-
-
-def _template_id(template: str) -> str:
-    """Return the ID in ``ID:version``."""
-    return template.partition(":")[0]
 
 
 def _version(template: str) -> int:

@@ -17,7 +17,7 @@ from ...aws.parameter_store import SsmRecordStore
 from ...core.access.users import Users
 from ...core.errors import ClusterError, EtcdError, GroupGoneError
 from ...core.facts.etcd_alarms import is_corruption
-from ...core.facts.model import Group, MemberStatus
+from ...core.facts.model import Group, Instance, MemberStatus
 from ...core.facts.releases import is_older_minor
 from ...core.observation.diagnosis import Diagnosis, diagnose
 from ...core.observation.view import add_recorded_addresses, view_without_group
@@ -127,6 +127,13 @@ class Facts:
             return
         if size < group.desired:  # somebody may have resized the group by hand
             yield from self.hook_problems(Operation.SMALLER_SIZE, group)
+
+    def instances(self) -> Sequence[Instance]:
+        """Return the group's instances in any lifecycle state. A deleted group has none."""
+        try:
+            return self._group.read(()).instances
+        except GroupGoneError:
+            return ()
 
     def awaits_start(self) -> bool:
         """Whether the cluster is stopped with its data, and no start has been tried since."""

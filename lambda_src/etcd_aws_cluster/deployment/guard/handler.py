@@ -21,6 +21,7 @@ from .auth import auth_problems, lockout_problems, token_problems
 from .checks import problems, refuse_taken_name, rollback_problems
 from .deletion import DELETION, allow_deletion
 from .facts import Facts, has_stuck_restore, saved_snapshot_bytes
+from .http_port import http_port_removal_problems, http_port_switch_problems
 from .next_start import next_start_problems
 from .properties import Deployment
 from .quota import quota_problems
@@ -100,9 +101,16 @@ def _problems(event: Mapping[str, Any], proposed: Deployment, deployed: Deployme
     is_rollback = functools.partial(group.is_older_template, proposed.launch_template, deployed.launch_template)
     # The bucket and the users are checked without that test, because it is also true if the template stays the same.
     may_be_rollback = is_rolling_back is None
+    # A failed call to EC2 must not let an ordinary deployment cut the functions off from the members.
+    is_likely_rollback = functools.partial(is_rollback, if_unknown=may_be_rollback)
 
     with cluster.etcd:
         yield from key_problems(proposed.settings, deployed.settings, is_rollback)
+        # This function already has the proposed HTTP port, so it may be unable to read the members for later checks.
+        yield from http_port_switch_problems(proposed.settings, deployed.settings, is_likely_rollback)
+        if not may_be_rollback:
+            yield from http_port_removal_problems(proposed, deployed, facts.instances)
+
         yield from problems(
             proposed,
             deployed,
