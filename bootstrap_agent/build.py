@@ -50,6 +50,7 @@ def build(output: Path) -> Path:
         with zipfile.ZipFile(file, "w", zipfile.ZIP_STORED) as bundle:
             for name, content in {"__main__.py": entry_point.encode(), **files}.items():
                 entry = zipfile.ZipInfo(name, EPOCH)
+                entry.create_system = 3  # Unix. By default, zipfile records the system on which it runs
                 entry.external_attr = 0o100644 << 16  # a regular file with mode 644
                 bundle.writestr(entry, content)
     temporary.chmod(0o755)

@@ -5,6 +5,7 @@ Also tests bootstrap_agent/bundle_main.py.
 
 from __future__ import annotations
 
+import filecmp
 import os
 import shutil
 import signal
@@ -132,6 +133,14 @@ def test_a_proxy_stops_on_sigterm(bundle: Path, host: AgentHost, aws: FakeAws) -
 
 def test_the_build_is_reproducible(built: Path, tmp_path: Path) -> None:
     assert build(tmp_path / "deeper" / "again.pyz").read_bytes() == built.read_bytes()
+
+
+def test_windows_builds_the_same_bundle(built: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr("sys.platform", "win32")
+        on_windows = build(tmp_path / "windows.pyz")
+
+    assert filecmp.cmp(on_windows, built, shallow=False)
 
 
 def test_a_changed_comment_does_not_change_the_bundle() -> None:
