@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import boto3.session
+from botocore.exceptions import ClientError
 
 from acceptance.probe_stack import ProbeStack
 from acceptance.probe_template import MAX_SIZE, group_resources
@@ -16,6 +17,7 @@ from acceptance.workspace import ROOT
 from etcd_aws_cdk.settings.model import Settings
 
 _POLICY_PAGE = ROOT / "docs" / "roles.md"
+_REFUSED = "a refused UpdateStack"
 
 
 class DestructiveProbes:
@@ -38,17 +40,26 @@ class DestructiveProbes:
 
         # This also removes the launch template. Like a cluster's controller, it is not named in the policy.
         resources_before = set(self._stack.resource_statuses())
-        status = self._stack.update({})
+        outcome = self._attempt_removal()
         if removed := resources_before - set(self._stack.resource_statuses()):
             raise RuntimeError(f"despite the policy, the stack has lost {', '.join(sorted(removed))}")
-        if status != "UPDATE_ROLLBACK_COMPLETE":
-            raise RuntimeError(f"with the policy, the removal ended as {status}")
-        yield "AWS: yes, the removal was rolled back"
+        if outcome not in {"UPDATE_ROLLBACK_COMPLETE", _REFUSED}:
+            raise RuntimeError(f"with the policy, the removal ended as {outcome}")
+        yield f"AWS: yes, the removal ended as {outcome}"
 
         self._stack.set_policy({"Statement": policy["Statement"][:1]})
         status = self._stack.update({})
         if status != "UPDATE_COMPLETE":
             raise RuntimeError(f"after the policy was lifted, the removal ended as {status}")
+
+    def _attempt_removal(self) -> str:
+        """Deploy a template without the group. Return the stack's final status, or ``_REFUSED``."""
+        try:
+            return self._stack.update({})
+        except ClientError as error:
+            if not _is_refusal_by_policy(error):
+                raise
+        return _REFUSED
 
     def abandon_first_launch(self) -> Iterator[str]:
         """Does CloudFormation survive that the first instance of a group is abandoned?"""
@@ -58,6 +69,12 @@ class DestructiveProbes:
         self._stack.group.abandon_next_launch()
         self._stack.wait_until_created()
         yield f"AWS: CREATE_COMPLETE after {time.monotonic() - began_at:.0f} s"
+
+
+def _is_refusal_by_policy(error: ClientError) -> bool:
+    """Whether UpdateStack has refused a template because it lacks the group that the stack policy names."""
+    names_group = re.search(r"LogicalResourceId/Group\b", str(error)) is not None
+    return names_group and error.response["Error"]["Code"] == "ValidationError"
 
 
 def documented_stack_policy(logical_id: str) -> dict[str, Any]:

@@ -6,6 +6,7 @@ This tests acceptance/account_probes.py, acceptance/destructive_probes.py and ac
 from unittest.mock import create_autospec
 
 import pytest
+from botocore.exceptions import ClientError
 
 from acceptance.account_probes import AccountProbes
 from acceptance.destructive_probes import DestructiveProbes
@@ -19,6 +20,12 @@ METHODS = {name for name in (*vars(AccountProbes), *vars(DestructiveProbes)) if 
 QUESTIONS = {f"probe_{name}" for name in METHODS - {"questions", "create", "clean_up"}}
 COMPLETE = "UPDATE_COMPLETE"
 ROLLED_BACK = "UPDATE_ROLLBACK_COMPLETE"
+# As quoted in Set-ATCFNStackProtectionPolicy.ps1 of https://github.com/fireflycons/aws-toolbox
+UNKNOWN_ID = (
+    "Error validating existing stack policy: Unknown logical id 'LogicalResourceId/Group' in statement {} - "
+    "stack policies can only be applied to logical ids referenced in the template"
+)
+REFUSED = aws_error("ValidationError", UNKNOWN_ID)
 
 
 def test_each_question_is_asked_although_all_others_have_failed(run):
@@ -53,6 +60,36 @@ def test_a_refused_stack_does_not_skip_the_questions_that_do_not_need_it(run, ac
     assert QUESTIONS & set(ran) == {"probe_read_history", "probe_remove_protected_group", "probe_abandon_first_launch"}
 
 
+def remove_protected_group(account, outcomes, remaining_resources=("Group", "Template")):
+    """Ask the question of a stack whose updates end with these statuses or errors, and return the printed lines."""
+    probes = DestructiveProbes(account, read_settings({}))
+    probes._stack = create_autospec(ProbeStack, instance=True)
+    probes._stack.update.side_effect = outcomes
+    probes._stack.resource_statuses.side_effect = [["Group", "Template"], remaining_resources]
+    return list(probes.remove_protected_group())
+
+
+@pytest.mark.parametrize("removal", [ROLLED_BACK, REFUSED], ids=["rolled back", "refused"])
+def test_a_stack_policy_may_protect_the_group_in_either_way(account, removal):
+    *_, answer = remove_protected_group(account, [COMPLETE, removal, COMPLETE])
+    assert answer.startswith("AWS: yes")
+
+
+OTHER_ERRORS = {
+    "invalid template": [COMPLETE, aws_error("ValidationError", "Unresolved resource dependencies [Group]")],
+    "another id": [COMPLETE, aws_error("ValidationError", UNKNOWN_ID.replace("Group", "GroupRole"))],
+    "another code": [COMPLETE, aws_error("AccessDenied", UNKNOWN_ID)],
+    "ordinary update": [REFUSED],
+    "lifted policy": [COMPLETE, REFUSED, REFUSED],
+}
+
+
+@pytest.mark.parametrize("outcomes", OTHER_ERRORS.values(), ids=OTHER_ERRORS)
+def test_any_other_refusal_fails_the_question_of_the_stack_policy(account, outcomes):
+    with pytest.raises(ClientError):
+        remove_protected_group(account, outcomes)
+
+
 @pytest.mark.parametrize(
     ("statuses", "remaining_resources", "message"),
     [
@@ -61,15 +98,12 @@ def test_a_refused_stack_does_not_skip_the_questions_that_do_not_need_it(run, ac
         ([COMPLETE, ROLLED_BACK], ["Group"], "has lost Template"),
         ([COMPLETE, COMPLETE], ["Group", "Template"], "the removal ended as UPDATE_COMPLETE"),
         ([COMPLETE, ROLLED_BACK, ROLLED_BACK], ["Group", "Template"], "after the policy was lifted"),
+        ([COMPLETE, REFUSED], ["Group"], "has lost Template"),
+        ([COMPLETE, REFUSED, ROLLED_BACK], ["Group", "Template"], "after the policy was lifted"),
     ],
 )
 def test_a_stack_policy_that_does_not_work_as_documented_fails_its_question(
     account, statuses, remaining_resources, message
 ):
-    probes = DestructiveProbes(account, read_settings({}))
-    probes._stack = create_autospec(ProbeStack, instance=True)
-    probes._stack.update.side_effect = statuses
-    probes._stack.resource_statuses.side_effect = [["Group", "Template"], remaining_resources]
-
     with pytest.raises(RuntimeError, match=message):
-        list(probes.remove_protected_group())
+        remove_protected_group(account, statuses, remaining_resources)
