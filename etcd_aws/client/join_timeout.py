@@ -30,8 +30,13 @@ def has_failed_join(status: Status) -> bool:
     if status.service is Service.NO_CLUSTER:
         return _is_formation_overdue(status)
     if lacks_healthy_majority(status) or status.service is Service.STALLED:
-        return False
+        return _has_learner_that_is_not_running(status)
     return not _is_new_and_complete(status)
+
+
+def _has_learner_that_is_not_running(status: Status) -> bool:
+    """Only a cluster with a quorum can add a learner, so this learner's join began before the outage."""
+    return any(member["role"] == "learner" and not member["running"] for member in status.members or ())
 
 
 def _is_formation_overdue(status: Status) -> bool:

@@ -8,6 +8,7 @@ from enum import Enum, auto
 from typing import Any, NamedTuple
 
 from ..client.group import in_service, may_be_attached
+from ..client.health import lacks_healthy_majority
 from ..client.join_timeout import has_failed_join
 from ..client.status import Status
 
@@ -51,8 +52,10 @@ def launch_risks(status: Status, group: Mapping[str, Any]) -> Iterator[LaunchRis
         yield _lost_image_risk(status.image["id"], group)
 
     if has_failed_join(status):  # the alarm stays on for minutes after an instance has joined
+        # Without a healthy majority, a member would be missing even after the cause has been repaired.
+        is_unrepaired = _lacks_member(status, group) and not lacks_healthy_majority(status)
         yield LaunchRisk(
-            Evidence.LIKELY if _lacks_member(status, group) else Evidence.POSSIBLE,
+            Evidence.LIKELY if is_unrepaired else Evidence.POSSIBLE,
             "A new instance did not become a member in time.",
             "For the remedy: etcd-aws explain JoinTimeout",
         )

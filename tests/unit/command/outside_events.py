@@ -263,12 +263,21 @@ def delete_the_agent(cluster):
     cluster.repairs["explain JoinTimeout"] = deploy_again
 
 
+def lose_the_quorum_after_a_failed_join(cluster):
+    """Lose a host whose replacement cannot start, and then a second host."""
+    delete_the_agent(cluster)
+    cluster.lose_instances(1)
+    cluster.wait(minutes=25)
+    cluster.lose_instances(1)
+
+
 _BEFORE = Moment.LONG_BEFORE | Moment.JUST_BEFORE
 
 EVENTS = {
     "stopped_member": OutsideEvent(stop_a_member),
     "outage": OutsideEvent(lose_the_quorum, Moment.LONG_BEFORE, harms_new_instances=False),
     "brief_shortage": OutsideEvent(lose_the_quorum_in_a_brief_shortage, Moment.LONG_BEFORE, harms_new_instances=False),
+    "outage_after_failed_join": OutsideEvent(lose_the_quorum_after_a_failed_join, Moment.LONG_BEFORE),
     "night": OutsideEvent(stop_everything_for_a_night),
     "stopped_launch": OutsideEvent(stop_the_next_launch, Moment.JUST_BEFORE),
     "stopped_joiner": OutsideEvent(stop_the_next_joining_instance, Moment.JUST_BEFORE),

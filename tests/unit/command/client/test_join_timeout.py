@@ -4,7 +4,9 @@ import pytest
 
 from etcd_aws.client.join_timeout import has_failed_join
 from etcd_aws.client.status import parse_status
+from etcd_aws.messages.launch_risks import Evidence, launch_risks
 from tests.support.statuses import printed, status
+from tests.unit.command.outside_events import EventHarness, delete_the_agent
 from tests.world import World, formed
 
 
@@ -52,6 +54,59 @@ def test_a_restored_cluster_may_have_a_booting_voter_but_no_overdue_or_leaving_o
     response = status(formed(3)) | ALARM | {"resumed_at": minutes_ago(age_min)}
     response["instances"][0]["lifecycle"] = lifecycle
     assert has_failed_join(parse_status(response)) is has_failed
+
+
+def test_in_a_restored_cluster_a_waiting_instance_that_is_no_voter_has_failed_to_join():
+    response = status(formed(3)) | ALARM | {"resumed_at": minutes_ago(14)}
+    waiting = response["instances"][0] | {"id": "i-0004", "lifecycle": "Pending:Wait"}
+    response["instances"] = [*response["instances"], waiting]
+    assert has_failed_join(parse_status(response))
+
+
+def status_with_fourth_member(facts, **member):
+    response = status(formed(3)) | ALARM | facts
+    fourth = response["members"][0] | {"instance": "i-0004", "healthy": False} | member
+    return parse_status(response | {"members": [*response["members"], fourth]})
+
+
+@pytest.mark.parametrize("outage", ["down", "unconfirmed", "stalled"])
+@pytest.mark.parametrize(
+    ("role", "is_running", "has_failed"), [("learner", False, True), ("learner", True, False), ("voter", False, False)]
+)
+def test_in_an_outage_only_a_learner_that_is_not_running_has_failed_to_join(outage, role, is_running, has_failed):
+    assert has_failed_join(status_with_fourth_member(OUTAGES[outage], role=role, running=is_running)) is has_failed
+
+
+def test_a_failed_join_is_only_a_warning_while_most_voters_are_out_of_reach():
+    out_of_reach = status_with_fourth_member({"failure_tolerance": -1}, role="learner", running=False)
+
+    (risk,) = launch_risks(out_of_reach, {"DesiredCapacity": 5})
+
+    assert risk.evidence is Evidence.POSSIBLE
+
+
+@pytest.mark.parametrize("outage_min", [3, 25])
+@pytest.mark.parametrize("do_joins_fail", [True, False], ids=["failing joins", "working joins"])
+def test_in_an_outage_the_commands_warn_only_of_joins_that_failed_before_it(
+    monkeypatch, capsys, do_joins_fail, outage_min
+):
+    cluster = EventHarness(monkeypatch, capsys)
+    cluster.back_up()
+    if do_joins_fail:
+        delete_the_agent(cluster)
+    cluster.lose_instances(1)
+    cluster.wait(minutes=25)
+    cluster.lose_instances(1 if do_joins_fail else 2)
+    cluster.wait(minutes=outage_min)
+    assert not cluster.world.write()
+
+    _, status_output = cluster.run("status etcd")
+    cluster.interrupt_at_step(0)
+    _, restore_output = cluster.run("restore etcd --yes")
+
+    assert ("explain JoinTimeout" in status_output) is do_joins_fail
+    assert ("new instances may not start" in restore_output) is do_joins_fail
+    assert "restore-request" in cluster.world.store.parameters
 
 
 def test_after_a_restore_the_status_says_that_the_alarm_will_clear(capsys):
