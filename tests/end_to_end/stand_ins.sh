@@ -27,7 +27,8 @@ aws() {
     "ec2 authorize-security-group-ingress "* | "route53 associate-vpc-with-hosted-zone "*) ;&
     "ssm start-session "* | "ec2 get-console-output "* | "ec2 modify-"*"-attribute "*) ;&
     "cloudformation continue-update-rollback "* | *legacy-etcd* | *" lt-... "* | *" vol-0123456789abcdef0"* | *" i-…"*) ;&
-    # The next commands need the instances and the bucket's policy.
+    # The next commands need the record, the instances and the bucket's policy.
+    "ssm delete-parameter "*/record) ;&
     "ec2 create-snapshots "* | *" --min-size 0 "* | *" start-instance-refresh "* | *" set-instance-health "* | *" terminate-instances "*) ;&
     "ec2 stop-instances "* | "ec2 start-instances "* | *" terminate-instance-in-auto-scaling-group "* | "s3api delete-bucket-policy "*)
       # This checks all parameters and sends nothing.

@@ -91,6 +91,7 @@ def placeholders(lab: Lab) -> dict[str, str]:
         "head -3 /etc/": f"head -3 {lab.folder(instance_id)}/etc/",
         "/var/tmp/": "",
         "BUCKET": lab.backup_bucket(),
+        " --region REGION --profile PROFILE": "",
         "restore staging": "restore orders",
         "status legacy-etcd": "status orders",
         '"2 hours ago"': "now",

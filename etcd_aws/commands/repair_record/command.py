@@ -77,7 +77,10 @@ def _revert_to_valid_version(repair: RepairClient, report: RecordReport, group: 
     is_same_group = report["group"] == group["AutoScalingGroupARN"]
     shares_an_instance = bool(lifecycle_states.keys() & recorded_instances)
     if not is_same_group and not shares_an_instance:
-        raise CommandError("nothing was changed, because none of the record's members is in the group")
+        raise CommandError(
+            "nothing was changed, because none of the record's members is in the group. For the remedy: "
+            "etcd-aws explain docs/runbook.md#none-of-the-records-members-is-in-the-group"
+        )
 
     say(
         "That version will become the current record. No member will change, and the controller will bring the record "

@@ -5,6 +5,7 @@ Also tests etcd_aws/client/outdated_parameters.py.
 
 import itertools
 import re
+from unittest.mock import patch
 
 import pytest
 
@@ -12,11 +13,13 @@ from etcd_aws_cluster.aws.parameter_store import SsmRecordStore
 from etcd_aws_cluster.repair.record import look
 from lab.paths import ROOT
 from tests.fakes.fake_session import aws_error
+from tests.support import manual_changes
 from tests.support.operations import boot_slowly, scale
 from tests.unit.command.command_harness import CommandHarness
 from tests.unit.command.stopped_cluster import delete_parameters, repair_as_printed, restore_as_printed, stop, succeed
 
 REPAIR = "repair-record etcd --yes"
+ACCOUNT_OPTIONS = " --region REGION --profile PROFILE"
 
 
 @pytest.fixture
@@ -30,8 +33,8 @@ def cluster(new_cluster):
     return new_cluster()
 
 
-def stop_and_lose_record(cluster, generations=1):
-    """Stop the cluster after this many generations, each with newer data. Delete its record, and return its data."""
+def stop_after(cluster, generations):
+    """Stop the cluster after this many generations, each with newer data. Return its data."""
     world = cluster.world
     world.check_promises = lambda: None  # it counts the generations, of which the controller deletes old ones
     controllers_store = SsmRecordStore(ssm=world.store.parameters, prefix="")
@@ -40,7 +43,11 @@ def stop_and_lose_record(cluster, generations=1):
         succeed(cluster, "start etcd")
         controllers_store.delete_old_generations(world.store.record)
 
-    data = stop(cluster)
+    return stop(cluster)
+
+
+def stop_and_lose_record(cluster, generations=1):
+    data = stop_after(cluster, generations)
     delete_parameters(cluster, "record")
     return data
 
@@ -286,6 +293,43 @@ def test_a_cluster_that_was_started_with_a_damaged_record_is_repaired_and_restor
 
     succeed(cluster, f"{restore} --yes")
     assert_serves(cluster, data)
+
+
+def damage_record_during_a_start(cluster):
+    """Leave instances that wait for a cluster which has never formed."""
+    with patch.object(cluster.world, "boot"):
+        scale(cluster.world, cluster.size, minutes=2)
+    cluster.world.store.parameters["record"] = "{"
+    cluster.world.live(minutes=3)
+
+
+@pytest.mark.parametrize(("size", "generations"), [(3, 1), (1, 34)])
+def test_the_runbook_recovers_a_start_during_which_the_record_was_damaged(monkeypatch, capsys, size, generations):
+    cluster = CommandHarness(monkeypatch, capsys, size=size)
+    data = stop_after(cluster, generations)
+    snapshot_time = cluster.snapshots[-1]["time"]
+    damage_record_during_a_start(cluster)
+
+    _, refusal = cluster.run(REPAIR)
+    (explain,) = re.findall(r"etcd-aws (explain .*)", refusal)
+    steps = succeed(cluster, explain).replace("orders", "etcd").replace("2026-12-17T03:00:07", snapshot_time)
+    status, list_backups, repair, restore = re.findall(r"etcd-aws (\S+ etcd[^`\n]*)", steps)
+
+    assert cluster.run(status)[1].count("Pending:Wait") == size
+    assert snapshot_time in succeed(cluster, list_backups)
+
+    manual_changes.follow(steps.replace(ACCOUNT_OPTIONS, ""), cluster.world.group)
+    cluster.world.live(minutes=1)
+    (parameter,) = re.findall(rf"aws ssm delete-parameter --name /etcd-aws-cluster/etcd/(\S+){ACCOUNT_OPTIONS}", steps)
+    delete_parameters(cluster, parameter)
+    cluster.world.live(minutes=5)
+    assert not cluster.status()["instances"]
+
+    succeed(cluster, f"{repair} --yes")
+    assert restore.endswith(f"last.db@{snapshot_time}")
+    succeed(cluster, f"{restore} --yes")
+    assert_serves(cluster, data)
+    assert len(cluster.world.in_service()) == size
 
 
 # Beside a start or a restore
