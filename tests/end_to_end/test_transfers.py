@@ -1,13 +1,10 @@
 """Import, export, clone and the recovery of keys, with the installed command and an operator's role."""
 
 import json
-import math
 import os
 import shutil
 import subprocess
-import time
 from base64 import b64encode
-from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -21,7 +18,7 @@ from lab.paths import CACHE
 from lab.settings import OPERATOR_ROLE
 from tests.end_to_end.installed import install
 from tests.support.backup_files import gzipped, zipped
-from tests.support.lab_harness import SETTINGS, SETTLE_S, networks
+from tests.support.lab_harness import SETTINGS, SETTLE_S, networks, next_moment, store_changes
 from tests.support.real_etcd import REQUEST_TIMEOUTS_S, V3, RealEtcd, eventually, find_binary
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
@@ -238,21 +235,6 @@ def test_a_cluster_is_cloned_at_a_point_in_time(lab, etcd_aws, tmp_path):
     lab.run_now(SETTLE_S)
     assert content(lab.etcdctl) == expected
     assert lab.instances("other") == members
-
-
-def next_moment(lab):
-    """Return a time after all that has happened, when that time has passed."""
-    moment = math.ceil(time.time()) + 1
-    lab.wait_for(lambda: time.time() > moment + 1, SETTLE_S, "the moment to pass")
-    return f"{datetime.fromtimestamp(moment, UTC):%Y-%m-%d %H:%M:%S} UTC"
-
-
-def store_changes(lab):
-    def is_stored():
-        answer = lab.client("lambda").invoke(FunctionName="etcd-backup-etcd", Payload='{"changes": true, "list": true}')
-        return json.load(answer["Payload"])["stored"]
-
-    lab.wait_for(is_stored, SETTLE_S, "changes to continue a snapshot")
 
 
 @pytest.fixture(scope="module")

@@ -8,8 +8,11 @@ from __future__ import annotations
 
 import ipaddress
 import json
+import math
+import time
 from collections import Counter
 from contextlib import suppress
+from datetime import UTC, datetime
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -133,6 +136,23 @@ def wait_for_first_snapshot(lab: Lab) -> None:
 
     with suppress(LabError):
         lab.wait_for(lambda: any(map(is_of_this_cluster, (DAILY, HOURLY))), FIRST_SNAPSHOT_S, "the first snapshot")
+
+
+def next_moment(lab: Lab) -> str:
+    """Return a time after all that has happened, when that time has passed."""
+    moment = math.ceil(time.time()) + 1
+    lab.wait_for(lambda: time.time() > moment + 1, SETTLE_S, "the moment to pass")
+    return f"{datetime.fromtimestamp(moment, UTC):%Y-%m-%d %H:%M:%S} UTC"
+
+
+def store_changes(lab: Lab) -> None:
+    """Run the continuous backup until it has stored the changes up to now."""
+
+    def is_stored() -> bool:
+        answer = lab.client("lambda").invoke(FunctionName="etcd-backup-etcd", Payload='{"changes": true, "list": true}')
+        return json.load(answer["Payload"])["stored"]
+
+    lab.wait_for(is_stored, SETTLE_S, "changes to continue a snapshot")
 
 
 def networks(lab: Lab) -> list[ipaddress.IPv4Network]:
