@@ -214,9 +214,9 @@ ALARMS: Mapping[str, Alarm] = {
     "Corrupt": Alarm(
         Condition(Metric.CORRUPT),
         "the members have different data, and etcd accepts no writes.",
-        "Terminate nothing while the controller tries to replace the corrupt members. If it refuses, take EBS "
-        "snapshots of all members. The status says whose data differs. Terminate, one at a time, those that differ "
-        "from the instances that EC2 launched first.",
+        "Terminate nothing yet, because the controller may replace the corrupt members. If the status still shows "
+        "`DATA_DIFFERS` after a few minutes, take EBS snapshots of all instances, and follow the runbook's steps to "
+        "choose which members to keep.",
         "all members have the same data. The controller then lets etcd accept writes again",
         in_status=5,
         is_urgent=True,
