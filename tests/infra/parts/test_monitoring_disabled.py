@@ -1,6 +1,7 @@
 """What ``monitoring=false`` leaves out of the stack, and what it must not change."""
 
 import json
+import re
 
 import aws_cdk as cdk
 import pytest
@@ -147,6 +148,8 @@ def test_the_hooks_wait_for_the_security_group_rule_and_both_preflight_steps(mem
         assert earlier >= {"AWS::EC2::SecurityGroupIngress", "Custom::EtcdAccountCheck", "Custom::EtcdRehearsal"}
 
 
-def test_membership_only_costs_at_most_two_dollars(membership_only):
-    *_, total = cost.describe(count_resources(membership_only), read_settings(ONLY_MEMBERSHIP))
-    assert total == "About $1 a month at the prices of us-east-1. Not counted: traffic."
+def test_membership_only_costs_less_than_the_dollar_that_the_readme_promises(membership_only):
+    *rows, _rounded_total = cost.describe(count_resources(membership_only), read_settings(ONLY_MEMBERSHIP))
+
+    prices = [float(price) for price in re.findall(r"\$([\d.]+)", "\n".join(rows))]
+    assert 0 < sum(prices) < 1

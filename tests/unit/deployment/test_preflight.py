@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import Any
 from unittest.mock import MagicMock, Mock
 
@@ -12,34 +13,61 @@ from etcd_aws_cluster.api.findings import Finding, Severity
 from etcd_aws_cluster.deployment import preflight
 from etcd_aws_cluster.deployment.preflight import create_auto_scaling_role, has_hook
 from tests.support.aws_stubs import SESSION, asg, scripted
+from tests.support.lambda_harness import NAME, LambdaHarness
 from tests.unit.deployment.findings import DENIED, NO_ROUTE, problems
 
+SIGNER_CHECK = {"Group": NAME, "Hook": "etcd-launch", "Functions": ["etcd-signer"]}
 
-@pytest.mark.parametrize(
-    ("request_type", "is_running", "fails"),
-    [
-        ("Create", [False, False], True),
-        ("Create", [True], False),
-        ("Create", [False, True], False),  # the function's permission was too new for the first question
-        ("Delete", [], False),
-    ],
-)
-def test_only_the_first_deployment_of_a_cluster_can_fail(
-    monkeypatch: pytest.MonkeyPatch, request_type: str, is_running: list[bool], *, fails: bool
-) -> None:
-    answers: list[str] = []
-    hooks = iter(is_running)
-    monkeypatch.setattr(preflight, "shared_session", lambda: SESSION)
-    monkeypatch.setattr(preflight, "has_hook", lambda *_: next(hooks))
-    monkeypatch.setattr(preflight, "create_auto_scaling_role", lambda _: False)
-    monkeypatch.setattr(preflight, "invoke_function", lambda _, name: problems(f"{name} is broken"))
-    monkeypatch.setattr(
-        "etcd_aws_cluster.aws.custom_resource.respond", lambda _, **answer: answers.append(answer["problem"])
-    )
-    properties = {"Group": "etcd", "Hook": "etcd-launch", "Functions": ["signer"]}
-    preflight.handle({"RequestType": request_type, "LogicalResourceId": "a", "ResourceProperties": properties}, None)
-    refusal = "The cluster would not work in this account or network, so no instance is launched. signer is broken."
-    assert answers == [f"{refusal} If this check is wrong, set etcd:preflight=false." * fails]
+
+@pytest.fixture
+def stack(monkeypatch):
+    """A running cluster in an account that has Auto Scaling's service-linked role."""
+    stack = LambdaHarness(monkeypatch)
+    role_exists = ClientError({"Error": {"Code": "InvalidInput"}}, "CreateServiceLinkedRole")
+    stack.clients["iam"] = Mock(create_service_linked_role=Mock(side_effect=role_exists))
+    return stack
+
+
+@pytest.fixture
+def broken_signer(stack):
+    signer = stack.add_signer()
+    signer.crashes = math.inf
+    return signer
+
+
+@pytest.mark.usefixtures("broken_signer")
+def test_a_broken_function_fails_the_first_deployment(stack):
+    response = stack.send_request(preflight.handle, "Create", SIGNER_CHECK | {"Group": "not-created-yet"})
+
+    assert "no instance is launched" in response["problem"]
+    assert "etcd-signer failed: Unable to import module" in response["problem"]
+    assert "etcd:preflight=false" in response["problem"]
+
+
+def test_an_upgrade_that_adds_the_check_to_a_running_cluster_skips_it(stack, broken_signer):
+    response = stack.send_request(preflight.handle, "Create", SIGNER_CHECK)
+
+    assert not response["problem"]
+    assert not broken_signer.requests
+
+
+def test_an_upgrade_passes_even_if_the_role_is_at_first_too_new_to_see_the_cluster(stack, broken_signer):
+    autoscaling = stack.clients["autoscaling"] = SESSION.client("autoscaling")
+    with scripted(autoscaling) as script:
+        script.add_client_error("describe_lifecycle_hooks", "AccessDenied")
+        script.add_response("describe_lifecycle_hooks", {"LifecycleHooks": [{"LifecycleHookName": "etcd-launch"}]})
+
+        response = stack.send_request(preflight.handle, "Create", SIGNER_CHECK)
+
+    assert broken_signer.requests
+    assert not response["problem"]
+
+
+def test_a_broken_function_does_not_fail_a_deletion(stack, broken_signer):
+    response = stack.send_request(preflight.handle, "Delete", SIGNER_CHECK | {"Group": "already-deleted"})
+
+    assert not response["problem"]
+    assert not broken_signer.requests
 
 
 @pytest.fixture

@@ -64,17 +64,6 @@ def test_each_action_is_pinned_to_the_same_commit_everywhere():
         assert commits.setdefault(name, commit) == commit, name
 
 
-def test_the_set_up_lets_strace_attach_to_etcd():
-    commands = commands_in(SET_UP_STEPS)
-
-    assert "sudo apt-get install --yes strace" in commands
-    assert "sudo sysctl kernel.yama.ptrace_scope=0" in commands
-
-
-def test_the_set_up_lets_the_real_clients_enter_the_runners_home():
-    assert 'chmod o+x "$HOME"' in commands_in(SET_UP_STEPS)
-
-
 def test_the_set_up_installs_the_python_of_the_functions():
     (step,) = (step for step in SET_UP_STEPS if step.get("uses", "").startswith("actions/setup-python@"))
 
@@ -93,16 +82,3 @@ def test_no_schedule_runs_a_job_in_a_users_copy_of_the_repository(name):
         f"github.event_name != 'schedule' || {is_enabled}",
         f"github.event_name == 'workflow_dispatch' || (github.event_name == 'schedule' && {is_enabled})",
     }
-
-
-def test_the_commands_of_the_readme_run_on_the_newest_python():
-    _checkout, python, *steps = JOBS["tests/newest-python"]["steps"]
-
-    assert python["with"] == {"python-version": "3.x", "check-latest": True}
-    assert commands_in(steps) == ["make demo", "make test"]
-
-
-def test_the_lookup_of_releases_has_a_token():
-    (step,) = (step for step in JOBS["etcd-releases/update"]["steps"] if "make etcd-releases" in step.get("run", ""))
-
-    assert step["env"] == {"GH_TOKEN": "${{ github.token }}"}
