@@ -39,8 +39,13 @@ def variables(directory: Path) -> dict[str, str]:
     wheel = importlib.util.find_spec("libfaketime")
     if wheel is None or wheel.origin is None:
         return {}
+
+    library_folder = Path(wheel.origin).parent / "vendor" / "libfaketime" / "src"
+    library_path = filter(None, (str(library_folder), os.environ.get("LD_LIBRARY_PATH")))
     return {
-        "LD_PRELOAD": str(Path(wheel.origin).parent / "vendor" / "libfaketime" / "src" / "libfaketime.so.1"),
+        # The loader splits LD_PRELOAD at spaces, and has no quoting. It does not split LD_LIBRARY_PATH there.
+        "LD_PRELOAD": "libfaketime.so.1",
+        "LD_LIBRARY_PATH": os.pathsep.join(library_path),
         "FAKETIME_TIMESTAMP_FILE": str(directory / _FILE),
         "FAKETIME_CACHE_DURATION": "1",  # seconds until a running process sees a step
         "FAKETIME_DONT_FAKE_MONOTONIC": "1",

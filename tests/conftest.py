@@ -13,6 +13,22 @@ import pytest
 
 from lab.environment import isolate_this_process, project_home
 
+OUTPUT_VARIABLES = (
+    "CLICOLOR",
+    "CLICOLOR_FORCE",
+    "COLORTERM",
+    "COLUMNS",
+    "FORCE_COLOR",
+    "LINES",
+    "NO_COLOR",
+    "PYTHON_COLORS",
+    "PY_COLORS",
+    "TERM",
+    "TTY_COMPATIBLE",
+    "TTY_INTERACTIVE",
+)
+"""These change the colours or the layout of what Rich, argparse, CDK and other tools print."""
+
 isolate_this_process()
 os.environ.update(project_home())
 # Many containers set this variable. Each subprocess would then compile all its imports again.
@@ -108,6 +124,12 @@ def pytest_configure(config: pytest.Config) -> None:
     has_marks = config.option.markexpr or "-m" in config.invocation_params.args  # -m "" selects all marks
     if not has_paths and not has_marks:
         config.option.markexpr = "not sweep"
+
+
+def pytest_sessionstart() -> None:
+    """Hide the settings of the user's terminal from the tests. pytest has already chosen its own colours."""
+    for name in OUTPUT_VARIABLES:
+        os.environ.pop(name, None)
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

@@ -21,9 +21,9 @@ _NO_SERVER: Final = "http://127.0.0.1:0"
 def sealed(environment: Mapping[str, str]) -> dict[str, str]:
     """Return the environment with the guards for Python and Node. Child processes inherit them."""
     python_path = filter(None, (str(_FOLDER), environment.get("PYTHONPATH")))
-    node_options = filter(
-        None, (f"--require {json.dumps(str(_FOLDER / 'preload.cjs'))}", environment.get("NODE_OPTIONS"))
-    )
+    # Node reads JSON's quotes here, but not its escapes for letters beyond ASCII.
+    preload = json.dumps(str(_FOLDER / "preload.cjs"), ensure_ascii=False)
+    node_options = filter(None, (f"--require {preload}", environment.get("NODE_OPTIONS")))
     return {**environment, "PYTHONPATH": os.pathsep.join(python_path), "NODE_OPTIONS": " ".join(node_options)}
 
 

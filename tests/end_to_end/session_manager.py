@@ -5,6 +5,7 @@
 
 import argparse
 import os
+import shlex
 import socket
 import sys
 import threading
@@ -17,9 +18,11 @@ import boto3
 def install(folder: Path, aws: Path | str = "false") -> Path:
     """Put the programs that a tunnel needs into a folder. Other commands of the AWS CLI go to ``aws``."""
     folder.mkdir(exist_ok=True)
-    forward = f'echo $$ >{folder}/pid; exec {sys.executable} {__file__} "${{@:3}}"'
+    pid_file = shlex.quote(str(folder / "pid"))
+    this_program = shlex.join([sys.executable, __file__])
+    forward = f'echo $$ >{pid_file}; exec {this_program} "${{@:3}}"'
     scripts = {
-        "aws": f'if [ "$2" = start-session ]; then {forward}; fi\nexec {aws} "$@"',
+        "aws": f'if [ "$2" = start-session ]; then {forward}; fi\nexec {shlex.quote(str(aws))} "$@"',
         "session-manager-plugin": "",  # it only has to exist
     }
     for name, script in scripts.items():

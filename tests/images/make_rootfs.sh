@@ -9,7 +9,12 @@ tools=$1.tools
 rm -rf "$root" "$tools"
 mkdir -p "$tools"
 (cd "$tools" && apt-get download -qq debootstrap && dpkg -x debootstrap_*.deb .)
-DEBOOTSTRAP_DIR=$tools/usr/share/debootstrap "$tools/usr/sbin/debootstrap" --variant=minbase bookworm "$root"
+# debootstrap splits its paths at spaces, so it gets them through a link.
+temporary=$(mktemp -d)
+trap 'rm -f "$temporary/link"; rmdir "$temporary"' EXIT
+ln -s "$(realpath "$(dirname "$final")")" "$temporary/link"
+DEBOOTSTRAP_DIR=$temporary/link/${tools##*/}/usr/share/debootstrap \
+  "$tools/usr/sbin/debootstrap" --variant=minbase bookworm "$temporary/link/${root##*/}"
 rm -r "$tools"
 # For apt in it; the machine that is booted from it has a network of its own, with nobody in it.
 cp /etc/resolv.conf "$root/etc/resolv.conf"

@@ -65,8 +65,8 @@ def test_go_writes_its_telemetry_below_the_project_and_reads_the_users_settings(
     for name in ("XDG_CONFIG_HOME", "GOENV"):
         monkeypatch.delenv(name, raising=False)
     program = tmp_path / "go"
-    program.write_text('#!/bin/sh\necho "$XDG_CONFIG_HOME $GOENV"\n')
+    program.write_text('#!/bin/sh\necho "$XDG_CONFIG_HOME"\necho "$GOENV"\n')
     program.chmod(0o755)
 
-    folder, settings = tools.run_tool(tmp_path, str(program)).split()
+    folder, settings = tools.run_tool(tmp_path, str(program)).splitlines()
     assert (folder, settings) == (str(tools.FOLDER.with_name("go-config")), f"{tmp_path}/.config/go/env")
