@@ -181,8 +181,10 @@ def _outdated_instance_problems(members: Mapping[InstanceId, Instance], deployed
     ]
     if outdated:
         yield (
-            f"These instances do not use the last deployed launch template: {', '.join(outdated)}. Replace them first, "
-            "one by one, with `aws autoscaling terminate-instance-in-auto-scaling-group "
+            f"These instances do not use the last deployed launch template: {', '.join(outdated)}. If a deployment "
+            "failed without a rollback, terminate nothing, and see "
+            "docs/runbook.md#a-deployment-failed-without-a-rollback. Otherwise, replace the instances first, one by "
+            "one, with `aws autoscaling terminate-instance-in-auto-scaling-group "
             f"--no-should-decrement-desired-capacity --instance-id {outdated[0]}`."
         )
 

@@ -494,6 +494,16 @@ def test_a_rollback_passes_although_the_record_cannot_be_read(deployed):
     assert refusal(deployed, current(), new()) == ACCEPTED
 
 
+def test_the_refusal_of_outdated_instances_warns_of_a_missing_rollback_before_its_advice(deployed):
+    failed = properties("lt-2:1")
+    corrected = properties("lt-3:1")
+
+    before_advice, _ = refusal(deployed, corrected, failed).split("terminate-instance-in-auto-scaling-group")
+
+    assert "If a deployment failed without a rollback, terminate nothing" in before_advice
+    assert "docs/runbook.md#a-deployment-failed-without-a-rollback" in before_advice
+
+
 def test_a_rollback_passes_if_the_members_run_neither_template(deployed):
     earlier, failed = properties("lt-2:1"), properties("lt-3:1", etcd_peer_port="7001")
     assert "do not use the last deployed launch template" in refusal(deployed, failed, earlier)
