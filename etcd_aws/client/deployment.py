@@ -1,4 +1,4 @@
-"""Finds out whether a cluster's stack is being created, or whether its last deployment was rolled back, and why."""
+"""Finds out whether a cluster's stack is being created, or whether its last deployment has failed, and why."""
 
 from __future__ import annotations
 
@@ -18,6 +18,9 @@ from ..times import to_minute
 SHORT_TIMEOUTS = Config(connect_timeout=2, read_timeout=5, retries={"total_max_attempts": 2})
 _MAX_EVENTS = 2000
 STACK_TAG = "aws:cloudformation:stack-id"
+FAILED_WITHOUT_ROLLBACK = frozenset({"CREATE_FAILED", "UPDATE_FAILED"})
+"""A stack stays in these states if its deployment has disabled the rollback."""
+EXPLAIN_MISSING_ROLLBACK = "etcd-aws explain a-deployment-failed-without-a-rollback"
 _STARTS = {"CREATE_IN_PROGRESS", "UPDATE_IN_PROGRESS"}
 _CREATION_STEPS = {
     "REVIEW_IN_PROGRESS": "has a change set to execute",
@@ -41,8 +44,8 @@ def describe_creation(session: Session, cluster: str) -> str | None:
     return f"the stack {stack['StackName']} {_CREATION_STEPS[stack['StackStatus']]}"
 
 
-def describe_rollback(session: Session, cluster: str) -> str | None:
-    """Return when and why the last deployment was rolled back. None if it was not, or if that cannot be read.
+def describe_failure(session: Session, cluster: str) -> str | None:
+    """Return when and why the last deployment has failed. None if it has not, or if that cannot be read.
 
     This is only extra information, so errors such as a missing permission are ignored.
     """
@@ -51,7 +54,14 @@ def describe_rollback(session: Session, cluster: str) -> str | None:
         stack = _find_stack(session, cloudformation, cluster)
     except (BotoCoreError, ClientError):
         return None
-    if stack is None or "ROLLBACK" not in stack["StackStatus"]:
+    if stack is None:
+        return None
+
+    if stack["StackStatus"] in FAILED_WITHOUT_ROLLBACK:
+        next_step = EXPLAIN_MISSING_ROLLBACK
+    elif "ROLLBACK" in stack["StackStatus"]:
+        next_step = "etcd-aws explain a-deployment-failed"
+    else:
         return None
 
     try:
@@ -66,7 +76,7 @@ def describe_rollback(session: Session, cluster: str) -> str | None:
     return (
         f"The last deployment, started {when}, FAILED. The stack {stack['StackName']} is {stack['StackStatus']}.\n"
         f"  Reason: {reason or 'see the events of the stack in CloudFormation'}\n"
-        "  Then:  etcd-aws explain a-deployment-failed"
+        f"  Then:  {next_step}"
     )
 
 

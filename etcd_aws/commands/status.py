@@ -20,7 +20,7 @@ from etcd_aws_cdk.settings.text import printable
 from etcd_aws_cluster.api.version import VERSION
 
 from ..client.alarm_recipients import describe_missing_recipients
-from ..client.deployment import describe_creation, describe_rollback
+from ..client.deployment import describe_creation, describe_failure
 from ..client.functions import FunctionFailedError
 from ..client.restore_requester import find_requester
 from ..client.status import Status, parse_status, status_reader
@@ -67,10 +67,9 @@ def status_command(session: Session, options: Namespace) -> int:
     try:
         status = read_status()
     except (NotFoundError, FunctionFailedError) as error:  # the function is created before the group
-        if isinstance(error, NotFoundError):
-            _raise_if_rolled_back(session, options.cluster, error)
         if creation := describe_creation(session, options.cluster):
             raise CommandError(f"{creation}. To wait for it: etcd-aws status {options.cluster} --watch") from error
+        _raise_if_deployment_failed(session, options.cluster, error)
         raise
 
     if options.output == "json":
@@ -82,8 +81,8 @@ def status_command(session: Session, options: Namespace) -> int:
             say(f"\nThe last restore was requested by {requester}")
         if warning := describe_missing_recipients(session, options.cluster):
             say(f"\n{warning}")
-        if rollback := describe_rollback(session, options.cluster):
-            say(f"\n{rollback}")
+        if failure := describe_failure(session, options.cluster):
+            say(f"\n{failure}")
     return 0 if status.is_healthy else 1
 
 
@@ -104,8 +103,8 @@ def _watch_once_created(session: Session, cluster: str, read_status: Callable[[]
             except CommandError as error:
                 notice = describe_creation(session, cluster)
                 if notice is None:
-                    if last_notice or isinstance(error, NotFoundError):
-                        _raise_if_rolled_back(session, cluster, error)
+                    if last_notice or isinstance(error, NotFoundError | FunctionFailedError):
+                        _raise_if_deployment_failed(session, cluster, error)
                     raise
 
             if notice != last_notice:
@@ -118,10 +117,14 @@ def _watch_once_created(session: Session, cluster: str, read_status: Callable[[]
         return 1
 
 
-def _raise_if_rolled_back(session: Session, cluster: str, error: CommandError) -> None:
-    """Report a failed first deployment instead of the part of the cluster that it has left missing."""
-    if rollback := describe_rollback(session, cluster):
-        raise CommandError(rollback) from error
+def _raise_if_deployment_failed(session: Session, cluster: str, error: CommandError) -> None:
+    """Report a failed deployment, which may have left a part of the cluster missing."""
+    failure = describe_failure(session, cluster)
+    if failure is None:
+        return
+    if isinstance(error, NotFoundError):  # its advice to check the region would mislead
+        raise CommandError(failure) from error
+    raise CommandError(f"{error}\n\n{failure}") from error
 
 
 def watch(read_status: Callable[[], Status], clock: Clock) -> Status:

@@ -22,7 +22,7 @@ from tests.fakes.fake_functions import STATUS
 )
 def test_a_wrong_name_gets_a_suggestion(functions, typed, said, monkeypatch, capsys):
     functions.respond(STATUS, NotFoundError("there is no function"))
-    monkeypatch.setattr("etcd_aws.commands.status.describe_rollback", lambda *_: None)
+    monkeypatch.setattr("etcd_aws.commands.status.describe_failure", lambda *_: None)
     monkeypatch.setattr("etcd_aws.commands.status.describe_creation", lambda *_: None)
     assert main(["status", typed]) == 2
     assert said in capsys.readouterr().err

@@ -99,13 +99,29 @@ def test_status_is_the_same_after_a_success_and_without_permissions_for_cloudfor
     assert capsys.readouterr() == after_success
 
 
-def test_status_explains_a_failed_first_deployment(functions, aws, capsys):
+@pytest.mark.parametrize("state", ["ROLLBACK_COMPLETE", "CREATE_FAILED"])
+def test_status_explains_a_failed_first_deployment(functions, aws, capsys, state):
     functions.respond(STATUS, NotFoundError("there is no function"))
-    has_stack(aws, "ROLLBACK_COMPLETE")
+    for _ in range(2):  # the command looks for a creation, and then for a failure
+        has_stack(aws, state)
     has_events(aws, ("Signer", "CREATE_FAILED", "too much memory"))
 
     assert main(["status", "orders"]) == 2
     assert "Reason: Signer: too much memory" in capsys.readouterr().err
+
+
+@pytest.mark.usefixtures("_healthy")
+@pytest.mark.parametrize("state", ["CREATE_FAILED", "UPDATE_FAILED"])
+def test_status_shows_the_cause_and_the_runbook_section_of_a_failure_without_a_rollback(aws, capsys, state):
+    has_stack(aws, state)
+    has_events(aws, ("Group", state, "did not stabilize"), (STACK, state, "The following resource(s) failed"))
+
+    assert main(["status", "orders"]) == 0
+    printed = capsys.readouterr().out
+    assert f"is {state}.\n  Reason: Group: did not stabilize\n" in printed
+
+    assert main(printed.partition("Then:  etcd-aws ")[2].split()) == 0
+    assert "rollback-stack" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(

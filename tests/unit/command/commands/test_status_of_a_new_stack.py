@@ -73,7 +73,7 @@ def test_the_error_is_reported_unless_the_stack_is_known_to_be_in_creation(
     aws, functions, capsys, *, options, error, message, state
 ):
     functions.respond(STATUS, error)
-    for _ in range(2 if error is NO_FUNCTION else 1):  # without the function, the command also looks for a rollback
+    for _ in range(2):  # the command looks for a creation, and then for a failure
         if state:
             stack_passes_through(aws, state)
         else:
@@ -83,10 +83,28 @@ def test_the_error_is_reported_unless_the_stack_is_known_to_be_in_creation(
     assert message in capsys.readouterr().err
 
 
-@pytest.mark.parametrize(("error", "lookups"), [(NO_FUNCTION, 2), (NO_GROUP, 1)])
-def test_a_single_status_says_how_to_wait(aws, functions, capsys, error, lookups):
+@pytest.mark.parametrize("options", [[], ["--watch"]])
+@pytest.mark.parametrize("error", [NO_FUNCTION, NO_GROUP])
+def test_a_creation_that_has_failed_without_a_rollback_is_reported(aws, functions, capsys, options, error):
     functions.respond(STATUS, error)
-    stack_passes_through(aws, *["CREATE_IN_PROGRESS"] * lookups)
+    stack_passes_through(aws, "CREATE_FAILED", "CREATE_FAILED")
+
+    assert main(["status", "orders", *options], FakeClock()) == 2
+    assert f"FAILED. The stack {STACK} is CREATE_FAILED" in capsys.readouterr().err
+
+
+def test_a_failed_deployment_does_not_hide_the_functions_error(aws, functions, capsys):
+    functions.respond(STATUS, NO_GROUP)
+    stack_passes_through(aws, "UPDATE_FAILED", "UPDATE_FAILED")
+
+    assert main(["status", "orders"], FakeClock()) == 2
+    assert "there is no Auto Scaling group" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("error", [NO_FUNCTION, NO_GROUP])
+def test_a_single_status_says_how_to_wait(aws, functions, capsys, error):
+    functions.respond(STATUS, error)
+    stack_passes_through(aws, "CREATE_IN_PROGRESS")
 
     assert main(["status", "orders", "-o", "json"]) == 2
     assert capsys.readouterr() == (
