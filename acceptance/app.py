@@ -84,7 +84,7 @@ class ClientStack(cdk.Stack):
     def _add_client(self, settings: Settings, vpc: ec2.IVpc, security_groups: Sequence[ec2.ISecurityGroup]) -> None:
         cluster = settings.cluster_name
         # The controller's code can request a certificate, so the client gets that code as a layer.
-        controller_code = function_code(SOURCES / "lambda_src", "requirements.lock", settings)
+        controller_code = function_code(SOURCES / "lambda_src", "requirements.lock", settings, stack=self)
         client = make_function(
             Construct(self, "Client"),
             settings,

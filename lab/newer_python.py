@@ -9,6 +9,7 @@ from __future__ import annotations
 import runpy
 import sys
 from pathlib import Path
+from typing import Any
 from unittest.mock import patch
 
 from aws_cdk import aws_lambda as lambda_
@@ -18,9 +19,10 @@ from etcd_aws_cdk.support.bundling import function_code
 from lab.setup import function_runtime
 
 
-def _code_for_this_python(source: Path, lock_file: str, settings: Settings) -> lambda_.Code:
+def _code_for_this_python(source: Path, lock_file: str, settings: Settings, **options: Any) -> lambda_.Code:
+    """Pass the options on as they are, because the lab also runs the apps of earlier releases, which have none."""
     unvalidated_settings = settings.model_copy(update={"function_runtime": function_runtime()})
-    return function_code(source, lock_file, unvalidated_settings)
+    return function_code(source, lock_file, unvalidated_settings, **options)
 
 
 def main() -> None:

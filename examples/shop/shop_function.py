@@ -35,10 +35,13 @@ class ShopFunction(lambda_.Function):
             f"--python-version={runtime.removeprefix('python')}",
             "--only-binary=:all:",
         ]
+        hashed_words = list(pip_options)
+        if not cdk.Stack.of(scope).bundling_required:
+            hashed_words.append("unbundled")  # the output of "cdk ls" must not take the S3 key of the real code
         bundling = cdk.BundlingOptions(
             local=_Pip(pip_options),
             image=cdk.DockerImage.from_registry("none"),  # required, and never used
-            command=pip_options,  # never run, but part of the asset's hash
+            command=hashed_words,  # never run, but part of the asset's hash
         )
         super().__init__(
             scope,

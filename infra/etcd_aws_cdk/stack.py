@@ -102,7 +102,7 @@ class EtcdCluster(Construct):
             security_groups=[security_groups.members], default_port=ec2.Port.tcp(settings.etcd_client_port)
         )
 
-        functions = Functions(settings, network.vpc, network.subnets, security_groups.controller)
+        functions = Functions(Stack.of(self), settings, network.vpc, network.subnets, security_groups.controller)
         parts = make_parts(self, functions, network, security_groups, has_own_stack=has_own_stack)
         if parts.members:  # the stack creates the Auto Scaling group
             function_roles = [function.role for function in functions.etcd_clients if function.role]

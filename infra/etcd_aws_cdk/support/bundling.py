@@ -48,11 +48,17 @@ class AgentFile(s3_assets.Asset):
         self.sha256 = hashlib.sha256(file.read_bytes()).hexdigest()
 
 
-def function_code(source: Path, lock_file: str, settings: Settings) -> lambda_.Code:
+def function_code(source: Path, lock_file: str, settings: Settings, *, stack: Stack) -> lambda_.Code:
     """Return a function's code: the folder ``source``, plus the packages in its requirements file named ``lock_file``.
 
     CDK builds the code again only when the folder, the runtime or the architecture has changed.
     """
+    hashed_words = [*_pip_options(settings), lock_file]
+    if not stack.bundling_required:
+        # For "cdk ls", the asset is the bare folder, which "cdk deploy --app cdk.out" would upload. It needs another
+        # S3 key than the real code, because CDK never uploads a key that exists.
+        hashed_words.append("unbundled")
+
     return lambda_.Code.from_asset(
         str(source),
         asset_hash_type=AssetHashType.SOURCE,
@@ -61,7 +67,7 @@ def function_code(source: Path, lock_file: str, settings: Settings) -> lambda_.C
         bundling=BundlingOptions(
             image=DockerImage.from_registry("none"),  # required, and never used
             local=_Bundling(source, lock_file, settings),
-            command=[*_pip_options(settings), lock_file],  # never run, but part of the asset's hash
+            command=hashed_words,  # never run, but part of the asset's hash
         ),
     )
 

@@ -81,16 +81,21 @@ class Functions:
     """
 
     def __init__(
-        self, settings: Settings, vpc: ec2.IVpc, subnets: Sequence[ec2.ISubnet], security_group: ec2.ISecurityGroup
+        self,
+        stack: Stack,
+        settings: Settings,
+        vpc: ec2.IVpc,
+        subnets: Sequence[ec2.ISubnet],
+        security_group: ec2.ISecurityGroup,
     ) -> None:
         self.settings = settings
         self.vpc = vpc
         self.subnets = subnets
         self.in_vpc: dict[Handler, lambda_.Function] = {}
         self._security_group = security_group
-        self._code = function_code(SOURCES / "lambda_src", "requirements.lock", settings)
+        self._code = function_code(SOURCES / "lambda_src", "requirements.lock", settings, stack=stack)
         # The signer has fewer packages than the other functions.
-        self._signer_code = function_code(SOURCES / "lambda_src", "requirements-signer.lock", settings)
+        self._signer_code = function_code(SOURCES / "lambda_src", "requirements-signer.lock", settings, stack=stack)
         self._etcd_clients: dict[Handler, lambda_.Function] = {}
 
     @property

@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
+import importlib
+import json
 import re
 import subprocess
 import sys
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import aws_cdk as cdk
 import pytest
+from aws_cdk import aws_ec2 as ec2
+from aws_cdk.assertions import Template
 
+from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cdk.support.bundling import compile_for, function_code
 from lab.paths import ROOT
+from tests.support.templates import make_app
 
 SOURCE = ROOT / "lambda_src"
 
@@ -65,9 +72,30 @@ def test_a_python_that_only_uv_can_find_compiles_the_code(tmp_path: Path, monkey
 def bundled(source: Path, out: Path) -> str:
     """Bundle ``source`` as a function's code, and return the name of the result."""
     stack = cdk.Stack(cdk.App(outdir=str(out)), "Stack")
-    location = function_code(source, "requirements.lock", Settings()).bind(stack).s3_location
+    location = function_code(source, "requirements.lock", Settings(), stack=stack).bind(stack).s3_location
     assert location
     return location.object_key
+
+
+def asset_keys(bundled_stack):
+    """Return the S3 keys of the code in a stack with a cluster and the example's function. Its VPC is in "Network"."""
+    app = make_app({"aws:cdk:bundling-stacks": [bundled_stack]})
+    vpc = ec2.Vpc(cdk.Stack(app, "Network"), "Vpc")
+    stack = cdk.Stack(app, "Shop")
+    EtcdCluster(stack, "orders", vpc=vpc, monitoring=False)
+    importlib.import_module("shop_function").ShopFunction(stack, "Function", vpc=vpc)
+    return set(re.findall(r"[0-9a-f]{64}\.(?:zip|pyz)", json.dumps(Template.from_stack(stack).to_json())))
+
+
+def test_unbundled_code_never_has_the_key_of_the_real_code(monkeypatch):
+    monkeypatch.syspath_prepend(ROOT / "examples/shop")
+    monkeypatch.setattr("subprocess.run", Mock())  # pip is slow, and the keys do not depend on what it installs
+
+    real_keys = asset_keys(bundled_stack="Shop")
+    unbundled_keys = asset_keys(bundled_stack="Network")
+
+    assert len(real_keys) == 4, "the functions, the signer, the agent and the example"
+    assert real_keys.isdisjoint(unbundled_keys)
 
 
 def test_the_bundle_changes_only_with_its_sources(tmp_path: Path) -> None:
