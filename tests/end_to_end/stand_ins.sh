@@ -13,10 +13,10 @@ grep() { command grep "$@" || [ $? = 1 ]; }
 aws() {
   case "$*" in
     # test_template.py runs them.
-    "s3 mb "* | "cloudformation deploy "* | "iam create-role "* | "iam attach-role-policy "*) ;;
+    "cloudformation deploy "* | "iam create-role "* | "iam attach-role-policy "*) ;;
     # The reader writes the policy's file. The acceptance run sets that policy.
     "cloudformation set-stack-policy "*) echo "{}" >stack-policy.json && command aws "$@" --generate-cli-skeleton output ;;
-    # test_change.py runs it, after a deployment that has failed.
+    # test_template.py runs it, after a deployment that has failed.
     "cloudformation rollback-stack "*) command aws "$@" --generate-cli-skeleton output ;;
     # The lab does not detect drift.
     "cloudformation wait "*) ;;

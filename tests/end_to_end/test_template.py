@@ -13,7 +13,7 @@ import pytest
 
 from etcd_aws_cluster.api.names import stack_name
 from lab import Lab
-from lab.deployment import ZONES
+from lab.deployment import ACCOUNT, REGION, ZONES
 from lab.paths import ROOT
 from lab.settings import without_newer_settings
 from tests.end_to_end.installed import install
@@ -29,6 +29,8 @@ pytestmark = [
 ]
 
 STACK = stack_name("orders")
+BROKEN_RELEASE = "3.7.99"
+"""A host of this release runs /bin/false in place of etcd."""
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -41,11 +43,11 @@ def printed(beginning: str, said: str) -> str:
     return command
 
 
-def make_template(lab: Lab, folder: Path, settings: object) -> str:
+def make_template(lab: Lab, folder: Path, settings: object, options: str = "") -> str:
     """Run the command in a new folder, and return what it says."""
     folder.mkdir()
     (folder / "etcd.json").write_text(json.dumps(settings), "utf-8")
-    said = run(lab, documented("etcd-aws template"), folder)
+    said = run(lab, f"{documented('etcd-aws template')} {options}", folder)
     sys.stdout.write(said)  # pytest shows it if the test fails
     return said
 
@@ -65,6 +67,26 @@ def assert_replaced_with_its_data(lab: Lab, old: set[str]) -> None:
     assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "kept"
 
 
+def fail_without_a_rollback_and_follow_the_runbook(lab: Lab, folder: Path, settings: dict[str, object]) -> None:
+    working_template = lab.group()["LaunchTemplate"]
+    members = lab.instances()
+    broken = {"etcd:etcd_version": BROKEN_RELEASE, "etcd:etcd_sha256": "0" * 64, "etcd:join_timeout_s": "15"}
+    deploy = printed("aws cloudformation deploy", make_template(lab, folder, settings | broken))
+
+    run(lab, f"{deploy} --disable-rollback", folder, fails=True)
+
+    assert lab.group()["LaunchTemplate"] != working_template
+    assert re.search("is UPDATE_FAILED.\n  Reason: .*Instance refresh", lab.try_etcd_aws("status").stdout)
+    assert "a-deployment-failed-without-a-rollback" in run(lab, documented("etcd-aws template"), folder)
+
+    run(lab, documented("aws cloudformation rollback-stack", "runbook.md"))
+
+    waiter = lab.client("cloudformation").get_waiter("stack_rollback_complete")
+    waiter.wait(StackName=STACK, WaiterConfig={"Delay": 1, "MaxAttempts": 480})
+    assert lab.group()["LaunchTemplate"] == working_template
+    lab.wait_for(lambda: lab.instances() == members, SETTLE_S, "only the old member to remain")
+
+
 def delete(lab: Lab) -> None:
     stacks = lab.client("cloudformation")
     stacks.delete_stack(StackName=STACK)
@@ -73,11 +95,10 @@ def delete(lab: Lab) -> None:
 
 
 def test_a_cluster_is_created_in_a_later_vpc_refreshed_guarded_and_deleted(tmp_path: Path) -> None:
-    with Lab(tmp_path / "lab") as lab:
+    with Lab(tmp_path / "lab", etcds={BROKEN_RELEASE: Path("/bin/false")}) as lab:
         lab._make_roles()
         lab.state.cluster = "orders"
         settings = ORDERS | {"vpc_id": "parameter"}
-        run(lab, documented("aws s3 mb"))
         assert "The stack does not exist yet" in make_template(lab, tmp_path / "first", settings)
 
         ec2 = lab.client("ec2")
@@ -88,6 +109,7 @@ def test_a_cluster_is_created_in_a_later_vpc_refreshed_guarded_and_deleted(tmp_p
             for part, zone in zip(ipaddress.ip_network(lab.state.cidr).subnets(2), ZONES, strict=False)
         )
         deploy = documented("aws cloudformation deploy").replace("vpc-0123456789abcdef0", vpc)
+        deploy = deploy.replace("ACCOUNT-REGION", f"{ACCOUNT}-{REGION}")
         run(lab, deploy.replace("subnet-a,subnet-b,subnet-c", subnets), tmp_path / "first")
         lab.etcdctl.run("put", "orders", "kept")
 
@@ -108,6 +130,8 @@ def test_a_cluster_is_created_in_a_later_vpc_refreshed_guarded_and_deleted(tmp_p
         assert re.search("FAILED.*\n  Reason: .*etcd_peer_port", run(lab, printed("etcd-aws status", said)))
         assert lab.instances() == members
 
+        fail_without_a_rollback_and_follow_the_runbook(lab, tmp_path / "broken", settings)
+
         run(lab, printed("aws cloudformation update-termination-protection", said))
         assert is_protected(lab)
         changes = {"maintenance_window": "Sun 03:00", "etcd:deletion_protection": False}
@@ -117,6 +141,7 @@ def test_a_cluster_is_created_in_a_later_vpc_refreshed_guarded_and_deleted(tmp_p
         role = lab.client("iam").get_role(RoleName="etcd-cloudformation")["Role"]["Arn"]
         run(lab, printed("aws cloudformation deploy", said).replace("SERVICE_ROLE", role), tmp_path / "window")
         assert "AWS::Scheduler::Schedule" in dict(resources(lab))
+        assert_replaced_with_its_data(lab, set(members))
         run(lab, printed("aws cloudformation update-termination-protection", said))
         assert not is_protected(lab)
 
@@ -135,9 +160,9 @@ def test_the_template_takes_over_a_stack_that_the_last_release_deployed_with_cdk
         old, before = set(lab.instances()), resources(lab)
         cdk_json = json.loads((last_release / "cdk.json").read_bytes())
         cdk_json["context"] |= without_newer_settings(ORDERS) | {"etcd:vpc_cidr": lab.state.cidr}
-        run(lab, documented("aws s3 mb"))
+        run(lab, "aws s3 mb s3://my-etcd-files")
 
-        said = make_template(lab, tmp_path / "plain", cdk_json)
+        said = make_template(lab, tmp_path / "plain", cdk_json, "--bucket my-etcd-files")
         assert "All members are replaced" in said
         assert "CAREFUL" not in said
         run(lab, printed("aws cloudformation deploy", said), tmp_path / "plain")
@@ -147,6 +172,10 @@ def test_the_template_takes_over_a_stack_that_the_last_release_deployed_with_cdk
         assert kept.isdisjoint(kind.split("::")[-1] for kind, _ in before - resources(lab))
         assert_replaced_with_its_data(lab, old)
         assert snapshot | {"origin": ""} in json.loads(lab.etcd_aws("backup", "--list", "--output", "json"))
+
+        without_the_option = make_template(lab, tmp_path / "later", cdk_json)
+        assert "Keeping the bucket my-etcd-files" in without_the_option
+        assert "already has this template" in without_the_option
 
         lab.disable_deletion_protection()
         delete(lab)

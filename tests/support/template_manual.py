@@ -19,9 +19,9 @@ PACKAGE = CACHE / "package-with-template"
 ORDERS = with_lab_client(SETTINGS) | function_platform() | {"etcd:cluster_name": "orders", "etcd:size": "1"}
 
 
-def documented(beginning: str) -> str:
-    """Return the first command on the page that begins with these words."""
-    page = (ROOT / "docs" / "template.md").read_text("utf-8")
+def documented(beginning: str, page_name: str = "template.md") -> str:
+    """Return the first command on a page that begins with these words."""
+    page = (ROOT / "docs" / page_name).read_text("utf-8")
     lines = [line.strip() for line in page.replace("\\\n", "").splitlines()]
     return next(line for line in lines if line.startswith(beginning))
 

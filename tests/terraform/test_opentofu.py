@@ -88,7 +88,6 @@ def project(tmp_path_factory):
     with Lab(tmp_path_factory.mktemp("lab")) as lab:
         lab._make_roles()
         lab.state.cluster = "orders"
-        run(lab, documented("aws s3 mb"))
         made = Project(lab, tmp_path_factory.mktemp("project"))
         made.make_template()
         made.use_vpc(hostnames=None)

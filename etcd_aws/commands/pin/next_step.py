@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import re
 import shlex
 from collections.abc import Iterator
-from pathlib import Path
 
 from etcd_aws_cluster.api.names import stack_name
 
@@ -13,8 +11,6 @@ from ...client.clone import default_settings_path, is_clone
 from .file import ClusterFile
 
 _MANUAL = "docs/patching.md#upgrade-etcd"
-_TEMPLATE_URL = re.compile(r"https?://[^/]+/(?P<bucket>[a-z0-9.-]+)/etcd-aws-cluster/")
-_DEFAULT_BUCKET = re.compile(r"etcd-aws-cluster-\d{12}-[a-z-]+-\d+")
 
 
 def next_step(file: ClusterFile, introduction: str) -> Iterator[str]:
@@ -24,7 +20,7 @@ def next_step(file: ClusterFile, introduction: str) -> Iterator[str]:
     cdk_command = _cdk_command(file)
 
     if template_path.exists() or url_path.exists():
-        yield f"{introduction}: {_template_command(file, url_path)}"
+        yield f"{introduction}: {_template_command(file)}"
         yield "  Add --profile, --region or --stack if you used them before."
         yield f"  Then deploy the new template ({_MANUAL})."
         if cdk_command:  # the template may be left from a trial
@@ -34,7 +30,7 @@ def next_step(file: ClusterFile, introduction: str) -> Iterator[str]:
         yield f"  For what to check before and afterwards, see {_MANUAL}."
     else:
         yield f"{introduction}: deploy as usual ({_MANUAL})."
-        yield f"  If you deploy the plain template, first write it again: {_template_command(file, url_path)}"
+        yield f"  If you deploy the plain template, first write it again: {_template_command(file)}"
 
 
 def _cdk_command(file: ClusterFile) -> str | None:
@@ -46,22 +42,8 @@ def _cdk_command(file: ClusterFile) -> str | None:
     return "npx cdk deploy"
 
 
-def _template_command(file: ClusterFile, url_path: Path) -> str:
+def _template_command(file: ClusterFile) -> str:
     words = ["etcd-aws", "template", file.cluster]
     if file.path != default_settings_path():
         words += ["--settings", str(file.path)]
-    if bucket := _previous_bucket(url_path):  # without it, the command would create another bucket
-        words += ["--bucket", bucket]
     return shlex.join(words)
-
-
-def _previous_bucket(url_path: Path) -> str | None:
-    """Return the bucket in the URL that ``etcd-aws template`` has saved, unless it is the default bucket."""
-    try:
-        url = _TEMPLATE_URL.match(url_path.read_text(encoding="utf-8", errors="replace"))
-    except OSError:
-        return None
-
-    if url is None or _DEFAULT_BUCKET.fullmatch(url["bucket"]):
-        return None
-    return url["bucket"]

@@ -37,22 +37,33 @@ class Bucket:
         self._folder = f"{PREFIX}{cluster}"
         self._bucket_arguments: dict[str, Any] = {"Bucket": place.bucket, "ExpectedBucketOwner": place.account}
 
-    def create_if_missing(self) -> bool:
-        """Return True if the bucket was missing and has been created. An unsuitable bucket is left to ``check``."""
+    def exists(self) -> bool:
+        """Whether S3 finds the bucket. Only a 404 proves that it is missing, so any other error is raised."""
         try:
             self._s3.head_bucket(**self._bucket_arguments)
         except ClientError as error:
+            if error.response["Error"]["Code"] != "404":
+                raise
+            return False
+        return True
+
+    def create_if_missing(self) -> bool:
+        """Return True if the bucket was missing and has been created. An unsuitable bucket is left to ``check``."""
+        try:
+            if self.exists():
+                return False
+        except ClientError as error:
             if is_transient(error):
                 raise
-            if error.response["Error"]["Code"] == "404":
-                location: dict[str, Any] = {}
-                if self._place.region != "us-east-1":  # S3 rejects its default region as a constraint
-                    location["CreateBucketConfiguration"] = {"LocationConstraint": self._place.region}
-                with suppress(self._s3.exceptions.BucketAlreadyOwnedByYou):  # boto3 has retried after a lost response
-                    self._s3.create_bucket(Bucket=self._place.bucket, **location)
-                self._s3.get_waiter("bucket_exists").wait(**self._bucket_arguments)  # S3 may not find it at once
-                return True
-        return False
+            return False
+
+        location: dict[str, Any] = {}
+        if self._place.region != "us-east-1":  # S3 rejects its default region as a constraint
+            location["CreateBucketConfiguration"] = {"LocationConstraint": self._place.region}
+        with suppress(self._s3.exceptions.BucketAlreadyOwnedByYou):  # boto3 has retried after a lost response
+            self._s3.create_bucket(Bucket=self._place.bucket, **location)
+        self._s3.get_waiter("bucket_exists").wait(**self._bucket_arguments)  # S3 may not find it at once
+        return True
 
     def check(self) -> None:
         """Refuse a bucket that is missing, is in another account or region, or has a rule that expires our files."""

@@ -25,7 +25,8 @@ from ...subcommand import CLUSTER, command, option
     option(
         "--bucket",
         default="",
-        help="your bucket for the code and the agent (default: create etcd-aws-cluster-ACCOUNT-REGION)",
+        help="your bucket for the code and the agent "
+        "(default: keep the deployed stack's bucket, or create etcd-aws-cluster-ACCOUNT-REGION)",
     ),
     option("--stack", default="", help="the stack's name (default: etcd-aws-cluster-CLUSTER)"),
     examples=["orders", "orders --settings etcd.json --bucket my-etcd-files"],

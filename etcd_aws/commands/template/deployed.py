@@ -13,6 +13,7 @@ from etcd_aws_cluster.api.names import UPDATABLE_STATES
 from ...client.retries import is_transient, reread, retry
 from ...clock import Clock
 from ...errors import CommandError, InconclusiveError
+from .bucket import PREFIX
 from .content import Template, existing_subnets, of_type
 
 _NEVER_CREATED = {"REVIEW_IN_PROGRESS", "ROLLBACK_COMPLETE", "DELETE_COMPLETE"}
@@ -63,6 +64,15 @@ class Deployed:
                     "template would delete that stack's resources. Choose another name with --stack"
                 )
             self.template = body
+
+    @property
+    def bucket(self) -> str | None:
+        """The bucket with the stack's files. None unless ``etcd-aws template`` has uploaded them."""
+        for function in of_type(self.template, "AWS::Lambda::Function").values():
+            match function.get("Code"):
+                case {"S3Bucket": str(bucket), "S3Key": str(key)} if key.startswith(PREFIX):
+                    return bucket
+        return None
 
     @property
     def can_be_updated(self) -> bool:

@@ -15,12 +15,14 @@ from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cluster.api.names import stack_name
 
 from ... import cost
+from ...client.deployment import EXPLAIN_MISSING_ROLLBACK, FAILED_WITHOUT_ROLLBACK
 from ...clock import Clock
 from ...console import say
 from ...errors import CommandError
 from ...settings_file import SettingsFile, read_file
 from . import changes
 from .bucket import PREFIX, Bucket, Place
+from .bucket_choice import prepare_bucket
 from .content import Template, count_resources
 from .deployed import Deployed
 from .instructions import Instructions
@@ -44,17 +46,10 @@ def write_template(
         for warning in settings_file.warnings:
             say(f"Warning: {settings_path}: {warning}")
 
-        account = session.client("sts").get_caller_identity()["Account"]
-        default_bucket = f"etcd-aws-cluster-{account}-{session.region_name}"
-        place = Place(account, session.region_name, custom_bucket or default_bucket)
         deployed = Deployed(session, stack or stack_name(cluster))
         _check_group(session, settings_file.settings, deployed)
 
-        file_bucket = Bucket(session, place, cluster)
-        if not custom_bucket and file_bucket.create_if_missing():
-            say(f"Created the bucket {place.bucket} for the functions' code and the agent.")
-        else:
-            file_bucket.check()
+        place = prepare_bucket(session, settings_file.settings, deployed, custom_bucket)
         template, url = _publish(session, settings_file, place, deployed)
 
         say(f"\nThe stack {deployed.name} in {place.region}, account {place.account}:")
@@ -164,10 +159,7 @@ def _preview(deployed: Deployed, template: Template, url: str, clock: Clock) -> 
         say("The stack does not exist yet.")
         return True
     if not deployed.can_be_updated:
-        say(
-            f"The stack is {deployed.status}, so it cannot be updated now. Run this again later to see what would "
-            "change."
-        )
+        say(_update_obstacle(deployed.status))
         return False
     if _as_bytes(deployed.template) == _as_bytes(template):
         say("The stack already has this template, so there is nothing to deploy.")
@@ -186,6 +178,15 @@ def _preview(deployed: Deployed, template: Template, url: str, clock: Clock) -> 
             "that role."
         )
     return True
+
+
+def _update_obstacle(status: str) -> str:
+    if status in FAILED_WITHOUT_ROLLBACK:
+        return (
+            f"The stack is {status}, because a deployment failed without a rollback. "
+            f"To see what to do: {EXPLAIN_MISSING_ROLLBACK}"
+        )
+    return f"The stack is {status}, so it cannot be updated now. Run this again later to see what would change."
 
 
 def _as_bytes(template: Template) -> bytes:

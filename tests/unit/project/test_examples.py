@@ -15,9 +15,8 @@ from lab.paths import ROOT
 EXAMPLES = ROOT / "examples"
 SOURCES = {str(file.relative_to(EXAMPLES)): file.read_text("utf-8") for file in sorted(EXAMPLES.rglob("*.py"))}
 APPS = {name: source for name, source in SOURCES.items() if "import EtcdCluster" in source}
-SNIPPET = textwrap.dedent(
-    re.search(r"```python\n(.*?)```", (ROOT / "docs/construct.md").read_text("utf-8"), re.DOTALL)[1]
-)
+CONSTRUCT_PAGE = (ROOT / "docs/construct.md").read_text("utf-8")
+SNIPPET = textwrap.dedent(re.search(r"```python\n(.*?)```", CONSTRUCT_PAGE, re.DOTALL)[1])
 
 
 def clusters_in(source):
@@ -54,6 +53,21 @@ def test_an_administrator_can_connect_to_the_cluster_of_each_example(source):
 def test_no_example_takes_the_clusters_name_from_the_constructs_id(source):
     for arguments in clusters_in(source):
         assert "cluster_name" in arguments
+
+
+def test_the_constructs_first_snippet_has_the_recommended_settings():
+    release = {"etcd_version": re.search("etcd-aws pin orders (.+)", CONSTRUCT_PAGE)[1]}
+    (arguments,) = clusters_in(SNIPPET)
+
+    assert (arguments | release).items() >= NEW_CLUSTER.items()
+
+
+def test_the_constructs_page_names_the_required_versions():
+    oldest_cdk = re.search(r"aws-cdk-lib>=([\d.]+)", (ROOT / "pyproject.toml").read_text("utf-8"))[1]
+    nag_major = re.search(r"cdk-nag==(\d+)", (ROOT / "requirements.txt").read_text("utf-8"))[1]
+
+    assert f"`aws-cdk-lib` {oldest_cdk} " in CONSTRUCT_PAGE
+    assert f"cdk-nag, it needs version {nag_major}." in CONSTRUCT_PAGE
 
 
 def python_blocks(page):

@@ -1,4 +1,4 @@
-"""The next step that ``etcd-aws pin`` prints. tests/infra/test_patch_routes.py follows it to a template."""
+"""The next step that ``etcd-aws pin`` prints. tests/infra/test_journeys.py follows it to a template."""
 
 from pathlib import Path
 
@@ -19,19 +19,16 @@ def test_a_template_beside_the_settings_must_be_written_again(pin, name, release
     assert "as usual" not in output
 
 
-@pytest.mark.parametrize(
-    ("bucket", "option"), [("my.files", " --bucket my.files"), ("etcd-aws-cluster-111122223333-eu-west-1", "")]
-)
-def test_the_template_keeps_its_settings_file_and_its_bucket(pin, bucket, option):
+def test_the_next_step_names_the_settings_file_but_no_bucket_which_may_be_another_accounts(pin):
     folder = Path("my cluster")
     folder.mkdir()
     write(pinned(OLD, NEW), folder / "etcd.json")
-    url = f"https://s3.eu-west-1.amazonaws.com/{bucket}/etcd-aws-cluster/orders/0123.json\n"
+    url = "https://s3.eu-west-1.amazonaws.com/my-files/etcd-aws-cluster/orders/0123.json\n"
     (folder / "orders.template.url").write_text(url)
 
     output = pin(NEW, "--settings=my cluster/etcd.json")
 
-    assert f"Next: etcd-aws template orders --settings 'my cluster/etcd.json'{option}\n" in output
+    assert "Next: etcd-aws template orders --settings 'my cluster/etcd.json'\n" in output
 
 
 def test_a_clone_with_several_clusters_deploys_only_this_stack(pin):

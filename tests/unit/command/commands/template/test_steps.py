@@ -33,6 +33,7 @@ class Account:
         self.has_bucket = has_stack
         self.late_reads = late_reads
         self.pending_reads = pending_reads
+        self.stack_status = "CREATE_COMPLETE"
         self.keys = set()
         self.change_sets = set()
 
@@ -64,7 +65,7 @@ class Account:
             "DescribeAvailabilityZones": {"AvailabilityZones": []},
             "DescribeChangeSet": {"Status": "CREATE_COMPLETE", "Changes": [{"ResourceChange": CHANGE}]},
             "DescribeRouteTables": {"RouteTables": []},
-            "DescribeStacks": {"Stacks": [{"StackStatus": "CREATE_COMPLETE"}]},
+            "DescribeStacks": {"Stacks": [{"StackStatus": self.stack_status}]},
             "DescribeSubnets": {"Subnets": []},
             "DescribeVpcs": {"Vpcs": [{"OwnerId": "111122223333"}]},
             "GetCallerIdentity": {"Account": "111122223333"},
@@ -149,6 +150,28 @@ def test_a_slow_change_set_is_not_called_failed(template):
 
     assert exit_code == 2
     assert "is still creating the change set" in output.err
+
+
+@pytest.mark.parametrize(
+    ("status", "lacks_rollback"),
+    [
+        ("CREATE_FAILED", True),
+        ("UPDATE_FAILED", True),
+        ("UPDATE_IN_PROGRESS", False),
+        ("UPDATE_ROLLBACK_FAILED", False),
+        ("DELETE_FAILED", False),
+    ],
+)
+def test_only_a_failure_without_a_rollback_gets_its_runbook_section(template, status, lacks_rollback):
+    account = Account(has_stack=True)
+    account.stack_status = status
+
+    exit_code, output = template(FakeSession(account.respond))
+
+    assert exit_code == 0
+    assert ("etcd-aws explain a-deployment-failed-without-a-rollback" in output.out) is lacks_rollback
+    assert ("Run this again later" in output.out) is not lacks_rollback
+    assert Path("orders.template.json").exists()
 
 
 def test_a_denied_bucket_is_refused_before_anything_is_uploaded(template):
