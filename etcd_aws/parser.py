@@ -16,7 +16,10 @@ from .subcommand import OUTPUT, PROGRAM, Command, Option, option
 
 _EXIT_CODES = """exit codes:
   0  success; for status and plan: the cluster is healthy
-  1  the cluster is not healthy
+  1  only for these commands:
+       status, plan: the cluster is not healthy, or is stopped
+       free-space: etcd still rejects writes
+       check-group: the group is refused
   2  the command failed; the message has the reason
   130  you pressed Ctrl-C"""
 _HELP_WIDTH = 80

@@ -120,7 +120,7 @@ def _downgrade_warning(settings: Settings) -> str:
     pinned = settings.bypassed_releases[-1]
     return (
         f"{KEY_PREFIX}etcd_version selects etcd {settings.etcd_version}, because a minor version means the newest "
-        f"release in this project's list. But {KEY_PREFIX}etcd_sha256 names {pinned}. If the cluster runs {pinned}, "
+        f"release with built-in checksums. But {KEY_PREFIX}etcd_sha256 names {pinned}. If the cluster runs {pinned}, "
         f"this deployment downgrades it. Set {KEY_PREFIX}etcd_version to {pinned}, or delete the entries of {pinned}."
     )
 

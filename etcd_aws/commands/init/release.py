@@ -41,7 +41,7 @@ def choose_release(
     if previous and previous.pin:
         return _keep_pin(settings, previous)
 
-    listed = f"etcd {TESTED[RECOMMENDED]} is the newest {RECOMMENDED} in this project's list."
+    listed = f"etcd {TESTED[RECOMMENDED]} is the newest {RECOMMENDED} with built-in checksums."
     if search.has_found(settings["cluster_name"]):
         return ReleaseChoice({}, f"{listed} No newer one was looked up, because the cluster exists.")
     if previous and not search.is_certain:
@@ -102,6 +102,6 @@ def _look_up(page: ReleasePage, now: datetime) -> ReleaseChoice | None:
     pin = {"etcd_version": chosen, "etcd_sha256": page.checksums(chosen)}
     message = (
         f"etcd {chosen} is the newest {RECOMMENDED} that is at least a week old. "
-        f"It is not in this project's list, so its checksums are from {page.checksums_url(chosen)}"
+        f"Its checksums are not built in, so they are from {page.checksums_url(chosen)}"
     )
     return ReleaseChoice(pin, message)

@@ -71,7 +71,7 @@ def refuse_contradictions(version: str, checksums: Mapping[str, str], old: OldPi
         CommandError: Either side is wrong, or the archive has been replaced.
     """
     remedy = "Either one is wrong, or the archive has been replaced. Find out which before you deploy this release"
-    for source, known in (("this project's list", listed_checksums()), (CHECKSUMS, old.entries)):
+    for source, known in (("the built-in checksums", listed_checksums()), (CHECKSUMS, old.entries)):
         for archive, checksum in checksums.items():
             if known.get(archive, checksum) != checksum:
                 raise CommandError(

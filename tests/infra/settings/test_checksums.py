@@ -127,7 +127,7 @@ def test_an_entry_that_contradicts_the_list_is_refused_even_if_it_is_not_used():
 
     said = refusal(etcd_sha256=ENTRIES | {archive: "c" * 64})
 
-    assert f"expected {listed} for {archive}, as in this project's list, in place of {'c' * 64}" in said
+    assert f"expected {listed} for {archive}, as in the built-in checksums, in place of {'c' * 64}" in said
     assert pinned(etcd_sha256=ENTRIES | {archive: listed})
 
 

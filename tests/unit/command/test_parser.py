@@ -12,6 +12,7 @@ import pytest
 
 from etcd_aws.cli import GROUPS
 from etcd_aws.parser import Parser
+from lab.paths import ROOT
 
 PARSER = Parser(GROUPS)
 COMMANDS = [each for group in GROUPS.values() for each in group]
@@ -46,6 +47,13 @@ def test_each_help_fits_80_columns(name, capsys, monkeypatch):
         parsed(f"{name} --help")
 
     assert [line for line in capsys.readouterr().out.splitlines() if len(line) > 80] == []
+
+
+def test_the_help_names_the_same_causes_of_exit_code_1_as_the_manual():
+    row = re.search(r"(?m)^\| 1 \| (.*) \|$", (ROOT / "docs/command.md").read_text("utf-8"))[1]
+
+    for cause in row.replace("`", "").split(". "):
+        assert cause in PARSER.root.format_help()
 
 
 def test_the_help_groups_the_commands_and_lists_no_earlier_name():

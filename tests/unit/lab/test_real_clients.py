@@ -176,3 +176,10 @@ def test_an_unknown_event_is_refused_before_anything_starts(capsys):
     with pytest.raises(SystemExit):
         main(["reboot"])
     assert "unknown event reboot. Choose from kill-leader" in capsys.readouterr().err
+
+
+def test_patronis_recipe_names_the_tested_release():
+    requirements = (ROOT / "lab/real_clients/requirements.txt").read_text("utf-8")
+    release = re.search(r"patroni\S*==(\S+)", requirements)[1]
+
+    assert f"tested with Patroni {release}." in (ROOT / "docs/client-recipes.md").read_text("utf-8")

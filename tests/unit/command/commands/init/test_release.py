@@ -77,7 +77,7 @@ def test_init_pins_the_newest_final_patch_release_that_is_a_week_old(github, ini
     assert written() == UNPINNED | {"etcd_version": NEWER, "etcd_sha256": made_up_checksums(NEWER)}
     assert list(written())[:3] == ["cluster_name", "etcd_version", "etcd_sha256"]
     assert read_file(Path("etcd.json"), "orders").settings.etcd_version == NEWER
-    assert f"its checksums are from {github.url}{checksums_path(NEWER)}\n" in said
+    assert f"not built in, so they are from {github.url}{checksums_path(NEWER)}\n" in said
     assert "Warning" not in said
 
 
@@ -288,7 +288,7 @@ def test_a_single_checksum_for_another_instance_type_is_pointed_out(init):
         ({"etcd_version": NEWER, "etcd_sha256": "a" * 63}, "64 hexadecimal digits"),
         (
             {"etcd_version": LISTED, "etcd_sha256": dict.fromkeys(made_up_checksums(LISTED), "a" * 64)},
-            "as in this project's list",
+            "as in the built-in checksums",
         ),
     ],
     ids=["no authentication", "checksums from -c", "typo", "contradicts the list"],

@@ -220,7 +220,7 @@ def test_published_checksums_that_contradict_the_file_are_an_error(github, refus
 def test_an_entry_that_contradicts_the_list_is_an_error(refused):
     write({"etcd_version": "3.7", "etcd_sha256": dict.fromkeys(entries(LISTED), "a" * 64)})
 
-    assert f"in this project's list, and not {'a' * 64}" in refused()
+    assert f"in the built-in checksums, and not {'a' * 64}" in refused()
 
 
 def test_the_archives_for_a_mirror_are_named(github, pin):
