@@ -133,11 +133,12 @@ def best_member(statuses: Sequence[MemberStatus], near: Collection[str] = ()) ->
     if not healthy:
         raise NoQuorumError(statuses)
 
-    def drawbacks(status: MemberStatus) -> tuple[bool, bool, bool]:
+    def drawbacks(status: MemberStatus) -> tuple[bool, ...]:
         """Return the member's drawbacks, the most serious first."""
         is_leader = status.member_id == status.leader_id
         would_slow_writes = is_leader and (status.database_bytes or 0) > _MAX_QUICK_SNAPSHOT_BYTES
+        has_slow_logins = status.symptom is Symptom.SLOW
         is_in_other_zone = status.endpoint not in near
-        return would_slow_writes, is_in_other_zone, is_leader
+        return would_slow_writes, has_slow_logins, is_in_other_zone, is_leader
 
     return min(caught_up(healthy), key=drawbacks)

@@ -13,6 +13,7 @@ from typing import Any, cast
 import pytest
 from aws_lambda_powertools.utilities.metadata import LambdaMetadata
 
+from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.backup import source as members
 from etcd_aws_cluster.backup.source import same_zone
 from etcd_aws_cluster.core.errors import AwsError, EtcdError
@@ -31,6 +32,12 @@ def test_a_snapshot_is_taken_of_a_follower_that_is_connected_and_has_caught_up()
     assert best_member([CUT_OFF, LEADER, OTHER]).member_id == mid(3)
     assert best_member([CUT_OFF, LEADER]).member_id == mid(1)
     assert best_member([BEHIND, *AHEAD]).member_id == mid(3)
+
+
+def test_a_member_with_slow_logins_is_avoided_even_in_the_functions_own_zone():
+    slow = replace(FOLLOWER, symptom=Symptom.SLOW)
+    assert best_member([LEADER, slow, OTHER], {slow.endpoint}) == OTHER
+    assert best_member([slow]) == slow
 
 
 def test_without_a_quorum_no_snapshot_is_taken() -> None:
