@@ -42,6 +42,12 @@ class MachineInstance:
     cloud: Cloud
     sha256: str
 
+    def use_etcd(self, version: str) -> None:
+        """Put another version of etcd into the machine's S3."""
+        archive = etcd_archive(version)
+        self.cloud.objects[ARCHIVE_KEY] = archive
+        self.sha256 = hashlib.sha256(archive).hexdigest()
+
     def settings(self, **overrides: str) -> Settings:
         """Return the settings of a cluster whose etcd comes from the machine's S3. By default it has no TLS."""
         values = {"etcd_url": f"s3://{ARCHIVE_KEY}", "etcd_sha256": self.sha256, **overrides}

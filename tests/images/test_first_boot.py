@@ -16,6 +16,7 @@ pytestmark = pytest.mark.debian_root
 
 _SETUP = "/usr/local/lib/etcd-aws-cluster/setup"
 _PEERS = "etc/sysconfig/etcd-peers"
+_SNAP = "var/lib/etcd/data/member/snap"
 
 
 def written(root: Path) -> dict[str, bytes]:
@@ -84,6 +85,45 @@ def test_a_reboot_keeps_data_and_membership_and_fetches_nothing(instance: Machin
     assert machine.run("etcdctl", "get", "precious", "--print-value-only").stdout == "value\n"
     assert "ETCD_INITIAL_CLUSTER_STATE=existing" in (machine.root / _PEERS).read_text()
     assert not instance.cloud.downloads()
+
+
+def test_a_start_deletes_only_the_files_of_interrupted_defragmentations(instance: MachineInstance) -> None:
+    machine = instance.machine
+    instance.set_user_data()
+    machine.power_on()
+    etcd_serves(machine)
+    assert machine.run("etcdctl", "put", "precious", "value").returncode == 0
+    instance.cloud.ssm = [STARTED]
+    machine.cut_power()
+    snap = machine.root / _SNAP
+    leftovers = [snap / "db.tmp.123", snap / "db.tmp.456"]
+    other_files = [snap / "db.saved", snap.parent / "db.tmp.123"]
+    for file in (*leftovers, *other_files):
+        file.write_text("a copy of the database")
+    # etcd before 3.7 deletes the leftovers too, so look before it starts.
+    seen = machine.root / "srv/seen"
+    drop_in = machine.root / "etc/systemd/system/etcd.service.d/look.conf"
+    drop_in.write_text(f"[Service]\nExecStartPre=+/bin/sh -c 'ls /{_SNAP} >/srv/seen'\n")
+
+    machine.power_on()
+
+    etcd_serves(machine)
+    assert seen.read_text().split() == ["db", "db.saved"]
+    assert all(file.exists() for file in other_files)
+    assert machine.run("etcdctl", "get", "precious", "--print-value-only").stdout == "value\n"
+
+
+def test_a_leftover_that_etcds_user_cannot_delete_stays_and_blocks_nothing(instance: MachineInstance) -> None:
+    machine = instance.machine
+    instance.set_user_data()
+    file_of_root = machine.root / _SNAP / "db.tmp.123"
+    file_of_root.parent.mkdir(parents=True)
+    file_of_root.touch()
+
+    machine.power_on()
+
+    eventually(instance.cloud.downloads, "the next command", lambda: machine.journal("etcd.service"))
+    eventually(lambda: "db.tmp.123': Permission denied" in machine.run("journalctl").stdout, "the error of rm")
 
 
 def test_an_archive_with_another_checksum_is_not_installed(instance: MachineInstance) -> None:

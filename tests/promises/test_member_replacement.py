@@ -13,13 +13,13 @@ from etcd_aws_cdk.user_data import DeployTimeValues, render_user_data
 
 CHECKSUMS = {
     "agent": "5a91a6e9eeb84443",
-    "default": "1a33e88ca36001ea",
-    "production": "2a38426965cfd3b0",
-    "http": "498cee478297a8ad",
-    "own_pki": "f711cc533e44bf19",
-    "flatcar": "8068d11ffc8e4e72",
-    "data_volume": "b2ec11ef7b852b4a",
-    "member_logs": "4813577e9b11f5ad",
+    "default": "127b637f15d27bde",
+    "production": "972a968cff8443f6",
+    "http": "450ec449fe16226d",
+    "own_pki": "e7e6af499bff05dd",
+    "flatcar": "d0c53ad3c7eb5171",
+    "data_volume": "826be8b667f77546",
+    "member_logs": "7a3124b6549e6c50",
 }
 """The first digits of the SHA-256 of the agent's file, and of the user data of each variant."""
 

@@ -20,6 +20,8 @@ def render_cloud_config(files: Sequence[HostFile], *, compress_programs: bool = 
     started_units = [file.unit for file in files if file.is_started]
     commands = [
         ["systemctl", "daemon-reload"],
+        # journald has started before its configuration was written. Running services keep their log streams.
+        ["systemctl", "restart", "systemd-journald"],
         # With --no-block the boot does not wait for etcd, which starts only once the controller has added the member.
         ["systemctl", "enable", "--now", "--no-block", *started_units],
     ]

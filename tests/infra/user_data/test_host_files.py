@@ -155,6 +155,7 @@ def test_s3_downloads_fall_back_to_the_aws_cli_if_curl_cannot_sign_requests(tmp_
 def test_setup_and_agent_run_before_every_start_of_etcd() -> None:
     unit = read_files(rendered("amazon-linux-2023"))[f"{UNITS}etcd.service"].text.splitlines()
     assert [line for line in unit if line.startswith("ExecStartPre=")] == [
+        """ExecStartPre=-/bin/sh -c 'rm -f "$$ETCD_DATA_DIR"/member/snap/db.tmp.*'""",
         "ExecStartPre=+/usr/local/lib/etcd-aws-cluster/setup",
         "ExecStartPre=+/usr/bin/python3 /usr/local/lib/etcd-aws-cluster/etcd-aws-agent.pyz",
     ]

@@ -61,5 +61,7 @@ usermod --append --groups systemd-journal cwagent
 # continues for a minute, because the agent needs some seconds to start. After a reboot, it resumes where it stopped.
 if ! [ -e "$boot_log" ]; then
   install -m 0640 -g systemd-journal /dev/null "$boot_log"
-  timeout 60 journalctl --boot --follow --no-tail --output=short-iso "${@:2}" >"$boot_log" || [ $? = 124 ]
+  # The agent would split a very long line, and its filter would recognize a secret only in the first part.
+  timeout 60 journalctl --boot --follow --no-tail --output=short-iso "${@:2}" |
+    stdbuf -oL cut -b -49152 >"$boot_log" || [ $? = 124 ]
 fi
