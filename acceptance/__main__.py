@@ -200,6 +200,7 @@ def _run_while_healthy(runner: StepRunner, steps: AcceptanceSteps, *, is_healthy
         steps.authenticate,
         steps.invoke_the_example,
         steps.read_boot_logs,
+        steps.filter_logs,
         steps.lose_an_instance,
         steps.connect,
         steps.end_own_session,

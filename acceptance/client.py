@@ -80,9 +80,9 @@ class ClientFunction:
         return result
 
 
-def put_request(key: str) -> Mapping[str, Any]:
-    """Return the part of a transaction that writes a key."""
-    return {"requestPut": {"key": _base64(key)}}
+def put_request(key: str, *, lease: int = 0) -> Mapping[str, Any]:
+    """Return the part of a transaction that writes a key. The lease 0 means none."""
+    return {"requestPut": {"key": _base64(key), "lease": lease}}
 
 
 def delete_request(key: str) -> Mapping[str, Any]:

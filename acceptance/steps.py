@@ -15,6 +15,7 @@ from acceptance.alarms import ALARM_PREFIX
 from acceptance.clean_up import delete_each
 from acceptance.client import delete_request, put_request
 from acceptance.driver import SCHEDULE_DELAY_S, ClusterDriver
+from acceptance.log_filter import check_log_filter
 from acceptance.names import CLIENT_STACK, CLUSTER, IMAGE_PARAMETER, OPERATOR_ROLE, PLAIN_CLUSTER, PLAIN_STACK, STACK
 from acceptance.permissions import expect_access_denied, missing_log_events, use_own_session
 from acceptance.report import NotTriedError
@@ -387,6 +388,13 @@ class AcceptanceSteps(ClusterDriver):
         instances = self._group.instance_ids()
         wait_until_resolved(lambda: self._missing_boot_logs(instances), _BOOT_LOG_TIMEOUT_S)
         yield f"all {len(instances)} members have the beginning of their log in CloudWatch"
+
+    def filter_logs(self) -> None:
+        """See that the CloudWatch agent sends etcd's warnings, but no line that looks like a login token."""
+        if not read_settings(self._settings).member_logs:
+            raise NotTriedError("this needs etcd:member_logs")
+
+        check_log_filter(self._client, self._logs)
 
     def log_with_the_key(self) -> Iterator[str]:
         """See that the controller still writes its log, which the KMS key now encrypts."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import subprocess
@@ -14,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from acceptance.log_filter import KEY_PREFIX
 from acceptance.names import CLUSTER, STACK
 from acceptance.settings import NONEXISTENT_ETCD
 from acceptance.workspace import BUILD_FOLDER
@@ -25,6 +27,7 @@ from lab.threads import in_background
 from tests.end_to_end import session_manager
 from tests.support.aws_cli import aws_cli
 from tests.support.lab_harness import TIMEOUTS
+from tests.support.log_filters import sent_from_journal
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(3000)]
 
@@ -50,6 +53,25 @@ def send_boot_logs(lab: Lab, has_ended: threading.Event) -> None:
                 logs.create_log_stream(**stream)
                 logs.put_log_events(**stream, logEvents=[first_line])
                 instances_with_log.add(instance_id)
+
+
+def send_failed_writes(lab: Lab, has_ended: threading.Event) -> None:
+    """Stand in for the CloudWatch agent: filter and send what etcd logs about the keys of the filter's check."""
+    logs = lab.client("logs")
+    while not has_ended.wait(5):
+        for host in lab.hosts():
+            log = lab.folder(host["instance_id"]) / "etcd.log"
+            if host["state"] != "running" or not log.exists():
+                continue
+
+            entries = [{"MESSAGE": line} for line in log.read_text().splitlines() if KEY_PREFIX in line]
+            if entries and (sent := sent_from_journal(entries)):
+                stream = {"logGroupName": member_log_group(CLUSTER), "logStreamName": host["instance_id"]}
+                now_ms = int(time.time() * 1000)
+                events = [{"timestamp": now_ms, "message": json.dumps({"body": entry})} for entry in sent]
+                logs.create_log_stream(**stream)
+                logs.put_log_events(**stream, logEvents=events)
+                return
 
 
 @pytest.fixture
@@ -137,7 +159,11 @@ def test_all_steps_pass_and_nothing_is_left(lab, tmp_path):
     stand_ins = session_manager.install(tmp_path / "bin", aws_cli() / "aws")
     (tmp_path / "bin" / "etcdctl").symlink_to(Path(lab.state.etcd).with_name("etcdctl"))
 
-    with in_background(partial(send_boot_logs, lab)), acceptance_run(lab, stand_ins) as run:
+    with (
+        in_background(partial(send_boot_logs, lab)),
+        in_background(partial(send_failed_writes, lab)),
+        acceptance_run(lab, stand_ins) as run,
+    ):
         exit_code = run.wait()
 
     report = saved("report.txt")
