@@ -33,6 +33,7 @@ class _Member:
     name: str
     client_url: str
     peer_url: str
+    http_url: str | None
 
 
 class ByHand:
@@ -43,13 +44,18 @@ class ByHand:
         etcd: the etcd binary.
         flags: for every member.
         secure: use mutual TLS and authentication, as the stack's cluster does.
+        http_port: give the JSON gateway a separate port, so that :meth:`urls` serve only gRPC. Of the procedures,
+            only :meth:`form` supports this.
     """
 
-    def __init__(self, folder: Path, etcd: Path, flags: Sequence[str] = (), *, secure: bool = True) -> None:
+    def __init__(
+        self, folder: Path, etcd: Path, flags: Sequence[str] = (), *, secure: bool = True, http_port: bool = False
+    ) -> None:
         self.tls = Credentials(folder / "credentials") if secure else None
         self._folder = folder
         self._etcd = etcd
         self._flags = [*flags, *self.tls.member_flags()] if self.tls else flags
+        self._has_http_port = http_port
         self._kv = Kv(self.tls)
         self._started = 0
         self._members: list[_Member] = []
@@ -210,13 +216,14 @@ class ByHand:
         self._members.append(new)
 
     def _new_members(self, count: int) -> list[_Member]:
-        ports = processes.free_ports(2 * count)  # in one call, or two members could get the same port
-        return [self._new_member(client, peer) for client, peer in zip(ports[:count], ports[count:], strict=True)]
+        ports = processes.free_ports(3 * count)  # in one call, or two members could get the same port
+        return [self._new_member(*ports[first : first + 3]) for first in range(0, len(ports), 3)]
 
-    def _new_member(self, client: int, peer: int) -> _Member:
+    def _new_member(self, client: int, peer: int, http: int) -> _Member:
         self._started += 1
         host = "https://127.0.0.1" if self.tls else "http://127.0.0.1"
-        return _Member(f"member-{self._started}", f"{host}:{client}", f"{host}:{peer}")
+        http_url = f"{host}:{http}" if self._has_http_port else None
+        return _Member(f"member-{self._started}", f"{host}:{client}", f"{host}:{peer}", http_url)
 
     def _start(self, member: _Member, members: Sequence[_Member], state: str) -> None:
         folder = self._folder / member.name
@@ -231,10 +238,12 @@ class ByHand:
             "initial-cluster": _urls(members),
             "initial-cluster-state": state,
         }
+        if member.http_url:
+            options["listen-client-http-urls"] = member.http_url
         _, self._processes[member.name] = processes.start(
             [self._etcd, *(f"--{name}={value}" for name, value in options.items()), *self._flags],
             log=folder / "etcd.log",
-            environment={},
+            environment=processes.passed_on(),
             directory=folder,
             preexec=processes.dies_with_parent,
         )
@@ -244,10 +253,11 @@ class ByHand:
 
     def _retry(self, path: str, body: dict[str, Any], member: _Member | None = None) -> dict[str, Any]:
         """Call the oldest member until it agrees: a member refuses changes until it has had a quorum for 5 s."""
+        member = member or self._members[0]
         deadline = time.monotonic() + _TIMEOUT_S
         while True:
             try:
-                return self._kv.post((member or self._members[0]).client_url, path, body, (_TIMEOUT_S, _TIMEOUT_S))
+                return self._kv.post(member.http_url or member.client_url, path, body, (_TIMEOUT_S, _TIMEOUT_S))
             except requests.RequestException:
                 if time.monotonic() >= deadline:
                     raise

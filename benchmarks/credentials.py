@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from etcd_aws_cluster.certificates.ca import CaGeneration, Subject, key_pem, member, new_key, pem
 from etcd_aws_cluster.etcd.login import User
-from lab.client_tls import CLIENT, ClientTls
+from lab.client_tls import CLIENT, ClientFiles, ClientTls
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -23,6 +23,9 @@ class Credentials(ClientTls):
 
     Args:
         folder: gets the files.
+
+    Attributes:
+        named_files: a second certificate, which names the administrator, so that gRPC needs no password.
     """
 
     def __init__(self, folder: Path) -> None:
@@ -30,12 +33,14 @@ class Credentials(ClientTls):
         super().__init__(signer="", environment=dict, folder=folder, password=lambda: self.user.password)
         self._member_certificate = folder / "member.crt"
         self._member_key = folder / "member.key"
+        self.named_files = ClientFiles(self.files.ca, folder / "named.crt", folder / "named.key")
 
         folder.mkdir(parents=True, exist_ok=True)
         ca = CaGeneration.new("by-hand", 1, now=time.time())
         self.files.ca.write_text(pem(ca.certificate), "ascii")
         _issue(ca, member("by-hand", "127.0.0.1"), self._member_certificate, self._member_key)
         _issue(ca, Subject(), self.files.certificate, self.files.key)  # the JSON gateway refuses a common name
+        _issue(ca, Subject(self.user.name), self.named_files.certificate, self.named_files.key)
 
     def renew(self) -> None:
         """Do nothing: there is no signer, and the certificate outlasts a benchmark."""

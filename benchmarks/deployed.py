@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 import time
+from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
@@ -44,12 +45,12 @@ class Deployed:
         self.urls = lab.client_urls
         self.first_boot_s = 0.0
 
-    def deploy(self) -> None:
+    def deploy(self, more_settings: Mapping[str, str] | None = None) -> None:
         """Deploy the stack, and turn off what would make a time depend on luck or on the simulator."""
         lab = self._lab
         lab.use_sources(self._sources)
         settings = PRODUCTION if self._sources == ROOT else without_newer_settings(PRODUCTION)
-        lab.deploy(settings)
+        lab.deploy({**settings, **(more_settings or {})})
         events = lab.client("events")
         for rule in events.list_rules()["Rules"]:
             if rule.get("ScheduleExpression"):  # _wait() sends the scheduled events
@@ -57,6 +58,16 @@ class Deployed:
         lab.control.tell("/pace", health_check_s=_NEVER_S)
         lab.wait_in_service(3, _TIMEOUT_S)
         self.tls.ready()
+
+    def settle(self) -> None:
+        """Run the controller until it has nothing left to do, and wait until it is idle."""
+        lab = self._lab
+        lab.wait_for(lambda: lab.run_now(_TIMEOUT_S)["decision"] == "Settled", _TIMEOUT_S, "the cluster to settle")
+        self._begin()
+
+    def pids(self) -> list[int]:
+        """The process IDs of the members."""
+        return [self._lab.etcd_pid(instance_id) for instance_id in self._lab.instances()]
 
     def form(self, *, cold: bool = False) -> float:
         """Start an empty cluster. Return the seconds until all three instances are in service."""

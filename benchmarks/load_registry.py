@@ -23,6 +23,7 @@ from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.etcd.leases import granted_ttls
 from etcd_aws_cluster.etcd.protobuf import encode
 from lab import Lab
+from lab.processes import processor_s
 
 if TYPE_CHECKING:
     from mypy_boto3_s3.client import S3Client
@@ -75,13 +76,13 @@ class Registry:
         )
         self._call_all("KV/Put", puts)
 
-        members_before_s = _processor_s(self._hand.pids())
+        members_before_s = processor_s(self._hand.pids())
         function_before_s = time.process_time()
         began = time.monotonic()
         is_complete = self._capture()
         ended = time.monotonic()
         function_s = time.process_time() - function_before_s
-        members_s = _processor_s(self._hand.pids()) - members_before_s
+        members_s = processor_s(self._hand.pids()) - members_before_s
 
         if not is_complete:
             raise RuntimeError(f"{name}: the continuous backup has left a gap after {ended - began:.0f} s")
@@ -107,15 +108,6 @@ class Registry:
     def _call_all(self, method: str, requests: Iterable[bytes]) -> None:
         with self._hand.functions_client() as etcd:
             deque(etcd.grpc_calls(self._hand.leader_url(), method, requests), maxlen=0)
-
-
-def _processor_s(pids: Sequence[int]) -> float:
-    """Return the processor time that these processes have used. See proc_pid_stat(5) for utime and stime."""
-    ticks = 0
-    for pid in pids:
-        fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-        ticks += int(fields[11]) + int(fields[12])
-    return ticks / os.sysconf("SC_CLK_TCK")
 
 
 def measure_registry(hand: ByHand, folder: Path, scale: float) -> str:

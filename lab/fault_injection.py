@@ -69,7 +69,20 @@ class FaultInjection(Observed):
         Raises:
             LabError: no etcd runs there.
         """
-        os.kill(self._etcd_of(instance_id).pid, number)
+        os.kill(self.etcd_pid(instance_id), number)
+
+    def etcd_pid(self, instance_id: str) -> int:
+        """Return the process ID of an instance's etcd.
+
+        Raises:
+            LabError: no etcd runs there.
+        """
+        path = self.folder(instance_id) / "etcd.pid"
+        pid, _, born = path.read_text(encoding="ascii").partition(" ") if path.exists() else ("0", "", "")
+        started = processes.Started(int(pid), born)
+        if not born or not started.is_alive:
+            raise LabError(f"no etcd runs on {instance_id}")
+        return started.pid
 
     def override_unit(self, instance_id: str, variables: Mapping[str, str]) -> None:
         """Give an instance's etcd these variables from its next start on, in place of those of an earlier call."""
@@ -88,7 +101,7 @@ class FaultInjection(Observed):
             LabError: no etcd runs there.
         """
         fault = {"action": "ec2:DescribeInstances", "code": "", "count": count, "delay_s": seconds}
-        self._tell("/faults", **fault, stops=self._etcd_of(instance_id).pid)
+        self._tell("/faults", **fault, stops=self.etcd_pid(instance_id))
 
     def cut_links(self, pairs: Iterable[tuple[str, str]]) -> None:
         """Block the traffic between exactly these pairs of members, in one direction, and unblock all others.
@@ -120,7 +133,7 @@ class FaultInjection(Observed):
         Raises:
             LabError: no etcd runs there, or strace cannot trace it.
         """
-        return slow_syncs(self._etcd_of(instance_id).pid, sync_s, self.folder(instance_id) / "strace.log")
+        return slow_syncs(self.etcd_pid(instance_id), sync_s, self.folder(instance_id) / "strace.log")
 
     @property
     def can_fill_disks(self) -> bool:
@@ -150,7 +163,7 @@ class FaultInjection(Observed):
             LabError: no etcd runs there, or the file does not contain the value yet.
         """
         # With small_disks=True, the disk is mounted only in the mount namespace of the hosts.
-        folder = Path(f"/proc/{self._etcd_of(instance_id).pid}/root{self.folder(instance_id)}")
+        folder = Path(f"/proc/{self.etcd_pid(instance_id)}/root{self.folder(instance_id)}")
         for database in folder.glob("var/**/member/snap/db"):
             with database.open("r+b", buffering=0) as file:
                 places = [found.start() for found in re.finditer(re.escape(value), file.read())]
@@ -245,14 +258,6 @@ class FaultInjection(Observed):
         clock.set_offset(self.directory, seconds)
 
     # -- private ------------------------------------------------------------------------------------------------------
-
-    def _etcd_of(self, instance_id: str) -> processes.Started:
-        path = self.folder(instance_id) / "etcd.pid"
-        pid, _, born = path.read_text(encoding="ascii").partition(" ") if path.exists() else ("0", "", "")
-        started = processes.Started(int(pid), born)
-        if not born or not started.is_alive:
-            raise LabError(f"no etcd runs on {instance_id}")
-        return started
 
     def _tell(self, path: str, **body: object) -> dict[str, Any]:
         try:

@@ -125,6 +125,15 @@ def is_running(pid: int) -> bool:
     return bool(_born(pid))
 
 
+def processor_s(pids: Sequence[int]) -> float:
+    """Return the processor time that these processes have used. See proc_pid_stat(5) for utime and stime."""
+    ticks = 0
+    for pid in pids:
+        fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+        ticks += int(fields[11]) + int(fields[12])
+    return ticks / os.sysconf("SC_CLK_TCK")
+
+
 def free_ports(count: int) -> list[int]:
     """Different free TCP ports, outside the range of outgoing connections."""
     candidates = random.sample(_PORTS, len(_PORTS))
