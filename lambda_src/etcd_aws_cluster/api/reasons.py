@@ -187,7 +187,8 @@ class Reason(StrEnum):
         Polling.NEVER,
         remedy="Terminate nothing. Either the network is blocked, or a client has leaked connections until etcd "
         "accepts none. If clients can connect to the member, undo the last change to security groups, routes or "
-        "network ACLs. Otherwise run `ss -tn sport = :2379` on its instance, and restart the client that leaks.",
+        "network ACLs. Otherwise run `ss -tn sport = :2379` on its instance, and restart the client that leaks. "
+        "If etcd has a separate HTTP port, check that port too: it may be blocked or full.",
     )
     LEADERSHIP_MOVING = _Obstacle("waiting for the effect of a leadership transfer", Polling.ALWAYS)
     ONE_AT_A_TIME = _Obstacle("another instance is being replaced", Polling.NEVER)

@@ -116,6 +116,22 @@ def test_a_member_that_closes_connections_and_has_no_http_port_is_not_reported_a
     assert status.error.startswith(f"GET {grpc_port.endpoint}/version: ")
 
 
+def test_a_member_with_a_blocked_http_port_is_unreachable(etcd, grpc_port, http_port, monkeypatch):
+    """Without this symptom, the controller would replace a member that serves its gRPC clients."""
+    connect = socket.socket.connect
+
+    def connect_unless_blocked(sock, address):
+        if address[1] == urlsplit(http_port.endpoint).port:
+            raise TimeoutError
+        connect(sock, address)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(socket.socket, "connect", connect_unless_blocked)
+        status = etcd.read(grpc_port.endpoint)
+
+    assert status.symptom is Symptom.UNREACHABLE
+
+
 def test_any_other_failure_of_the_http_port_names_that_port(etcd, grpc_port, http_port):
     http_port.responses["/version"] = close_connection
 

@@ -83,7 +83,8 @@ _REMEDIES: Mapping[Situation, Remedy] = {
     ),
     Situation.UNREACHABLE: Remedy(
         "Undo the last change to security groups, routes or network ACLs, and check the instances. If new clients "
-        "cannot connect either, etcd may be out of connections because a client leaks them."
+        "cannot connect either, etcd may be out of connections because a client leaks them. "
+        "If etcd has a separate HTTP port, check that port too: it may be blocked or full."
     ),
     Situation.OUT_OF_REACH: Remedy(Reason.CONTROLLER_CUT_OFF.remedy or "", "etcd-aws status {cluster}"),
     Situation.NOT_RUNNING: Remedy("etcd is not running.", f"{_RUNBOOK}a-member-keeps-restarting"),

@@ -53,6 +53,17 @@ def test_a_quorum_that_is_known_to_be_lost_is_called_lost(capsys, symptoms):
     assert "CONFIRMED" not in output
 
 
+@pytest.mark.parametrize("count", [1, 3])
+def test_the_remedy_for_unreachable_members_names_the_http_port(capsys, count):
+    """A network that has never allowed that port has no change to undo, and the status shortens the errors."""
+    world = formed()
+    members = [*world.followers(), world.leader()]
+    for member in members[:count]:
+        world.etcd.cut(member, CONTROLLER)
+
+    assert "separate HTTP port" in printed(capsys, status(world))
+
+
 def test_a_quorum_read_outweighs_a_member_that_knows_no_leader(capsys):
     """Two zones have lost their link, and the functions run in the zone without the leader."""
     world = formed()
