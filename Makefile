@@ -177,6 +177,7 @@ bench: dev ## how long things take, beside etcd run by hand (docs/contributing/b
 	python -m benchmarks.load
 	python -m benchmarks.history
 	python -m benchmarks.slow_leader
+	python -m benchmarks.throughput
 
 lock: dev ## update the list of the functions' packages
 	for list in requirements requirements-signer; do \
