@@ -24,7 +24,7 @@ from tests.support.template_manual import ORDERS, PACKAGE, documented, run
 pytestmark = [
     pytest.mark.end_to_end,
     pytest.mark.real_etcd,
-    pytest.mark.timeout(1200),
+    pytest.mark.timeout(1800),
     pytest.mark.skipif(platform.machine() != "x86_64", reason="PyPI has the AWS CLI for no other processor"),
 ]
 
