@@ -115,7 +115,10 @@ def _wheels() -> Path:
     requirements = HERE / "requirements.txt"
     folder = CACHE / hashlib.sha256(requirements.read_bytes()).hexdigest()[:16]
     if folder.is_dir():
-        return folder
+        wheel_count = len(list(folder.glob("*.whl")))
+        if wheel_count == requirements.read_text(encoding="utf-8").count("=="):
+            return folder
+        shutil.rmtree(folder, ignore_errors=True)  # a cache cleaner can delete old files and leave their folder
 
     CACHE.mkdir(parents=True, exist_ok=True)
     staging = Path(tempfile.mkdtemp(prefix=".fetching-", dir=CACHE))

@@ -89,7 +89,9 @@ def asset_keys(bundled_stack):
 
 def test_unbundled_code_never_has_the_key_of_the_real_code(monkeypatch):
     monkeypatch.syspath_prepend(ROOT / "examples/shop")
-    monkeypatch.setattr("subprocess.run", Mock())  # pip is slow, and the keys do not depend on what it installs
+    # pip is slow, and the keys do not depend on what it installs. The agent keeps pip, because tests share its cache.
+    for module in ("etcd_aws_cdk.support.bundling", "shop_function"):
+        monkeypatch.setattr(f"{module}.subprocess", Mock())
 
     real_keys = asset_keys(bundled_stack="Shop")
     unbundled_keys = asset_keys(bundled_stack="Network")

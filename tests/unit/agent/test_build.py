@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from bootstrap_agent.build import SERVICES, build, without_comments
+from bootstrap_agent.build import CACHE, SERVICES, build, without_comments
 from tests.fakes.fake_host_aws import INSTANCE, FakeAws, FakeAwsServer, parameter
 from tests.support.agent_authority import Authority, key_pem, new_key
 from tests.support.agent_host import AgentHost
@@ -141,6 +141,17 @@ def test_windows_builds_the_same_bundle(built: Path, tmp_path: Path, monkeypatch
         on_windows = build(tmp_path / "windows.pyz")
 
     assert filecmp.cmp(on_windows, built, shallow=False)
+
+
+def test_a_wheel_that_is_missing_from_the_cache_is_downloaded_again(
+    built: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    incomplete_cache = shutil.copytree(CACHE, tmp_path / "cache", ignore=shutil.ignore_patterns("botocore-*", ".*"))
+    monkeypatch.setattr("bootstrap_agent.build.CACHE", incomplete_cache)
+    monkeypatch.setenv("PIP_NO_INDEX", "true")
+    monkeypatch.setenv("PIP_FIND_LINKS", " ".join(folder.as_uri() for folder in CACHE.glob("[!.]*")))
+
+    assert filecmp.cmp(build(tmp_path / "again.pyz"), built, shallow=False)
 
 
 def test_a_changed_comment_does_not_change_the_bundle() -> None:
