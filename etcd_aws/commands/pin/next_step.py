@@ -22,6 +22,7 @@ def next_step(file: ClusterFile, introduction: str) -> Iterator[str]:
     if template_path.exists() or url_path.exists():
         yield f"{introduction}: {_template_command(file)}"
         yield "  Add --profile, --region or --stack if you used them before."
+        yield "  If the stack is not deployed yet, also repeat any --bucket."
         yield f"  Then deploy the new template ({_MANUAL})."
         if cdk_command:  # the template may be left from a trial
             yield f"  If you deploy with CDK instead: {cdk_command}"

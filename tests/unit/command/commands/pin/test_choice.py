@@ -146,6 +146,7 @@ def test_a_lower_or_skipped_minor_version_is_written_with_a_warning(pin, old, ne
     assert read()["etcd_version"] == TESTED[new]
     assert minor_change_obstacle(minor_of(old or "3.5"), minor_of(new)) in output
     assert "A stopped cluster is not checked" in output
+    assert ("For a new cluster, ignore this warning" in output) is (old is None)
 
 
 def test_the_next_minor_version_gets_no_warning_and_the_way_back_keeps_the_patch(github, pin):

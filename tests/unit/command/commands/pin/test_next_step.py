@@ -31,6 +31,14 @@ def test_the_next_step_names_the_settings_file_but_no_bucket_which_may_be_anothe
     assert "Next: etcd-aws template orders --settings 'my cluster/etcd.json'\n" in output
 
 
+def test_the_next_step_says_to_repeat_the_bucket_before_the_first_deployment(pin):
+    """The first ``etcd-aws template`` may advise a pin, and no stack remembers the bucket yet."""
+    write(pinned(OLD, NEW))
+    Path("orders.template.json").touch()
+
+    assert "not deployed yet, also repeat any --bucket" in pin(NEW)
+
+
 def test_a_clone_with_several_clusters_deploys_only_this_stack(pin):
     Path("infra/etcd_aws_cdk").mkdir(parents=True)
     clusters = [{"cluster_name": "users"}, {"cluster_name": "orders", **pinned(OLD, NEW)}]
