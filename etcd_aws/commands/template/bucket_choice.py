@@ -68,5 +68,8 @@ def _missing_bucket_notice(deployed: Deployed, new_bucket: str, settings: Settin
         consequence = "The deployment will replace all members."
     return (
         f"The bucket {deployed.bucket}, which the stack {deployed.name} uses, no longer exists. "
-        f"The new template uses {new_bucket}. {consequence}"
+        "New instances and rollbacks need its files.\n"
+        f"The new template uses {new_bucket}. {consequence}\n"
+        f"To restore the files instead, create the bucket {deployed.bucket} again. "
+        "Then repeat this command with the deployed settings and version of etcd-aws."
     )

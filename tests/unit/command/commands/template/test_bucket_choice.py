@@ -99,6 +99,16 @@ def test_a_stack_whose_bucket_was_deleted_gets_the_default_bucket_and_a_notice(a
     assert consequence in printed
 
 
+def test_a_stack_keeps_a_deleted_bucket_that_is_created_again_as_the_notice_advises(capsys):
+    account = Account(code_in(CUSTOM), DEFAULT)
+    account.choose_bucket()
+    assert f"create the bucket {CUSTOM} again" in capsys.readouterr().out
+
+    account.buckets.add(CUSTOM)
+
+    assert account.choose_bucket() == CUSTOM
+
+
 @pytest.mark.parametrize("operation", ["HeadBucket", "GetBucketLifecycleConfiguration"])
 @pytest.mark.parametrize("status", [403, 500])
 def test_another_error_of_the_stacks_bucket_stops_the_command(operation, status, monkeypatch):
