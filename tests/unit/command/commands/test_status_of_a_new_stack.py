@@ -90,7 +90,9 @@ def test_a_creation_that_has_failed_without_a_rollback_is_reported(aws, function
     stack_passes_through(aws, "CREATE_FAILED", "CREATE_FAILED")
 
     assert main(["status", "orders", *options], FakeClock()) == 2
-    assert f"FAILED. The stack {STACK} is CREATE_FAILED" in capsys.readouterr().err
+    printed = capsys.readouterr().err
+    assert f"FAILED. The stack {STACK} is CREATE_FAILED" in printed
+    assert str(NO_FUNCTION) not in printed, "its advice to check the region would mislead"
 
 
 def test_a_failed_deployment_does_not_hide_the_functions_error(aws, functions, capsys):

@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from botocore.exceptions import EndpointConnectionError
 
 from etcd_aws.commands.template.bucket_choice import prepare_bucket
 from etcd_aws.commands.template.deployed import Deployed
@@ -119,6 +120,15 @@ def test_another_error_of_the_stacks_bucket_stops_the_command(operation, status,
     with pytest.raises(CommandError, match=f"(?s)cannot read the bucket {CUSTOM}.*{status}.*--bucket"):
         account.choose_bucket()
     assert account.buckets == {CUSTOM}
+
+
+def test_an_unreachable_bucket_stops_the_command(monkeypatch):
+    monkeypatch.setattr("time.sleep", lambda _: None)
+    account = Account(code_in(CUSTOM), CUSTOM)
+    account.errors["HeadBucket"] = EndpointConnectionError(endpoint_url="S3")
+
+    with pytest.raises(CommandError, match=r"(?s)Could not connect.*--bucket"):
+        account.choose_bucket()
 
 
 @pytest.mark.parametrize(
