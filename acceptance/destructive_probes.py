@@ -17,7 +17,8 @@ from acceptance.workspace import ROOT
 from etcd_aws_cdk.settings.model import Settings
 
 _POLICY_PAGE = ROOT / "docs" / "roles.md"
-_REFUSED = "a refused UpdateStack"
+_REFUSED = "REFUSED"
+_PROTECTED_OUTCOMES = {"UPDATE_ROLLBACK_COMPLETE": "rolled back", _REFUSED: "refused at once"}
 
 
 class DestructiveProbes:
@@ -43,9 +44,9 @@ class DestructiveProbes:
         outcome = self._attempt_removal()
         if removed := resources_before - set(self._stack.resource_statuses()):
             raise RuntimeError(f"despite the policy, the stack has lost {', '.join(sorted(removed))}")
-        if outcome not in {"UPDATE_ROLLBACK_COMPLETE", _REFUSED}:
+        if outcome not in _PROTECTED_OUTCOMES:
             raise RuntimeError(f"with the policy, the removal ended as {outcome}")
-        yield f"AWS: yes, the removal ended as {outcome}"
+        yield f"AWS: yes, the removal was {_PROTECTED_OUTCOMES[outcome]}"
 
         self._stack.set_policy({"Statement": policy["Statement"][:1]})
         status = self._stack.update({})
