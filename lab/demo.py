@@ -56,6 +56,9 @@ def main() -> int:
     except LabError as error:
         print(f"\nFAILED: {error}", file=sys.stderr)
         return 1
+    except KeyboardInterrupt:
+        print("\nThe demo was interrupted.", file=sys.stderr)
+        return 130
 
     print(f"\nEvery step passed, in {time.monotonic() - began_at:.0f} s. To try things yourself: docs/tutorial.md")
     return 0
