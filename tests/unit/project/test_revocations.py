@@ -37,7 +37,7 @@ def test_the_manual_says_that_only_open_watches_last_until_the_refresh(row):
 
 @pytest.mark.parametrize("row", CHANGES_OF_THE_CA, ids=lambda row: row.user)
 def test_the_manual_says_what_old_credentials_can_do_without_authentication(row):
-    assert "keeps full access. It stops working when you deploy the last step of [replacing the CA]" in USERS_PAGE
+    assert "keeps full access. It stops working only when the last deployment of [replacing the CA]" in USERS_PAGE
     assert (row.access.until_last_step, row.access.afterwards) == (Can.DO_EVERYTHING, Can.NOTHING)
 
 
