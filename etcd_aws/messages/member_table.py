@@ -33,7 +33,7 @@ _LEAST_USEFUL_FIRST = (
     "ROLE",
 )
 """The order in which a narrow terminal loses columns. INSTANCE always stays."""
-_COLUMNS_OF_ALARMS = {"SlowDisk": "SYNC", "CertificateExpiring": "CERT EXPIRES"}
+_COLUMNS_OF_ALARMS = {"SlowDisk": "SYNC", "CertificateExpiring": "CERT EXPIRES", "QuorumInOneZone": "ZONE"}
 """The column to which an alarm's first step refers."""
 _COLUMN_GAP = 2
 

@@ -141,8 +141,9 @@ ALARMS: Mapping[str, Alarm] = {
         Condition(Metric.QUORUM_LOST, periods=3, needed=2, missing="IGNORE"),
         # A slow or unreachable cluster raises this alarm too, and may still serve its clients.
         "the controller cannot confirm a quorum, or most members keep restarting. etcd may be rejecting writes.",
-        "Terminate nothing. If instances are stopped, start them. If most members are permanently lost, run "
-        "`etcd-aws restore {cluster}`.",
+        "Terminate nothing. If instances are stopped, start them. If most members are permanently lost, for example "
+        "because their instances are terminated, run `etcd-aws restore {cluster}`. Do not restore while clients can "
+        "write.",
         "most voting members are healthy again. The controller then replaces the others",
         in_status=1,
         is_urgent=True,
@@ -153,8 +154,8 @@ ALARMS: Mapping[str, Alarm] = {
         # The controller and AWS get 15 minutes to replace a failed member.
         Condition(Metric.QUORUM_AT_RISK, for_min=20, needed_min=15, unless=Metric.QUORUM_LOST),
         "if one more voter fails, etcd accepts no writes.",
-        "Terminate nothing, and start no instance refresh. Repair the unhealthy voter, or fix what keeps the "
-        "controller from replacing it.",
+        "Terminate nothing, and start no instance refresh. Find the unhealthy or missing voter in the status. "
+        "Get its etcd running again, or fix what keeps the controller from replacing it.",
         "all voters are healthy. The alarm stays on for a few more minutes",
         in_status=2,
         is_urgent=True,
@@ -163,7 +164,7 @@ ALARMS: Mapping[str, Alarm] = {
         # The maximum, because an election takes a second or two. QuorumLost sends the page.
         Condition(Metric.HAS_LEADER, below=True, periods=5, needed=3),
         "the controller finds no leader. QuorumLost pages for this.",
-        "Follow the advice for QuorumLost, which depends on why the members are unhealthy.",
+        "Terminate nothing, and follow the advice for QuorumLost: `etcd-aws explain QuorumLost`.",
         "one member has the role `leader`",
     ),
     "LeaderChanges": Alarm(
@@ -177,14 +178,14 @@ ALARMS: Mapping[str, Alarm] = {
         # The minimum, because an instance refresh can leave the zones uneven until the group has balanced them.
         Condition(Metric.QUORUM_IN_ONE_ZONE, "Minimum", period_min=5, for_min=30),
         "if one availability zone fails, etcd accepts no writes.",
-        "Check which zones the instances are in.",
+        "Find the zone that has most of the members, in the column ZONE of the status.",
         "no zone has a majority of the members",
     ),
     "MemberCountMismatch": Alarm(
         # The minimum, because each step of an instance refresh ends with the desired members.
         Condition(Metric.MEMBER_COUNT_MISMATCH, "Minimum", period_min=5, for_min=30),
         "for half an hour the cluster has had too few or too many reliable members.",
-        "Check what the controller is waiting for.",
+        "Read in the status what the controller is waiting for.",
         "each instance is `InService` and has a member that runs steadily",
     ),
     "JoinTimeout": Alarm(
@@ -196,7 +197,7 @@ ALARMS: Mapping[str, Alarm] = {
     "ChangesRefused": Alarm(
         Condition(Metric.CHANGES_REFUSED, "Minimum", for_min=20, needed_min=15, unless=Metric.QUORUM_LOST),
         "for 15 minutes the controller has refused an unsafe change to the members.",
-        "Terminate nothing. Find out why the controller refuses.",
+        "Terminate nothing. Read the reason in the status, in the line that begins with `Refusing changes`.",
         "the status no longer says `Refusing changes`. The alarm stays on for a few more minutes",
         in_status=6,
         is_urgent=True,
@@ -237,8 +238,8 @@ ALARMS: Mapping[str, Alarm] = {
         # The metric is published only while it is 1, because each metric costs money.
         Condition(Metric.RESTORE_STUCK, periods=5, needed=3, missing="NOT_BREACHING"),
         f"a restore or a start has not finished after {STUCK_AFTER.seconds // 60} minutes, and etcd accepts no writes.",
-        "End a pause, and fix any error that keeps AWS from launching instances. If new instances form no cluster, "
-        "read their console output in EC2.",
+        "If the controller is paused, run `etcd-aws resume {cluster}`. If the status shows that AWS cannot launch "
+        "instances, fix that error. If new instances form no cluster, read their console output in EC2.",
         "the cluster has formed",
         needs=Feature.BACKUPS,
         in_status=7,
@@ -365,7 +366,8 @@ ALARMS: Mapping[str, Alarm] = {
         Condition(Metric.COPY_LAG, "Minimum", threshold=COPY_ALARM_S, period_min=30, periods=2, missing="BREACHING"),
         "the copy of the backups is over two hours behind. Losing the region or the account would "
         "lose more writes than usual.",
-        "Check that the copy's bucket, its policy and its KMS key still exist.",
+        "In the account that receives the copy, check that the bucket named in `etcd:backup_copy`, its policy and its "
+        "KMS key still exist.",
         "S3 has replicated a new snapshot",
         needs=Feature.BACKUP_COPY,
     ),

@@ -98,7 +98,7 @@ i-0002    us-east-1b  10.0.0.5  InService, terminated  15b014379efa80fb  unhealt
 i-0003    us-east-1c  10.0.0.6  InService              399a3270387af0cb  leader           0    ?     3 min   312.0 MB  280.0 MB   5 d
 
 QuorumAtRisk: Data is safe, but if one more voter fails, etcd accepts no writes.
-  First: Terminate nothing, and start no instance refresh. Repair the unhealthy voter, or fix what keeps the controller from replacing it.
+  First: Terminate nothing, and start no instance refresh. Find the unhealthy or missing voter in the status. Get its etcd running again, or fix what keeps the controller from replacing it.
   Then:  etcd-aws explain QuorumAtRisk
 Next: remove member: 15b014379efa80fb (i-0002, http://10.0.0.5:2380), because the instance is terminated
 Quota used: 15 %

@@ -9,7 +9,7 @@ from tests.world import World, formed
 
 GROUP = {"suspended": [], "protected": [], "is_deleting": False, "launch_error": "", "refresh": None}
 NO_CAPACITY = GROUP | {"launch_error": "No capacity."}
-REPAIR = "Repair the unhealthy voter, or fix what keeps the controller from replacing it"
+REPAIR = "Get its etcd running again, or fix what keeps the controller from replacing it"
 FIX_LAUNCHES = "Fix what keeps the controller from replacing the voter"
 
 

@@ -98,6 +98,7 @@ def test_a_pipe_gets_all_columns(table, options):
 def test_the_column_that_an_alarm_refers_to_stays(table):
     assert "CERT EXPIRES" in columns_of(table([], width=80, alarms=["CertificateExpiring"]))
     assert "SYNC" in columns_of(table([], width=40, alarms=["SlowDisk"]))
+    assert "ZONE" in columns_of(table([], width=40, alarms=["QuorumInOneZone"]))
 
 
 @pytest.mark.parametrize(("state", "shown"), [("stopped", "Pending:Wait, stopped  "), ("pending", "Pending:Wait  ")])

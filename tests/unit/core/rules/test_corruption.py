@@ -166,6 +166,27 @@ def test_a_cluster_heals_when_an_operator_terminates_the_instance_with_the_wrong
     assert world.write()
 
 
+def test_two_correct_members_of_five_keep_the_quorum_if_the_operator_waits_for_each_removal() -> None:
+    """The runbook says to wait for the removal, and not for a replacement."""
+    world = with_compared_data(5)
+    world.policy = replace(world.policy, has_backups=False)  # or the controller replaces the last corrupt member
+    *corrupt_instances, last_corrupt_instance = world.group.in_service()[:3]
+    for instance_id in (*corrupt_instances, last_corrupt_instance):
+        world.damage(instance_id)
+
+    for instance_id in corrupt_instances:
+        other_voters = world.voters() - {instance_id}
+        world.group.lose(instance_id)
+        world.live(minutes=4)
+        assert world.voters() == other_voters
+
+    world.group.lose(last_corrupt_instance)
+    world.live(minutes=10)
+    assert world.is_as_desired()
+    assert not damaged_members(world)
+    assert world.write()
+
+
 def test_a_false_alarm_ends_when_all_members_have_the_same_data() -> None:
     world = with_compared_data()
     world.find_damage()
