@@ -142,8 +142,8 @@ ALARMS: Mapping[str, Alarm] = {
         # A slow or unreachable cluster raises this alarm too, and may still serve its clients.
         "the controller cannot confirm a quorum, or most members keep restarting. etcd may be rejecting writes.",
         "Terminate nothing. If instances are stopped, start them. If most members are permanently lost, for example "
-        "because their instances are terminated, run `etcd-aws restore {cluster}`. Do not restore while clients can "
-        "write.",
+        "because their instances are terminated, run `etcd-aws restore {cluster}`. But if clients can still write, "
+        "do not restore.",
         "most voting members are healthy again. The controller then replaces the others",
         in_status=1,
         is_urgent=True,
@@ -343,7 +343,8 @@ ALARMS: Mapping[str, Alarm] = {
     "BackupUnproven": Alarm(
         Condition(Metric.BACKUP_KEYS, "SampleCount", below=True, period_min=24 * 60, periods=2, missing="BREACHING"),
         "backups may be unusable: no restore test has passed for two days.",
-        "Take a new snapshot: `etcd-aws backup {cluster}`.",
+        "Take a new snapshot: `etcd-aws backup {cluster}`. That does not repeat the test, so also read in the backup "
+        "function's log why the test fails.",
         "a snapshot has passed the daily restore test",
         needs=Feature.RESTORE_TEST,
     ),
