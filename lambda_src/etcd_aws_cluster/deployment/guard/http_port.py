@@ -44,8 +44,9 @@ def http_port_removal_problems(
         names = ", ".join(f"{instance.instance_id} ({instance.lifecycle_raw})" for instance in outdated)
         yield (
             f"etcd:etcd_http_port must stay {port}, because these instances run an earlier launch template, and may "
-            f"still use that port: {names}. Wait for instances that launch or terminate, and return those on standby "
-            f"to service. If any of them remain, run `etcd-aws refresh {deployed.cluster}`. Then deploy again."
+            f"still use that port: {names}. Wait for instances that launch or terminate. Return those on standby to "
+            f"service, and then reset the group's size to {deployed.size} (docs/runbook.md#stop-an-instance). If any "
+            f"of these instances remain, run `etcd-aws refresh {deployed.cluster}`. Then deploy again."
         )
 
 

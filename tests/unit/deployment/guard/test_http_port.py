@@ -177,6 +177,13 @@ def test_the_port_stays_while_an_instance_may_use_it(deployed, lifecycle, new):
     assert f"may still use that port: {instance_id} ({lifecycle})." in update(deployed, IN_TRANSITION, new)
 
 
+def test_the_steps_for_an_instance_on_standby_keep_the_groups_size(deployed):
+    """Its return increases the desired capacity, and neither a refresh nor a deployment would undo that."""
+    add_outdated_instance(deployed, "Standby")
+
+    assert "reset the group's size to 3" in update(deployed, IN_TRANSITION, OFF)
+
+
 def test_the_port_stays_while_a_cluster_starts_with_it(deployed):
     deployed.stop()
     instance_id = add_outdated_instance(deployed, "Pending:Wait")
