@@ -76,7 +76,7 @@ etcdctl() {
     # It would connect to the cluster's name too, which only the lab's DNS server knows. make clients uses that name.
     *" --cluster"*) local words=" $*"; ETCDCTL_ENDPOINTS=$MEMBERS etcdctl ${words/ --cluster/} ;;
     # The next commands need the cluster as it is.
-    "auth enable" | "user passwd" | "member remove "* | *" NAME "*) command etcdctl "$@" --help >/dev/null ;;
+    "auth enable" | "user passwd"* | "member remove "* | *" NAME "*) command etcdctl "$@" --help >/dev/null ;;
     *) command etcdctl --dial-timeout=30s --command-timeout=60s "$@" ;;
   esac
 }
