@@ -164,7 +164,7 @@ class Account:
 class Clone:
     """Starts at docs/deploy.md. As on each route, a step returns the templates that it deploys, the cluster's first."""
 
-    step_after_pin = "npx cdk deploy\n"
+    step_after_pin = "npx cdk deploy\n"  # with the newline, a command with further arguments does not match
 
     def create_cluster(self):
         Path("infra").symlink_to(ROOT / "infra")

@@ -178,7 +178,7 @@ def test_the_port_stays_while_an_instance_may_use_it(deployed, lifecycle, new):
 
 
 def test_the_steps_for_an_instance_on_standby_keep_the_groups_size(deployed):
-    """Its return increases the desired capacity, and neither a refresh nor a deployment would undo that."""
+    """Leaving standby increases the desired capacity, and neither a refresh nor a deployment lowers it again."""
     add_outdated_instance(deployed, "Standby")
 
     assert "reset the group's size to 3" in update(deployed, IN_TRANSITION, OFF)
