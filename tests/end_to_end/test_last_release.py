@@ -34,6 +34,21 @@ NEWEST_SETTINGS = RELEASED_SETTINGS | {"etcd:etcd_alarm_days": SETTINGS["etcd:et
 # The oldest release has no init, and knows few of the settings that init writes. So it runs with its defaults.
 SETTINGS_OF = {OLDEST: TIMEOUTS | {"etcd:etcd_version": TESTED[DEFAULT]}, NEWEST: NEWEST_SETTINGS}
 
+# The etcd-aws of release 0.4.0, with a Ctrl-C right after it has written its restore request.
+INTERRUPTED_COMMAND = """
+import sys
+from etcd_aws.__main__ import main
+from etcd_aws.commands import restore
+from etcd_aws_cluster.api.parameters import overwrite
+
+def overwrite_and_interrupt(*arguments):
+    overwrite(*arguments)
+    raise KeyboardInterrupt
+
+restore.overwrite = overwrite_and_interrupt
+sys.exit(main())
+"""
+
 
 def ask(lab: Lab, sources: Path, command: str, *options: str) -> Any:
     """Run the ``etcd-aws`` of a checkout, and return its JSON output."""
@@ -145,15 +160,18 @@ def test_restores_work_across_the_last_release_that_restores_by_resizing(tmp_pat
 
         snapshot = snapshot_and_overwrite(lab, "by the old command")
         environment = lab.operator_environment(restorer) | {"PYTHONPATH": python_path(release)}
-        old_restore = [sys.executable, "-m", "etcd_aws", "restore", "etcd", name_of(snapshot), "--yes"]
+        restore_arguments = ["restore", "etcd", name_of(snapshot), "--yes"]
+        old_restore = [sys.executable, "-m", "etcd_aws", *restore_arguments]
         subprocess.run(old_restore, cwd=release, env=environment, check=True)
         assert orders(lab) == "by the old command"
 
         # An old command has written its request, and ended before it could resize the group.
         lab.etcdctl.run("put", "orders", "newest")
-        old_request = Parameter.RESTORE.of("etcd")
-        overwrite(lab.ssm, old_request, lab.ssm.get_parameter(Name=old_request)["Parameter"]["Value"])
-        lab.wait_for(lambda: lab.run_now(SETTLE_S) and "ignored_at" in lab.record(), SETTLE_S, "it to be ignored")
+        interrupted_restore = [sys.executable, "-c", INTERRUPTED_COMMAND, *restore_arguments, "--again"]
+        assert subprocess.run(interrupted_restore, cwd=release, env=environment, check=False).returncode == 130
+        lab.wait_for(
+            lambda: lab.run_now(SETTLE_S) and "ignored_at" in lab.record(), SETTLE_S, "the request to be ignored"
+        )
         assert "last.db" in lab.etcd_aws("stop", "--yes", role=stopper)
 
         # The same has happened to a current command, and then the stack is rolled back.

@@ -115,6 +115,28 @@ def test_a_copy_of_a_request_that_names_a_final_snapshot_is_void(cluster):
     assert_a_copy_does_not_change_the_next_start(world)
 
 
+@pytest.mark.parametrize(
+    ("snapshot_age_s", "minutes_until_stop"),
+    [(1, 0), (0, 2)],
+    ids=["an older snapshot reveals the copy at once", "with a snapshot of the same second it counts as abandoned"],
+)
+def test_a_copy_that_is_written_while_the_cluster_runs_is_void(cluster, snapshot_age_s, minutes_until_stop):
+    world = cluster.world
+    request = request_of_release_0_4_0(cluster)
+    world.clock.advance(timedelta(seconds=snapshot_age_s))
+    request_restore_by_resize(world, request)
+    scale(world, 0, minutes=2)
+    scale(world, 1, minutes=2)
+    assert world.store.claims[2].next_snapshot.key == "hourly.db"
+
+    write_again(world, "restore")
+    world.live(minutes=minutes_until_stop)
+    scale(world, 0, minutes=2)
+    scale(world, 1, minutes=2)
+
+    assert world.store.claims[3].next_snapshot.key == "last.db"
+
+
 def test_a_copy_of_a_request_for_a_lost_cluster_is_void(cluster):
     cluster.is_old_stack = True
     cluster.lose_instances(1)
