@@ -96,6 +96,13 @@ def request_of_release_0_4_0(cluster):
     )
 
 
+def restore_hourly_snapshot(world, request):
+    request_restore_by_resize(world, request)
+    scale(world, 0, minutes=2)
+    scale(world, 1, minutes=2)
+    assert world.store.claims[2].next_snapshot.key == "hourly.db"
+
+
 def assert_a_copy_does_not_change_the_next_start(world):
     data = set(world.data())
     scale(world, 0, minutes=2)
@@ -107,10 +114,7 @@ def assert_a_copy_does_not_change_the_next_start(world):
 
 def test_a_copy_of_a_request_that_names_a_final_snapshot_is_void(cluster):
     world = cluster.world
-    request_restore_by_resize(world, request_of_release_0_4_0(cluster))
-    scale(world, 0, minutes=2)
-    scale(world, 1, minutes=2)
-    assert world.store.claims[2].next_snapshot.key == "hourly.db"
+    restore_hourly_snapshot(world, request_of_release_0_4_0(cluster))
 
     assert_a_copy_does_not_change_the_next_start(world)
 
@@ -118,16 +122,13 @@ def test_a_copy_of_a_request_that_names_a_final_snapshot_is_void(cluster):
 @pytest.mark.parametrize(
     ("snapshot_age_s", "minutes_until_stop"),
     [(1, 0), (0, 2)],
-    ids=["an older snapshot reveals the copy at once", "with a snapshot of the same second it counts as abandoned"],
+    ids=["recognized by its older final snapshot", "not recognized, but later ignored as an abandoned request"],
 )
 def test_a_copy_that_is_written_while_the_cluster_runs_is_void(cluster, snapshot_age_s, minutes_until_stop):
     world = cluster.world
     request = request_of_release_0_4_0(cluster)
     world.clock.advance(timedelta(seconds=snapshot_age_s))
-    request_restore_by_resize(world, request)
-    scale(world, 0, minutes=2)
-    scale(world, 1, minutes=2)
-    assert world.store.claims[2].next_snapshot.key == "hourly.db"
+    restore_hourly_snapshot(world, request)
 
     write_again(world, "restore")
     world.live(minutes=minutes_until_stop)
