@@ -109,7 +109,7 @@ def _save_data(view: View, policy: Policy, record: ClusterRecord, membership: Me
     if obstacle:
         error: str | None = obstacle
     elif snapshot.key:
-        error = "something was written after the snapshot"
+        error = _why_snapshot_is_incomplete(membership, snapshot)
     else:
         error = final_snapshot_error(view, snapshot)
     if error and has_no_writes(membership):
@@ -122,6 +122,16 @@ def _save_data(view: View, policy: Policy, record: ClusterRecord, membership: Me
         if next_step:
             return next_step
     return _wait_for_snapshot(view, policy, record, error)
+
+
+def _why_snapshot_is_incomplete(membership: Membership, snapshot: FinalSnapshot) -> str:
+    """Return why a stored snapshot does not have every healthy voter's data."""
+    # A voter that reports the fence has applied all earlier writes, so its revision does not lag.
+    fence = write_fence(snapshot.attempt)
+    fenced_revisions = {status.revision for status in membership.healthy_statuses() if fence in (status.alarms or ())}
+    if len(fenced_revisions) > 1:
+        return "the members' data differs: they have different revisions, although writes are blocked"
+    return "something was written after the snapshot"
 
 
 def _wait_for_snapshot(view: View, policy: Policy, record: ClusterRecord, error: str | None) -> Wait | Refuse:

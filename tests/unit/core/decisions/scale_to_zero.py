@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from etcd_aws_cluster.core.facts.model import Transition
 from etcd_aws_cluster.core.stored.record import Restore
 from tests.builders import NOW, SAVING, a_cohort_record, a_record, a_view, an_instance, saving
@@ -25,6 +26,12 @@ from tests.unit.core.decisions.views import (
 )
 
 RESTORE_REQUEST = Restore(key="daily.db", version="v7", requested_at=int(NOW) - 60)
+
+
+def with_second_member_behind(view, **changes):
+    first, second, third = view.statuses
+    return replace(view, statuses=(first, replace(second, revision=8, **changes), third))
+
 
 CASES = [
     # A group that is deleted, or only partly scaled to zero
@@ -117,6 +124,21 @@ CASES = [
     (
         "a snapshot does not count if a member has a later revision, regardless of its alarms",
         saving(STOPPING, revision=10, is_requested=True),
+        f"Refuse: DATA_NOT_SAVED something was written after the snapshot. {HOOK_DEADLINE} (soon)",
+    ),
+    (
+        "different revisions under the fence are named as the cause",
+        with_second_member_behind(saving(STOPPING, is_requested=True)),
+        f"Refuse: DATA_NOT_SAVED the members' data differs: they have different revisions, although writes are blocked. {HOOK_DEADLINE} (soon)",
+    ),
+    (
+        "a member with only an earlier attempt's fence may lag, so its data is not said to differ",
+        with_second_member_behind(saving(STOPPING, is_requested=True), alarms=frozenset({write_fence(SAVING - 1)})),
+        f"Refuse: DATA_NOT_SAVED something was written after the snapshot. {HOOK_DEADLINE} (soon)",
+    ),
+    (
+        "an unhealthy member's data is not said to differ",
+        with_second_member_behind(saving(STOPPING, revision=10, is_requested=True), members=None),
         f"Refuse: DATA_NOT_SAVED something was written after the snapshot. {HOOK_DEADLINE} (soon)",
     ),
     (
