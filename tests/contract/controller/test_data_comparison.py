@@ -6,6 +6,7 @@ from unittest.mock import Mock
 from urllib.parse import urlsplit
 
 import pytest
+import requests
 
 from etcd_aws_cluster.controller import data_comparison
 from etcd_aws_cluster.controller.data_comparison import compare_checksums, compare_revisions
@@ -28,6 +29,9 @@ pytestmark = pytest.mark.real_etcd
 
 NAMES = ("i-01", "i-02", "i-03")
 ALL_KEYS = {"key": "AA==", "range_end": "AA=="}
+OWN_KEY = "YQ=="
+OTHER_KEY = "Yg=="
+PASSWORD = "a test"
 
 
 class Cluster:
@@ -118,6 +122,57 @@ def test_members_that_were_read_between_writes_are_no_mismatch(cluster):
 
     assert compare_revisions(cluster.client, voters) is None
     assert compare_checksums(cluster.client, voters, InlineExecutor(1)) is None
+
+
+def test_a_member_that_overtakes_the_highest_revision_is_no_mismatch(cluster):
+    earlier = read_caught_up(cluster.client, cluster.endpoints[1])
+    cluster.put()
+    voters = cluster.voters() | {earlier.member_id: earlier}
+    cluster.put()
+
+    assert compare_revisions(cluster.client, voters) is None
+
+
+def read_a_compacted_revision(cluster):
+    old_revision = cluster.put()
+    cluster.post("kv/compaction", revision=cluster.put())
+    return {"key": OWN_KEY, "revision": old_revision}, {}
+
+
+def read_a_forbidden_key(cluster):
+    for name in ("root", "shop"):
+        cluster.post("auth/user/add", name=name, password=PASSWORD)
+        cluster.post("auth/role/add", name=name)
+        cluster.post("auth/user/grant", user=name, role=name)
+    cluster.post("auth/role/grant", name="shop", perm={"permType": "READWRITE", "key": OWN_KEY})
+    cluster.post("auth/enable")
+    token = cluster.post("auth/authenticate", name="shop", password=PASSWORD)["token"]
+    return {"key": OTHER_KEY}, {"Authorization": token}
+
+
+@pytest.mark.parametrize(
+    ("prepare", "error"), [(read_a_compacted_revision, "compacted"), (read_a_forbidden_key, "permission denied")]
+)
+@pytest.mark.parametrize(
+    ("cluster", "members_with_write"),
+    [("3.5", [False, True, True]), ("3.6", [False, True, True]), ("3.7", [False, False, False])],
+    indirect=["cluster"],
+)
+def test_before_etcd_3_7_only_one_member_rejects_a_transaction(cluster, members_with_write, prepare, error):
+    """The manual warns of this: https://github.com/etcd-io/etcd/issues/18667."""
+    read, headers = prepare(cluster)
+    transaction = {"success": [{"request_put": {"key": OWN_KEY}}, {"request_range": read}]}
+
+    def post(endpoint, path, body):
+        with requests.Session() as session:
+            session.trust_env = False
+            return session.post(f"{endpoint}/v3/{path}", json=body, headers=headers, timeout=REQUEST_TIMEOUTS_S)
+
+    assert error in post(cluster.endpoints[0], "kv/txn", transaction).text
+
+    responses = [post(endpoint, "kv/range", {"key": OWN_KEY}) for endpoint in cluster.endpoints]
+    assert all(response.ok for response in responses)
+    assert ["kvs" in response.json() for response in responses] == members_with_write
 
 
 def test_nobody_is_accused_if_the_alarm_is_disarmed_between_two_checksums(cluster):
