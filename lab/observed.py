@@ -269,6 +269,17 @@ class Observed:
 
     # -- waiting ------------------------------------------------------------------------------------------------------
 
+    def wait_for_idle_controller(self, timeout_s: float) -> None:
+        """Wait until the controller does not run, and its queue has no event."""
+        queue = self.queue_url()
+        names = ["ApproximateNumberOfMessages", "ApproximateNumberOfMessagesNotVisible"]
+
+        def is_idle() -> bool:
+            counts = self.sqs.get_queue_attributes(QueueUrl=queue, AttributeNames=names)["Attributes"]
+            return all(counts[name] == "0" for name in names)
+
+        self.wait_for(is_idle, timeout_s, "the controller's queue to be empty")
+
     def wait_for(self, predicate: Callable[[], _T], timeout_s: float, description: str) -> _T:
         """Wait until the predicate is true, and return what it returned.
 

@@ -100,6 +100,9 @@ class RecordingTelemetry(Telemetry):
     def gauge(self, name: Metric, value: float) -> None:
         self.gauges[name] = value
 
+    def publish_now(self, name: Metric, value: float) -> None:
+        self.gauge(name, value)
+
     def count(self, name: Metric) -> None:
         self.counts[name] = self.counts.get(name, 0) + 1
 

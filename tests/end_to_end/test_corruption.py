@@ -4,6 +4,7 @@ import json
 import re
 import shutil
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
@@ -13,9 +14,9 @@ import pytest
 
 from lab import Lab
 from lab.paths import ROOT
-from tests.end_to_end.damage import DamagedCluster
 from tests.end_to_end.terminal import Terminal
 from tests.support.attach_guide import blocks, filled_in
+from tests.support.damage import DamagedCluster
 from tests.support.lab_harness import SETTINGS, SETTLE_S, store_changes, wait_for_first_snapshot
 from tests.support.real_etcd import free_address
 
@@ -65,6 +66,35 @@ def paused(lab):
         yield
     finally:
         lab.etcd_aws("resume")
+
+
+@contextmanager
+def without_scheduled_runs(lab):
+    events = lab.client("events")
+    names = [rule["Name"] for rule in events.list_rules()["Rules"] if rule.get("ScheduleExpression")]
+    for name in names:
+        events.disable_rule(Name=name)
+    try:
+        lab.wait_for_idle_controller(SETTLE_S)
+        yield
+    finally:
+        for name in names:
+            events.enable_rule(Name=name)
+
+
+@contextmanager
+def long_runs(lab):
+    """The tests' controller has a shorter timeout than in production, which a busy machine can use up."""
+    lab.configure_controller(timeout_s=int(SETTLE_S))
+    try:
+        yield
+    finally:
+        lab.configure_controller(timeout_s=int(SETTINGS["etcd:function_timeout_s"]))
+
+
+def runbook_commands(part):
+    (commands,) = (block for block in blocks("Corrupt", "sh", RUNBOOK) if part in block)
+    return commands
 
 
 def last_mismatch(cluster):
@@ -124,6 +154,31 @@ def test_a_refresh_does_not_copy_the_leaders_wrong_value(lab, cluster):
     assert re.search(rf"checksums at revision \d+: .* on {leader} has \d+", last_mismatch(cluster))
     assert b"0000 euros" in stored_variant(lab)
     assert not cluster.has_alarm()
+
+
+def test_one_run_repairs_the_leader_without_auto_scaling_and_the_runbook_shows_what_differed(lab, cluster, terminal):
+    cluster.prove_same_data()
+    _, damaged, _ = cluster.leader_and_followers()
+    with without_scheduled_runs(lab), long_runs(lab), cluster.without_replacements():
+        cluster.miss_write(damaged, "/order", "a missed order")
+        cluster.make_leader(damaged)
+        began_ms = int(time.time() * 1000)
+
+        lab.send_scheduled_event()
+
+        lab.wait_for(lambda: len(cluster.voters()) == 2 and not cluster.has_alarm(), SETTLE_S, "the repair")
+        lab.etcdctl.run("put", "/repaired", "yes")
+        assert damaged not in cluster.voters()
+        assert lab.instances()[damaged] == "InService"
+    cluster.wait_for_replacement(damaged)
+
+    log = [json.loads(line) for line in lab.function_log(since_ms=began_ms) if line.startswith("{")]
+    steps = [entry for entry in log if entry.get("reason") in {"DATA_MISMATCH", "DATA_WRONG", "DATA_SAME"}]
+    assert len({step["function_request_id"] for step in steps}) == 1
+    assert any(entry.get("Corrupt") == [1] for entry in log)
+
+    terminal.run(filled_in(runbook_commands("--at manual.db"), {"orders": "etcd"}))
+    assert ["a missed order" in listing for listing in list_keys(terminal)] == [False, True]
 
 
 def test_a_member_that_drops_writes_is_replaced(lab, cluster, terminal):
@@ -218,8 +273,7 @@ def test_an_operator_saves_each_member_by_hand_and_disables_the_comparison(lab, 
     cluster.run_controller()
     assert cluster.has_alarm()
 
-    save_by_hand, *_ = blocks("Corrupt", "sh", RUNBOOK)
-    run_with_certificate(lab, terminal, save_by_hand)
+    run_with_certificate(lab, terminal, runbook_commands("etcdctl snapshot save"))
     for instance, file in zip((damaged, other), FILES, strict=True):
         address = urlsplit(cluster.urls()[instance]).hostname
         terminal.run(f"cp {address}.db {file}")

@@ -12,7 +12,7 @@ from etcd_aws.__main__ import main
 from lab import Lab
 from lab.deployment import aws_environment
 from lab.kv import Kv
-from tests.end_to_end.damage import DamagedCluster
+from tests.support.damage import DamagedCluster
 from tests.support.lab_harness import SETTINGS, SETTLE_S
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]

@@ -197,6 +197,17 @@ def cluster():
         yield it
 
 
+def test_the_single_value_of_a_repair_raises_corrupt_even_if_it_arrives_late(cluster):
+    cluster.run_minutes(5)
+    assert "Corrupt" not in cluster.fired
+
+    cluster.points["Corrupt"].append((cluster.now - 90, 1))
+    cluster.points["Corrupt"].sort()
+    cluster.run_minutes(1)
+
+    assert "Corrupt" in cluster.fired
+
+
 def pages(it):
     return {name for name in it.fired if ALARMS[name].is_urgent}
 

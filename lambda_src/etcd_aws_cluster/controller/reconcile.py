@@ -27,7 +27,7 @@ from ..core.invariants import check
 from ..core.metrics import DEFAULT_QUOTA_BYTES, CertificateEnds
 from ..core.observation.view import View
 from ..core.planner import plan
-from ..core.polling import PollIntervals
+from ..core.polling import PollIntervals, SnapshotWait, awaits_repair_snapshots, during_repair_snapshots
 from ..core.ports import Clock, EtcdApi, InstanceGroup, RecordStore, SnapshotRequests
 from ..core.rules.actions import Act, Decision, Reason
 from ..runtime.observe import Observer
@@ -124,7 +124,7 @@ class Reconciler:
 
         reason: Reason | None = None
         reason_since = self.clock.monotonic()  # since when the planner has been returning this reason
-        last_heartbeats_at = reason_since
+        heartbeats_due_at = self.clock.monotonic() + _HEARTBEAT_INTERVAL_S
         steps = 0
         consecutive_failures = 0
 
@@ -158,19 +158,23 @@ class Reconciler:
             steps += 1
             consecutive_failures = 0
 
-            pause = self.poll_intervals.after(view, self.policy, decision, self.clock.monotonic() - reason_since)
-            if pause is None:  # the members need no further step in this run
-                pause = self._continue_setup(view, time_left)
+            pause = self._choose_pause(view, decision, self.clock.monotonic() - reason_since, time_left)
             # With slow members, the next step takes as long as this one, which can exceed the shutdown margin.
-            spare_s = time_left() - (self.clock.monotonic() - step_began_at)
-            if pause is None or spare_s <= (self.poll_intervals.shutdown_margin + pause).total_seconds():
+            step_s = self.clock.monotonic() - step_began_at
+            reserved_s = self.poll_intervals.shutdown_margin.total_seconds() + step_s
+            if pause and awaits_repair_snapshots(decision):
+                # When heartbeats are due, the next scheduled run is due too, and takes over the wait.
+                deadline = min(self.clock.monotonic() + time_left() - reserved_s, heartbeats_due_at)
+                pause = self._wait_for_snapshots(view, pause, deadline)
+
+            if pause is None or time_left() <= reserved_s + pause.total_seconds():
                 metrics.publish(view, decision)
                 self._run_tasks_if_time_allows(view, time_left)
                 failed_call = _failed_call(decision, executor)
                 return RunReport(type(decision).__name__, decision.reason.name, decision.detail, steps, failed_call)
 
-            if self.clock.monotonic() - last_heartbeats_at >= _HEARTBEAT_INTERVAL_S:
-                last_heartbeats_at = self.clock.monotonic()
+            if self.clock.monotonic() >= heartbeats_due_at:
+                heartbeats_due_at = self.clock.monotonic() + _HEARTBEAT_INTERVAL_S
                 send_heartbeats(self.group, self.clock, self.telemetry, time_left)
             self.clock.sleep(pause.total_seconds())
 
@@ -184,6 +188,15 @@ class Reconciler:
         view = replace(view, mismatch=mismatch)
         return view, plan(view, self.policy)
 
+    def _choose_pause(
+        self, view: View, decision: Decision, lasted_s: float, time_left: Callable[[], float]
+    ) -> timedelta | None:
+        """Return the pause before the next step, or None if the run can end."""
+        pause = self.poll_intervals.after(view, self.policy, decision, lasted_s)
+        if pause is None:  # the members need no further step in this run
+            return self._continue_setup(view, time_left)
+        return pause
+
     def _continue_setup(self, view: View, time_left: Callable[[], float]) -> timedelta | None:
         """Run the background tasks if a new cluster's users or DNS records are not set up yet.
 
@@ -195,6 +208,20 @@ class Reconciler:
 
         run_tasks(self.background_tasks, view, self.telemetry)
         return _SETUP_PAUSE if self.is_setup_unfinished(view) else None
+
+    def _wait_for_snapshots(self, view: View, interval: timedelta, deadline: float) -> timedelta | None:
+        """Poll Parameter Store for the report on a repair's snapshots.
+
+        Return the pause before the next step, or None to end the run.
+        """
+        next_step = SnapshotWait.KEEP_WAITING
+        while next_step is SnapshotWait.KEEP_WAITING and self.clock.monotonic() + interval.total_seconds() < deadline:
+            self.clock.sleep(interval.total_seconds())
+            try:
+                next_step = during_repair_snapshots(view, self.store.read())
+            except AwsError as error:
+                self.telemetry.warning("AWS call failed, trying again", error, Metric.RECONCILE_ERRORS)
+        return timedelta(0) if next_step is SnapshotWait.OBSERVE else None
 
     def _has_time_to_retry(
         self, attempt_began_at: float, time_left: Callable[[], float], *, is_aws_unreadable: bool

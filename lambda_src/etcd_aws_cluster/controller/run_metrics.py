@@ -14,6 +14,7 @@ from ..core.observation.leaving import is_any_voter_held
 from ..core.observation.view import View
 from ..core.ports import Clock, InstanceGroup, RecordStore
 from ..core.rules.actions import Decision, Reason
+from ..core.rules.corruption import is_repair_step
 from ..runtime.observe import Observer
 from ..runtime.process_memory import ProcessMemory
 from ..runtime.telemetry import Telemetry
@@ -52,6 +53,7 @@ class RunMetrics:
     run_tasks_without_aws: Callable[[View], None]
     _worst: WorstHealth = field(default_factory=WorstHealth, init=False)
     _last_plan: tuple[View, Decision] | None = field(default=None, init=False)
+    _has_reported_repair: bool = field(default=False, init=False)
 
     @property
     def is_aws_unreadable(self) -> bool:
@@ -63,6 +65,8 @@ class RunMetrics:
         self._worst.note(view, planned)
         track_start_time(view, self.process_memory, self.store)
         self._last_plan = view, planned
+        if is_repair_step(view, planned) and not self._has_reported_repair:
+            self._report_repair()
 
     def publish(self, view: View, decision: Decision) -> None:
         """Record the cluster's health metrics at the end of a run, and log any outage that still lasts."""
@@ -100,6 +104,12 @@ class RunMetrics:
                 self.telemetry.count(Metric.RUNS_COMPLETED)
         elif isinstance(error, AwsError):
             self._publish_without_aws()
+
+    def _report_repair(self) -> None:
+        """Page before a repair acts. It can finish within this run, and Lambda can stop the run before its end."""
+        self.telemetry.publish_now(Metric.CORRUPT, 1)
+        self.telemetry.outage("the members have different data, and the controller is repairing that (Corrupt)")
+        self._has_reported_repair = True
 
     def _publish_without_aws(self) -> None:
         """Record the metrics that need only etcd. Hold back the alarm ControllerNotRunning if nobody has to act."""

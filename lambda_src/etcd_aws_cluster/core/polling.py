@@ -1,6 +1,8 @@
 """When a run observes again, and when it ends."""
 
+from dataclasses import replace
 from datetime import timedelta
+from enum import Enum, auto
 from typing import NamedTuple, assert_never
 
 from ..api.reasons import Polling
@@ -9,15 +11,25 @@ from .facts.policy import Policy
 from .observation.grace import is_grace_over
 from .observation.restarts import restarting_instances
 from .observation.view import View
-from .rules.actions import Act, Decision, Refuse, Settled
+from .rules.actions import Act, Decision, Reason, Refuse, Settled, Wait
+from .rules.final_snapshot import final_snapshot_result
 from .rules.formation import can_host
 from .rules.restoring import running_restore
+from .stored.record import Stored
 
 _DELAY_AS_SHARE_OF_WAIT = 1 / 16
 _RESTART_WATCH_DELAY = timedelta(seconds=2)
 _MAX_REFUSAL_S = 10
 """A run stops after refusing for this long. An election is faster, and etcd rejects changes for only 5 to 7 s
 after a member has connected."""
+
+
+class SnapshotWait(Enum):
+    """What a run does next while it waits for a repair's snapshots."""
+
+    KEEP_WAITING = auto()
+    OBSERVE = auto()
+    END_RUN = auto()
 
 
 class PollIntervals(NamedTuple):
@@ -43,6 +55,8 @@ class PollIntervals(NamedTuple):
         """
         if isinstance(decision, Act):
             return timedelta(0)
+        if awaits_repair_snapshots(decision):
+            return self.aws_cache_time  # after a shorter delay, the observation would have the cached report
 
         is_stuck = isinstance(decision, Refuse) and lasted_s >= _MAX_REFUSAL_S
         if is_stuck or not _may_end_soon(view, policy, decision):
@@ -55,6 +69,22 @@ class PollIntervals(NamedTuple):
         if isinstance(decision, Refuse) or decision.reason.polling is Polling.WITH_BACKOFF:
             return delay
         return min(delay, self.max_delay)
+
+
+def awaits_repair_snapshots(decision: Decision) -> bool:
+    """Whether the run polls only Parameter Store. Under the corruption alarm, an observation hashes every database."""
+    return isinstance(decision, Wait) and decision.reason is Reason.DATA_WRONG
+
+
+def during_repair_snapshots(view: View, stored: Stored) -> SnapshotWait:
+    """Decide how the wait continues. It began with ``view``, and ``stored`` is what Parameter Store has now."""
+    report = final_snapshot_result(replace(view, stored=stored))
+    has_new_restore_request = stored.restore_request != view.stored.restore_request
+    if report.key or has_new_restore_request:
+        return SnapshotWait.OBSERVE
+    if report.error:
+        return SnapshotWait.END_RUN  # the next run retries, so that a failing disk gets a pause
+    return SnapshotWait.KEEP_WAITING
 
 
 def _may_end_soon(view: View, policy: Policy, decision: Decision) -> bool:

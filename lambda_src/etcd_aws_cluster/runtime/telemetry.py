@@ -1,5 +1,6 @@
 """Logs and metrics. docs/metrics.md describes each metric."""
 
+import sys
 from collections.abc import Collection, Mapping
 
 from aws_lambda_powertools import Logger, Metrics
@@ -59,6 +60,13 @@ class Telemetry:
     def count(self, name: Metric) -> None:
         """Add one to a metric."""
         self._values[name] += 1
+
+    def publish_now(self, name: Metric, value: float) -> None:
+        """Print one value of an enabled metric at once, so that it counts even if the handler never returns."""
+        if name in self._published:
+            publish(name, value)
+            metrics.flush_metrics()
+            sys.stdout.flush()
 
     def publish(self) -> None:
         """Publish the enabled metrics, and reset all values. The values of disabled metrics appear only in the log."""

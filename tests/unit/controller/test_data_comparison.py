@@ -17,6 +17,9 @@ from tests.builders import a_view, mid
 from tests.support.operations import deploy, request_restore, stored_record, with_compared_data
 from tests.world import InlineExecutor
 
+SHORT_RUN_S = 11
+"""Such a run has no time to wait for a repair's snapshots."""
+
 
 @pytest.fixture
 def world():
@@ -78,21 +81,10 @@ def test_a_member_with_another_revision_is_saved_and_replaced(world, offset):
     assert world.write()
 
 
-def test_a_repair_that_waits_for_auto_scaling_names_the_wrong_member(world):
-    damaged, _ = world.followers()
-    process = world.etcd.processes[damaged]
-    process.revision_offset = -1
-    world.group.mark_unhealthy = Mock()  # the group replaces nothing
-
-    reports = [world.run() for _ in range(2)]
-
-    assert reports[-1].detail == f"proven wrong: {process.member_id:x} on {damaged}"
-
-
 def test_a_repair_takes_new_snapshots_after_a_manual_disarm_has_allowed_writes(world):
     damaged, _ = world.followers()
     world.etcd.processes[damaged].revision_offset = -1
-    world.run()
+    world.run(run_s=SHORT_RUN_S)
     assert len(world.backups.requested_snapshots) == 2
     world.etcd.alarms.clear()
     assert world.write()
@@ -235,7 +227,7 @@ def test_members_that_differ_accept_writes_only_during_a_pause(world):
     assert world.write()
 
     world.pause(minutes=0)
-    world.run()
+    world.run(run_s=SHORT_RUN_S)
     assert CORRUPT_ALARM in world.etcd.alarms
 
 
@@ -248,6 +240,7 @@ def voters_at(*revisions):
     "further_reads",
     [
         pytest.param([{}, {"revision": 9}], id="it catches up with the first read's quorum read"),
+        pytest.param([{}, {"revision": 10}], id="later writes take it past the highest revision"),
         pytest.param([{"members": None}, {}], id="the first quorum read fails"),
         pytest.param([{}, {"members": None}], id="the second quorum read fails"),
         pytest.param([{}, {"revision": None}], id="it reports no revision"),

@@ -5,9 +5,9 @@ from collections.abc import Collection, Iterable
 
 from ...api.stage import Purpose
 from ..facts.etcd_alarms import is_corruption
-from ..facts.model import POOL_WAIT, DataHash, Instance, Lifecycle, Member, MemberId, MemberStatus, Transition
+from ..facts.model import DataHash, Instance, Lifecycle, Member, MemberId, MemberStatus
 from ..facts.quorum import majority
-from ..observation.view import FormedCluster, Membership
+from ..observation.view import FormedCluster, Membership, View, recorded_membership
 from ..stored.record import ClusterRecord
 from . import actions
 from .actions import Act, Decision, Reason, Refuse, Wait
@@ -36,7 +36,8 @@ def repair_corruption(cluster: FormedCluster) -> Decision | None:
         disarm = Act(action=actions.DisarmAlarm(first_alarm), reason=Reason.DATA_SAME, detail=comparison)
         return remove_suspect_learner(cluster) or disarm  # a learner is removed first: it may have copied corrupt data
 
-    corrupt_ids = corrupt_voter_ids(cluster.record, cluster.membership.responding.values())
+    statuses = cluster.membership.responding.values()
+    corrupt_ids = corrupt_voter_ids(cluster.record, statuses)
     if corrupt_ids:
         repair = _replace_corrupt_voters(cluster, corrupt_ids)
         if repair:
@@ -48,7 +49,21 @@ def repair_corruption(cluster: FormedCluster) -> Decision | None:
     if corrupt_ids:
         corrupt_voters = [voter for voter in cluster.membership.voters if voter.member_id in corrupt_ids]
         details.append(_name_as_wrong(cluster, corrupt_voters))
+    elif unhashed and len(groups) == 1 and correct_data_hash(cluster.record, statuses):
+        details.append("the other members are proven correct")
     return Refuse(reason=Reason.DATA_DIFFERS, detail="; ".join(details))
+
+
+def is_repair_step(view: View, decision: Decision) -> bool:
+    """Whether the decision leads to the end of a corruption alarm that is not known to be false."""
+    if decision.reason is Reason.DATA_WRONG:
+        return True
+
+    # A corrupt member can be terminated before it is compared. Its removal then repairs the cluster.
+    if decision.reason is not Reason.INSTANCE_TERMINATED:
+        return False
+    membership = recorded_membership(view)
+    return membership is not None and any(map(is_corruption, membership.alarms())) and not have_same_data(membership)
 
 
 def have_same_data(membership: Membership) -> bool:
@@ -127,7 +142,7 @@ def _replace_corrupt_voters(cluster: FormedCluster, corrupt_ids: frozenset[Membe
 
     1. Move leadership to a member with the correct data.
     2. Store snapshots of both the corrupt and the correct data.
-    3. Replace the voter's instance. The voter is removed from etcd before its replacement joins.
+    3. Mark the voter's instance unhealthy, and remove the voter before its replacement joins.
     """
     view = cluster.view
     corrupt_voters = [voter for voter in cluster.membership.voters if voter.member_id in corrupt_ids]
@@ -177,20 +192,13 @@ def _save_all_data(cluster: FormedCluster) -> Decision | None:
 
 
 def _replace_voter(cluster: FormedCluster, member: Member, instance: Instance) -> Decision | None:
-    """Mark the member's instance unhealthy. Remove the member once the instance is leaving or a replacement waits.
+    """Mark the member's instance unhealthy, and then remove the member. Auto Scaling can take minutes to react.
 
     Return None if the instance is neither in service nor leaving, for example on standby.
     """
-    view = cluster.view
     detail = str(member)
-    has_replacement = is_being_replaced(cluster, instance) and view.waiting(Transition.LAUNCHING)
-    is_waiting_to_terminate = view.is_waiting(instance, Transition.TERMINATING)
-    is_returning_to_warm_pool = instance.lifecycle in POOL_WAIT
-    if has_replacement or is_waiting_to_terminate or is_returning_to_warm_pool:
-        return Act(action=actions.RemoveMember(member.member_id), reason=Reason.DATA_WRONG, detail=detail)
-
     if _is_departing(cluster, instance):
-        return Wait(reason=Reason.DATA_WRONG, detail=_name_as_wrong(cluster, [member]))
+        return Act(action=actions.RemoveMember(member.member_id), reason=Reason.DATA_WRONG, detail=detail)
     if instance.lifecycle is not Lifecycle.IN_SERVICE:
         return None
     return Act(action=actions.MarkUnhealthy(instance.instance_id), reason=Reason.DATA_WRONG, detail=detail)

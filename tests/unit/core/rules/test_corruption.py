@@ -14,6 +14,7 @@ from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.model import InstanceId
 from etcd_aws_cluster.core.rules.corruption import corrupt_voter_ids
 from etcd_aws_cluster.core.stored.record import ClusterRecord, FinalSnapshot
+from etcd_aws_cluster.runtime import checksums
 from tests.builders import a_view, decide
 from tests.support.operations import with_compared_data
 from tests.support.troubles import endpoint
@@ -169,6 +170,43 @@ def test_a_cluster_heals_when_an_operator_terminates_the_instance_with_the_wrong
     assert world.write()
 
 
+@pytest.mark.parametrize("size", [3, 5])
+def test_a_member_that_dies_under_the_alarm_is_kept_until_an_operator_terminates_it(size):
+    world = with_compared_data(size)
+    dead = voter(world, leads=False)
+    world.damage(dead)
+    world.stop_for_good(dead)
+    world.live(minutes=5)
+    assert dead in world.voters()
+    assert world.run().detail.endswith(f"on {dead}; the other members are proven correct")
+
+    world.group.lose(dead)
+    world.live(minutes=5)
+    assert world.is_as_desired()
+    assert world.write()
+
+
+def test_members_that_agree_on_copied_data_are_not_called_correct():
+    world = with_compared_data()
+    copy, correct = world.followers()
+    world.damage(world.leader())
+    world.etcd.fall_behind(copy)
+    world.stop_for_good(correct)
+
+    assert world.run().detail.endswith(f"on {correct}")
+
+
+def test_the_other_members_are_not_called_correct_while_one_of_them_differs(monkeypatch):
+    """An unstable checksum does not prove its member wrong."""
+    world = with_compared_data(5)
+    dead, unstable, *_ = world.followers()
+    world.damage(unstable)
+    world.stop_for_good(dead)
+    monkeypatch.setattr(checksums, "_is_blocked_at", lambda status, _: status.endpoint != world.endpoint(unstable))
+
+    assert world.run().detail.endswith(f"on {dead}")
+
+
 def test_two_correct_members_of_five_keep_the_quorum_if_the_operator_waits_for_each_removal() -> None:
     world = with_compared_data(5)
     world.policy = replace(world.policy, has_backups=False)  # or the controller replaces the last corrupt member
@@ -237,3 +275,23 @@ def test_a_learner_that_may_have_copied_wrong_data_is_replaced_before_etcd_accep
     assert world.is_as_desired()
     assert not damaged_members(world)
     assert world.write()
+
+
+def test_a_stop_of_members_that_differ_retries_a_variant_whose_upload_has_failed():
+    world = with_compared_data()
+    assert world.write()
+    damaged = voter(world, leads=False)
+    world.etcd.processes[damaged].revision_offset = 1
+    stored_keys = []
+
+    def fail_first_variant(snapshot):
+        if not stored_keys:
+            world.backups.failures.append(EtcdError("input/output error"))
+        stored_keys.append(snapshot["key"])
+
+    world.backups.on_stored = fail_first_variant
+    world.group.desired = 0
+    world.live(minutes=2)
+
+    assert stored_keys == ["last.db", "last.db", "replaced.db"]
+    assert "the members' data differs" in world.run().detail

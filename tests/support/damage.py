@@ -6,7 +6,8 @@ import os
 import re
 import signal
 from base64 import b64encode
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 
 from etcd_aws_cluster.etcd.protobuf import encode
 from lab.kv import FAILURES, Kv
@@ -28,6 +29,11 @@ class DamagedCluster(LabHarness):
         leader_id = self.lab.etcdctl.leader()
         members = sorted(self.lab.etcdctl.members(), key=lambda member: member["ID"] != leader_id)
         return [member["name"] for member in members]
+
+    def make_leader(self, instance_id):
+        leader, *_ = self.leader_and_followers()
+        (member_id,) = (member["ID"] for member in self.lab.etcdctl.members() if member["name"] == instance_id)
+        self.post(self.urls()[leader], "maintenance/transfer-leadership", targetID=str(member_id))
 
     def post(self, url, path, **body):
         with Kv(self.lab.tls, REQUEST_TIMEOUTS_S) as kv:
@@ -56,7 +62,7 @@ class DamagedCluster(LabHarness):
         self.put(url, "after the compaction", "value")
         self.post(url, "kv/compaction", revision=revision)
 
-    def prove_same_data(self):
+    def prove_same_data(self) -> None:
         """Let the controller record that all members have the same data."""
 
         def is_proven():
@@ -81,11 +87,21 @@ class DamagedCluster(LabHarness):
 
         self.lab.wait_for(is_replaced, SETTLE_S * len(instance_ids), "the replacement")
 
+    @contextmanager
+    def without_replacements(self) -> Iterator[None]:
+        """Keep unhealthy instances in service. The lab would replace them at once, but AWS can take minutes."""
+        process = {"AutoScalingGroupName": self.lab.state.cluster, "ScalingProcesses": ["ReplaceUnhealthy"]}
+        self.lab.autoscaling.suspend_processes(**process)
+        try:
+            yield
+        finally:
+            self.lab.autoscaling.resume_processes(**process)
+
     def restart(self, instance_id):
         """Kill a member, and wait until it serves again. It then no longer counts for a proven majority."""
         self._restart_after(instance_id, lambda: None)
 
-    def change_value(self, instance_id, value):
+    def change_value(self, instance_id: str, value: str) -> None:
         """Change the first byte of a value."""
         change_byte(self._database(instance_id), value.encode())
 
