@@ -176,6 +176,7 @@ bench: dev ## how long things take, beside etcd run by hand (docs/contributing/b
 	python -m benchmarks.backups
 	python -m benchmarks.load
 	python -m benchmarks.history
+	python -m benchmarks.repair
 	python -m benchmarks.slow_leader
 	python -m benchmarks.throughput
 

@@ -147,6 +147,22 @@ class ByHand:
             self._retry("/v3/cluster/member/remove", {"ID": ids[old.name]})
         return time.monotonic() - began
 
+    def repair_leader(self) -> None:
+        """Treat the leader as corrupt: block writes, compare, save both variants, remove it, and resume writes."""
+        leader_url = self.leader_url()
+        corrupt = next(member for member in self._members if member.client_url == leader_url)
+        corrupt_id = self._ids()[corrupt.name]
+
+        self._retry("/v3/maintenance/alarm", {"action": "ACTIVATE", "alarm": "CORRUPT"})
+        for member in self._members:
+            self._retry("/v3/maintenance/hashkv", {}, member)
+        self.save(self._folder / "corrupt.db")
+        move_leadership(self._kv, self.urls())
+        self._members.remove(corrupt)
+        self.save(self._folder / "correct.db")
+        self._retry("/v3/cluster/member/remove", {"ID": corrupt_id})
+        self._retry("/v3/maintenance/alarm", {"action": "DEACTIVATE", "alarm": "CORRUPT"})
+
     def save(self, snapshot: Path, upload: Callable[[Path], object] = lambda _: None) -> float:
         """Take a snapshot of the leader with etcdctl, and upload it. Return the seconds that it took."""
         url = self.leader_url()

@@ -7,6 +7,7 @@ import re
 import signal
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Mapping
 from contextlib import suppress
@@ -24,7 +25,6 @@ _TIMEOUT_S: Final = 240.0
 _SCHEDULE_S: Final = 60.0
 _NEVER_S: Final = 1e9
 _DURATION: Final = re.compile(r"REPORT RequestId: (\S+)\tDuration: ([\d.]+) ms")
-_QUEUED: Final = ["ApproximateNumberOfMessages", "ApproximateNumberOfMessagesNotVisible"]
 
 
 class Deployed:
@@ -64,6 +64,12 @@ class Deployed:
         lab = self._lab
         lab.wait_for(lambda: lab.run_now(_TIMEOUT_S)["decision"] == "Settled", _TIMEOUT_S, "the cluster to settle")
         self._begin()
+
+    def run_controller_each_minute(self, ended: threading.Event) -> None:
+        """Send the scheduled events at the pace of AWS, until ``ended`` is set."""
+        while not ended.is_set():
+            self._lab.send_scheduled_event()
+            ended.wait(_SCHEDULE_S)
 
     def pids(self) -> list[int]:
         """The process IDs of the members."""
@@ -169,13 +175,8 @@ class Deployed:
 
     def _begin(self, *, cold: bool = False) -> float:
         """Wait until the controller is idle, end all functions' processes for a cold start, and return the time."""
-        lab, queue = self._lab, self._lab.queue_url()
-
-        def is_idle() -> bool:
-            counts = lab.sqs.get_queue_attributes(QueueUrl=queue, AttributeNames=_QUEUED)["Attributes"]
-            return all(counts[name] == "0" for name in _QUEUED)
-
-        lab.wait_for(is_idle, _TIMEOUT_S, "the controller's queue to be empty")
+        lab = self._lab
+        lab.wait_for_idle_controller(_TIMEOUT_S)
         if cold:
             lab.kill_function()
             time.sleep(0.2)  # until the processes are gone

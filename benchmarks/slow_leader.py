@@ -6,11 +6,9 @@ import argparse
 import math
 import statistics
 import tempfile
-import threading
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
-from functools import partial
 from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
@@ -50,7 +48,7 @@ def main() -> None:
         stack.deploy()
         hand = running.enter_context(ByHand(folder / "by-hand", Path(lab.state.etcd)))
         hand.form()
-        running.enter_context(in_background(partial(_run_controller_each_minute, lab)))
+        running.enter_context(in_background(stack.run_controller_each_minute))
 
         for name, slow_down in parts.items():
             if only in {name, None}:
@@ -96,12 +94,6 @@ def _slow_down_follower(lab: Lab, stack: Deployed, hand: ByHand, log: Path) -> R
     if others := instances - {our_follower} - set(lab.instances()):
         raise LabError(f"a healthy instance was replaced: {sorted(others)}")
     return _compare(clients, "follower", slow_since, last_minute_at)
-
-
-def _run_controller_each_minute(lab: Lab, ended: threading.Event) -> None:
-    while not ended.is_set():
-        lab.send_scheduled_event()
-        ended.wait(_MINUTE_S)
 
 
 def _clients_of_followers(cluster: Deployed | ByHand) -> Clients:
