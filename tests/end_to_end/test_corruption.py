@@ -97,6 +97,15 @@ def runbook_commands(part):
     return commands
 
 
+def download_snapshots_of_repair(terminal):
+    """Run the runbook's commands with the newest names in the list of snapshots."""
+    listing = terminal.run("etcd-aws backup etcd --list")
+    commands = filled_in(runbook_commands("--at manual.db"), {"orders": "etcd"})
+    for name_pattern in (r"replaced\.db@\S+", r"manual\.db@\S+"):
+        commands = re.sub(name_pattern, max(re.findall(name_pattern, listing)), commands)
+    terminal.run(commands)
+
+
 def last_mismatch(cluster):
     """Return the detail with which the controller has last raised the alarm."""
     details = [entry["detail"] for entry in cluster.logged("decision") if entry["reason"] == "DATA_MISMATCH"]
@@ -177,7 +186,7 @@ def test_one_run_repairs_the_leader_without_auto_scaling_and_the_runbook_shows_w
     assert len({step["function_request_id"] for step in steps}) == 1
     assert any(entry.get("Corrupt") == [1] for entry in log)
 
-    terminal.run(filled_in(runbook_commands("--at manual.db"), {"orders": "etcd"}))
+    download_snapshots_of_repair(terminal)
     assert ["a missed order" in listing for listing in list_keys(terminal)] == [False, True]
 
 
