@@ -98,11 +98,12 @@ def runbook_commands(part):
 
 
 def download_snapshots_of_repair(terminal):
-    """Run the runbook's commands with the newest names in the list of snapshots."""
-    listing = terminal.run("etcd-aws backup etcd --list")
+    """Run the runbook's commands with the newest times in the list of snapshots."""
+    rows = [line.split() for line in terminal.run("etcd-aws backup etcd --list").splitlines()]
     commands = filled_in(runbook_commands("--at manual.db"), {"orders": "etcd"})
-    for name_pattern in (r"replaced\.db@\S+", r"manual\.db@\S+"):
-        commands = re.sub(name_pattern, max(re.findall(name_pattern, listing)), commands)
+    for kind in ("replaced.db", "manual.db"):
+        newest_time = max(row[0] for row in rows if kind in row)
+        commands = re.sub(rf"{kind}@\S+", f"{kind}@{newest_time}", commands)
     terminal.run(commands)
 
 
