@@ -18,6 +18,19 @@ _VOLUME_KEY_ACTIONS = (*_LOG_KEY_ACTIONS, "kms:CreateGrant")
 _ALARM_KEY_ACTIONS = ("kms:Decrypt", "kms:GenerateDataKey*")
 
 
+def without_prefixes(arguments: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the arguments without ``etcd:`` in their names. They may come from etcd.json, where it is optional.
+
+    Raises:
+        SettingsError: A setting is given both with and without the prefix.
+    """
+    for name in arguments:
+        prefixed_name = f"{KEY_PREFIX}{name}"
+        if prefixed_name in arguments:
+            raise SettingsError(f"{prefixed_name}: got both {name} and {prefixed_name}, expected only one of the two")
+    return {name.removeprefix(KEY_PREFIX): value for name, value in arguments.items()}
+
+
 def read_arguments(cluster: Construct, arguments: Mapping[str, Any], vpc: ec2.IVpc | None) -> Settings:
     """Convert a cluster's arguments to settings, with the same validation as for CDK context.
 

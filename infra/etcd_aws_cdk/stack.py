@@ -1,7 +1,7 @@
 """The public construct for one etcd cluster, and a stack that contains only that construct."""
 
 from collections.abc import Mapping, Sequence
-from typing import Unpack
+from typing import Unpack, cast
 
 import jsii
 from aws_cdk import Annotations, CfnOutput, Environment, Stack, Tags
@@ -14,7 +14,7 @@ from constructs import Construct
 
 from etcd_aws_cluster.api.names import client_security_group_export
 
-from .arguments import allow_keys, read_arguments, select_subnets
+from .arguments import allow_keys, read_arguments, select_subnets, without_prefixes
 from .arguments_generated import Arguments
 from .assembly import check_account_first, make_parts, order_parts, output_values
 from .checks import check_cluster, claim_name
@@ -70,6 +70,7 @@ class EtcdCluster(Construct):
         **arguments: Unpack[Arguments],
     ) -> None:
         super().__init__(scope, construct_id)
+        arguments = cast("Arguments", without_prefixes(arguments))
         if settings is None:
             settings = read_arguments(self, {"cluster_name": construct_id, **arguments}, vpc)
         elif arguments:

@@ -23,6 +23,11 @@ from tests.support.templates import function, lint, make_app, of_type, only, tex
     ("given", "expected"),
     [
         ({"size": 4}, "etcd:size: got 4, expected one of 1, 3, 5, 7, 9"),
+        ({"etcd:size": 4}, "etcd:size: got 4, expected one of 1, 3, 5, 7, 9"),
+        ({"etcd:size": 5, "size": 3}, "etcd:size: got both size and etcd:size"),
+        ({"size": 3, "etcd:size": 3}, "etcd:size: got both size and etcd:size"),
+        ({"etcd:sizes": 3}, "etcd:sizes: no such setting; did you mean etcd:size?"),
+        ({"etcd:vpc_id": "vpc-01234567"}, "etcd:vpc_id: got 'vpc-01234567', expected nothing"),
         ({"sizes": 3}, "etcd:sizes: no such setting; did you mean etcd:size?"),
         ({"az_count": 2}, "etcd:az_count: got 2, expected nothing, because the VPC Shop/Vpc exists"),
         ({"vpc_id": "vpc-01234567"}, "etcd:vpc_id: got 'vpc-01234567', expected nothing"),
@@ -87,6 +92,26 @@ def test_arguments_accept_constructs_of_the_same_app(stack: cdk.Stack, vpc: ec2.
     allowed = json.dumps(only(template, "AWS::KMS::Key")["KeyPolicy"])
     for user in ("AWSServiceRoleForAutoScaling", "cloudwatch.amazonaws.com", "secretsmanager."):
         assert user in allowed
+
+
+def test_the_prefix_changes_neither_the_template_nor_the_warnings():
+    def synthesize_with(prefix):
+        app = make_app({"etcd:size": 5})
+        stack = cdk.Stack(app, "Shop")
+        arguments = {
+            "cluster_name": "billing",
+            "size": 5,
+            "kms_key": kms.Key(stack, "Key"),
+            "backup_bucket": s3.Bucket(stack, "Bucket", versioned=True, encryption_key=kms.Key(stack, "BucketKey")),
+        }
+        cluster = EtcdCluster(stack, "Orders", **{prefix + name: value for name, value in arguments.items()})
+        warnings = [entry.data for entry in cluster.node.metadata if entry.type == "aws:cdk:warning"]
+        return app.synth().get_stack_by_name("Shop").template, warnings
+
+    template, warnings = synthesize_with("etcd:")
+
+    assert "AWSServiceRoleForAutoScaling" in json.dumps(of_type(template, "AWS::KMS::Key"))
+    assert (template, warnings) == synthesize_with("")
 
 
 def test_an_unversioned_bucket_is_refused(stack: cdk.Stack, vpc: ec2.IVpc) -> None:
