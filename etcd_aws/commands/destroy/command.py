@@ -156,6 +156,7 @@ class DestroyCommand:
         )
         self._say(f"This deletes the stack {self._stack_name} ({stack['StackStatus']}){scope}.")
 
+        resources = self._resources(stack["StackId"])
         if group:
             instances = ", ".join(instance["InstanceId"] for instance in group["Instances"])
             self._say(f"It terminates these instances: {instances or 'none'}")
@@ -168,10 +169,16 @@ class DestroyCommand:
             self._say(
                 f"This stack did not create the Auto Scaling group {self._cluster}, so that group is not deleted."
             )
+            if _has_attached_group(resources):
+                self._say(
+                    "Warning: without this stack, no new instance with the agent can join etcd, so an instance refresh "
+                    "deletes all data. The stack also stops taking backups and renewing certificates, and its DNS "
+                    "records are deleted. First follow these steps: etcd-aws explain docs/attach.md#give-the-group-back"
+                )
 
         buckets = [
             resource["PhysicalResourceId"]
-            for resource in filter(resource_exists, self._resources(stack["StackId"]))
+            for resource in filter(resource_exists, resources)
             if _is_bucket_of_backups(resource)
         ]
         backups = f"the backups in {', '.join(buckets)}, and " if buckets else ""
@@ -361,6 +368,11 @@ def resource_exists(resource: Mapping[str, Any]) -> bool:
     """Whether a stack's resource exists. CloudFormation also lists those that it has deleted or never created."""
     is_absent = resource["ResourceStatus"] in {"CREATE_FAILED", "DELETE_COMPLETE"}
     return bool(resource.get("PhysicalResourceId")) and not is_absent
+
+
+def _has_attached_group(resources: Sequence[Mapping[str, Any]]) -> bool:
+    """Whether a stack has attached a group. A stack that creates its group declares the hooks inside that group."""
+    return any(resource["ResourceType"] == "AWS::AutoScaling::LifecycleHook" for resource in resources)
 
 
 def _custom_resources(resources: Sequence[Mapping[str, Any]]) -> list[str]:

@@ -172,3 +172,26 @@ def test_destroy_deletes_a_stack_whose_first_change_set_was_never_executed(stack
 def test_destroy_refuses_another_stack_unless_its_template_has_the_cluster(status, message):
     with pytest.raises(CommandError, match=message):
         destroy_failed_stack([], status, "shop")
+
+
+@pytest.mark.parametrize(
+    ("resource_type", "status", "is_warned"),
+    [
+        pytest.param("LifecycleHook", "CREATE_COMPLETE", True, id="attached"),
+        pytest.param("LifecycleHook", "DELETE_COMPLETE", True, id="attached, and partly deleted"),
+        pytest.param("AutoScalingGroup", "CREATE_FAILED", False, id="an unrelated group has the name"),
+    ],
+)
+def test_destroy_warns_of_an_attached_group_before_it_asks(resource_type, status, is_warned, monkeypatch, capsys):
+    resource = {"ResourceType": f"AWS::AutoScaling::{resource_type}", "ResourceStatus": status}
+    session = MagicMock()
+    aws = session.client()
+    aws.describe_stacks.return_value = {"Stacks": [{"StackId": "arn", "StackStatus": "DELETE_FAILED"}]}
+    aws.describe_auto_scaling_groups.return_value = {"AutoScalingGroups": [{"Tags": []}]}
+    aws.get_paginator().paginate.return_value = [{"StackResourceSummaries": [resource]}]
+    monkeypatch.setattr("builtins.input", lambda _: "no")
+
+    with pytest.raises(CommandError, match="nothing was changed"):
+        DestroyCommand(session, "etcd").run()
+
+    assert ("attach.md#give-the-group-back" in capsys.readouterr().out) == is_warned
