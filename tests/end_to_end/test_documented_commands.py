@@ -11,6 +11,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
+from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -24,9 +25,12 @@ from lab.deployment import aws_environment
 from lab.paths import ROOT
 from lab.settings import OPERATOR_ROLE
 from tests.end_to_end.functions_secret import FunctionsSecret
+from tests.end_to_end.lost_volumes import LostVolumes
+from tests.end_to_end.terminal import Terminal
+from tests.support import volume_rescue
 from tests.support.attach_guide import blocks
 from tests.support.aws_cli import aws_cli
-from tests.support.lab_harness import SETTINGS, SETTLE_S, lose_most_members
+from tests.support.lab_harness import SETTINGS, SETTLE_S, lose_most_members, wait_for_first_snapshot
 
 pytestmark = [
     pytest.mark.end_to_end,
@@ -103,6 +107,8 @@ def placeholders(lab: Lab) -> dict[str, str]:
         "restore staging": "restore orders",
         "status legacy-etcd": "status orders",
         '"2 hours ago"': "now",
+        "destroy legacy-etcd": "destroy orders",
+        "--desired-capacity N": "--desired-capacity 4",
         "--max-size N": "--max-size 4",
         "--before 18302": "--before 2",
         "manual.db@2026-12-17T03:00:07": "{key}@{version}".format(**snapshot),
@@ -125,7 +131,7 @@ def section(heading: str) -> list[str]:
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     with Lab(tmp_path_factory.mktemp("documented")) as lab:
-        lab.hold_backup_schedules()  # the last test needs a write that no backup has
+        lab.hold_backup_schedules()  # the last tests need a write that no backup has
         lab.deploy(SETTINGS | {"etcd:cluster_name": "orders"})
         lab.wait_in_service(3, SETTLE_S)
         lab.run_now(SETTLE_S)  # this run enables authentication, unless an earlier one has
@@ -137,6 +143,8 @@ def test_the_commands_of_a_page_work(page: Path, lab: Lab, tmp_path: Path) -> No
     text = page.read_text("utf-8")
     for block in blocks("Compare snapshots", "sh", text):  # it starts its own etcd, and test_corruption.py runs it
         text = text.replace(block, "\n" * block.count("\n"))
+    for steps in re.findall(rf"^## {volume_rescue.HEADING}\n.*?(?=^## )", text, re.MULTILINE | re.DOTALL):
+        text = text.replace(steps, "\n" * steps.count("\n"))  # the last tests of this file follow them
     for written, typed in placeholders(lab).items():
         text = text.replace(written, typed)
     (tmp_path / page.name).write_text(commands(text), "utf-8")
@@ -257,3 +265,55 @@ def test_the_runbook_restores_the_last_write_from_one_surviving_member(lab: Lab,
     on_call.follows("QuorumLost")
 
     assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "written since"
+
+
+@pytest.fixture
+def volumes(lab, tmp_path):
+    lab.wait_in_service(3, SETTLE_S)
+    wait_for_first_snapshot(lab)  # it must not contain the test's writes
+    with closing(LostVolumes(lab, tmp_path)) as volumes:
+        yield volumes
+
+
+@pytest.fixture(scope="module")
+def terminal(lab):
+    return Terminal(lab, lab.directory, python=Path(sys.executable).parent)
+
+
+def last_restore_point(lab):
+    status = lab.try_etcd_aws("status").stdout
+    minute = re.search(r"Restore points: .* to (.*) UTC", status)[1]
+    return datetime.fromisoformat(minute).replace(tzinfo=UTC)
+
+
+def restore_and_read(lab, terminal, volume):
+    """Restore a volume's rescued file, and return the value of the key ``orders``."""
+    terminal.run(f"cd {volume.rescued_file.parent}\necho orders | {volume_rescue.RESTORE}")
+    return lab.etcdctl.run("get", "orders", "--print-value-only").strip()
+
+
+def test_an_outdated_volume_is_recognized_and_a_current_one_has_the_last_write(lab, volumes, terminal):
+    lab.etcdctl.run("put", "orders", "outdated")
+    outdated = volumes.of_voter()
+    next_minute = (time.time() // 60 + 1) * 60  # the status shows no seconds
+    lab.wait_for(lambda: time.time() > next_minute, SETTLE_S, "the next minute")
+    lab.etcdctl.run("put", "orders", "backed up")
+    lab.etcd_aws("backup")
+    lab.etcdctl.run("put", "orders", "only on the volume")
+    current = volumes.of_voter()
+    volumes.lose_all_members()
+
+    assert outdated.last_write() < last_restore_point(lab) <= current.last_write()
+    assert outdated.revision() < current.revision()
+    assert current.rescue_voter(f"etcd-aws:{FunctionsSecret(lab).password()}")
+    assert restore_and_read(lab, terminal, current) == "only on the volume"
+
+
+def test_the_last_write_is_restored_from_the_volume_of_a_learner(lab, volumes, terminal):
+    lab.etcdctl.run("put", "orders", "only on the learner")
+    learner = volumes.of_learner()
+    volumes.lose_all_members()
+
+    assert last_restore_point(lab) <= learner.last_write()
+    learner.rescue_learner()
+    assert restore_and_read(lab, terminal, learner) == "only on the learner"

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import re
 import subprocess
 from contextlib import closing, suppress
 from pathlib import Path
 from unittest.mock import MagicMock
-from urllib.parse import urlsplit
 
 import pytest
 
@@ -62,27 +60,6 @@ def test_a_snapshot_is_taken_where_etcd_has_users(etcd: RealEtcd, tmp_path: Path
 
     assert snapshot_status(etcd, tmp_path / "ours.db")["totalKey"] >= 100
     assert without_login != metadata[0] == metadata[1] != with_bob
-
-
-def test_the_data_of_one_survivor_becomes_a_snapshot_as_the_docs_say(etcd: RealEtcd, tmp_path: Path) -> None:
-    etcdctl(etcd, "put", "last", "may be lost")  # etcd notes on disk that a write is agreed on with the next one
-    etcd.kill("a")
-    steps = Path("docs/restore.md").read_text().partition("## One volume is left")[2]
-    command = re.search(r"etcd --name.*?(?=\n *```)", steps, re.DOTALL)
-    assert command
-    address = urlsplit(etcd.endpoint("a")).hostname or ""
-    text = command[0].replace("\\\n", " ").replace("127.0.0.1", address).replace("/mnt/data", str(tmp_path / "a.data"))
-    with (tmp_path / "rescue.log").open("wb") as log:
-        rescue = subprocess.Popen([str(etcd.binary), *text.split()[1:]], stdout=log, stderr=log)
-    try:
-        with EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT) as client:
-            eventually(lambda: client.read(etcd.endpoint("a")).is_linearizable)
-        etcdctl(etcd, "snapshot", "save", str(tmp_path / "rescued.db"))
-    finally:
-        rescue.kill()
-        rescue.wait()
-
-    assert snapshot_status(etcd, tmp_path / "rescued.db")["totalKey"] >= 100
 
 
 @pytest.mark.parametrize("version", V3)
