@@ -7,7 +7,9 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
+import signal
 import subprocess
 import sys
 import urllib.request
@@ -21,9 +23,11 @@ import pytest
 from lab import Lab
 from lab.clients import Clients
 from lab.deployment import ACCOUNT, REGION, aws_environment
+from lab.history import lost_writes
 from lab.old_group import MEMBER_USER_DATA, OldGroup
 from lab.paths import LabError
 from lab.settings import without
+from tests.end_to_end.terminal import Terminal
 from tests.support import attach_guide
 from tests.support.lab_harness import SETTINGS, SETTLE_S, LabHarness
 from tests.support.real_etcd import find_binary
@@ -33,6 +37,10 @@ pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout
 NAME = "legacy_etcd.prod"
 STACK = "etcd-aws-cluster-legacy-etcd-prod"
 ROOT = Path(__file__).parents[2]
+SNAPSHOT, DELETE_STACK, ADD_INSTANCE, REMOVE_MEMBER, TERMINATE = (
+    block.replace("legacy-etcd", NAME) for block in attach_guide.blocks("Give the group back", "sh")
+)
+SOME_INSTANCE = "i-0123456789abcdef0"
 
 
 @dataclass(frozen=True)
@@ -300,12 +308,86 @@ def test_the_group_is_restored_once_its_instances_are_prepared(attachment: Attac
     assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "right"
 
 
-def test_the_destroy_command_does_not_stop_the_group(attachment: Attachment) -> None:
-    lab, before = attachment.lab, attachment.pids()
+@pytest.fixture(scope="module")
+def terminal(attachment):
+    return Terminal(attachment.lab, attachment.lab.directory, python=Path(sys.executable).parent)
+
+
+def add_instance(lab, terminal):
+    """Add a second instance as the guide says, and return its ID when it has booted."""
+    before = set(lab.instances())
+    terminal.run(ADD_INSTANCE.replace("capacity N", "capacity 2"))
+    lab.wait_in_service(2, SETTLE_S)
+    (added,) = lab.instances().keys() - before
+    lab.wait_for((lab.folder(added) / "etc/sysconfig").exists, SETTLE_S, "the new host to boot")
+    return added
+
+
+def add_voter(lab, instance_id):
+    """Act as the owner's bootstrap method, because the lab's container cannot join. Return etcd's variables."""
+    (address,) = (host["address"] for host in lab.hosts() if host["instance_id"] == instance_id)
+    output = lab.etcdctl.run("member", "add", instance_id, f"--peer-urls=http://{address}:2380")
+    return "".join(re.findall(r"^ETCD_.*\n", output, re.MULTILINE))
+
+
+def start_etcd(lab, instance_id, variables):
+    """Write the peers file atomically, because the host starts etcd as soon as that file exists."""
+    draft = lab.folder(instance_id) / "etc/sysconfig/draft"
+    draft.write_text(variables)
+    draft.rename(draft.with_name("etcd-peers"))
+
+
+def test_a_single_member_that_is_given_back_accepts_a_new_host_and_loses_no_write(attachment, terminal):
+    lab = attachment.lab
+    cluster = LabHarness(lab)
+    lab.scale(1)
+    cluster.settle(1)
     lab.disable_deletion_protection()
+    lab.autoscaling.update_auto_scaling_group(
+        AutoScalingGroupName=NAME, InstanceLifecyclePolicy={"RetentionTriggers": {"TerminateHookAbandon": "retain"}}
+    )
+    pids = attachment.pids()
+    (member,) = lab.etcdctl.members()
+
+    def run(commands):
+        variables = f"ETCDCTL_ENDPOINTS={member['clientURLs'][0]} ETCDCTL_DIAL_TIMEOUT=60s ETCDCTL_COMMAND_TIMEOUT=60s"
+        return terminal.run(f"export {variables}\n{commands}")
+
     with Clients(lab.client_urls) as clients:
-        lab.etcd_aws("destroy", "--yes")
-    assert not attachment.stacks()
-    assert list(lab.instances().values()) == ["InService"] * 3
-    assert attachment.pids() == before
+        run(SNAPSHOT)
+        attachment.group.set_user_data(MEMBER_USER_DATA)
+        output = run(f"echo {NAME} | ({DELETE_STACK})")
     assert clients.problems() == []
+    assert "attach.md#give-the-group-back" in output
+    assert not attachment.stacks()
+
+    added = add_instance(lab, terminal)
+    start_etcd(lab, added, add_voter(lab, added))
+    lab.wait_for(lambda: cluster.is_settled(2), SETTLE_S, "the new member to start")
+
+    added_id = re.search(rf"(\w+), started, {added}", run("etcdctl member list"))[1]
+    removal = REMOVE_MEMBER.replace("ID", added_id).strip()
+    run(f"{removal} || (sleep 5; {removal})")
+    lab.wait_for(lambda: cluster.voters() == pids.keys(), SETTLE_S, "the member to be no longer listed")
+    run(TERMINATE.replace(SOME_INSTANCE, added))
+
+    cluster.settle(1)
+    assert lab.group()["DesiredCapacity"] == 1
+    assert attachment.pids() == pids
+    run("etcdctl put still writable")
+    assert lost_writes(clients.history.writes, clients.kept()) == []
+
+
+def test_a_single_member_recovers_without_the_stack_if_the_added_voter_never_starts(attachment, terminal):
+    lab = attachment.lab
+    cluster = LabHarness(lab)
+    (survivor,) = lab.instances()
+    added = add_instance(lab, terminal)
+    add_voter(lab, added)
+
+    terminal.run(TERMINATE.replace(SOME_INSTANCE, added))
+    lab.override_unit(survivor, {"ETCD_FORCE_NEW_CLUSTER": "true"})  # the lab has no systemd
+    lab.signal_etcd(survivor, signal.SIGTERM)  # the host then runs the agent and etcd again
+
+    lab.wait_for(lambda: cluster.is_settled(1), SETTLE_S, "the survivor to be the only member")
+    assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "right"

@@ -510,7 +510,7 @@ def _recommend_hooks(group: ExistingGroup) -> Iterator[str]:
     if group.is_attached and not _OUR_HOOKS.issubset(group.hooks):
         yield (
             f"the stack {group.own_stack} exists, but at least one of its two lifecycle hooks is missing from "
-            "the group: create the hooks again (docs/attach.md#restore-deleted-hooks)"
+            "the group: create the hooks again (docs/runbook.md#undo-manual-changes)"
         )
 
     for name, hook in group.hooks.items():
