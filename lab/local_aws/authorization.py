@@ -13,6 +13,8 @@ from ministack.core import iam_actions, iam_evaluator
 from ministack.core.responses import get_account_id
 from ministack.services import iam
 
+from .new_account import LIMITS
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
@@ -45,6 +47,7 @@ def install(group_of: Callable[[str], str], recorder: Recorder) -> None:
     iam_actions.extract_resource_arn = _with_resources(iam_actions.extract_resource_arn, group_of)
     iam_actions.request_tag_context = _with_conditions(iam_actions.request_tag_context)
     iam_evaluator._resolve_condition_key = _with_role(iam_evaluator._resolve_condition_key)  # noqa: SLF001
+    iam_evaluator._permissions_boundary = _with_guardrail(iam_evaluator._permissions_boundary)  # noqa: SLF001
     iam_evaluator.enforce = _checking_each(iam_evaluator.enforce, recorder)
     pin("127.0.0.1", True)  # noqa: FBT003
 
@@ -95,6 +98,19 @@ def _with_role(resolve: Callable[[str, Any], Any]) -> Callable[[str, Any], Any]:
         return iam._roles[str(found).split("/")[1]]["Arn"]  # noqa: SLF001  # with its path
 
     return resolved
+
+
+def _with_guardrail(boundaries_of: Callable[..., list[Any]]) -> Callable[..., list[Any]]:
+    """Evaluate the account's guardrail as one more permissions boundary of each role."""
+
+    def boundaries(*principal: Any) -> list[Any]:
+        own_boundaries = boundaries_of(*principal)
+        if not LIMITS.guardrail:
+            return own_boundaries
+        guardrail = iam_evaluator.parse_policy_document({"Statement": LIMITS.guardrail})
+        return [*own_boundaries, [guardrail]]
+
+    return boundaries
 
 
 def _with_conditions(context: Callable[..., dict[str, Any]]) -> Callable[..., dict[str, Any]]:

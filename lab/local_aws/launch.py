@@ -80,6 +80,7 @@ def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement f
 
     from . import (  # noqa: PLC0415  # these import MiniStack
         authorization,
+        bucket_encryption,
         closed_connections,
         cloudformation,
         downloads,
@@ -143,6 +144,7 @@ def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement f
     ranges.install()
     null_versions.install()
     replication.install()
+    bucket_encryption.install()
     new_account.install()
     downloads.install()
     parameter_events.install(put_event)

@@ -45,6 +45,7 @@ class Limits:
         ebs_key: The default key for EBS.
         github: The address of a server that stands in for github.com. Without one, nothing downloads etcd.
         function_sdk: A folder with the boto3 of Lambda's runtime, for processes that start later. Default: MiniStack's.
+        guardrail: Statements that limit every role, as a service control policy or a permissions boundary does.
         refused_launches: Why EC2 has refused launches, each reason once.
     """
 
@@ -55,6 +56,7 @@ class Limits:
     ebs_key: str = _AWS_KEY
     github: str = ""
     function_sdk: str = ""
+    guardrail: list[dict[str, Any]] = field(default_factory=list)
     refused_launches: list[str] = field(default_factory=list)
 
     @property
