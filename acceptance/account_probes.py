@@ -13,6 +13,7 @@ from botocore.exceptions import ClientError
 
 from acceptance.clean_up import delete_each
 from acceptance.names import PROBE_LOG_PREFIX, PROBE_NAME
+from acceptance.operator_role import OperatorRole
 from acceptance.probe_stack import ProbeStack
 from acceptance.probe_template import (
     FIRST_INSTANCE_TYPE,
@@ -24,11 +25,13 @@ from acceptance.probe_template import (
 )
 from acceptance.report import Step
 from acceptance.stacks import StackReader
+from acceptance.upload_probe import upload_and_copy
 from etcd_aws.commands.destroy.command import DestroyCommand
 from etcd_aws.errors import CommandError
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cluster.api.names import LAUNCH_HOOK
 from etcd_aws_cluster.api.snapshots import NULL_VERSION
+from etcd_aws_cluster.aws import uploads
 
 POLL_S = 2
 _TIMEOUT_S = 900
@@ -120,6 +123,7 @@ class AccountProbes:
             self.read_what_was_written: {"Group"},
             self.read_history: set(),
             self.read_null_version: {"Bucket"},
+            self.require_encryption_header: {"Bucket", "Uploader"},
             self.deploy_missing_code: {"Bucket", "Sign"},
             self.update_nothing: {"Group"},
             self.use_zone_alias: {"Group"},
@@ -245,12 +249,22 @@ class AccountProbes:
         bucket = self._stacks.physical_id(PROBE_NAME, _BUCKET_TYPE, "Bucket")
         source: Any = {"Bucket": bucket, "Key": "original", "VersionId": NULL_VERSION}
         try:
-            s3.put_object(Bucket=bucket, Key="original", Body=b"data")
+            uploads.put(s3, b"data", bucket, "original")
             s3.get_object(**source)["Body"].close()
-            s3.copy(source, bucket, "copy")
+            uploads.copy(s3, source, bucket, "copy")
         finally:
             self._empty_bucket()
         yield "AWS: yes"
+
+    def require_encryption_header(self) -> Iterator[str]:
+        """Do backups pass a policy that denies uploads without an encryption header? Their parts cannot have one."""
+        yield "expected: yes. Otherwise such a policy denies snapshots from 16 MiB, and imports from 8 MiB"
+        role = OperatorRole(self._session, self._stacks.physical_id(PROBE_NAME, "AWS::IAM::Role", "Uploader"))
+        bucket = self._stacks.physical_id(PROBE_NAME, _BUCKET_TYPE, "Bucket")
+        try:
+            yield from upload_and_copy(role.client("s3"), bucket)
+        finally:
+            self._empty_bucket()
 
     def deploy_missing_code(self) -> Iterator[str]:
         """Does Lambda refuse code that is not in S3? That keeps the unbundled output of cdk ls from being deployed."""

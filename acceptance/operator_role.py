@@ -11,9 +11,10 @@ from acceptance.names import CLUSTER, OPERATOR_ROLE
 
 
 class OperatorRole:
-    """Assumes the operator's role for each use, because a run lasts longer than the role's credentials."""
+    """Assumes an operator's role for each use, because a run lasts longer than the role's credentials."""
 
-    def __init__(self, session: boto3.session.Session) -> None:
+    def __init__(self, session: boto3.session.Session, name: str = OPERATOR_ROLE) -> None:
+        self._name = name
         self._iam = session.client("iam")
         self._sts = session.client("sts")
 
@@ -39,5 +40,5 @@ class OperatorRole:
         return session.client(service)
 
     def _assume(self) -> Any:  # noqa: ANN401 - boto3's response
-        role_arn = self._iam.get_role(RoleName=OPERATOR_ROLE)["Role"]["Arn"]
+        role_arn = self._iam.get_role(RoleName=self._name)["Role"]["Arn"]
         return self._sts.assume_role(RoleArn=role_arn, RoleSessionName=CLUSTER)["Credentials"]

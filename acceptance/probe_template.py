@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping
 
 from acceptance.names import PROBE_NAME
-from acceptance.templates import LAMBDA_PRINCIPAL, VPC_ACCESS_POLICY, iam_role
+from acceptance.templates import ACCOUNT_PRINCIPAL, LAMBDA_PRINCIPAL, VPC_ACCESS_POLICY, iam_role
 from etcd_aws_cluster.api.names import LAUNCH_HOOK, TERMINATE_HOOK, status_name
 
 MISSING_NAME = f"{PROBE_NAME}-missing"
@@ -15,6 +15,13 @@ FIRST_INSTANCE_TYPE = "t4g.micro"
 SECOND_INSTANCE_TYPE = "t4g.small"
 MAX_SIZE = 3
 HOOK_TIMEOUT_S = 600
+DENY_UPLOADS_WITHOUT_HEADER = {
+    "Effect": "Deny",
+    "Action": "s3:PutObject",
+    "Resource": "*",
+    "Condition": {"Null": {"s3:x-amz-server-side-encryption": "true"}},
+}
+"""The denial in AWS's example of a service control policy against unencrypted uploads."""
 
 _STS_URL = "https://sts.${AWS::Region}.${AWS::URLSuffix}"
 _IMAGE_PARAMETER = "/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-arm64"
@@ -88,6 +95,7 @@ def all_resources(instance_type: str) -> Resources:
         "Plain": _alarm("Plain"),
         "WarmingUp": _alarm("WarmingUp", WarmUpConfiguration=warm_up),
         "Bucket": {"Type": "AWS::S3::Bucket"},
+        "Uploader": _uploader_role(),
         "Role": _function_role(),
         "Sign": _function("sign", Environment={"Variables": {"STS": {"Fn::Sub": _STS_URL}}}),
         "Complete": _function("complete"),
@@ -157,6 +165,17 @@ def _function_role() -> _Resource:
     }
     policy = {"PolicyName": "complete", "PolicyDocument": {"Version": "2012-10-17", "Statement": [statement]}}
     return iam_role(LAMBDA_PRINCIPAL, ManagedPolicyArns=[VPC_ACCESS_POLICY], Policies=[policy])
+
+
+def _uploader_role() -> _Resource:
+    """Return a role for the stack's bucket. Its own policy has the denial, so the organization stays as it is."""
+    access = {
+        "Effect": "Allow",
+        "Action": ["s3:AbortMultipartUpload", "s3:GetEncryptionConfiguration", "s3:GetObject", "s3:PutObject"],
+        "Resource": [{"Fn::GetAtt": ["Bucket", "Arn"]}, {"Fn::Sub": "${Bucket.Arn}/*"}],
+    }
+    document = {"Version": "2012-10-17", "Statement": [access, DENY_UPLOADS_WITHOUT_HEADER]}
+    return iam_role(ACCOUNT_PRINCIPAL, Policies=[{"PolicyName": "upload", "PolicyDocument": document}])
 
 
 def _group(size: int, max_size: int) -> _Resource:

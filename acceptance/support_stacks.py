@@ -16,7 +16,7 @@ from acceptance.clean_up import delete_each
 from acceptance.names import CLIENT_ROLE, CLUSTER, COPY_STACK, KEY_STACK, OPERATOR_ROLE, ROLES_STACK
 from acceptance.report import NotTriedError
 from acceptance.stacks import StackReader
-from acceptance.templates import LAMBDA_PRINCIPAL, VPC_ACCESS_POLICY, iam_role
+from acceptance.templates import ACCOUNT_PRINCIPAL, LAMBDA_PRINCIPAL, VPC_ACCESS_POLICY, iam_role
 from acceptance.workspace import ROOT
 from etcd_aws.commands.copy_template import make_template
 
@@ -41,10 +41,9 @@ class SupportStacks:
 
     def create_roles(self) -> None:
         """Create the roles of the client and the operator. The cluster's settings can name only existing roles."""
-        account_principal = {"AWS": {"Fn::Sub": "arn:${AWS::Partition}:iam::${AWS::AccountId}:root"}}
         roles = {
             "Client": iam_role(LAMBDA_PRINCIPAL, RoleName=CLIENT_ROLE, ManagedPolicyArns=[VPC_ACCESS_POLICY]),
-            "Operator": iam_role(account_principal, RoleName=OPERATOR_ROLE),
+            "Operator": iam_role(ACCOUNT_PRINCIPAL, RoleName=OPERATOR_ROLE),
         }
         self._create_stack(ROLES_STACK, {"Resources": roles})
 

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
+ACCOUNT_PRINCIPAL = {"AWS": {"Fn::Sub": "arn:${AWS::Partition}:iam::${AWS::AccountId}:root"}}
 LAMBDA_PRINCIPAL = {"Service": "lambda.amazonaws.com"}
 VPC_ACCESS_POLICY = {"Fn::Sub": "arn:${AWS::Partition}:iam::aws:policy/service-role/AWSLambdaVPCAccessExecutionRole"}
 

@@ -36,6 +36,7 @@ from etcd_aws_cluster.api.snapshots import (
     choose,
     name_of,
 )
+from etcd_aws_cluster.aws import uploads
 from etcd_aws_cluster.core.errors import SnapshotError
 
 from ..clock import Clock
@@ -163,7 +164,7 @@ class Transfers:
             # The copy must fail if another command overwrites the temporary key in the meantime.
             extra = _copy_arguments(head["Metadata"]) | {"CopySourceIfMatch": head["ETag"]}
             with progress_bar("Storing", staged.bytes) as advance:
-                self._s3.copy(source, bucket, IMPORTED, ExtraArgs=extra, Callback=advance)
+                uploads.copy(self._s3, source, bucket, IMPORTED, ExtraArgs=extra, Callback=advance)
             source_identity = head["Metadata"][UPLOAD]
             return self._find_stored_version(bucket, IMPORTED, source_identity)
 
@@ -352,7 +353,7 @@ class Transfers:
         source = {"Bucket": bucket, "Key": snapshot.key} | _version_of(snapshot)
 
         def send(*bucket_and_key: str, metadata: Mapping[str, str], **options: Any) -> None:
-            self._s3.copy(source, *bucket_and_key, ExtraArgs=_copy_arguments(metadata), **options)
+            uploads.copy(self._s3, source, *bucket_and_key, ExtraArgs=_copy_arguments(metadata), **options)
 
         # By this hash, a later import of the same object version recognizes the copy, and reuses it.
         identity = hashlib.sha256(f"{bucket} {snapshot}".encode()).hexdigest()
@@ -363,7 +364,7 @@ class Transfers:
 
         def send(*bucket_and_key: str, metadata: Mapping[str, str], **options: Any) -> None:
             local.file.seek(0)
-            self._s3.upload_fileobj(local.file, *bucket_and_key, ExtraArgs={"Metadata": metadata}, **options)
+            uploads.upload(self._s3, local.file, *bucket_and_key, ExtraArgs={"Metadata": metadata}, **options)
 
         return _Source(name, local.digest, local.size, point._replace(notes=[*point.notes, *local.notes]), send)
 
@@ -411,7 +412,8 @@ def _bucket_errors(cluster: str) -> Iterator[None]:
             raise CommandError(f"the transfer failed: {error}") from error
         raise CommandError(
             f"you have no access to the backups of {cluster}: {error}\nSet etcd:backup_operator_role to the name of "
-            f"your IAM role, and deploy {cluster}. The role's own policy has to allow S3 too."
+            f"your IAM role, and deploy {cluster}. The role's own policy has to allow S3 too. If your organization "
+            "requires an encryption header on uploads, that includes s3:GetEncryptionConfiguration."
         ) from error
 
 

@@ -1,7 +1,7 @@
 """An account with all limits at once. A trial runs in its VPC, also without GitHub, and grows into production.
 
 The tests run in the order written. The hosts and the restore test download etcd here, unlike in other labs, and the
-functions have an older boto3.
+functions have an older boto3. Every role is denied uploads without an encryption header.
 """
 
 from __future__ import annotations
@@ -32,6 +32,7 @@ from lab.paths import ROOT, LabError
 from lab.settings import without
 from lab.setup import older_sdk, python_path
 from tests.support.aws_cli import aws_cli
+from tests.support.guardrails import ENCRYPTION_HEADER_REQUIRED
 from tests.support.lab_harness import SETTINGS, SETTLE_S, TIMEOUTS, LabHarness
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
@@ -63,6 +64,7 @@ def lab(tmp_path_factory):
         missing = {"t4g.small": ZONES, "m7g.large": ZONES} | {FREE_TYPE: ZONES[:1]}  # so init chooses FREE_TYPE
         lab.control.tell("/account", function_memory_mib=512, vcpus=5, free_plan=True, missing_types=missing)
         lab.control.tell("/account", function_sdk=str(older_sdk()))
+        lab.control.tell("/account", guardrail=ENCRYPTION_HEADER_REQUIRED)
         own_default_key(lab)
         lab._make_roles()
         trust = json.dumps({"Statement": [{"Effect": "Allow", "Principal": {"AWS": "*"}, "Action": "sts:AssumeRole"}]})

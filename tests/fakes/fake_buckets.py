@@ -70,6 +70,8 @@ class FakeBuckets:
         self.objects[bucket].append(stored)
         return stored
 
+    copy_object = create_multipart_upload = None  # only boto3's own transfers call these
+
     def upload_fileobj(self, file, bucket, key, **options):
         arguments = options["ExtraArgs"]
         self.add(bucket, key, file.read(), arguments["Metadata"], arguments.get("Tagging", ""))

@@ -357,6 +357,7 @@ def test_the_first_acceptance_checks_find_only_the_memory_limit_of_a_new_account
     assert "No stack, instance or backup of this test is left" in report
     assert "Deleting the backups in" in report
     assert "AWS: yes (curl " in report
+    assert "AWS: yes, a copy in parts" in report
     assert "it reached its terminate hook" in report
     assert "AWS: yes, the old instance was still running" in report
     assert "The stack is UPDATE_ROLLBACK_COMPLETE" in report

@@ -85,7 +85,7 @@ class Archives(Construct):
         removes this construct.
         """
         object_actions = ["s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:DeleteObjectVersion"]
-        bucket_actions = ["s3:ListBucket", "s3:ListBucketVersions"]
+        bucket_actions = ["s3:GetEncryptionConfiguration", "s3:ListBucket", "s3:ListBucketVersions"]
         statements = [
             iam.PolicyStatement(actions=object_actions, resources=[self._objects]),
             iam.PolicyStatement(actions=bucket_actions, resources=[self._bucket.bucket_arn]),

@@ -398,6 +398,10 @@ class Backups(Construct):
             function.add_to_role_policy(iam.PolicyStatement(actions=["s3:GetObject"], resources=[archive]))
         acknowledge_wildcard(cast("iam.Role", function.role), snapshots, "All snapshots of this one cluster.")
 
+        # The function repeats a denied upload with the bucket's default encryption as headers.
+        buckets = [bucket.bucket_arn for bucket in (self.bucket, self._changes_bucket) if bucket]
+        function.add_to_role_policy(iam.PolicyStatement(actions=["s3:GetEncryptionConfiguration"], resources=buckets))
+
         allow_parameters(function, ["ssm:GetParameters"], settings.cluster_name)
         for parameter in (Parameter.FINAL_SNAPSHOT, Parameter.UNCHANGED, Parameter.LAST_BACKUP):
             allow_writing_parameter(function, parameter.of(settings.cluster_name))

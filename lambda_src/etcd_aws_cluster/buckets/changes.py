@@ -16,6 +16,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from ..aws import uploads
 from ..aws.errors import aws_call, expect
 from ..core.errors import EtcdError, SnapshotError
 from ..etcd.streams import lines
@@ -103,7 +104,7 @@ class ChangeBucket:
                 compressed.writelines(json.dumps(line, separators=(",", ":")) + "\n" for line in content)
             file.seek(0)
             with aws_call("PutObject", segment.key):
-                self._s3.put_object(Bucket=self._bucket, Key=segment.key, Body=file)
+                uploads.put(self._s3, file, self._bucket, segment.key)
 
     def events(self, chain: Iterable[Segment], ttls: dict[int, int]) -> Iterator[Event]:
         """Yield the watch events in successive files of changes. An event that is in two files is yielded only once.
@@ -162,7 +163,7 @@ class ChangeBucket:
         """Store state for later runs under this name, overwriting what was stored before."""
         key = f"notes/{name}.json"
         with aws_call("PutObject", key):
-            self._s3.put_object(Bucket=self._bucket, Key=key, Body=json.dumps(state).encode())
+            uploads.put(self._s3, json.dumps(state).encode(), self._bucket, key)
 
 
 def _common_prefix(strings: Sequence[str]) -> str:

@@ -31,6 +31,7 @@ from ..api.snapshots import (
     identity_of,
     name_of,
 )
+from ..aws import uploads
 from ..aws.errors import aws_call, expect
 from ..core.errors import AwsError, SnapshotError
 from ..snapshot.checksum import SnapshotFile
@@ -46,7 +47,7 @@ if TYPE_CHECKING:
 _MIB = 1024 * 1024
 ALL_LISTED_S = 4 * 24 * 3600
 """Lists show every snapshot up to this age. The stack's own bucket deletes the frequent snapshots sooner."""
-_UPLOAD_CONFIG = TransferConfig(multipart_threshold=16 * _MIB, multipart_chunksize=16 * _MIB, max_concurrency=2)
+_UPLOAD_TUNING = {"multipart_threshold": 16 * _MIB, "multipart_chunksize": 16 * _MIB, "max_concurrency": 2}
 _DOWNLOAD_CONFIG = TransferConfig(multipart_chunksize=16 * _MIB, max_concurrency=4, io_chunksize=_MIB, max_io_queue=8)
 _MAX_VERSIONS = 100
 """How many versions of a key a run searches for its own cluster's snapshot, in a shared bucket."""
@@ -162,7 +163,7 @@ class SnapshotBucket:
             extra_args: dict[str, Any] = {"Metadata": {**metadata, OWNER: self.owner.name, UPLOAD: upload_id}}
             if key in self.copies:
                 extra_args["Tagging"] = "=".join(COPY_TAG)  # S3 replicates the snapshots that have this tag
-            self.s3.upload_fileobj(file, self.name, key, ExtraArgs=extra_args, Config=_UPLOAD_CONFIG)
+            uploads.upload(self.s3, file, self.name, key, tuning=_UPLOAD_TUNING, ExtraArgs=extra_args)
 
         uploaded = self._newest_where(key, lambda info: info.metadata.get(UPLOAD) == upload_id)
         if uploaded is None:

@@ -18,6 +18,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from ..api.findings import Finding, Severity
 from ..api.names import archive_key
+from ..aws import uploads
 from ..runtime.telemetry import logger
 from .egress_check import curl_like_session
 
@@ -78,7 +79,7 @@ def _copy_with_retries(s3: S3Client, bucket: str, url: str, sha256: str) -> str 
     while True:
         try:
             if _stored_checksum(s3, bucket, key) != sha256:
-                s3.put_object(Bucket=bucket, Key=key, Body=_download(url, sha256))
+                uploads.put(s3, _download(url, sha256), bucket, key)
         except _WrongArchiveError as error:
             return str(error)
         except _TRANSIENT as error:

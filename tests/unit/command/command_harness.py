@@ -432,6 +432,8 @@ class CommandHarness:
 
     # S3
 
+    put_object = copy_object = create_multipart_upload = None  # only boto3's own transfers call these
+
     def download_file(self, _bucket, key, path, *, ExtraArgs, **_options):  # noqa: N803 - boto3's
         self._exported_data = self.world.backups.get(key, ExtraArgs["VersionId"])
         Path(path).write_bytes(SNAPSHOT_FILE)

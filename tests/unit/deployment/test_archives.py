@@ -38,6 +38,20 @@ def test_an_archive_is_copied_unless_the_bucket_has_it_intact(mirror, monkeypatc
     assert copy_with(f"{mirror}/302?/200", *before, ("put_object", ARCHIVE)) == []
 
 
+def test_a_denied_archive_is_repeated_with_the_buckets_default_encryption(mirror):
+    s3 = SESSION.client("s3")
+    request = {"Bucket": "archives", "Key": f"{SHA256}.tar.gz", "Body": ARCHIVE}
+    rule = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}
+    properties = {"Bucket": "archives", "Archives": [{"Url": f"{mirror}/200", "Sha256": SHA256}]}
+    with scripted(s3) as script:
+        script.add_client_error(*MISSING)
+        script.add_client_error("put_object", "AccessDenied", expected_params=request)
+        script.add_response("get_bucket_encryption", {"ServerSideEncryptionConfiguration": {"Rules": [rule]}})
+        script.add_response("put_object", {}, request | {"ServerSideEncryption": "AES256"})
+
+        assert list(archives.copy_archives(s3, properties)) == []
+
+
 def test_a_rollback_finds_its_archive_without_the_source(closed):
     assert copy_with(closed, ("get_object", ARCHIVE), required="true") == []
 
