@@ -30,7 +30,10 @@ def describe_last_backup(status: Status) -> Iterator[Text]:
             line += f". It was still up to date at {to_minute(unchanged_until)}"
         yield Text(line)
     elif not (status.missing_snapshot or status.missing_record):
-        yield Text("Last backup: none yet")
+        line = "Last backup: none yet"
+        if status.service.has_quorum:
+            line += f". To take one, or to see why that fails: etcd-aws backup {status.cluster}"
+        yield Text(line)
 
     if warning := versioning_warning_of(status):
         yield Text(warning, style="yellow")

@@ -1,4 +1,7 @@
-"""The snapshot sizes above which the backup function runs into Lambda's limits (docs/backups.md#limits)."""
+"""The snapshot sizes above which the backup function runs into its budget or Lambda's limits (docs/backups.md)."""
+
+MAX_ALWAYS_QUICK_BYTES = 50_000_000
+"""A larger database may be left to the hourly run, depending on what its snapshot costs in the cluster's network."""
 
 MAX_TESTED_BYTES = 4_200_000_000
 """The function would time out before it has inspected a larger snapshot, so it verifies only the checksum."""

@@ -17,6 +17,7 @@ import boto3.session
 from botocore.config import Config
 
 from ..api.alarms import ALARMS
+from ..api.backup_limits import MAX_ALWAYS_QUICK_BYTES
 from ..api.group_problems import broken_hooks
 from ..api.metrics import MEMBER_SYNC_PREFIX, Metric
 from ..api.payloads import (
@@ -97,6 +98,7 @@ _FAIL_FAST = Config(connect_timeout=1, read_timeout=3, retries={"total_max_attem
 _RESTORE_OR_START_SHOWN_FOR = timedelta(days=1)
 """How long the status mentions a restore or a start."""
 _LEADER_MOVE_SHOWN_FOR = timedelta(days=1)
+_FIRST_BACKUP_OVERDUE = timedelta(minutes=10)
 _START_DATA_TIMEOUT_S = 10
 """For a second listing of the bucket, which is made only while no cluster runs."""
 _T = TypeVar("_T")
@@ -282,8 +284,19 @@ def find_overdue(
     saved_until = max(_seconds(backup["time"]), _seconds(backup.get("unchanged_until")))
     # Count from the cluster's creation at the earliest, so that the time for which it was stopped is ignored.
     unsaved_since = max(saved_until, record.created_at)
-    if view.observed_at - unsaved_since > settings.backup_overdue.total_seconds():
+    limit = settings.backup_overdue
+    if not saved_until and _is_first_backup_due_at_once(view, settings):
+        limit = _FIRST_BACKUP_OVERDUE
+    if view.observed_at - unsaved_since > limit.total_seconds():
         yield "BackupOverdue"
+
+
+def _is_first_backup_due_at_once(view: View, settings: FunctionSettings) -> bool:
+    """Whether the backup runs that start every minute are certain to attempt the cluster's first snapshot."""
+    if not settings.has_quick_backups or settings.group_is_attached:
+        return False
+    sizes = [status.database_bytes for status in view.statuses if status.database_bytes]
+    return bool(sizes) and max(sizes) <= MAX_ALWAYS_QUICK_BYTES
 
 
 def add_alarms(status: Status, more_alarms: Sequence[str]) -> Status:

@@ -12,6 +12,7 @@ from unittest.mock import Mock, call
 import pytest
 from aws_lambda_powertools.utilities.metadata import LambdaMetadata
 
+from etcd_aws_cluster.api.backup_limits import MAX_ALWAYS_QUICK_BYTES
 from etcd_aws_cluster.api.backup_operations import TakeSnapshotIfDue
 from etcd_aws_cluster.api.snapshots import DAILY, HOURLY, OWNER
 from etcd_aws_cluster.backup import schedule
@@ -104,8 +105,8 @@ class ScheduledBackups:
                 self.run(every)
             self.now = max(self.now, due)
 
-    def run(self, every_min: int) -> None:
-        operation = TakeSnapshotIfDue(is_quick=every_min == 1)
+    def run(self, every_min: int, *, has_nat: bool = False) -> None:
+        operation = TakeSnapshotIfDue(is_quick=every_min == 1, has_nat=has_nat)
         self.copies = copied_kinds(operation) if self.has_copy else ()
         store = SimpleNamespace(read=self.store.read, write_unchanged=self.write_unchanged)
         cluster = cast("Any", SimpleNamespace(etcd=self, group=self, store=store))
@@ -252,3 +253,13 @@ def test_the_last_change_before_an_idle_period_is_replicated(replication, extra,
     cluster.live(3 * 60)
 
     assert len(cluster.taken) - before == extra
+
+
+def test_the_first_quick_run_saves_each_database_that_the_status_expects_it_to_save(cluster):
+    """A snapshot costs most if it comes from another zone, and passes through a NAT gateway."""
+    cluster.size = MAX_ALWAYS_QUICK_BYTES
+    cluster.instances_in = lambda _zone: set()
+
+    cluster.run(1, has_nat=True)
+
+    assert cluster.taken

@@ -8,6 +8,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from etcd_aws_cdk.settings.model import Settings
+from etcd_aws_cdk.support.environment import function_environment
+from etcd_aws_cluster.api.backup_limits import MAX_ALWAYS_QUICK_BYTES
+from etcd_aws_cluster.buckets.snapshots import as_time
+from etcd_aws_cluster.runtime.settings import FunctionSettings
 from etcd_aws_cluster.status import function
 from etcd_aws_cluster.status.function import (
     find_overdue,
@@ -50,6 +55,39 @@ def test_a_backup_is_overdue_after_three_intervals_but_not_after_a_night(
     settings = read_settings(backup_overdue_s=3 * 3600)
     assert [*find_overdue(view, settings, None, {"time": taken, "unchanged_until": None, "error": ""})] == expected
     assert [*find_overdue(view, settings, None, {"time": None, "unchanged_until": None, "error": "AccessDenied"})] == []
+
+
+def first_overdue_minute(*, sizes=(20_480, 20_480, MAX_ALWAYS_QUICK_BYTES), has_snapshot=False, **stack_settings):
+    """Return the cluster's age at which the status first reports BackupOverdue."""
+    settings = FunctionSettings.from_environment(function_environment(Settings(**stack_settings)))
+    view = observed(formed())
+    statuses = [replace(member, database_bytes=size) for member, size in zip(view.statuses, sizes, strict=True)]
+    created_at = view.stored.record.created_at
+    backup = {"time": as_time(created_at) if has_snapshot else None, "error": ""}
+
+    def is_overdue(minute):
+        later = replace(view, statuses=statuses, observed_at=created_at + 60 * minute)
+        return "BackupOverdue" in find_overdue(later, settings, None, backup)
+
+    return next(filter(is_overdue, range(24 * 60)))
+
+
+def test_a_cluster_without_any_snapshot_is_overdue_after_ten_minutes():
+    assert first_overdue_minute() == 11
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        pytest.param({"has_snapshot": True}, id="a snapshot exists"),
+        pytest.param({"attach": True}, id="attached"),
+        pytest.param({"backup_interval_min": 60}, id="explicit interval"),
+        pytest.param({"sizes": (20_480, 20_480, MAX_ALWAYS_QUICK_BYTES + 1)}, id="one large database"),
+        pytest.param({"sizes": (None, None, None)}, id="unknown size"),
+    ],
+)
+def test_a_snapshot_that_may_not_be_due_yet_is_overdue_only_after_three_hours(case):
+    assert first_overdue_minute(**case) == 181
 
 
 @pytest.mark.parametrize(("lacks_credentials", "reported"), [(False, "first"), (True, "second")])

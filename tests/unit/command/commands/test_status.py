@@ -19,6 +19,7 @@ from etcd_aws.client.status import parse_status
 from etcd_aws.commands.status import show, show_plan, show_status, watch
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.alarms import REASONS
+from etcd_aws_cluster.api.diagnosis import Service
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.version import VERSION
 from etcd_aws_cluster.buckets.snapshots import list_snapshots
@@ -229,6 +230,12 @@ def test_a_disabled_controller_is_reported_with_its_remedy(capsys: pytest.Captur
         assert ("\n  First: Enable the controller: `etcd-aws enable etcd`." in text) is is_off
         assert ("The controller last ran at 2023-11-14 22:00 UTC" in text) is is_off
         assert ("\nWaiting: " in text or "\nNext: " in text) is not is_off
+
+
+@pytest.mark.parametrize(("service", "can_back_up"), [({}, True), ({"service": Service.NO_CLUSTER}, False)])
+def test_a_running_cluster_without_a_backup_names_the_command_that_shows_the_error(capsys, service, can_back_up):
+    response = status(formed()) | service | {"backup": {"time": None, "bytes": None, "error": ""}}
+    assert ("etcd-aws backup etcd" in " ".join(printed(capsys, response).split())) == can_back_up
 
 
 def test_a_cluster_is_not_healthy_while_an_alarm_fires(capsys: pytest.CaptureFixture[str]) -> None:
