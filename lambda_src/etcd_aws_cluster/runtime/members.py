@@ -17,6 +17,7 @@ from ..core.facts.quorum import majority
 from ..core.ports import Clock, EtcdApi
 from ..core.rules.membership import caught_up
 from ..core.stored.record import ClusterRecord
+from ..core.stored.stage import has_cluster
 from ..etcd.login import CREDENTIALS_RETRY_DELAY
 
 _ELECTION_S = 5
@@ -71,12 +72,21 @@ def _read_after_election(etcd: EtcdApi, endpoints: Collection[str]) -> Sequence[
         return retry_while(may_be_electing, lambda: list(pool.map(etcd.read, endpoints)))
 
 
-def may_be_electing(statuses: Sequence[MemberStatus]) -> bool:
-    """Whether a leader election may be in progress: a majority responds, but no member can serve a quorum read."""
+def may_be_electing(statuses: Sequence[MemberStatus], record: ClusterRecord | None = None) -> bool:
+    """Whether a leader election may be in progress: most voters respond, but no member can serve a quorum read.
+
+    Args:
+        record: Gives the number of voters, if ``statuses`` does not have one entry for each. A view has no status for
+            a terminated voter, although an election still counts that voter.
+    """
     if any(status.is_linearizable for status in statuses):
         return False
+
+    voter_count = len(statuses)
+    if has_cluster(record):
+        voter_count = sum(not member.is_learner for member in record.members)
     responding = [status for status in statuses if status.raft_index > 0]  # 0 if no status was read
-    return len(responding) >= majority(len(statuses))
+    return sum(not status.is_learner for status in responding) >= majority(voter_count)
 
 
 def retry_while(

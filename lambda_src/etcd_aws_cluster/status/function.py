@@ -363,7 +363,7 @@ def observe(members: EtcdApi, group: InstanceGroup, store: RecordStore, clock: C
             aws_max_age=timedelta.max,
             executor=pool,
         )
-        return retry_while(lambda view: may_be_electing(view.statuses), observer.observe, clock)
+        return retry_while(lambda view: may_be_electing(view.statuses, view.stored.record), observer.observe, clock)
 
 
 def describe(view: View, settings: FunctionSettings) -> Status:

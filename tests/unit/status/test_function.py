@@ -31,6 +31,20 @@ def test_an_election_is_not_shown_as_a_lost_quorum() -> None:
     assert status(world)["well"]
 
 
+@pytest.mark.parametrize(("size", "terminated", "waits"), [(3, 1, True), (3, 2, False), (5, 2, True), (5, 3, False)])
+def test_the_status_waits_for_an_election_only_if_most_voters_are_left(size, terminated, waits):
+    world = formed(size)
+    for instance_id in world.group.in_service()[:terminated]:
+        world.group.lose(instance_id)
+    world.etcd.lead(world.cluster(), None)
+    began_at = world.clock.now()
+
+    view = observed(world)
+
+    assert len(view.responding()) == size - terminated
+    assert (world.clock.now() > began_at) == waits
+
+
 def test_five_voters_are_not_healthy_if_one_is_unresponsive() -> None:
     world = formed(5)
     hang(world, world.group.in_service()[0])
