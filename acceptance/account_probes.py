@@ -95,7 +95,7 @@ class AccountProbes:
     """Each probe is a step whose docstring is its question. It yields what was expected, and then what AWS did.
 
     Args:
-        settings: The cluster's settings, for the address range and the functions' runtime, architecture and memory.
+        settings: The cluster's settings, for the address range, the tags, the volumes' key and the functions.
     """
 
     def __init__(self, session: boto3.session.Session, settings: Settings) -> None:

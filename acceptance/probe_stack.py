@@ -11,7 +11,13 @@ import boto3.session
 from acceptance.limits import zones_offering
 from acceptance.names import PROBE_NAME
 from acceptance.probe_group import ProbeGroup
-from acceptance.probe_template import FIRST_INSTANCE_TYPE, SECOND_INSTANCE_TYPE, Resources, probe_template
+from acceptance.probe_template import (
+    FIRST_INSTANCE_TYPE,
+    SECOND_INSTANCE_TYPE,
+    Resources,
+    probe_template,
+    with_member_settings,
+)
 from acceptance.stacks import StackReader
 from acceptance.waiting import wait_until_resolved
 from etcd_aws_cdk.settings.model import Settings
@@ -23,7 +29,7 @@ class ProbeStack:
     """A stack with a VPC and the given resources. All such stacks have one name, so only one can exist at a time.
 
     Args:
-        settings: The cluster's settings, for the address range and the functions' runtime and architecture.
+        settings: The cluster's settings, for the address range, the tags, the volumes' key and the functions.
     """
 
     def __init__(self, session: boto3.session.Session, settings: Settings) -> None:
@@ -83,9 +89,12 @@ class ProbeStack:
             "Runtime": self._settings.function_runtime,
             "Cpu": self._settings.function_architecture,
         }
+        # CloudFormation refuses a stack's tag without a value.
+        tags = [{"Key": key, "Value": value} for key, value in self._settings.tag_values.items() if value]
         return {
             "StackName": PROBE_NAME,
-            "TemplateBody": probe_template(resources, self._zone),
+            "Tags": tags,
+            "TemplateBody": probe_template(with_member_settings(resources, self._settings), self._zone),
             "Capabilities": ["CAPABILITY_IAM"],
             "Parameters": [{"ParameterKey": key, "ParameterValue": value} for key, value in parameters.items()],
         }

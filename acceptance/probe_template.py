@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from copy import deepcopy
+from typing import Any
 
 from acceptance.names import PROBE_NAME
 from acceptance.templates import ACCOUNT_PRINCIPAL, LAMBDA_PRINCIPAL, VPC_ACCESS_POLICY, iam_role
+from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cluster.api.names import LAUNCH_HOOK, TERMINATE_HOOK, status_name
 
 MISSING_NAME = f"{PROBE_NAME}-missing"
@@ -82,6 +85,25 @@ def probe_template(resources: Resources, zone: str | None) -> str:
     # etcd-aws destroy recognizes the stack by this output's value. No stack imports the export.
     outputs = {"Status": {"Value": status_name(PROBE_NAME), "Export": {"Name": PROBE_NAME}}}
     return json.dumps({"Parameters": parameters, "Resources": {**network, **resources}, "Outputs": outputs})
+
+
+def with_member_settings(resources: Resources, settings: Settings) -> Resources:
+    """Give the launch template what an organization may require, and members have: encryption, tags and IMDSv2."""
+    if "Template" not in resources:
+        return resources
+    template: Any = deepcopy(resources["Template"])
+    launch = template["Properties"]["LaunchTemplateData"]
+    launch["MetadataOptions"] = {"HttpTokens": "required"}
+
+    volume: dict[str, object] = {"Encrypted": True}
+    if kms_key := settings.volume_kms_key or settings.kms_key:
+        volume["KmsKeyId"] = kms_key
+    launch["BlockDeviceMappings"] = [{"DeviceName": "/dev/xvda", "Ebs": volume}]
+
+    # A stack's tags reach neither the volumes, nor the launch with which Auto Scaling validates a new group.
+    if tags := [{"Key": key, "Value": value} for key, value in settings.tag_values.items()]:
+        launch["TagSpecifications"] = [{"ResourceType": kind, "Tags": tags} for kind in ("instance", "volume")]
+    return {**resources, "Template": template}
 
 
 def all_resources(instance_type: str) -> Resources:

@@ -130,7 +130,10 @@ class AcceptanceSteps(ClusterDriver):
     def protect(self) -> None:
         """Deploy a KMS key and tags, and a copy in another region if the account allows that."""
         old_instances = self._group.instance_ids()
-        new_settings = {**self._support_stacks.create_key(), "etcd:tags": "purpose=acceptance"}
+        # An organization may require the user's own tags. The new tag's key is a reserved name, so it replaces none.
+        tags = {**read_settings(self._settings).tag_values, CLUSTER: "protected"}
+        tag_list = ",".join(f"{key}={value}" for key, value in tags.items())
+        new_settings = {**self._support_stacks.create_key(), "etcd:tags": tag_list}
         try:
             new_settings |= self._support_stacks.create_copy(OPERATOR_ROLE)
         except NotTriedError as reason:

@@ -336,6 +336,7 @@ def test_the_first_acceptance_checks_find_only_the_memory_limit_of_a_new_account
         **function_platform(),
         "etcd:vpc_cidr": lab.state.cidr,
         "etcd:dns_zone_name": "",  # functions in the lab do not use its DNS
+        "etcd:tags": "team=orders",
     }
     arguments = ["--first", "--yes", *(f"-c{name}={value}" for name, value in overrides.items())]
     missing_types = {"t4g.micro": ["us-east-1a"], "t4g.small": ["us-east-1b"]}

@@ -91,10 +91,21 @@ def test_a_cluster_that_cannot_be_deleted_keeps_its_key():
     assert account.stacks == {STACK, KEY}
 
 
+@pytest.mark.parametrize("tags", ["purpose=shop, audited=", '{"purpose": "shop", "audited": ""}'])
+def test_the_step_that_adds_a_tag_keeps_the_users_tags(tags):
+    steps = steps_in(Account(other_region_error=aws_error("AccessDenied")))
+    steps._settings = {"etcd:tags": tags}
+
+    steps.protect()
+
+    (changes,) = steps._deploy.call_args.args
+    assert changes["etcd:tags"] == f"purpose=shop,audited=,{CLUSTER}=protected"
+
+
 def test_with_one_region_the_key_is_deployed_and_the_copy_is_not_tried():
     steps = steps_in(Account(other_region_error=aws_error("AccessDenied")))
     steps.protect()
-    steps._deploy.assert_called_once_with({"etcd:kms_key": "arn:key", "etcd:tags": "purpose=acceptance"})
+    steps._deploy.assert_called_once_with({"etcd:kms_key": "arn:key", "etcd:tags": f"{CLUSTER}=protected"})
     with pytest.raises(NotTriedError, match="this needs a second region, and us-east-1 is denied"):
         list(steps.restore_from_copy())
 
