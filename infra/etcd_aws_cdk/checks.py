@@ -90,12 +90,8 @@ def _add_warnings(cluster: Construct, settings: Settings) -> None:
             "that endpoint, instances are not terminated when the group is scaled to 0, and corrupt members "
             "are not replaced (docs/network.md).",
         )
-    if not settings.attach and "etcd_version" not in settings.model_fields_set:
-        annotations.add_info_v2(
-            "etcd-aws-cluster:default_etcd_version",
-            f"{KEY_PREFIX}etcd_version is not set, so the cluster runs etcd {DEFAULT}. "
-            f"For a new cluster, set it to {RECOMMENDED}.",
-        )
+    if not settings.attach:
+        _report_expiring_defaults(annotations, settings)
 
     for key in settings.null_tags:
         annotations.add_info_v2(
@@ -114,6 +110,24 @@ def _add_warnings(cluster: Construct, settings: Settings) -> None:
 
     if settings.bypassed_releases:
         annotations.add_warning_v2("etcd-aws-cluster:etcd_downgrade", _downgrade_warning(settings))
+
+
+def _report_expiring_defaults(annotations: Annotations, settings: Settings) -> None:
+    """Say when the support of the default etcd and kernel ends. docs/patching.md links to the makers' statements."""
+    if "etcd_version" not in settings.model_fields_set:
+        annotations.add_info_v2(
+            "etcd-aws-cluster:default_etcd_version",
+            f"{KEY_PREFIX}etcd_version is not set, so the cluster runs etcd {DEFAULT}. "
+            f"For a new cluster, set it to {RECOMMENDED}. Support for etcd {DEFAULT} ends in July 2027, so upgrade a "
+            "running cluster by one minor version at a time (docs/patching.md#when-the-defaults-expire).",
+        )
+    if "operating_system" not in settings.model_fields_set and not settings.ami_id:
+        annotations.add_info_v2(
+            "etcd-aws-cluster:default_kernel",
+            f"{KEY_PREFIX}operating_system is not set, so the members run kernel 6.1, whose security updates from AWS "
+            f"end in 2027. Set {KEY_PREFIX}operating_system to amazon-linux-2023-latest-kernel, which replaces the "
+            "members one at a time (docs/patching.md#when-the-defaults-expire).",
+        )
 
 
 def _downgrade_warning(settings: Settings) -> str:

@@ -1,12 +1,15 @@
 """The checks that depend on a cluster's stack and app, and the warnings of synthesis."""
 
+import re
+
 import aws_cdk as cdk
 import pytest
 from aws_cdk import aws_ec2 as ec2
 from aws_cdk.assertions import Annotations, Match
 
 from etcd_aws_cdk import EtcdCluster
-from etcd_aws_cdk.settings.model import SettingsError
+from etcd_aws_cdk.checks import check_cluster
+from etcd_aws_cdk.settings.model import Settings, SettingsError
 from tests.support.templates import SOMEWHERE, make_app, make_stack
 
 
@@ -24,6 +27,24 @@ def test_a_cluster_without_etcd_version_gets_the_default_and_a_notice(stack: cdk
     (note,) = Annotations.from_stack(stack).find_info("*", Match.string_like_regexp("etcd_version is not set"))
     assert note.id == "/Shop/Old"
     assert "runs etcd 3.5. For a new cluster, set it to 3.7." in str(note.entry.data)
+
+
+@pytest.mark.parametrize(
+    ("settings", "expiring"),
+    [
+        ({}, {"etcd:etcd_version", "etcd:operating_system"}),
+        ({"etcd_version": "3.7", "ami_id": ""}, {"etcd:operating_system"}),
+        ({"operating_system": "amazon-linux-2023"}, {"etcd:etcd_version"}),
+        ({"ami_id": "ami-0123456789abcdef0"}, {"etcd:etcd_version"}),
+        ({"attach": True}, set()),
+    ],
+)
+def test_each_expiring_default_gets_a_notice_that_does_not_fail_a_strict_deployment(stack, settings, expiring):
+    check_cluster(stack, Settings(**settings), has_own_stack=True)
+
+    notices = [entry for entry in stack.node.metadata if "#when-the-defaults-expire" in str(entry.data)]
+    assert {re.search(r"etcd:\w+", notice.data)[0] for notice in notices} == expiring
+    assert all(notice.type == "aws:cdk:info" and "2027" in notice.data for notice in notices)
 
 
 def test_two_clusters_with_the_same_name_in_one_environment_are_refused() -> None:
