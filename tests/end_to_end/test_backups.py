@@ -267,7 +267,7 @@ def test_a_running_cluster_is_not_replaced_without_a_final_snapshot(
 ) -> None:
     wait_for_first_snapshot(lab)  # its upload would use up the fault
     members = lab.etcdctl.voters()
-    lab.control.tell("/faults", action="s3:PutObject", count=1, code="AccessDenied")
+    lab.control.tell("/faults", action="s3:PutObject", count=2, code="AccessDenied")  # the upload and its retry
 
     assert main(["restore", "etcd", "--yes", "--again"]) == 2
 

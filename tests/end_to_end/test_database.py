@@ -104,7 +104,7 @@ def test_a_full_database_accepts_writes_again_after_a_compaction(lab, capsys):
 
 def test_free_space_does_not_wait_for_a_compaction(lab: Lab, capsys: pytest.CaptureFixture[str]) -> None:
     fill(lab)
-    lab.control.tell("/faults", action="s3:PutObject", count=1, code="AccessDenied")
+    lab.control.tell("/faults", action="s3:PutObject", count=2, code="AccessDenied")  # the upload and its retry
     assert main(["free-space", "etcd", "--yes"]) == 2
     assert "nothing was changed, because no snapshot could be stored" in capsys.readouterr().err
 
