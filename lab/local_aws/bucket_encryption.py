@@ -4,17 +4,36 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Callable
+from typing import Any, Final
 from xml.etree import ElementTree as ET
 
 from ministack.services import s3
 from ministack.services.cloudformation import provisioners
 
+_ALGORITHM_HEADER: Final = "x-amz-server-side-encryption"
+_KEY_HEADER: Final = "x-amz-server-side-encryption-aws-kms-key-id"
+
 
 def install() -> None:
-    """Put the property into MiniStack's CloudFormation."""
+    """Put the property into MiniStack's CloudFormation, and AWS's managed key into its S3."""
     configuration = ("BucketEncryption", _as_xml, s3._put_bucket_encryption, s3._delete_bucket_encryption)
     provisioners._S3_BUCKET_CONFIGURATIONS += (configuration,)
+    s3._resolve_sse_write_headers = _with_managed_key(s3._resolve_sse_write_headers)
+
+
+def _with_managed_key(resolve: Callable[..., object]) -> Callable[..., object]:
+    """Use AWS's key if an upload requests KMS without naming a key, as CDK's uploads do. MiniStack would refuse them.
+
+    https://docs.aws.amazon.com/AmazonS3/latest/API/API_PutObject.html
+    """
+
+    def resolve_encryption(headers: dict[str, str], bucket: str) -> object:
+        if headers.get(_ALGORITHM_HEADER) == "aws:kms" and not headers.get(_KEY_HEADER):
+            headers = headers | {_KEY_HEADER: "alias/aws/s3"}
+        return resolve(headers, bucket)
+
+    return resolve_encryption
 
 
 def _as_xml(encryption: dict[str, Any]) -> bytes:

@@ -83,6 +83,7 @@ _NAMES: Final[dict[str, tuple[str, ...]]] = {
         "_parse_range",
         "_put_bucket_encryption",
         "_qp",
+        "_resolve_sse_write_headers",
     ),
     "ministack.services.secretsmanager": ("_put_secret_value", "_resolve", "_resource_policies", "_secrets"),
     "ministack.services.ssm": ("_parameters", "_put_parameter", "_reserved_name_error", "_select_parameter"),
