@@ -47,6 +47,7 @@ class ClusterDriver:
 
         self._autoscaling = session.client("autoscaling")
         self._cloudformation = session.client("cloudformation")
+        self._cloudwatch = session.client("cloudwatch")
         self._ec2 = session.client("ec2")
         self._events = session.client("events")
         self._lambda = session.client("lambda")

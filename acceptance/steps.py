@@ -9,6 +9,7 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
 
 from acceptance import example
 from acceptance.alarms import ALARM_PREFIX
@@ -28,7 +29,8 @@ from acceptance.workspace import BUILD_FOLDER
 from etcd_aws.client.alarm_recipients import describe_missing_recipients
 from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cdk.settings.rules import read_settings
-from etcd_aws_cluster.api.names import member_log_group
+from etcd_aws_cluster.api.metrics import Metric
+from etcd_aws_cluster.api.names import METRICS_NAMESPACE, member_log_group
 from etcd_aws_cluster.api.parameters import Parameter
 
 _ALARM_PERIOD_S = 300
@@ -395,6 +397,19 @@ class AcceptanceSteps(ClusterDriver):
         wait_until(lambda: bool(self._alarms.evaluated_states(alarm)), f"{alarm} is warming up", 2 * _ALARM_PERIOD_S)
         if self._alarms.evaluated_states(alarm)[0] == "ALARM":
             raise RuntimeError(f"{alarm} fired as soon as its warm-up had ended")
+
+    def page_for_a_repair(self) -> None:
+        """Publish the single value of a quick repair, a minute late, and see that it raises the alarm Corrupt."""
+        late_value: Any = {
+            "MetricName": Metric.CORRUPT.value,
+            "Dimensions": [{"Name": "cluster", "Value": CLUSTER}],
+            "Timestamp": time.time() - 60,
+            "Value": 1,
+        }
+        self._cloudwatch.put_metric_data(Namespace=METRICS_NAMESPACE, MetricData=[late_value])
+
+        (alarm,) = (name for name in self._alarms.states() if "Corrupt" in name)
+        wait_until(lambda: self._alarms.has_fired(alarm), f"{alarm} has not fired", _ALARM_PERIOD_S)
 
     def read_boot_logs(self) -> Iterator[str]:
         """Look in CloudWatch for what the members logged before their CloudWatch agent ran."""
