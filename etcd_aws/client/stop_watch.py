@@ -88,6 +88,7 @@ class StopWatch:
         self._began = clock.monotonic()
         self._idle_since = self._began  # moves forward while the controller works on the final snapshot
         self._snapshot_attempts: set[int] = set()
+        self._last_error: str | None = None  # the status omits it while the next attempt runs
 
     def describe(self) -> str:
         """Return the controller's current step, or ``STOPPED`` once the cluster has stopped.
@@ -105,8 +106,10 @@ class StopWatch:
         if step == STOPPED:
             return step
 
+        if status and status.stop_error:
+            self._last_error = status.stop_error
         if status and "DataNotSaved" in status.alarms:
-            raise SnapshotFailedError(status.plan.detail)
+            raise SnapshotFailedError(self._last_error or status.plan.detail)
         if status and status.has_lost_quorum:
             raise CannotFenceError(_NO_QUORUM)
         if self._has_fallback:

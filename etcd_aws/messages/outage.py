@@ -26,6 +26,10 @@ from .failed_launches import FIX_LAUNCHES_FIRST, has_failed_launch
 from .joining import is_booting, lacks_only_new_members
 from .member_warnings import describe_remedies
 
+_CORRUPTION_IS_OVER = (
+    "etcd accepts writes again, but clients may have read wrong data. The alarm stays on for a few more minutes. "
+    "To see what differed: etcd-aws explain Corrupt"
+)
 _MAKE_VOTER_REACHABLE = (
     "Terminate nothing. The voter still takes part in the cluster, so make it reachable before you deploy or refresh."
 )
@@ -47,24 +51,31 @@ def describe_alarms(status: Status) -> Iterator[Text]:
         if name == "JoinTimeout" and not has_failed_join(status):
             yield Text(f"{name}: {_explain_join_timeout(status)}", style="yellow")
             continue
+        if name == "Corrupt" and status.service.accepts_writes:
+            yield Text(f"{name}: {_CORRUPTION_IS_OVER}", style="yellow")
+            continue
 
-        command = f"etcd-aws explain {name}"
-        if advice := ALARMS.get(name):
-            # Some notices begin with "Data is safe", which an outage or another alarm can make untrue.
-            notice = advice.notice_without_reassurance if is_data_at_risk else advice.notice
-            style = "yellow" if advice.is_advisory else "red"
-            yield Text(f"{name}: {notice}", style=style)
-            first_step = first_step_for(name, status)
-            if name == "QuorumLost":
-                first_step, command = lost_quorum.remedy(status)
-            elif name == "QuorumAtRisk" and are_unhealthy_voters_out_of_reach(status):
-                first_step = _MAKE_VOTER_REACHABLE
-            elif name == "QuorumAtRisk" and has_failed_launch(status):
-                first_step = FIX_LAUNCHES_FIRST
-            yield Text(f"  First: {first_step}", style="bold")
-        else:  # an alarm of a stack that is newer than this command
-            yield Text(name, style="red")
-        yield Text(f"  Then:  {command}")
+        yield from _describe_with_remedy(name, status, is_data_at_risk=is_data_at_risk)
+
+
+def _describe_with_remedy(name: str, status: Status, *, is_data_at_risk: bool) -> Iterator[Text]:
+    command = f"etcd-aws explain {name}"
+    if advice := ALARMS.get(name):
+        # Some notices begin with "Data is safe", which an outage or another alarm can make untrue.
+        notice = advice.notice_without_reassurance if is_data_at_risk else advice.notice
+        style = "yellow" if advice.is_advisory else "red"
+        yield Text(f"{name}: {notice}", style=style)
+        first_step = first_step_for(name, status)
+        if name == "QuorumLost":
+            first_step, command = lost_quorum.remedy(status)
+        elif name == "QuorumAtRisk" and are_unhealthy_voters_out_of_reach(status):
+            first_step = _MAKE_VOTER_REACHABLE
+        elif name == "QuorumAtRisk" and has_failed_launch(status):
+            first_step = FIX_LAUNCHES_FIRST
+        yield Text(f"  First: {first_step}", style="bold")
+    else:  # an alarm of a stack that is newer than this command
+        yield Text(name, style="red")
+    yield Text(f"  Then:  {command}")
 
 
 def _explain_join_timeout(status: Status) -> str:

@@ -4,7 +4,7 @@ import pytest
 
 from etcd_aws.client.record import read_record
 from etcd_aws.client.status import parse_status
-from etcd_aws.client.stop_watch import STOPPED, StopWatch
+from etcd_aws.client.stop_watch import STOPPED, SnapshotFailedError, StopWatch
 from tests.support.operations import discard, request_restore_by_resize, scale
 
 
@@ -38,3 +38,15 @@ def test_destroy_does_not_mistake_a_stopped_cluster_for_a_lost_quorum(cluster):
     watch = StopWatch(cluster.clock, cluster.describe_group, slow_status, lambda: read_record(cluster, "etcd"))
 
     assert watch.describe() == STOPPED
+
+
+def test_the_error_names_the_last_failure_although_the_next_attempt_is_running(cluster):
+    failed = cluster.status() | {"stop_error": "the members' data differs"}
+    retrying = cluster.status() | {"alarms": ["DataNotSaved"]}
+    statuses = map(parse_status, [failed, retrying])
+    cluster.world.group.desired = 0
+    watch = StopWatch(cluster.clock, cluster.describe_group, lambda: next(statuses))
+    watch.describe()
+
+    with pytest.raises(SnapshotFailedError, match="data differs"):
+        watch.describe()

@@ -117,7 +117,10 @@ def test_a_lost_quorum_is_not_also_reported_as_at_risk(capsys):
 @pytest.mark.parametrize("danger", ["QuorumLost", "Corrupt", "DataNotSaved", "ChangesRefused"])
 def test_no_alarm_calls_the_data_safe_while_another_says_that_it_is_at_risk(capsys, danger):
     reassuring = [name for name, alarm in ALARMS.items() if not alarm.is_data_at_risk]
-    output = printed(capsys, add_alarms(status(formed()), [danger, *reassuring]))
+    world = formed()
+    if danger == "Corrupt":
+        world.damage(world.leader())
+    output = printed(capsys, add_alarms(status(world), [danger, *reassuring]))
     assert "at risk" in output
     assert "Data is safe" not in output
     assert "BackupOverdue: Recent snapshots are missing." in output
@@ -162,3 +165,15 @@ def test_the_controller_logs_a_warning_while_the_members_have_different_data():
         world.damage(instance)
     world.run()
     assert world.telemetry.outages == ["the members have different data (Corrupt)"]
+
+
+@pytest.mark.parametrize("is_repaired", [True, False])
+def test_the_status_says_whether_writes_work_while_cloudwatch_has_the_alarm_corrupt(capsys, is_repaired):
+    world = formed()
+    if not is_repaired:
+        world.damage(world.leader())
+
+    output = printed(capsys, add_alarms(status(world), ["Corrupt"]))
+
+    assert ("Corrupt: etcd accepts writes again" in output) is is_repaired
+    assert ("Alarm of etcd: CORRUPT" in output) is not is_repaired
