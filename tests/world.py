@@ -143,7 +143,8 @@ class FakeBackups:
             return
 
         # Lambda's retry after a crash is not simulated, so the time does not matter.
-        report_final(self._store, self._save, lambda _, version: version not in self.deleted, now=0)
+        with patch("etcd_aws_cluster.runtime.members.time", FakeClock()):
+            report_final(self._store, self._save, lambda _, version: version not in self.deleted, now=0)
 
     def _save(self, record: ClusterRecord, on_unverified: OnUnverified) -> FinalSnapshot:
         saving = stage_of(record)

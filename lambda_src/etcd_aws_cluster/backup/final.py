@@ -13,6 +13,7 @@ from ..core.ports import RecordStore
 from ..core.rules.final_snapshot import with_unfinished_verification
 from ..core.stored.record import ClusterRecord, FinalSnapshot, Stored
 from ..core.stored.stage import current_attempt, is_saving
+from ..runtime.members import retry_while
 from ..runtime.telemetry import logger
 
 OnUnverified = Callable[[FinalSnapshot], None]
@@ -22,6 +23,7 @@ Exists = Callable[[str, str], bool]
 """Whether the bucket has a snapshot with this key and version."""
 
 MAX_ERROR_CHARS = 500
+_STALE_READ_S = 10
 _RETRY_AFTER_CRASH_S = 60
 """Lambda waits a minute before it repeats an invocation that has crashed:
 https://docs.aws.amazon.com/lambda/latest/dg/invocation-async-error-handling.html"""
@@ -31,7 +33,8 @@ def report_final(
     store: RecordStore, find: Callable[[ClusterRecord, OnUnverified], FinalSnapshot], exists: Exists, *, now: float
 ) -> None:
     """If the record's stage is Saving, get a final snapshot from ``find``, and store the result for the controller."""
-    stored = store.read()
+    # The controller has only just recorded the attempt, and Parameter Store can still return the previous record.
+    stored = retry_while(lambda stored: not is_saving(stored.record), store.read, timeout_s=_STALE_READ_S)
     record = stored.record
     if not is_saving(record):
         logger.info("no final snapshot is needed")

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from ..api.snapshots import REPLACED
 from ..core.facts.model import MemberStatus
 from ..core.observation.view import View
-from ..core.rules.actions import Act, Decision, MarkUnhealthy, Reason
+from ..core.rules.actions import Act, Decision, MarkUnhealthy, Reason, RemoveMember
 from ..runtime.telemetry import Telemetry
 
 
@@ -29,6 +30,10 @@ class DecisionLog:
         may_recur = planned.reason in {Reason.KEEPS_RESTARTING, Reason.FAILS_CLIENTS}
         if may_recur and isinstance(planned.action, MarkUnhealthy):
             self._telemetry.replacement(planned.detail)
+
+        match outcome:
+            case Act(action=RemoveMember(), reason=Reason.DATA_WRONG, detail=member):
+                self._telemetry.outage(f"removed the corrupt member {member}, after saving its data as {REPLACED}")
 
     def _add(self, view: View, decision: Decision) -> None:
         """Log a decision with the facts behind it, unless it has already been logged for the current plan."""

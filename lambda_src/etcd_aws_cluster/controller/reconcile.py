@@ -162,7 +162,7 @@ class Reconciler:
             # With slow members, the next step takes as long as this one, which can exceed the shutdown margin.
             step_s = self.clock.monotonic() - step_began_at
             reserved_s = self.poll_intervals.shutdown_margin.total_seconds() + step_s
-            if pause and awaits_repair_snapshots(decision):
+            if pause is not None and awaits_repair_snapshots(decision):
                 # When heartbeats are due, the next scheduled run is due too, and takes over the wait.
                 deadline = min(self.clock.monotonic() + time_left() - reserved_s, heartbeats_due_at)
                 pause = self._wait_for_snapshots(view, pause, deadline)
@@ -212,6 +212,7 @@ class Reconciler:
     def _wait_for_snapshots(self, view: View, interval: timedelta, deadline: float) -> timedelta | None:
         """Poll Parameter Store for the report on a repair's snapshots.
 
+        etcd is not observed meanwhile, because under its corruption alarm each observation hashes every database.
         Return the pause before the next step, or None to end the run.
         """
         next_step = SnapshotWait.KEEP_WAITING

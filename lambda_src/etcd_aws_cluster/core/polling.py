@@ -72,13 +72,15 @@ class PollIntervals(NamedTuple):
 
 
 def awaits_repair_snapshots(decision: Decision) -> bool:
-    """Whether the run polls only Parameter Store. Under the corruption alarm, an observation hashes every database."""
+    """Whether the decision is to wait until a repair's snapshots are stored."""
     return isinstance(decision, Wait) and decision.reason is Reason.DATA_WRONG
 
 
 def during_repair_snapshots(view: View, stored: Stored) -> SnapshotWait:
     """Decide how the wait continues. It began with ``view``, and ``stored`` is what Parameter Store has now."""
-    report = final_snapshot_result(replace(view, stored=stored))
+    # Keep the view's record, because a stale read can name the previous attempt.
+    with_new_report = replace(view.stored, final_snapshot=stored.final_snapshot)
+    report = final_snapshot_result(replace(view, stored=with_new_report))
     has_new_restore_request = stored.restore_request != view.stored.restore_request
     if report.key or has_new_restore_request:
         return SnapshotWait.OBSERVE

@@ -5,6 +5,7 @@ from unittest.mock import Mock
 import pytest
 
 from etcd_aws_cluster.api.stage import Purpose
+from etcd_aws_cluster.aws.parameter_store import SsmRecordStore
 from etcd_aws_cluster.backup import function
 from etcd_aws_cluster.backup.inspection import Inspector
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
@@ -20,6 +21,17 @@ def test_no_final_snapshot_is_taken_unless_the_record_requests_one(backup):
     backup.invoke({"last": True})
     assert not backup.snapshots
     assert backup.etcd.write("still writable")
+
+
+def test_a_stale_record_does_not_lose_the_request(backup, monkeypatch):
+    stale = backup.store.read()
+    current_at = backup.clock.now() + 3
+    read = SsmRecordStore.read
+    monkeypatch.setattr(SsmRecordStore, "read", lambda store: stale if backup.clock.now() < current_at else read(store))
+
+    backup.request_final_snapshot()
+
+    assert [stored.key for stored in backup.snapshots] == ["last.db"]
 
 
 @pytest.mark.parametrize(("purpose", "key"), [(Purpose.STOP, "last.db"), (Purpose.RESTORE, "replaced.db")])

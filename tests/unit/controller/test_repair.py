@@ -13,6 +13,7 @@ import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.errors import AwsError, EtcdError
+from etcd_aws_cluster.core.facts.model import Transition
 from etcd_aws_cluster.core.stored.record import FinalSnapshot
 from etcd_aws_cluster.runtime.telemetry import Telemetry, metrics
 from tests.support.operations import request_restore, stored_record, with_compared_data
@@ -159,6 +160,32 @@ def test_a_failed_read_does_not_end_the_wait(world):
     assert world.telemetry.counts[Metric.RECONCILE_ERRORS] == 1
 
 
+def test_a_stale_read_of_the_previous_attempt_does_not_end_the_wait(world):
+    world.damage(world.leader())
+    world.backups.failures = [EtcdError("input/output error")]
+    slow_down_snapshots(world, 10)
+    world.run()
+    stale = world.store.read()
+    assert stale.final_snapshot.error
+
+    read = world.store.read
+    after(world, 1, lambda: setattr(world.store, "read", lambda: stale))
+    after(world, 5, lambda: setattr(world.store, "read", read))
+    world.run()
+
+    assert world.write()
+
+
+def test_the_wait_reads_aws_no_more_often_than_other_waits(world):
+    world.damage(world.leader())
+    slow_down_snapshots(world, NEVER_S)
+    world.store.read = Mock(wraps=world.store.read)
+
+    world.run()
+
+    assert world.store.read.call_count <= RUN_S / POLL_S
+
+
 def test_the_wait_does_not_delay_a_restore(world):
     world.damage(world.leader())
     slow_down_snapshots(world, NEVER_S)
@@ -189,13 +216,23 @@ def test_a_failed_mark_removes_nobody(world):
     assert len(world.voters()) == 3
 
 
-def test_a_repair_within_one_run_pages_once_and_logs_a_warning(world, caplog):
+def test_a_repair_within_one_run_pages_once(world):
     world.damage(world.leader())
 
     assert_pages(printed_metrics(world))
 
     assert world.write()
-    assert "outage" in caplog.messages
+
+
+def test_the_log_warns_of_a_repair_and_names_the_removed_member(world):
+    damaged = world.leader()
+    world.damage(damaged)
+
+    world.run()
+
+    beginning, removal = world.telemetry.outages
+    assert "Corrupt" in beginning
+    assert damaged in removal
 
 
 def test_a_run_that_is_killed_at_the_mark_has_paged(world):
@@ -227,6 +264,20 @@ def test_a_false_alarm_pages_nobody(world):
     assert not printed_metrics(world)
 
     assert world.write()
+
+
+def test_a_terminated_learner_under_a_false_alarm_pages_nobody(world):
+    world.etcd.catches_up_at_once = False
+    world.group.desired = 4
+    world.live(minutes=1)
+    (learner,) = world.group.held(Transition.LAUNCHING)
+    world.group.lose(learner)
+    world.let_hosts_act()
+    world.find_damage()
+
+    assert not printed_metrics(world)
+
+    assert len(world.cluster().members) == 3
 
 
 def test_a_terminated_member_without_an_alarm_pages_nobody(world):

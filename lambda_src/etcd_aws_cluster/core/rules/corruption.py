@@ -50,12 +50,12 @@ def repair_corruption(cluster: FormedCluster) -> Decision | None:
         corrupt_voters = [voter for voter in cluster.membership.voters if voter.member_id in corrupt_ids]
         details.append(_name_as_wrong(cluster, corrupt_voters))
     elif unhashed and len(groups) == 1 and correct_data_hash(cluster.record, statuses):
-        details.append("the other members are proven correct")
+        details.append("the compared members are proven correct")
     return Refuse(reason=Reason.DATA_DIFFERS, detail="; ".join(details))
 
 
 def is_repair_step(view: View, decision: Decision) -> bool:
-    """Whether the decision leads to the end of a corruption alarm that is not known to be false."""
+    """Whether the decision is part of removing a member whose data is, or may be, corrupt."""
     if decision.reason is Reason.DATA_WRONG:
         return True
 

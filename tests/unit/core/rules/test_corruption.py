@@ -11,7 +11,7 @@ import pytest
 
 from etcd_aws_cluster.backup.divergence import choose_source
 from etcd_aws_cluster.core.errors import EtcdError
-from etcd_aws_cluster.core.facts.model import InstanceId
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, InstanceId
 from etcd_aws_cluster.core.rules.corruption import corrupt_voter_ids
 from etcd_aws_cluster.core.stored.record import ClusterRecord, FinalSnapshot
 from etcd_aws_cluster.runtime import checksums
@@ -178,12 +178,19 @@ def test_a_member_that_dies_under_the_alarm_is_kept_until_an_operator_terminates
     world.stop_for_good(dead)
     world.live(minutes=5)
     assert dead in world.voters()
-    assert world.run().detail.endswith(f"on {dead}; the other members are proven correct")
+    assert world.run().detail.endswith(f"on {dead}; the compared members are proven correct")
 
     world.group.lose(dead)
     world.live(minutes=5)
     assert world.is_as_desired()
     assert world.write()
+
+
+def test_under_an_unknown_alarm_the_status_does_not_call_all_members_correct():
+    world = with_compared_data()
+    world.etcd.alarms.add(EtcdAlarm(0, "another alarm"))
+
+    assert "proven" not in world.run().detail
 
 
 def test_members_that_agree_on_copied_data_are_not_called_correct():
