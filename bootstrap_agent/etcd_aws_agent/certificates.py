@@ -34,6 +34,7 @@ from etcd_aws_agent.plan import Identity
 from etcd_aws_agent.settings import Settings
 
 _RETRY_S = 60
+_BYTE_ORDER_MARK = "\ufeff"  # Windows tools write it at the start of a file
 _REQUEST_CONFIG = "[req]\nprompt=no\ndistinguished_name=name\n[name]\nCN=etcd\n"  # the signer uses only the key
 _GENERATE_KEY = (
     *("genpkey", "-algorithm", "EC"),
@@ -159,8 +160,8 @@ class Certificates:
 
         field_of_file = {self._key_file: "key", self._certificate_file: "cert", self._ca_file: "ca"}
         try:
-            fields = json.loads(secret)
-            files = {name: f"{fields[field].strip()}\n" for name, field in field_of_file.items()}
+            fields = json.loads(secret.removeprefix(_BYTE_ORDER_MARK))
+            files = {name: _normalize_pem(fields[field]) for name, field in field_of_file.items()}
         except (ValueError, TypeError, KeyError, AttributeError):
             expected = "a JSON object of ca, cert and key, each a string in PEM format"
             raise UnusableCertificatesError(f"{source}: expected {expected}") from None
@@ -234,6 +235,14 @@ class Certificates:
 
         mode = 0o600 if name == self._key_file else 0o644
         return disk.write_if_changed(directory / name, text, mode=mode, owner=owner)
+
+
+def _normalize_pem(pem: str) -> str:
+    """Return PEM with one final newline, and without byte order marks, which OpenSSL skips but etcd does not.
+
+    A chain that was concatenated from several files can have a mark before each certificate.
+    """
+    return pem.replace(_BYTE_ORDER_MARK, "").strip() + "\n"
 
 
 def _proof(sts: Any, csr: str) -> str:  # noqa: ANN401 - botocore's client

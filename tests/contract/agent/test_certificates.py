@@ -224,6 +224,22 @@ def test_etcd_takes_a_renewed_certificate_without_a_restart(hosts: CertifiedHost
     assert member.read() == "Yg=="
 
 
+def test_etcd_serves_own_certificates_that_were_stored_with_byte_order_marks(hosts):
+    """OpenSSL skips a mark at the start of a file, so only etcd shows whether the files are usable."""
+    member = hosts.add(**HTTPS, CERTIFICATE_SIGNER="", HOST_TLS_SOURCE="ssm:/pki")
+    key = new_key()
+    certificate = hosts.ca.issue(key.public_key(), member.instance, (member.address, "127.0.0.1"))
+    fields = {"ca": hosts.ca.pem, "cert": certificate, "key": key_pem(key)}
+    member.aws.parameters["/pki"] = json.dumps({name: f"\ufeff{pem}" for name, pem in fields.items()})
+    hosts.publish([member], peer="https", client="https")
+
+    assert member.host.run() == 0
+    hosts.start(member)
+
+    answered(member.put)
+    assert member.read() == "Yg=="
+
+
 def test_during_the_migration_to_https_one_port_serves_both_schemes(hosts: CertifiedHosts) -> None:
     if hosts.version in BEFORE_15495:
         pytest.skip(f"not run: etcd {hosts.version} has https://github.com/etcd-io/etcd/issues/15495")

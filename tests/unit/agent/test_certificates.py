@@ -219,6 +219,18 @@ def test_own_certificates_may_be_in_a_parameter_and_include_intermediate_cas(
     assert texts(own)["host.crt"] == good["cert"]
 
 
+@pytest.mark.parametrize("source", [ARN, "ssm:/pki"])
+def test_byte_order_marks_before_the_json_and_in_its_fields_are_ignored(host, aws, own, source):
+    clean = given()
+    marked = {name: "\ufeff" + pem.replace("\n", "\n\ufeff") for name, pem in clean.items()}
+    aws.secrets[FILLED] = aws.parameters["/pki"] = "\ufeff" + json.dumps(marked)
+    host.env["HOST_TLS_SOURCE"] = source
+
+    assert host.run() == 0
+
+    assert texts(own) == {"ca.crt": clean["ca"], "host.crt": clean["cert"], "host.key": clean["key"]}
+
+
 def test_a_proxy_renews_its_host_certificate(host: AgentHost, aws: PkiAws, own: Path) -> None:
     host.env["PROXY_ASG"] = host.env.pop("CLUSTER_NAME")
     aws.secrets[FILLED] = json.dumps(given())
