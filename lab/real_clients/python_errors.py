@@ -68,6 +68,8 @@ def _require_error(example: PythonExample, host: Host, arguments: tuple[str, ...
 def check_waiting_until_ready(lab: Lab, example: PythonExample, host: Host) -> None:
     """Start one request, and only then create its secret, its certificate and its user, as a deployment does.
 
+    The secret has byte order marks, which the client must ignore.
+
     Raises:
         LabError: the client did not wait for one of them, or its request did not succeed in the end.
     """
@@ -84,13 +86,18 @@ def check_waiting_until_ready(lab: Lab, example: PythonExample, host: Host) -> N
         wait_for_retry("ResourceNotFoundException")
         _store(lab, user, {"username": user})
         wait_for_retry("has no certificate yet")
-        lab.client("secretsmanager").put_secret_value(SecretId=user, SecretString=json.dumps(fields))
+        lab.client("secretsmanager").put_secret_value(SecretId=user, SecretString=_with_byte_order_marks(fields))
         wait_for_retry("PERMISSION_DENIED")
         lab.etcdctl.run("user", "add", user, "--no-password")
         lab.etcdctl.run("user", "grant-role", user, "root")
         lab.wait_for(lambda: lab.etcdctl.run("get", _KEY), _WAIT_S, f"the client's write (log: {log})")
         host.kill("python-early")
     lab.etcdctl.run("user", "delete", user)
+
+
+def _with_byte_order_marks(fields: Mapping[str, str]) -> str:
+    marked = {name: "\ufeff" + fields[name].replace("\n", "\n\ufeff") for name in ("ca", "cert", "key")}
+    return "\ufeff" + json.dumps({**fields, **marked})
 
 
 def _store(lab: Lab, name: str, fields: Mapping[str, str]) -> str:

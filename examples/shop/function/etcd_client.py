@@ -29,6 +29,7 @@ _PERMANENT = (grpc.StatusCode.NOT_FOUND, grpc.StatusCode.OUT_OF_RANGE)
 # These share their status codes with errors that another attempt can resolve: authentication and "too many requests".
 _INVALID = ("request is too large", "larger than max", "too many operations", "duplicate key", "key is not provided")
 _FULL = "database space exceeded"
+_BYTE_ORDER_MARK = "\ufeff"  # a secret that was edited with Windows tools can have it
 _OPTIONS = [
     ("grpc.max_receive_message_length", -1),  # by default, a response is limited to 4 MiB
     ("grpc.keepalive_time_ms", 10_000),  # a host that loses power closes no connections
@@ -136,14 +137,16 @@ class Etcd:
             time.sleep(random.uniform(0.1, 0.5))  # noqa: S311
 
     def _connect(self) -> Client:
-        secret = json.loads(self._secrets.get_secret_value(SecretId=self._secret_name)["SecretString"])
+        text = self._secrets.get_secret_value(SecretId=self._secret_name)["SecretString"]
+        secret = json.loads(text.removeprefix(_BYTE_ORDER_MARK))
         if "cert" not in secret:
             raise ConnectionError(f"{self._secret_name} has no certificate yet")
         if not secret["endpoint"]:
             raise ValueError(f"{self._secret_name} has no endpoint. Give the cluster a name with etcd:dns_zone_name")
 
         url = urlsplit(secret["endpoint"])
-        tls = grpc.ssl_channel_credentials(secret["ca"].encode(), secret["key"].encode(), secret["cert"].encode())
+        ca, key, certificate = (secret[name].replace(_BYTE_ORDER_MARK, "").encode() for name in ("ca", "key", "cert"))
+        tls = grpc.ssl_channel_credentials(ca, key, certificate)
         # By default, the library refuses an endpoint for five minutes after one failed request.
         client = Client([pyetcd.Endpoint(url.hostname, url.port, creds=tls, opts=_OPTIONS, time_retry=0)], timeout=2)
         client.metadata = [("hasleader", "true")]  # a member that is cut off then ends its watches

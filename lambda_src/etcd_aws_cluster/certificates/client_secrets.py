@@ -13,6 +13,7 @@ from cryptography.x509.oid import NameOID
 
 from ..api.clients import Client
 from ..aws.errors import aws_call
+from ..core.access.secret_fields import parse_fields
 from ..core.errors import CertificateError
 from .ca import CaGeneration, Subject, key_pem, new_key, pem
 
@@ -45,10 +46,9 @@ def renew_secret(
     """
     with aws_call("GetSecretValue", name):
         text = secrets.get_secret_value(SecretId=name)["SecretString"]
-    try:
-        stored = dict(json.loads(text))
-    except (ValueError, TypeError):
-        raise CertificateError(f"the secret {name} is not a JSON object") from None
+    stored = parse_fields(text)
+    if stored is None:
+        raise CertificateError(f"the secret {name} is not a JSON object")
 
     trusted_cas = "".join(pem(generation.certificate) for generation in generations)
     updated = stored | {"endpoint": endpoint, "ca": trusted_cas}

@@ -23,6 +23,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from ..aws.errors import aws_call
+from ..core.access.secret_fields import parse_fields
 from ..core.errors import AwsError, CertificateError, ClusterError
 from ..core.metrics import CertificateEnds
 from ..etcd.login import CREDENTIALS_RETRY_DELAY
@@ -124,10 +125,10 @@ def supplied_credentials(source: str, text: str, now: float) -> TlsCredentials:
     Raises:
         CertificateError: A field is invalid. The message never contains the key.
     """
+    fields = parse_fields(text) or {}
     try:
-        fields = json.loads(text)
         ca_pem, certificate_pem, key_pem = (fields[name].encode() for name in ("ca", "cert", "key"))
-    except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
+    except (ValueError, KeyError, AttributeError):
         raise CertificateError(f"{source} is not a JSON object with the strings ca, cert and key (PEM)") from None
 
     try:

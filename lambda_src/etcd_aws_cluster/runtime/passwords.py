@@ -7,8 +7,9 @@ from functools import partial
 
 from ..api.clients import FUNCTIONS_USER
 from ..aws.secrets import SecretVersions
+from ..core.access.secret_fields import parse_fields
 from ..core.errors import AwsError, InvalidSecretError
-from ..etcd.login import User, parse_fields
+from ..etcd.login import User
 
 MAX_PASSWORD_BYTES = 72
 """etcd hashes passwords with bcrypt, which accepts no more."""

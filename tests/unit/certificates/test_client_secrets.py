@@ -30,3 +30,13 @@ def test_a_renewal_replaces_the_key_in_a_secret(signing, monkeypatch):
 
     assert second["cert"] != first["cert"]
     assert second["key"] != first["key"]
+
+
+def test_a_secret_with_a_byte_order_mark_gets_a_certificate_and_keeps_its_password(signing):
+    signing.secrets.get_secret_value.return_value = {"SecretString": '\ufeff{"password": "\ufeffhunter2"}'}
+
+    signing.signer.renew_secrets()
+
+    stored = json.loads(signing.secrets.put_secret_value.call_args.kwargs["SecretString"])
+    assert "cert" in stored
+    assert stored["password"] == "\ufeffhunter2"

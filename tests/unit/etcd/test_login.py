@@ -254,3 +254,8 @@ def test_the_error_for_an_invalid_secret_names_the_field_but_not_its_value(text:
 
 def test_the_repr_of_a_user_hides_the_password() -> None:
     assert "pässword" not in repr(parse_user("arn:x", '{"username": "root", "password": "pässword"}'))
+
+
+def test_a_byte_order_mark_is_ignored_before_the_json_but_kept_in_the_name_and_password():
+    user = parse_user("arn:x", '\ufeff{"username": "\ufeffroot", "password": "\ufeffhunter2"}')
+    assert user == User("\ufeffroot", "\ufeffhunter2")

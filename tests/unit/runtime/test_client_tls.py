@@ -1,4 +1,7 @@
-"""The controller's own certificate, given or signed, and when it is renewed."""
+"""The controller's own certificate, given or signed, and when it is renewed.
+
+Also tests lambda_src/etcd_aws_cluster/core/access/secret_fields.py.
+"""
 
 from __future__ import annotations
 
@@ -90,6 +93,14 @@ def test_text_around_the_pem_is_ignored(field: str) -> None:
     fields[field] = f"\ufeff# für etcd\r\n\n{fields[field]}\n  "
     read = supplied_credentials("ssm:/tls", json.dumps(fields), NOW)
     ClientTls(lambda: read, now=lambda: NOW)()
+
+
+def test_byte_order_marks_before_the_json_and_in_its_fields_are_ignored():
+    clean = given()
+    fields = {name: "\ufeff" + value.replace("\n", "\n\ufeff") for name, value in json.loads(clean).items()}
+    marked = "\ufeff" + json.dumps(fields)
+
+    assert supplied_credentials("ssm:/tls", marked, NOW) == supplied_credentials("ssm:/tls", clean, NOW)
 
 
 def test_an_openssl_error_names_the_source_of_the_certificate() -> None:

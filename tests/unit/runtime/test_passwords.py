@@ -77,6 +77,11 @@ def test_a_working_password_needs_neither_a_username_nor_the_previous_version(fi
         assert log_in(functions_login(), "hunter2") == ["hunter2"]
 
 
+def test_a_byte_order_mark_is_ignored_before_the_json_but_kept_in_the_password():
+    with expecting((CURRENT, {"SecretString": '\ufeff{"password": "\ufeffhunter2"}'})):
+        assert read_password(SECRETS, NAME, "shop") == "\ufeffhunter2"
+
+
 def test_a_password_may_have_72_bytes():
     with expecting((CURRENT, version("ä" * 36))):
         assert read_password(SECRETS, NAME, "shop") == "ä" * 36
