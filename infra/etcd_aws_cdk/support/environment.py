@@ -56,6 +56,8 @@ def function_environment(settings: Settings, domain: dict[str, str] | None = Non
         "backup_overdue_s": MISSED_BACKUPS * settings.backup_interval_min * 60,
         "etcd_user_secret": settings.etcd_user_secret_arn,
         "domain": domain,
+        # The controller decides whether to create the record for https. Without "https" in this list, a controller up
+        # to 0.12.0 would delete an existing record during the upgrade.
         "dns_client_schemes": ["http", "https"] if settings.tls_transition else [settings.etcd_client_scheme],
         "policy": _policy(settings),
     }

@@ -164,6 +164,8 @@ def _cluster_tasks(
             port=settings.policy.client_port,
             clock=SystemClock(),
             may_begin=users.is_protected,
+            # Patroni prefers that record, but has no certificate yet in the first step of the move to https.
+            may_create_https_record=settings.policy.client_scheme == "https",
         )
         tasks.append(BackgroundTask("DNS", dns.run))
         checks.append(dns.missing)

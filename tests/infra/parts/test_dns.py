@@ -77,9 +77,11 @@ def test_without_a_zone_name_there_is_no_zone() -> None:
     assert settings_of(template).domain is None
 
 
-def test_during_the_change_to_https_clients_find_both_services() -> None:
-    both = settings_of(synthesize({**DEFAULT, "etcd:etcd_client_scheme": "https", "etcd:tls_transition": "true"}))
-    assert both.dns_client_schemes == ["http", "https"]
+@pytest.mark.parametrize("scheme", ["http", "https"])
+def test_during_the_change_to_https_both_schemes_may_have_a_record(scheme):
+    settings = settings_of(synthesize({**DEFAULT, "etcd:etcd_client_scheme": scheme, "etcd:tls_transition": "true"}))
+    assert settings.dns_client_schemes == ["http", "https"]
+    assert settings.policy.client_scheme == scheme
 
 
 def test_the_records_are_deleted_after_the_controller_and_before_the_zone(named: Template) -> None:

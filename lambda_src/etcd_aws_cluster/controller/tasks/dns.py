@@ -28,6 +28,7 @@ class DnsSync:
 
     Args:
         may_begin: Whether a cluster that has no records yet may get them.
+        may_create_https_record: If false, an SRV record for https is kept up to date, but a missing one stays missing.
     """
 
     def __init__(
@@ -39,6 +40,7 @@ class DnsSync:
         port: int,
         clock: Clock,
         may_begin: Callable[[View], bool] = lambda _: True,
+        may_create_https_record: bool = True,
     ) -> None:
         self._route53 = route53
         self._domain = domain
@@ -46,6 +48,7 @@ class DnsSync:
         self._port = port
         self._clock = clock
         self._may_create_records = may_begin  # whether a cluster without DNS records may get its first ones
+        self._may_create_https_record = may_create_https_record
         self._written: tuple[ResourceRecordSetTypeDef, ...] | None = None  # None after a failed call
         self._next_sync_at = float("-inf")
         self._error: ClusterError | None = None
@@ -77,7 +80,13 @@ class DnsSync:
         self._next_sync_at = now + _RETRY_S
         try:
             only_update = not self._may_create_records(view)  # a new cluster may have to enable authentication first
-            is_written = write_records(self._route53, self._domain, records, only_update=only_update)
+            is_written = write_records(
+                self._route53,
+                self._domain,
+                records,
+                only_update=only_update,
+                may_create_https_record=self._may_create_https_record,
+            )
         except ClusterError as error:
             self._error = error
             raise
