@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import http.client
 import itertools
+import json
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -94,7 +95,8 @@ class Monitor:
             began, problem = time.monotonic(), ""
             try:
                 self._work()
-            except (ClientError, OSError, http.client.HTTPException) as error:
+            # A Patroni that is killed in the middle of a response leaves incomplete JSON.
+            except (ClientError, OSError, http.client.HTTPException, json.JSONDecodeError) as error:
                 problem = str(error) or type(error).__name__
             if not self._attempts or self._attempts[-1].error != problem:
                 with self._log.open("a", encoding="utf-8") as log:

@@ -71,8 +71,10 @@ def test_the_table_has_a_row_for_each_client():
     ]
 
 
-def test_a_monitor_continues_after_a_failure_and_logs_it(tmp_path):
-    errors, recovered = [ClientError("no leader")], threading.Event()
+@pytest.mark.parametrize("error", [ClientError("no leader"), json.JSONDecodeError("Expecting value", "", 0)])
+def test_a_monitor_continues_after_a_failure_and_logs_it(tmp_path, error):
+    errors = [error]
+    recovered = threading.Event()
 
     def work():
         if errors:
@@ -82,8 +84,8 @@ def test_a_monitor_continues_after_a_failure_and_logs_it(tmp_path):
     monitor = Monitor("Go", work, tmp_path / "log")
     assert recovered.wait(60)
     monitor.stop()
-    assert [each.error for each in monitor.attempts[:2]] == ["no leader", ""]
-    assert re.findall("Go: (.*)", (tmp_path / "log").read_text()) == ["no leader", "works"]
+    assert [each.error for each in monitor.attempts[:2]] == [str(error), ""]
+    assert re.findall("Go: (.*)", (tmp_path / "log").read_text()) == [str(error), "works"]
 
 
 def test_the_go_client_retries_as_the_manual_says():
