@@ -26,7 +26,7 @@ from tests.end_to_end.tls import (
     served_certificate,
     write_material,
 )
-from tests.support.lab_harness import SETTINGS, SETTLE_S
+from tests.support.lab_harness import SETTINGS, SETTLE_S, LabHarness
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
@@ -51,6 +51,14 @@ class RedeployedCluster:
         """Return an https and an http URL for each member, because the scheme changes during the tests."""
         found = itertools.product(addresses(self.lab).values(), ("https", "http"))
         return [f"{scheme}://{address}:{CLIENT_PORT}" for address, scheme in found]
+
+    def wait_for_srv_records(self, services):
+        """Wait until exactly these services have an SRV record."""
+
+        def published():
+            return {name.partition(".")[0] for name, kind in LabHarness(self.lab).dns_records() if kind == "SRV"}
+
+        self.lab.wait_for(lambda: published() == services, SETTLE_S, f"SRV records for exactly {sorted(services)}")
 
     def certificates(self) -> list[x509.Certificate]:
         """The certificates that members show clients now."""
@@ -160,8 +168,14 @@ def test_with_http_one_bad_edit_is_harmless_and_the_status_names_the_steps_that_
 @pytest.mark.usefixtures("clients")
 def test_a_cluster_goes_from_http_to_https_under_writes(cluster: RedeployedCluster) -> None:
     # The last step also trusts the next CA.
-    for step in (HTTP | {"tls_transition": "true"}, {"tls_transition": "true"}, BOTH_CAS):
+    steps = [
+        (HTTP | {"tls_transition": "true"}, {"_etcd-client"}),
+        ({"tls_transition": "true"}, {"_etcd-client", "_etcd-client-ssl"}),
+        (BOTH_CAS, {"_etcd-client-ssl"}),
+    ]
+    for step, services in steps:
         cluster.deploy(**step)
+        cluster.wait_for_srv_records(services)
         for address in addresses(cluster.lab).values():
             assert answers(address, CLIENT_PORT, files=cluster.lab.tls.ready())
             assert answers_in_the_clear(address, CLIENT_PORT) is ("tls_transition" in step)

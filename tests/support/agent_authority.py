@@ -51,14 +51,16 @@ class Authority:
         name: str,
         addresses: Sequence[str],
         *,
+        dns_names: Sequence[str] = (),
         since_s: float = -HOUR_S,
         until_s: float = 10 * HOUR_S,
         usages: Sequence[x509.ObjectIdentifier] = _SERVER_AND_CLIENT,
     ) -> str:
         """Return a certificate in PEM format. It is valid from ``since_s`` to ``until_s`` seconds from now."""
         builder = _builder(_name(name), _name(self.name), public_key, since_s, until_s)
-        if addresses:
-            names = [x509.IPAddress(ipaddress.ip_address(address)) for address in addresses]
+        names = [x509.IPAddress(ipaddress.ip_address(address)) for address in addresses]
+        names += [x509.DNSName(dns_name) for dns_name in dns_names]
+        if names:
             builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
         builder = builder.add_extension(x509.ExtendedKeyUsage(list(usages)), critical=False)
         return _pem(builder.sign(self.key, hashes.SHA256()))

@@ -240,6 +240,31 @@ def test_etcd_serves_own_certificates_that_were_stored_with_byte_order_marks(hos
     assert member.read() == "Yg=="
 
 
+def test_a_running_etcd_accepts_a_new_intermediate_ca_but_no_new_root(hosts):
+    member = hosts.add(**HTTPS, CERTIFICATE_SIGNER="", HOST_TLS_SOURCE="ssm:/pki")
+
+    def renew_with_new_issuer(root):
+        issuer = Authority("issuer", root=root)
+        key = new_key()
+        certificate = issuer.issue(key.public_key(), member.instance, (member.address, "127.0.0.1"))
+        fields = {"ca": root.pem, "cert": certificate + issuer.pem, "key": key_pem(key)}
+        member.aws.parameters["/pki"] = json.dumps(fields)
+        assert member.host.run("certificate") == 0
+
+    renew_with_new_issuer(hosts.ca)
+    hosts.publish([member], peer="https", client="https")
+    assert member.host.run() == 0
+    hosts.start(member)
+    answered(member.put)
+
+    renew_with_new_issuer(Authority("next root"))
+    with pytest.raises(UNANSWERED):
+        member.read()
+
+    renew_with_new_issuer(hosts.ca)
+    assert member.read() == "Yg=="
+
+
 def test_during_the_migration_to_https_one_port_serves_both_schemes(hosts: CertifiedHosts) -> None:
     if hosts.version in BEFORE_15495:
         pytest.skip(f"not run: etcd {hosts.version} has https://github.com/etcd-io/etcd/issues/15495")
