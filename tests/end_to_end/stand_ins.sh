@@ -81,6 +81,9 @@ etcdctl() {
   esac
 }
 
+# The reader supplies new.crt. tests/unit/project/test_own_certificates.py runs these commands.
+openssl() { [ "${*: -1}" = new.crt ] || command openssl "$@"; }
+
 # It reads all flags before it shows its version. test_snapshots.py starts it.
 etcd() { command etcd "$@" --version; }
 
