@@ -52,11 +52,6 @@ _POLICY_IS_KEPT = (
 )
 
 
-def is_interval_set(settings: Settings) -> bool:
-    """Whether the user has set the backup interval. Otherwise ``etcd_aws_cluster.backup.interval`` chooses it."""
-    return "backup_interval_min" in settings.model_fields_set
-
-
 def disk_for_snapshots(settings: Settings) -> Size:
     """Return the disk size that a function needs for two copies of a snapshot, plus 512 MiB for etcd's binaries."""
     return Size.mebibytes(min(2 * settings.quota_mib + 512, _MAX_STORAGE_MIB))
@@ -170,7 +165,7 @@ class Backups(Construct):
         Args:
             has_nat: Whether uploads to S3 may pass through a NAT gateway, which makes snapshots more expensive.
         """
-        if is_interval_set(self._settings):
+        if self._settings.is_backup_interval_set:
             interval = Duration.minutes(self._settings.backup_interval_min)
             self._schedule(interval, "Schedule", operations.TakeScheduledSnapshot())
         else:

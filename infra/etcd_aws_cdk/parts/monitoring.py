@@ -28,7 +28,7 @@ from ..settings.known_releases import release_dates
 from ..settings.model import Settings
 from ..support.encryption import encrypt
 from ..support.nag import acknowledge
-from .backup import has_restore_test, is_interval_set
+from .backup import has_restore_test
 from .controller import Controller
 
 _SUPPLIED_CERTIFICATE_ALARM_HOURS = 14 * 24
@@ -248,7 +248,7 @@ def _conditions(settings: Settings, metrics: Metrics) -> Mapping[str, Condition]
     }
     # If the user has set the backup interval, BackupOverdue expects one data point in each interval. Otherwise the
     # default period fits: the backup function publishes a data point every minute while the newest snapshot is recent.
-    if is_interval_set(settings):
+    if settings.is_backup_interval_set:
         overrides["BackupOverdue"] = {"period_min": settings.backup_interval_min}
 
     return {name: alarm.condition._replace(**overrides.get(name, {})) for name, alarm in ALARMS.items()}

@@ -65,7 +65,7 @@ def function_environment(settings: Settings, domain: dict[str, str] | None = Non
     more_values = {name: getattr(settings, name) for name in marked(ForFunctions)}
     more_values["has_own_bucket"] = not settings.backup_bucket
     more_values["has_hash_check"] = _has_hash_check(settings)
-    more_values["has_quick_backups"] = "backup_interval_min" not in settings.model_fields_set
+    more_values["has_quick_backups"] = not settings.is_backup_interval_set
     if not settings.monitoring:
         more_values["has_monitoring"] = False
     if settings.working_hours:
