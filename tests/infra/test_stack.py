@@ -2,6 +2,7 @@
 
 import functools
 import json
+import re
 import runpy
 from collections import Counter
 from pathlib import Path
@@ -17,7 +18,16 @@ from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.settings.model import SettingsError
 from lab.paths import ROOT
 from tests.infra.endpoints import ranges_admitted_to_endpoints
-from tests.support.templates import UNBUNDLED, check_app_with_cdk_nag, lint, of_type, only, text, without_archives
+from tests.support.templates import (
+    UNBUNDLED,
+    check_app_with_cdk_nag,
+    lint,
+    of_type,
+    only,
+    synthesize,
+    text,
+    without_archives,
+)
 
 PRIVATE_RANGES = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10"]
 WITHOUT_INTERNET = {"egress": "endpoints", "etcd_url": "s3://archives/etcd.tar.gz"}
@@ -126,3 +136,13 @@ def test_each_example_synthesizes_a_valid_template(
     monkeypatch.syspath_prepend(example.parent)
     runpy.run_path(str(example), run_name="__main__")
     lint(json.loads((tmp_path / "Shop.template.json").read_text(encoding="utf-8")), tmp_path)
+
+
+def test_the_manuals_permissions_boundary_reaches_every_role():
+    page = (ROOT / "docs" / "deploy.md").read_text("utf-8")
+    (entry,) = re.findall(r'`("@aws-cdk/core:permissionsBoundary".*?)`', page)
+
+    roles = of_type(synthesize(json.loads("{" + entry + "}")), "AWS::IAM::Role")
+
+    assert roles
+    assert [name for name, role in roles.items() if "PermissionsBoundary" not in role["Properties"]] == []
