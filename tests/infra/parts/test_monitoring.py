@@ -34,7 +34,7 @@ WATCHED = {
     "JoinTimeout": f"JoinDuration Maximum/60 s {AT_LEAST} 900, 1 of 20, missing",
     "ChangesRefused": f"ChangesRefused Minimum - Maximum(QuorumLost)/60 s {AT_LEAST} 1, 15 of 20, missing",
     "NoSpace": f"NoSpace Maximum/60 s {AT_LEAST} 1, 1 of 1, missing",
-    "Corrupt": f"Corrupt Maximum/60 s {AT_LEAST} 1, 1 of 1, missing",
+    "Corrupt": f"Corrupt Maximum/60 s {AT_LEAST} 1, 1 of 3, missing",
     "DataNotSaved": f"DataNotSaved Maximum/60 s {AT_LEAST} 1, 3 of 5, notBreaching",
     "RestoreStuck": f"RestoreStuck Maximum/60 s {AT_LEAST} 1, 3 of 5, notBreaching",
     "DatabaseAlmostFull": f"DatabaseUsage Maximum/60 s {AT_LEAST} 80, 3 of 3, missing",
