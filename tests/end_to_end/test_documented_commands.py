@@ -30,7 +30,7 @@ from tests.end_to_end.terminal import Terminal
 from tests.support import volume_rescue
 from tests.support.attach_guide import blocks
 from tests.support.aws_cli import aws_cli
-from tests.support.lab_harness import SETTINGS, SETTLE_S, lose_most_members, wait_for_first_snapshot
+from tests.support.lab_harness import SETTINGS, SETTLE_S, lose_most_members, next_moment, wait_for_first_snapshot
 
 pytestmark = [
     pytest.mark.end_to_end,
@@ -280,10 +280,10 @@ def terminal(lab):
     return Terminal(lab, lab.directory, python=Path(sys.executable).parent)
 
 
-def last_restore_point(lab):
-    status = lab.try_etcd_aws("status").stdout
-    minute = re.search(r"Restore points: .* to (.*) UTC", status)[1]
-    return datetime.fromisoformat(minute).replace(tzinfo=UTC)
+def is_older_than_backups(terminal, volume, failed_at):
+    download = volume_rescue.DOWNLOAD_BACKUP.replace("2026-12-17T03:00", f"'{failed_at}'")
+    terminal.run(f"cd {volume.rescued_file.parent}\nrm -f backup.db\n{download}")
+    return volume.is_older_than_downloaded_backup()
 
 
 def restore_and_read(lab, terminal, volume):
@@ -295,18 +295,25 @@ def restore_and_read(lab, terminal, volume):
 def test_an_outdated_volume_is_recognized_and_a_current_one_has_the_last_write(lab, volumes, terminal):
     lab.etcdctl.run("put", "orders", "outdated")
     outdated = volumes.of_voter()
-    next_minute = (time.time() // 60 + 1) * 60  # the status shows no seconds
-    lab.wait_for(lambda: time.time() > next_minute, SETTLE_S, "the next minute")
     lab.etcdctl.run("put", "orders", "backed up")
     lab.etcd_aws("backup")
     lab.etcdctl.run("put", "orders", "only on the volume")
     current = volumes.of_voter()
     volumes.lose_all_members()
+    failed_at = next_moment(lab)
+    login = f"etcd-aws:{FunctionsSecret(lab).password()}"
 
-    assert outdated.last_write() < last_restore_point(lab) <= current.last_write()
     assert outdated.revision() < current.revision()
-    assert current.rescue_voter(f"etcd-aws:{FunctionsSecret(lab).password()}")
+    assert outdated.rescue_voter(login)
+    assert is_older_than_backups(terminal, outdated, failed_at)
+
+    assert current.rescue_voter(login)
+    assert not is_older_than_backups(terminal, current, failed_at)
     assert restore_and_read(lab, terminal, current) == "only on the volume"
+
+    # An operator may restore first, and find the volume later. The new cluster's backups must not count.
+    lab.etcd_aws("backup")
+    assert not is_older_than_backups(terminal, current, failed_at)
 
 
 def test_the_last_write_is_restored_from_the_volume_of_a_learner(lab, volumes, terminal):
@@ -314,6 +321,6 @@ def test_the_last_write_is_restored_from_the_volume_of_a_learner(lab, volumes, t
     learner = volumes.of_learner()
     volumes.lose_all_members()
 
-    assert last_restore_point(lab) <= learner.last_write()
     learner.rescue_learner()
+    assert not is_older_than_backups(terminal, learner, next_moment(lab))
     assert restore_and_read(lab, terminal, learner) == "only on the learner"

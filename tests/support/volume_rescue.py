@@ -14,7 +14,9 @@ from tests.support.real_etcd import CLIENT_PORT, WAIT_S, eventually, free_addres
 
 HEADING = "One volume is left"
 PAGE = (ROOT / "docs" / "restore.md").read_text("utf-8")
-PRINT_TIME, PRINT_REVISION, START_ETCD, COPY_DATABASE, SAVE_SNAPSHOT, RESTORE = blocks(HEADING, "sh", PAGE)
+INSPECT, START_ETCD, COPY_DATABASE, SAVE_SNAPSHOT, COMPARE, RESTORE = blocks(HEADING, "sh", PAGE)
+PRINT_TIME, PRINT_REVISION = INSPECT.splitlines()
+DOWNLOAD_BACKUP, PRINT_BACKUP_REVISION, PRINT_RESCUED_REVISION = COMPARE.splitlines()
 LEARNER_ERROR = "removed all voters"
 
 
@@ -50,9 +52,10 @@ class VolumeCopy:
         return datetime.strptime(self._run(PRINT_TIME).strip(), "%a %b %d %H:%M:%S UTC %Y").replace(tzinfo=UTC)
 
     def revision(self):
-        table = self._run(PRINT_REVISION).replace("\N{BOX DRAWINGS LIGHT VERTICAL}", "|").replace(" ", "")
-        headings, values = (line.split("|") for line in table.splitlines() if "|" in line)
-        return int(values[headings.index("REVISION")])
+        return self._read_revision(PRINT_REVISION)
+
+    def is_older_than_downloaded_backup(self):
+        return self._read_revision(PRINT_RESCUED_REVISION) < self._read_revision(PRINT_BACKUP_REVISION)
 
     def rescue_voter(self, login):
         """Write the rescued file as the user ``name:password``, and return the keys that the page's check lists."""
@@ -83,6 +86,11 @@ class VolumeCopy:
         finally:
             etcd.kill()
             etcd.wait()
+
+    def _read_revision(self, command):
+        table = self._run(command).replace("\N{BOX DRAWINGS LIGHT VERTICAL}", "|").replace(" ", "")
+        headings, values = (line.split("|") for line in table.splitlines() if "|" in line)
+        return int(values[headings.index("REVISION")])
 
     def _run(self, command, *options):
         words = [*self._words(command), *options]
