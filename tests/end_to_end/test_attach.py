@@ -35,7 +35,6 @@ from tests.support.real_etcd import find_binary
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
 NAME = "legacy_etcd.prod"
-STACK = "etcd-aws-cluster-legacy-etcd-prod"
 ROOT = Path(__file__).parents[2]
 SNAPSHOT, DELETE_STACK, ADD_INSTANCE, REMOVE_MEMBER, TERMINATE = (
     block.replace("legacy-etcd", NAME) for block in attach_guide.blocks("Give the group back", "sh")
