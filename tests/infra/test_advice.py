@@ -66,6 +66,7 @@ CONDITIONAL = {
     "Choose another from": "a restore was requested",
     "To see the snapshots": "the command has listed snapshots",
     "To start with the newest backup": "the stack has backups",
+    "To take one, or to see": "the stack has backups",
     "If you have a copy or an export": "the stack has taken a final snapshot",
     "To start empty: ": "it gets --size if the stack does not know the size",
     "The last request of etcd-aws restore": "it describes a parameter, and is no advice",
