@@ -7,7 +7,6 @@ import json
 import os
 import re
 import shlex
-from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -20,8 +19,8 @@ from etcd_aws_cluster.api.names import backup_name
 from etcd_aws_cluster.api.parameters import Parameter
 from lab import Lab
 from lab.kv import Kv
-from lab.paths import LabError
 from tests.end_to_end import session_manager
+from tests.support.damage import DamagedCluster
 from tests.support.lab_harness import SETTINGS, SETTLE_S, LabHarness, lose_most_members
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(1200)]
@@ -192,14 +191,7 @@ def corrupt(lab):
     values = ["the first value to damage", "the second value to damage"]
     for instance_id, value in zip(sorted(lab.instances()), values, strict=False):
         lab.etcdctl.run("put", value.split()[1], value)
-
-        def is_damaged(instance_id=instance_id, value=value):
-            with suppress(LabError):  # etcd has not written the value yet
-                lab.change_byte(instance_id, value.encode())
-                return True
-            return False
-
-        lab.wait_for(is_damaged, SETTLE_S, "the value to be in the database file")
+        DamagedCluster(lab).change_value(instance_id, value)
     lab.etcdctl.run("compact", str(put(lab, "another", "value")))
     lab.wait_for(lambda: "CORRUPT" in alarms(lab), SETTLE_S, "etcd to compare the members")
 

@@ -195,7 +195,7 @@ def test_corruption_on_one_members_disk_is_not_in_the_final_snapshot(lab: Lab) -
     url = json.load(chosen["Payload"])["member"]
     damaged = next(str(each["name"]) for each in lab.etcdctl.members() if url in each["clientURLs"])
     (database,) = (lab.directory / "instances" / damaged).glob("**/member/snap/db")
-    change_byte(database, b"the right value")
+    change_byte(database, b"the right value", url, lab.tls)
 
     lab.scale(0)
     wait_until_empty(lab)

@@ -103,7 +103,7 @@ class DamagedCluster(LabHarness):
 
     def change_value(self, instance_id: str, value: str) -> None:
         """Change the first byte of a value."""
-        change_byte(self._database(instance_id), value.encode())
+        change_byte(self._database(instance_id), value.encode(), self.urls()[instance_id], self.lab.tls)
 
     def miss_write(self, instance_id, key, value):
         """Write a key that one member does not apply, because it has lost the key's lease."""

@@ -20,6 +20,7 @@ from typing import IO, TypeVar
 import pytest
 
 from etcd_aws_cdk.settings.etcd_versions import TESTED
+from lab.client_tls import ClientTls
 from lab.kv import Header, Kv
 from lab.processes import is_free
 from tools.etcd import NotAtHandError, etcd
@@ -69,16 +70,25 @@ def eventually(probe: Callable[[], _T]) -> _T:
     return result
 
 
-def change_byte(database: Path, value: bytes) -> None:
-    """Change the first byte of a value in a database file. A running etcd serves the changed value without noticing."""
-    eventually(lambda: value in database.read_bytes())  # etcd writes it within 0.1 s
+def change_byte(database: Path, value: bytes, endpoint: str, tls: ClientTls | None = None) -> None:
+    """Change the first byte of a value in a running member's database file. The member then serves the changed value.
 
-    # Free pages have old copies of the value, so change every occurrence.
-    offsets = [match.start() for match in re.finditer(re.escape(value), database.read_bytes())]
-    with database.open("r+b") as file:
-        for offset in offsets:
-            file.seek(offset)
-            file.write(bytes([value[0] ^ 1]))
+    An open transaction can hold a copy of the value in memory, and its commit then undoes the change.
+    """
+
+    def offsets_after_commit() -> list[int]:
+        with Kv(tls, REQUEST_TIMEOUTS_S) as kv:
+            kv.post(endpoint, "/v3/maintenance/hash", {})  # etcd commits before it hashes the file
+        return [match.start() for match in re.finditer(re.escape(value), database.read_bytes())]
+
+    offsets = eventually(offsets_after_commit)
+    while offsets:
+        # Free pages have old copies of the value, so change every occurrence.
+        with database.open("r+b") as file:
+            for offset in offsets:
+                file.seek(offset)
+                file.write(bytes([value[0] ^ 1]))
+        offsets = offsets_after_commit()
 
 
 @dataclass
@@ -170,7 +180,7 @@ class RealEtcd:
 
     def damage(self, name: str, value: bytes) -> None:
         """Change a byte of a stored value in a member's database file."""
-        change_byte(self.directory / f"{name}.data" / "member" / "snap" / "db", value)
+        change_byte(self.directory / f"{name}.data" / "member" / "snap" / "db", value, self.endpoint(name))
 
     def discard(self, name: str) -> None:
         """Kill a member if it runs, and delete its data, which takes at least 128 MB. Its log stays."""
