@@ -83,13 +83,13 @@ def without_scheduled_runs(lab):
 
 
 @contextmanager
-def long_runs(lab):
-    """The tests' controller has a shorter timeout than in production, which a busy machine can use up."""
-    lab.configure_controller(timeout_s=int(SETTLE_S))
+def long_timeouts(lab):
+    """On a busy machine, the function or a read from etcd can time out. The next run would then finish the work."""
+    lab.configure_controller(timeout_s=int(SETTLE_S), etcd_read_timeout_s=10)
     try:
         yield
     finally:
-        lab.configure_controller(timeout_s=int(SETTINGS["etcd:function_timeout_s"]))
+        lab.configure_controller(timeout_s=int(SETTINGS["etcd:function_timeout_s"]), etcd_read_timeout_s=2)
 
 
 def runbook_commands(part):
@@ -169,7 +169,7 @@ def test_a_refresh_does_not_copy_the_leaders_wrong_value(lab, cluster):
 def test_one_run_repairs_the_leader_without_auto_scaling_and_the_runbook_shows_what_differed(lab, cluster, terminal):
     cluster.prove_same_data()
     _, damaged, _ = cluster.leader_and_followers()
-    with without_scheduled_runs(lab), long_runs(lab), cluster.without_replacements():
+    with without_scheduled_runs(lab), long_timeouts(lab), cluster.without_replacements():
         cluster.miss_write(damaged, "/order", "a missed order")
         cluster.make_leader(damaged)
         began_ms = int(time.time() * 1000)
