@@ -114,6 +114,7 @@ def placeholders(lab: Lab) -> dict[str, str]:
         "manual.db@2026-12-17T03:00:07": "{key}@{version}".format(**snapshot),
         "last.db@2026-12-17T03:00:07": "{key}@{version}".format(**snapshot),
         "replaced.db@2026-12-17T03:25:10+00:00": "{key}@{version}".format(**snapshot),
+        "manual.db@2026-12-17T03:25:12+00:00": "{key}@{version}".format(**snapshot),
         "2026-12-17T03:00": datetime.fromtimestamp(time.time() + 60, UTC).strftime("%Y-%m-%dT%H:%M"),
         "user add root ": "user add root:password ",
         " && ": "; ",  # bash would go on when the first command fails
