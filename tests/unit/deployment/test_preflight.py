@@ -201,6 +201,27 @@ def test_an_update_is_checked_only_for_the_nat_gateways_that_it_adds(step):
     assert step("Update", "UPDATE_ROLLBACK_IN_PROGRESS", three, {"NatGateways": "1"}) == ("", "No 2 addresses.")
 
 
+ON_HTTPS = {"HasCa": "true", "NeedsCa": "true"}
+ON_HTTP = {"HasCa": "false", "NeedsCa": "false"}
+
+
+def test_the_refusal_to_delete_a_ca_never_recommends_skipping_the_check(step):
+    adds_a_missing_role = {"Roles": ["shop"]}
+    problem, _ = step("Update", "UPDATE_IN_PROGRESS", ACCOUNT | ON_HTTP, ON_HTTPS | adds_a_missing_role)
+
+    assert "would delete its CA" in problem
+    assert "etcd:preflight" not in problem
+
+
+@pytest.mark.parametrize("status", ["UPDATE_ROLLBACK_IN_PROGRESS", None])
+def test_what_may_be_a_rollback_can_delete_the_ca(step, status):
+    assert step("Update", status, ACCOUNT | ON_HTTP, ON_HTTPS) == ("", "none")
+
+
+def test_a_template_without_the_check_of_the_ca_is_accepted(step):
+    assert step("Update", "UPDATE_IN_PROGRESS", ACCOUNT, ON_HTTPS) == ("", "none")
+
+
 def test_a_required_copy_fails_a_deployment_but_no_rollback_and_no_deletion(step):
     copy = {"Archives": [], "Bucket": "archives"}
     assert step("Create", "CREATE_IN_PROGRESS", copy) == ("No copy.", "none")
