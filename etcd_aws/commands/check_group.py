@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from argparse import Namespace
 
 from boto3.session import Session
@@ -29,5 +28,5 @@ def check_group(session: Session, options: Namespace) -> int:
     from etcd_aws_cdk.attach.report import check  # noqa: PLC0415 - importing the settings would slow down all commands
 
     report = check(session, options.group, vpc_id=options.vpc_id, security_group=options.members_security_group_id)
-    say(json.dumps(report._asdict()) if options.output == "json" else str(report))
+    say(report.to_json() if options.output == "json" else str(report))
     return 1 if report.refused else 0

@@ -14,7 +14,7 @@ from etcd_aws_cluster.api.group_remedies import cancel_refresh_command
 from etcd_aws_cluster.api.names import ACTIVE_REFRESH_STATES, LAUNCH_AND_TERMINATE, MAX_MEMBERS
 from etcd_aws_cluster.api.stage import StageName
 
-from ..client.group import Group, Size, require_hooks, termination_blockers
+from ..client.group import Group, Size, may_be_attached, require_hooks, termination_blockers
 from ..client.health import can_replace_members, has_healthy_majority, health, status_hint
 from ..client.progress import Progress, continues
 from ..client.ready import Readiness, lacks_authentication, missing_setup, require_writable
@@ -23,7 +23,7 @@ from ..client.status import Status, status_reader
 from ..clock import Clock
 from ..console import Consent, say
 from ..errors import CommandError, InconclusiveError, TentativeError
-from ..messages.launch_risks import launch_risks
+from ..messages.launch_risks import bucket_check_advice, launch_risks
 from ..messages.restart_notice import restart_notice
 from ..messages.start_data import start_data_problem
 from ..messages.versioning import versioning_warning_of
@@ -42,20 +42,7 @@ def stop(session: Session, options: Namespace) -> None:
 
     if size:  # at size 0, a stop is already done or in progress, and the command only waits for it
         _refuse_unsafe_stop(cluster)
-        if has_discard_request:
-            say(
-                f"This terminates the instances of {cluster.name} WITHOUT a final snapshot, because somebody has "
-                "run etcd-aws discard."
-            )
-        else:
-            say(
-                f"This stores a final snapshot of {cluster.name} and terminates its instances. "
-                "etcd is then unavailable."
-            )
-        if obstacle := hook_obstacle(cluster.status.group_problems, Operation.START):
-            say(f"Warning: {cluster.name} cannot be started again while {obstacle}")
-        for risk in launch_risks(cluster.status, cluster.group):
-            say(risk.warning)
+        _announce_stop(cluster)
         Consent(cluster.name, ask=not options.yes).agree()
 
         cluster.status = cluster.read_status()  # the operator may have taken a long time to confirm
@@ -77,6 +64,24 @@ def stop(session: Session, options: Namespace) -> None:
     if not versioning_warning and (late_warning := versioning_warning_of(status)):
         say(late_warning)  # the final snapshot is the first without versioning
     say(f"To start it: {how_to_start}")
+
+
+def _announce_stop(cluster: _Cluster) -> None:
+    """Print what the stop does, and what could keep the cluster from starting again."""
+    if cluster.status.is_discarding:
+        say(
+            f"This terminates the instances of {cluster.name} WITHOUT a final snapshot, because somebody has "
+            "run etcd-aws discard."
+        )
+    else:
+        say(f"This stores a final snapshot of {cluster.name} and terminates its instances. etcd is then unavailable.")
+
+    if obstacle := hook_obstacle(cluster.status.group_problems, Operation.START):
+        say(f"Warning: {cluster.name} cannot be started again while {obstacle}")
+    for risk in launch_risks(cluster.status, cluster.group):
+        say(risk.warning)
+    if may_be_attached(cluster.group) and not cluster.status.is_discarding:
+        say(bucket_check_advice(cluster.name))
 
 
 def _describe_stop(status: Status) -> str:

@@ -61,6 +61,14 @@ def launch_risks(status: Status, group: Mapping[str, Any]) -> Iterator[LaunchRis
         )
 
 
+def bucket_check_advice(cluster: str) -> str:
+    """Return how to check an attached group's user data, which the status does not cover."""
+    return (
+        "New instances of an attached group can restore the data only if their BACKUP_BUCKET is the stack's current "
+        f"bucket. To check that first: etcd-aws check-group {cluster}"
+    )
+
+
 def _recent_launch_error(status: Status) -> str | None:
     """Return the error of the group's last launch, unless that launch succeeded or was long ago."""
     if status.group is None or not status.group["launch_error"]:

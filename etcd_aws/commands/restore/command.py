@@ -25,6 +25,7 @@ from ...client.transfer import Transfers
 from ...clock import SYSTEM_CLOCK, Clock
 from ...console import Consent, say
 from ...errors import CommandError, NotFoundError, with_remedy
+from ...messages.launch_risks import bucket_check_advice
 from ...messages.restart_notice import restart_notice
 from ...messages.start_data import describe_restore_without_record, has_outdated_parameters
 from ...times import describe_selection, read_selection
@@ -110,7 +111,7 @@ class RestoreCommand:
                 self._say("Nothing was changed. To repeat the restore, and lose all writes since then, add --again")
                 return
 
-        self._warn_of_unknown_etcdutl()
+        self._warn_of_unchecked_hosts()
         self._accept_unreadable_snapshots(status)
         is_by_controller = isinstance(procedure, ControllerRestore)
         operation = Operation.RESTORE_BY_CONTROLLER if is_by_controller else Operation.RESTORE_BY_RESIZING
@@ -206,13 +207,14 @@ class RestoreCommand:
             return by_backup_function
         return read_parameter(self._target.ssm, Parameter.SETUP.of(self._target.name)) is not None
 
-    def _warn_of_unknown_etcdutl(self) -> None:
-        """Warn that the image of an attached group may lack etcdutl. Nothing can check that before a host restores."""
+    def _warn_of_unchecked_hosts(self) -> None:
+        """Warn that new instances of an attached group may lack etcdutl, or look for the snapshot in another bucket."""
         if may_be_attached(self._target.group()):
             self._say(
                 "New instances need etcdutl 3.5.10 or newer to restore. It is unknown whether the image of this "
                 "attached group has it. Without etcdutl, the cluster stays down until you replace the image."
             )
+            self._say(bucket_check_advice(self._target.name))
 
     def _accept_unreadable_snapshots(self, status: Status | None) -> None:
         """Have the operator accept the risk if the new instances of an attached group may not read the snapshot."""

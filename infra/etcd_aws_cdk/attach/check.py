@@ -23,6 +23,9 @@ from etcd_aws_cluster.core.stored.stage import has_cluster, stage_of
 _AGENT_PATTERN = re.compile(r"etcd-aws-agent|/etc/etcd-aws-cluster/agent\.env")
 # The agent's own command line has this name too, as a folder.
 _BASH_CONTAINER_PATTERN = re.compile(r"monsantoco/etcd-aws-cluster|docker run[^\n]*etcd-aws-cluster(?!/)")
+# The \n is a line break in the argument of printf.
+_BUCKET_ASSIGNMENT_PATTERN = re.compile(r"(?:\b|\\n)BACKUP_BUCKET=(.*?)(?=[\s;>]|\\n|$)")
+_BUCKET_NAME_PATTERN = re.compile(r"[a-z0-9][a-z0-9.-]+[a-z0-9]")
 _NEEDED_PROCESSES = ("Launch", "Terminate", "HealthCheck", "ReplaceUnhealthy", "InstanceRefresh")
 _RUNNING_REFRESH_STATUSES = frozenset({"Pending", "InProgress", "Cancelling", "RollbackInProgress", "Baking"})
 _NOT_DEPLOYED_PREFIXES = ("REVIEW_", "CREATE_FAILED", "ROLLBACK_", "DELETE_")
@@ -73,15 +76,27 @@ class ExistingGroup:
         }
 
     @cached_property
-    def is_attached(self) -> bool:
-        """Whether the group is already attached, that is, whether the stack that manages it is deployed."""
+    def _deployed_stack(self) -> Mapping[str, Any] | None:
+        """The stack that manages the group, as DescribeStacks returns it. None if it is not deployed."""
         try:
-            stacks = self.client("cloudformation").describe_stacks(StackName=self.own_stack)["Stacks"]
+            (stack,) = self.client("cloudformation").describe_stacks(StackName=self.own_stack)["Stacks"]
         except ClientError as error:
             if "does not exist" in error.response["Error"]["Message"]:
-                return False
+                return None
             raise
-        return not any(stack["StackStatus"].startswith(_NOT_DEPLOYED_PREFIXES) for stack in stacks)
+        return None if stack["StackStatus"].startswith(_NOT_DEPLOYED_PREFIXES) else stack
+
+    @property
+    def is_attached(self) -> bool:
+        """Whether the group is already attached, that is, whether the stack that manages it is deployed."""
+        return self._deployed_stack is not None
+
+    @property
+    def backup_bucket(self) -> str | None:
+        """The bucket in which the deployed stack stores snapshots. None without a stack, or without backups."""
+        stack = self._deployed_stack or {}
+        outputs = {output["OutputKey"]: output["OutputValue"] for output in stack.get("Outputs", [])}
+        return outputs.get("BackupBucket")
 
     @cached_property
     def hooks(self) -> Mapping[str, Hook]:
@@ -227,6 +242,35 @@ def warn_of_spot_instances(group: ExistingGroup) -> Iterator[str]:
             "lifecycle hook delays that. Change to On-Demand Instances, but only after new instances have the agent, "
             "because the change can replace members (docs/attach.md#requirements)"
         )
+
+
+def warn_of_stale_bucket(group: ExistingGroup) -> Iterator[str]:
+    """Warn if new instances would look for snapshots in another bucket than the deployed stack's.
+
+    This is not one of the ``recommendations``, because a new warning at synthesis would fail ``cdk deploy --strict``.
+    """
+    if group.count != 1 or not group.backup_bucket:
+        return
+
+    buckets = _literal_buckets(_read_user_data(group) or "")
+    if buckets and group.backup_bucket not in buckets:
+        yield (
+            f"the user data of new instances sets BACKUP_BUCKET to {buckets[-1]}, but the stack stores its snapshots "
+            f"in {group.backup_bucket}, so no cluster would form after a restore or a stop. Set "
+            f"BACKUP_BUCKET={group.backup_bucket} in the launch template or configuration "
+            "(docs/attach.md#prepare-for-stops-and-restores)"
+        )
+
+
+def _literal_buckets(user_data: str) -> list[str]:
+    """Return the names that user data assigns to BACKUP_BUCKET. Empty if a script may compute the value."""
+    values = []
+    for line in user_data.splitlines():
+        if not line.lstrip().startswith("#"):
+            values += [value.strip("\"'") for value in _BUCKET_ASSIGNMENT_PATTERN.findall(line)]
+
+    are_all_literal = all(_BUCKET_NAME_PATTERN.fullmatch(value) for value in values)
+    return values if are_all_literal else []
 
 
 def _check_ownership(group: ExistingGroup) -> Iterator[str]:

@@ -7,30 +7,39 @@ from typing import NamedTuple
 import boto3.session
 
 from ..settings.model import SettingsError
-from .check import ExistingGroup, recommendations, refusals, warn_of_spot_instances
+from .check import ExistingGroup, recommendations, refusals, warn_of_spot_instances, warn_of_stale_bucket
 from .proposal import advise_on_proposal, propose_settings
 
 
 class Report(NamedTuple):
-    """The result of a check. Its field names are the JSON keys of ``etcd-aws check-group``.
+    """The result of a check.
 
     Attributes:
         found: Lines that describe the group.
         refused: The reasons why the stack must not manage the group.
         recommended: What should be changed.
         settings: The CDK context with which to deploy. Empty if the group is refused.
+        is_attached: Whether a stack already manages the group.
     """
 
     found: list[str]
     refused: list[str]
     recommended: list[str]
     settings: Mapping[str, object]
+    is_attached: bool
+
+    def to_json(self) -> str:
+        """Return the output of ``etcd-aws check-group -o json``."""
+        return json.dumps(
+            {"found": self.found, "refused": self.refused, "recommended": self.recommended, "settings": self.settings}
+        )
 
     def __str__(self) -> str:
         lines = list(self.found)  # the description of the group
         lines += [f"REFUSED      {reason}" for reason in self.refused]
         lines += [f"RECOMMENDED  {recommendation}" for recommendation in self.recommended]
-        if self.settings:
+        # The proposal is for http. It must not replace the settings of a stack that has since moved to https.
+        if self.settings and not self.is_attached:
             lines += [
                 (
                     "To manage this group, add these settings to the context in cdk.json or to your settings "
@@ -66,10 +75,11 @@ def check(session: boto3.session.Session, name: str, *, vpc_id: str, security_gr
             refused += str(error).splitlines()
 
     summary = _summary(group) if group_exists else []
-    recommended = [*recommendations(group), *warn_of_spot_instances(group)]
+    recommended = [*warn_of_stale_bucket(group), *recommendations(group), *warn_of_spot_instances(group)]
+    is_attached = group_exists and group.is_attached
     if refused:
-        return Report(summary, refused, recommended, {})
-    return Report(summary, refused, [*recommended, *advise_on_proposal(group)], settings)
+        return Report(summary, refused, recommended, {}, is_attached)
+    return Report(summary, refused, [*recommended, *advise_on_proposal(group)], settings, is_attached)
 
 
 def _only_value(values: Collection[str]) -> str:

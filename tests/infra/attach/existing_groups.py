@@ -136,6 +136,13 @@ IS_ATTACHED: dict[str, Any] = {
 }
 
 
+def attached_with_bucket(bucket, user_data):
+    """Return the responses for an attached group whose stack has this bucket, and whose user data has the agent."""
+    stack = _STACK | {"Outputs": [{"OutputKey": "BackupBucket", "OutputValue": bucket}]}
+    template = launches(f"etcd-aws-agent\n{user_data}")
+    return IS_ATTACHED | {"DescribeStacks": {"Stacks": [stack]}, "DescribeLaunchTemplateVersions": template}
+
+
 DENIED: dict[str, Answer] = {"DescribeAutoScalingGroups": "AccessDenied: not authorized"}
 
 

@@ -9,7 +9,15 @@ from aws_cdk.assertions import Annotations, Match
 
 from etcd_aws_cdk.attach import at_synth
 from etcd_aws_cdk.settings.rules import read_settings
-from tests.infra.attach.existing_groups import DENIED, SPOT, Answer, answers_for, described, session_with
+from tests.infra.attach.existing_groups import (
+    DENIED,
+    SPOT,
+    Answer,
+    answers_for,
+    attached_with_bucket,
+    described,
+    session_with,
+)
 from tests.support.templates import ATTACHED, SOMEWHERE, make_stack
 
 ACCOUNT: dict[str, Answer] = {"GetCallerIdentity": {"Account": SOMEWHERE.account}}
@@ -36,6 +44,13 @@ def test_spot_instances_cause_no_warning_that_would_fail_a_strict_deployment(mon
     notes = notes_of(answers, monkeypatch)
     notes.has_warning("*", Match.string_like_regexp("MaxSize is 3"))
     notes.has_no_warning("*", Match.string_like_regexp("Spot"))
+
+
+def test_a_stale_bucket_causes_no_warning_that_would_fail_a_strict_deployment(monkeypatch):
+    stale_bucket = attached_with_bucket("backups", "BACKUP_BUCKET=backups-old")
+    notes = notes_of(ACCOUNT | answers_for("legacy") | stale_bucket | described(MaxSize=3), monkeypatch)
+    notes.has_warning("*", Match.string_like_regexp("MaxSize is 3"))
+    notes.has_no_warning("*", Match.string_like_regexp("BACKUP_BUCKET"))
 
 
 def test_without_credentials_of_the_account_there_is_a_warning(monkeypatch: pytest.MonkeyPatch) -> None:

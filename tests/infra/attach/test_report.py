@@ -3,6 +3,7 @@
 Also tests etcd_aws/commands/check_group.py and infra/etcd_aws_cdk/attach/__main__.py.
 """
 
+import json
 import textwrap
 
 import boto3
@@ -13,9 +14,12 @@ from etcd_aws_cdk.attach import __main__ as command
 from tests.fakes.fake_session import CallFailure
 from tests.infra.attach.existing_groups import (
     DENIED,
+    IS_ATTACHED,
     SECURITY_GROUP,
     SPOT,
     answers_for,
+    attached_with_bucket,
+    launches,
     report_of,
     session_with,
     with_launch_configuration,
@@ -74,3 +78,66 @@ def test_the_report_points_out_spot_instances_and_refuses_nothing(source):
 )
 def test_the_report_does_not_mention_spot_instances_if_there_can_be_none(answers):
     assert "Spot" not in str(report_of(**answers))
+
+
+@pytest.fixture
+def run_check(monkeypatch, capsys):
+    """Return a function that runs the command, expects the exit code 0, and returns the output."""
+
+    def run(answers, *flags):
+        monkeypatch.setattr(boto3.session, "Session", lambda **_: session_with(answers_for("legacy") | answers))
+        assert main(["check-group", "legacy", *flags]) == 0
+        return capsys.readouterr().out
+
+    return run
+
+
+def test_an_attached_group_gets_proposed_settings_only_in_json(run_check):
+    assert "etcd:" not in run_check(IS_ATTACHED)
+
+    report = json.loads(run_check(IS_ATTACHED, "-o", "json"))
+    assert list(report) == ["found", "refused", "recommended", "settings"]
+    assert report["settings"]["etcd:attach"] is True
+
+
+@pytest.mark.parametrize(
+    "user_data",
+    [
+        "BACKUP_BUCKET=backups-old",
+        "      BACKUP_BUCKET='backups-old'\r\n",
+        'echo "BACKUP_BUCKET=backups-old">>agent.env',
+        r"printf 'CLUSTER_NAME=legacy\nBACKUP_BUCKET=backups-old\n'",
+        "docker run -e BACKUP_BUCKET=backups-old $IMAGE",
+        "# BACKUP_BUCKET=backups\nBACKUP_BUCKET=backups-old",
+    ],
+)
+def test_a_stale_bucket_is_a_recommendation_that_names_both_buckets(run_check, user_data):
+    output = run_check(attached_with_bucket("backups", user_data))
+
+    (line,) = [line for line in output.splitlines() if "backups-old," in line]
+    assert line.startswith("RECOMMENDED")
+    assert "Set BACKUP_BUCKET=backups " in line
+
+
+@pytest.mark.parametrize(
+    "user_data",
+    [
+        'BACKUP_BUCKET="backups"',
+        "BACKUP_BUCKET=$(aws ssm get-parameter --name bucket)",
+        "BACKUP_BUCKET=`cat bucket`",
+        'BACKUP_BUCKET="etcd"-${STAGE}',
+        "BACKUP_BUCKET={{ ds.meta_data.bucket }}",
+        "BACKUP_BUCKET=__BUCKET__",
+        "BACKUP_BUCKET=unset\necho BACKUP_BUCKET=$bucket >> agent.env",
+        "BACKUP_BUCKET=backups-old\nBACKUP_BUCKET=backups",
+        "LOG_BACKUP_BUCKET=logs",
+    ],
+)
+def test_a_bucket_that_is_right_or_computed_is_no_finding(user_data):
+    assert report_of(**attached_with_bucket("backups", user_data)).recommended == []
+
+
+@pytest.mark.parametrize("stack", [{}, IS_ATTACHED], ids=["no stack", "no backups"])
+def test_no_bucket_is_stale_unless_the_stack_has_one(stack):
+    report = report_of(**stack, DescribeLaunchTemplateVersions=launches("etcd-aws-agent BACKUP_BUCKET=backups-old"))
+    assert "BACKUP_BUCKET" not in str(report)
