@@ -110,6 +110,9 @@ def _problems(event: Mapping[str, Any], proposed: Deployment, deployed: Deployme
         yield from http_port_switch_problems(proposed.settings, deployed.settings, is_likely_rollback)
         if not may_be_rollback:
             yield from http_port_removal_problems(proposed, deployed, facts.instances)
+            # A new launch template needs healthy members. Without its etcd user, this function would find none.
+            if proposed.launch_template != deployed.launch_template:
+                yield from lockout_problems(proposed.users, deployed.users, facts.may_be_locked_out)
 
         yield from problems(
             proposed,
