@@ -110,7 +110,9 @@ def _show_usage(usage: Usage) -> None:
     if usage["percent"] >= DATABASE_ALARM_PERCENT:
         say(
             f"The database still uses {usage['percent']} % of its quota, and at 100 % etcd accepts no writes. Delete "
-            "keys that nobody needs, and run this again. Or raise etcd:quota_mib, and deploy."
+            "keys that nobody needs, and run this again. Or raise etcd:quota_mib, and deploy. In an attached group, "
+            "that setting reaches no host, so first raise etcd's --quota-backend-bytes in the launch template and "
+            "replace the instances."
         )
 
     caveat = "" if usage["is_whole"] else " (there was not enough time to read all keys)"

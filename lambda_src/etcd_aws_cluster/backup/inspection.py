@@ -442,7 +442,8 @@ def _over_quota(size: int, quota: int) -> str:
     """Return the message for a snapshot that is larger than etcd's quota."""
     return (
         f"its size of {size // _MIB} MiB exceeds the quota of {quota // _MIB} MiB, so etcd would accept no writes. "
-        "Raise etcd:quota_mib, and deploy"
+        "Raise etcd:quota_mib, and deploy. In an attached group, also raise etcd's --quota-backend-bytes in the "
+        "launch template"
     )
 
 

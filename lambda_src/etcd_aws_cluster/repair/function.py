@@ -380,9 +380,9 @@ class Repair:
         if shortage := memory_shortage(replace(member, host_memory_bytes=host_bytes)):
             raise RefusedError(
                 f"etcd's history is now compacted, but {member.endpoint} was not defragmented for lack of memory. "
-                f"Defragmenting it {shortage}. Deploy an etcd:instance_type with more memory, or delete unneeded "
-                "keys, and run the command again. To defragment anyway, add --force. The member may then run out of "
-                "memory and restart"
+                f"Defragmenting it {shortage}. Deploy an etcd:instance_type with more memory (in an attached group, "
+                "change the launch template and replace the instances), or delete unneeded keys, and run the command "
+                "again. To defragment anyway, add --force. The member may then run out of memory and restart"
             )
 
     def _wait_until_idle(self) -> None:

@@ -142,3 +142,11 @@ def test_a_failed_count_of_the_history_does_not_fail_the_command(monkeypatch, ca
     exit_code, _ = run_free_space(monkeypatch, history=failure)
     assert exit_code == 0
     assert "The history was not counted" in capsys.readouterr().out
+
+
+def test_the_advice_on_the_quota_names_the_setting_and_the_flag_for_attached_groups(monkeypatch, capsys):
+    run_free_space(monkeypatch, usage={"percent": 99})
+
+    output = capsys.readouterr().out
+    assert "etcd:quota_mib" in output
+    assert "--quota-backend-bytes" in output
