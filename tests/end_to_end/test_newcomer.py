@@ -22,6 +22,7 @@ from pathlib import Path
 
 import pytest
 
+from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
 from lab import Lab
 from lab.deployment import ACCOUNT, function_platform
 from lab.local_aws.habits.model import MAX_READ_LAG_S
@@ -187,7 +188,7 @@ def test_connect_cleans_up_after_a_signal(shell, how):
 
 
 def test_the_command_lists_suggests_and_explains(shell):
-    assert re.search(r"orders +healthy +3\.7\.\d+ +1 of 1", shell.run("etcd-aws list"))
+    assert re.search(rf"orders +healthy +{re.escape(RECOMMENDED)}\.\d+ +1 of 1", shell.run("etcd-aws list"))
     assert "Did you mean orders?" in shell.run("etcd-aws status Orders", 2)
     assert "is protected" in shell.run("etcd-aws destroy orders --yes", 2)
     assert "Over when" in shell.run("etcd-aws explain QuorumLost")

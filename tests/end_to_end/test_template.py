@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
 from etcd_aws_cluster.api.names import stack_name
 from lab import Lab
 from lab.deployment import ACCOUNT, REGION, ZONES
@@ -30,7 +31,7 @@ pytestmark = [
 ]
 
 STACK = stack_name("orders")
-BROKEN_RELEASE = "3.7.99"
+BROKEN_RELEASE = f"{RECOMMENDED}.99"
 """A host of this release runs /bin/false in place of etcd."""
 
 

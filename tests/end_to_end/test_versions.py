@@ -8,7 +8,7 @@ from functools import partial
 
 import pytest
 
-from etcd_aws_cdk.settings.etcd_versions import TESTED
+from etcd_aws_cdk.settings.etcd_versions import LISTED_MINORS, TESTED
 from lab import Lab
 from lab.clients import Clients
 from lab.etcdctl import Etcdctl
@@ -24,7 +24,7 @@ pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     with Lab(tmp_path_factory.mktemp("versions")) as started:
         # etcd:auth=true is refused with the listed releases of 3.5, so the test enables it after the first upgrade.
-        deploy(started, "3.5", auth="false")
+        deploy(started, LISTED_MINORS[0], auth="false")
         yield started
 
 
@@ -46,7 +46,7 @@ def upgrade_and_enable_auth(lab: Lab, minor: str) -> None:
 
 def etcdctl(lab: Lab) -> Etcdctl:
     """Return an etcdctl that knows downgrades and the version of the data."""
-    return Etcdctl(find_binary("3.7"), lab.client_urls(), lab.tls)
+    return Etcdctl(find_binary(LISTED_MINORS[-1]), lab.client_urls(), lab.tls)
 
 
 def reported(lab: Lab, key: str) -> set[str]:
@@ -77,9 +77,15 @@ def go_back(lab: Lab, minor: str) -> None:
     lab.wait_in_service(3, SETTLE_S)
 
 
-def test_two_upgrades_and_a_downgrade_lose_no_acknowledged_write(lab: Lab) -> None:
+def test_each_upgrade_and_a_downgrade_lose_no_acknowledged_write(lab: Lab) -> None:
+    steps = [
+        (upgrade_and_enable_auth, LISTED_MINORS[1]),
+        *((deploy, minor) for minor in LISTED_MINORS[2:]),
+        (go_back, LISTED_MINORS[-2]),
+    ]
+
     with Clients(lab.client_urls, lab.tls) as clients:
-        for change, minor in ((upgrade_and_enable_auth, "3.6"), (deploy, "3.7"), (go_back, "3.6")):
+        for change, minor in steps:
             before = set(lab.instances())
             change(lab, minor)
             lab.wait_in_service(3, SETTLE_S)

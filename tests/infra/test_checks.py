@@ -9,6 +9,7 @@ from aws_cdk.assertions import Annotations, Match
 
 from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.checks import check_cluster
+from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
 from etcd_aws_cdk.settings.model import Settings, SettingsError
 from tests.support.templates import SOMEWHERE, make_app, make_stack
 
@@ -26,7 +27,7 @@ def test_a_cluster_without_etcd_version_gets_the_default_and_a_notice(stack: cdk
     EtcdCluster(stack, "New", vpc=vpc, etcd_version="3.5")
     (note,) = Annotations.from_stack(stack).find_info("*", Match.string_like_regexp("etcd_version is not set"))
     assert note.id == "/Shop/Old"
-    assert "runs etcd 3.5. For a new cluster, set it to 3.7." in str(note.entry.data)
+    assert f"runs etcd 3.5. For a new cluster, set it to {RECOMMENDED}." in str(note.entry.data)
 
 
 @pytest.mark.parametrize(

@@ -18,7 +18,7 @@ from etcd_aws.commands.init import release
 from etcd_aws.commands.template.content import count_resources
 from etcd_aws.release_page import SERVER_VARIABLE
 from etcd_aws_cdk.parts.guard import GUARD
-from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED, TESTED
+from etcd_aws_cdk.settings.etcd_versions import DEFAULT, LISTED_MINORS, RECOMMENDED, TESTED
 from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cluster.api.names import stack_name
@@ -97,10 +97,10 @@ def test_a_stack_with_the_defaults_is_upgraded_in_steps_and_gets_authentication_
     assert "gets a new VPC" not in output
     assert "Declare each application" in output.partition("Run npx cdk deploy")[0]
     steps = deployments(output, written)
+    upgrades = [minor for minor in LISTED_MINORS if minor_of(DEFAULT) < minor_of(minor) <= minor_of(RECOMMENDED)]
     assert [(step.etcd_version, step.auth) for step in steps] == [
-        (TESTED["3.6"], False),
-        (TESTED["3.7"], False),
-        (TESTED["3.7"], True),
+        *((TESTED[minor], False) for minor in upgrades),
+        (TESTED[RECOMMENDED], True),
     ]
     assert steps[-1] == read_settings(written)
 

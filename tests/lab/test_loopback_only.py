@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
 from lab import Lab, loopback_only
 from lab.deployment import ACCOUNT
 from lab.loopback_only import sealed, sealed_go, sitecustomize
@@ -99,7 +100,8 @@ def test_go_uses_the_proxy_for_other_addresses():
         # Go does not count 0.0.0.0 as loopback, but Linux does. So without the guard this reaches the same server.
         target = f"0.0.0.0:{proxy.server_port}"
         environment = sealed_go({"PATH": os.defpath, "no_proxy": "*"}, f"http://127.0.0.1:{proxy.server_port}")
-        command = [find_binary("3.7").with_name("etcdctl"), f"--endpoints={target}", "--dial-timeout=60s", "get", "a"]
+        binary = find_binary(RECOMMENDED).with_name("etcdctl")
+        command = [binary, f"--endpoints={target}", "--dial-timeout=60s", "get", "a"]
         with subprocess.Popen(command, env=environment, stderr=subprocess.DEVNULL) as etcdctl:
             was_asked.wait(60)
             etcdctl.kill()

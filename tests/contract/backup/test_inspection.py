@@ -22,6 +22,8 @@ from tests.support.real_etcd import V3, eventually, find_binary
 
 pytestmark = pytest.mark.real_etcd
 
+NEWEST_STORAGE_VERSION = f"{V3[-1]}.0"
+
 
 @pytest.fixture
 def cluster(request, lab, tmp_path, monkeypatch):
@@ -61,7 +63,7 @@ def upload(cluster, content):
 
 def snapshot_with_storage_version(cluster):
     """Return a snapshot's content. etcd stores its version in the background, so a new member may still lack it."""
-    eventually(lambda: cluster.call("/maintenance/status").get("storageVersion") == "3.7.0")
+    eventually(lambda: cluster.call("/maintenance/status").get("storageVersion") == NEWEST_STORAGE_VERSION)
     return b"".join(cluster.backups.chunks(cluster.snapshot()))
 
 
@@ -116,7 +118,7 @@ def test_a_members_corrupt_snapshot_is_not_stored(cluster, monkeypatch):
 
 
 def test_a_snapshot_that_only_etcd_refuses_is_refused(cluster):
-    pages = snapshot_with_storage_version(cluster)[:-32].replace(b"3.7.0", b"?.?.?")
+    pages = snapshot_with_storage_version(cluster)[:-32].replace(NEWEST_STORAGE_VERSION.encode(), b"?.?.?")
     found = inspector(cluster).stored(upload(cluster, pages + hashlib.sha256(pages).digest()))
     assert found.problem.startswith(("etcdutl cannot restore the snapshot", "etcd does not start from the snapshot"))
 
@@ -131,7 +133,7 @@ def test_etcd_has_to_find_as_many_keys_as_the_file_has(cluster, monkeypatch):
 
 def test_the_version_is_read_from_the_file_and_not_from_its_metadata(cluster):
     uploaded = upload(cluster, snapshot_with_storage_version(cluster))
-    assert "it needs etcd 3.7" in inspector(cluster, etcd_version="3.6.17").stored(uploaded).problem
+    assert f"it needs etcd {V3[-1]}" in inspector(cluster, etcd_version=TESTED[V3[-2]]).stored(uploaded).problem
 
 
 @pytest.mark.parametrize("cluster", V3[:-1], indirect=True)

@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 import pytest
 import requests
 
+from etcd_aws_cdk.settings.etcd_versions import LISTED_MINORS
 from etcd_aws_cluster.controller import data_comparison
 from etcd_aws_cluster.controller.data_comparison import compare_checksums, compare_revisions
 from etcd_aws_cluster.controller.reconcile import Reconciler
@@ -155,7 +156,11 @@ def read_a_forbidden_key(cluster):
 )
 @pytest.mark.parametrize(
     ("cluster", "members_with_write"),
-    [("3.5", [False, True, True]), ("3.6", [False, True, True]), ("3.7", [False, False, False])],
+    [
+        ("3.5", [False, True, True]),
+        ("3.6", [False, True, True]),
+        *((minor, [False, False, False]) for minor in LISTED_MINORS if minor not in {"3.5", "3.6"}),
+    ],
     indirect=["cluster"],
 )
 def test_before_etcd_3_7_only_one_member_rejects_a_transaction(cluster, members_with_write, prepare, error):

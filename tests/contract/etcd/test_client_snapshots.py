@@ -9,6 +9,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
 from etcd_aws_cluster.buckets.metadata import metadata_of
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
@@ -85,8 +86,9 @@ def test_an_alarm_for_a_full_database_is_disarmed(version: str, tmp_path: Path) 
         eventually(lambda: client.read(endpoint).alarms == frozenset())
 
 
-@pytest.mark.parametrize("version", ["3.4", "3.5", "3.6"])
+@pytest.mark.parametrize("version", [minor for minor in V3 if minor != RECOMMENDED])
 def test_an_alarm_for_a_nonexistent_member_stops_all_writes_until_it_is_disarmed(version: str, tmp_path: Path) -> None:
+    """The end-to-end tests of stops and restores show this for the recommended version."""
     stop, changes = write_fence(1_766_460_000), (("put", "a", "2"), ("del", "a"), ("lease", "grant", "60"))
     with (
         closing(RealEtcd(find_binary(version), tmp_path)) as hosts,

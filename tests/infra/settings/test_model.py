@@ -5,6 +5,7 @@ Also tests infra/etcd_aws_cdk/arguments_generated.py.
 
 import pytest
 
+from etcd_aws_cdk.settings.etcd_versions import TESTED
 from etcd_aws_cdk.settings.rules import read_settings
 from lab.paths import ROOT
 from tests.infra.settings.reading import SECRET, refusal
@@ -34,10 +35,7 @@ from tools.settings_table import ARGUMENTS, DOCUMENT, render, render_arguments
         ("dns_zone_name", "internal", "at least two labels"),
         ("instance_type", "u-6tb1.metal", "instance type"),
         ("agent_image", "registry.example.com/etcd-aws-agent:1", "with its digest"),
-        *(
-            ("etcd_version", value, "one of 2.3, 3.4, 3.5, 3.6, 3.7, or a")
-            for value in ("3.8", "3", "newest", 3.1, True)
-        ),
+        *(("etcd_version", value, f"one of {', '.join(TESTED)}, or a") for value in ("3.99", "3", "newest", 3.1, True)),
         ("etcd_flags", "heartbeat-interval 200", "such as --heartbeat-interval=200"),
         ("etcd_flags", "--log-level=$(reboot)", "flags with values"),
         ("etcd_url", "http://example.com/etcd.tar.gz", "https:// or s3://"),

@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from etcd_aws_cdk.settings.etcd_versions import TESTED
 from etcd_aws_cdk.settings.model import SettingsError
 from etcd_aws_cdk.settings.rules import read_settings
 from tests.infra.settings.reading import SECRET, refusal, settings
@@ -31,7 +32,7 @@ OWN = {"pki": "own", "controller_tls_source": "ssm:/tls/controller"}
         ({"zones": "eu-west-1a", "az_count": 3}, "az_count", "etcd:zones"),
         ({"zones": "eu-west-1a,eu-west-1a"}, "zones", "without duplicates"),
         ({"egress": "endpoints", "etcd_url": "https://example.com/etcd.tar.gz"}, "etcd_url", "egress=endpoints"),
-        ({"etcd_version": "3.99.0"}, "etcd_version", "a release of 2.3, 3.4, 3.5, 3.6, 3.7"),
+        ({"etcd_version": "3.99.0"}, "etcd_version", f"a release of {', '.join(TESTED)}"),
         ({"etcd_version": "2.3.8", **SHA256}, "backup_interval_min", "3.4.27, 3.5.10 or newer"),
         ({"etcd_version": "3.4.40"}, "etcd_sha256", "releases/download/v3.4.40/SHA256SUMS"),
         ({"etcd_version": "3.4"}, "etcd_sha256", "etcd-v3.4.45-linux-arm64.tar.gz"),

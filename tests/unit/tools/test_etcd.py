@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 
-from etcd_aws_cdk.settings.etcd_versions import TESTED
+from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED, TESTED
 from tools import etcd as tools
 
-DEFAULT = TESTED["3.7"]
+DEFAULT = TESTED[RECOMMENDED]
 
 
 @pytest.fixture

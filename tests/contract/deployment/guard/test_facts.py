@@ -1,10 +1,11 @@
 """How the guard tells the end of an upgrade from a downgrade. In both, the cluster's version is below its members'."""
 
 from contextlib import closing
+from itertools import pairwise
 
 import pytest
 
-from etcd_aws_cdk.settings.etcd_versions import TESTED
+from etcd_aws_cdk.settings.etcd_versions import LISTED_MINORS, TESTED
 from etcd_aws_cluster.deployment.guard.facts import wait_for_cluster_version
 from etcd_aws_cluster.deployment.guard.rules import version_problems
 from etcd_aws_cluster.etcd.client import EtcdClient
@@ -61,7 +62,7 @@ class UpgradedMember:
         return read_status(self.wait_until_healthy(), None, WAIT_S).is_downgrade_enabled
 
 
-@pytest.fixture(params=[("3.5", "3.6"), ("3.6", "3.7")], ids=" to ".join)
+@pytest.fixture(params=list(pairwise(LISTED_MINORS)), ids=" to ".join)
 def member(request, tmp_path):
     old_minor, new_minor = request.param
     with (

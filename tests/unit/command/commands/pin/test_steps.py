@@ -7,6 +7,7 @@ import pytest
 
 from etcd_aws.commands.pin import steps
 from etcd_aws.release_page import SERVER_VARIABLE
+from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
 from lab.paths import ROOT
 from lab.setup import python_path
 from tests.support.release_server import NOT_FOUND, RATE_LIMITED, RELEASES_PATH, TRICKLE, Response, checksums_path
@@ -17,7 +18,7 @@ from tests.unit.command.commands.pin.settings import LISTED, NEW, OLD, pinned, r
     ("settings", "arguments", "reason"),
     [
         ({}, [], "etcd_version is not set, which means 3.5 unless you deploy with -c. Add RELEASE"),
-        ({}, [], "the minor version that etcd-aws list shows, or 3.7 for a new cluster"),
+        ({}, [], f"the minor version that etcd-aws list shows, or {RECOMMENDED} for a new cluster"),
         ({"etcd_version": "latest"}, [], "got 'latest', expected a version of etcd. Add RELEASE"),
         (pinned(OLD), ["latest"], "RELEASE: got 'latest', expected a minor version"),
         (pinned(OLD), ["3.7.05"], "RELEASE: got '3.7.05'"),
