@@ -123,7 +123,7 @@ def edit(file, old, new):
 
 
 def make_pipeline_role(lab):
-    action, resource = re.search(r"role needs only `(.*?)` for `(.*?)`", PAGE).groups()
+    action, resource = re.search(r"`(sts:\w+)`.*?`(arn:.*?)`", PAGE).groups()
     allowed = {"Effect": "Allow", "Action": action, "Resource": resource.replace("ACCOUNT", lab.state.account)}
     lab.make_role("pipeline")
     policy = json.dumps({"Statement": [allowed]})

@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.end_to_end, pytest.mark.timeout(1200)]
 
 SECTION = (ROOT / "docs/patching.md").read_text("utf-8").partition("## Upgrade this project")[2]
 UPGRADE = dict(re.findall(r"^ +\| (.+?) \| .*`(.+)` \|$", SECTION, re.MULTILINE))
-FIND_COMMIT = re.search(r"`COMMIT` is .*?`(git .+?)`", SECTION)[1]
+FIND_COMMIT = re.search(r"`(git ls-remote .+?)`", SECTION)[1]
 PIPX_INSTALL = re.search(r"pipx install .*", (ROOT / "docs/template.md").read_text("utf-8"))[0]
 WEEKLY_JOB = yaml.safe_load((ROOT / "examples/team/patch-etcd.yml").read_bytes())["jobs"]["propose"]
 NEW_HELP = "the help of the new commit"

@@ -43,11 +43,11 @@ function = ShopFunction(shop, "Function", vpc=vpc)
 
 
 class Section:
-    """A part of a page, from these words to the next heading."""
+    """A part of a page, from a heading to the next heading."""
 
-    def __init__(self, page, beginning):
+    def __init__(self, page, heading):
         content = (ROOT / "docs" / page).read_text("utf-8")
-        self._text = content[content.index(beginning) :].partition("\n#")[0]
+        self._text = content[content.index(heading) :].partition("\n#")[0]
 
     def blocks(self, language):
         return [textwrap.dedent(block) for block in re.findall(rf"```{language}\n(.*?) *```", self._text, re.DOTALL)]
@@ -62,8 +62,8 @@ class Section:
 
 
 DECLARE_CLIENT = Section("clients.md", "## 1. Declare the client")
-GRANT_IN_OTHER_APP = Section("clients.md", "**If the cluster is deployed separately")
-GRANT_IN_SAME_APP = Section("clients.md", "**If the cluster is in the same CDK app")
+GRANT_SECRET = Section("clients.md", "## 2. Grant the secret and open the port")
+GRANT_IN_OTHER_APP, GRANT_IN_SAME_APP = GRANT_SECRET.blocks("python")
 PASS_SECRET = Section("clients.md", "## 3. Connect with the secret's name")
 CONTINUOUS_BACKUP = Section("backups.md", "## Continuous backup")
 CHANGE_SETTING = Section("change-a-setting.md", "# Change a setting")
@@ -101,7 +101,7 @@ def _synthesize_own_app(*snippets):
 
 def _separate_application():
     """Return the template of an application whose CDK app does not have the cluster."""
-    grant = GRANT_IN_OTHER_APP.snippet("python").replace("VPC_ID", repr(ATTACHED["etcd:vpc_id"]))
+    grant = GRANT_IN_OTHER_APP.replace("VPC_ID", repr(ATTACHED["etcd:vpc_id"]))
     return _synthesize_own_app(grant, PASS_SECRET.snippet("python"))["Shop"]
 
 
@@ -215,7 +215,7 @@ class Construct:
         return self._deploy()["Data"]
 
     def connect_application(self):
-        self._client = [section.snippet("python") for section in (DECLARE_CLIENT, GRANT_IN_SAME_APP, PASS_SECRET)]
+        self._client = [DECLARE_CLIENT.snippet("python"), GRANT_IN_SAME_APP, PASS_SECRET.snippet("python")]
         templates = self._deploy()
         return templates["Data"], templates["Shop"]
 

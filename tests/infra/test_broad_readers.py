@@ -140,4 +140,5 @@ def test_the_members_may_read_every_clusters_snapshots_in_a_shared_bucket():
     policies = Policies(synthesize(SETTINGS | {"etcd:backup_bucket": "shared"}))
 
     assert policies.mismatches([IamCall("Members", "s3:GetObjectVersion", "arn:aws:s3:::shared/manual.db")]) == []
-    assert "**Clusters that share a bucket share their data:**" in PAGE
+    threat_model = PAGE.partition("## Threat model")[2].partition("\n#")[0]
+    assert "`etcd:backup_bucket`" in threat_model

@@ -106,8 +106,8 @@ def test_a_role_that_may_read_all_secrets_reads_the_functions_password(protected
     policies = with_admins(protected_template, "Admin")
     (secret,) = policies.arns("AWS::SecretsManager::Secret", "ClientsUseretcdaws")
     assert policies.mismatches([IamCall("Admin", "secretsmanager:GetSecretValue", secret)]) == []
-    administrators = PAGE.partition("Treat anyone as an administrator")[2].partition("\n#")[0]
-    assert "Read or write the secret `etcd-aws-cluster/CLUSTER/users/etcd-aws`" in administrators
+    threat_model = PAGE.partition("## Threat model")[2].partition("\n#")[0]
+    assert "`etcd-aws-cluster/CLUSTER/users/etcd-aws`" in threat_model
 
 
 def test_the_manuals_access_table_matches_the_template(protected_template):

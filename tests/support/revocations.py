@@ -1,7 +1,7 @@
 """The ways to take a client's access away, and what its old credentials can still do.
 
-tests/end_to_end/test_revocation.py runs each row, and tests/unit/project/test_revocations.py compares the rows with
-docs/users.md.
+tests/end_to_end/test_revocation.py runs each row, and tests/unit/project/test_revocations.py compares the mistakes
+with the table in docs/users.md.
 """
 
 from enum import Flag, auto

@@ -90,13 +90,17 @@ def test_a_monitor_continues_after_a_failure_and_logs_it(tmp_path, error):
 
 def test_the_go_client_retries_as_the_manual_says():
     source = "".join(path.read_text("utf-8") for path in (SOURCES / "go_client").glob("*.go"))
+    advice = manual().partition("## Write your own client")[2].partition("\n#")[0]
 
-    assert "a timeout of two seconds" in manual()
+    assert re.search(r"\b(two|2) seconds", advice)
     assert "const timeout = 2 * time.Second" in source
-    assert "three attempts, with pauses of 0.2 and 0.4 seconds" in manual()
-    assert "{200 * time.Millisecond, 400 * time.Millisecond}" in source
-    assert "a timeout, or with gRPC's code `Unavailable` or `Unknown`" in manual()
-    assert set(re.findall(r"codes\.(\w+)", source)) == {"DeadlineExceeded", "Unavailable", "Unknown"}
+
+    pauses_ms = [round(float(seconds) * 1000) for seconds in re.findall(r"\b0\.\d+", advice)]
+    pauses_in_go = ", ".join(f"{pause} * time.Millisecond" for pause in pauses_ms)
+    assert "[]time.Duration{" + pauses_in_go + "}" in source
+
+    grpc_codes = re.findall(r"`([A-Z][A-Za-z]+)`", advice)
+    assert set(re.findall(r"codes\.(\w+)", source)) == {"DeadlineExceeded", *grpc_codes}
 
 
 def test_a_write_error_that_the_manual_does_not_name_fails_the_run():
@@ -207,4 +211,4 @@ def test_patronis_recipe_names_the_tested_release():
     requirements = (ROOT / "lab/real_clients/requirements.txt").read_text("utf-8")
     release = re.search(r"patroni\S*==(\S+)", requirements)[1]
 
-    assert f"tested with Patroni {release}." in (ROOT / "docs/client-recipes.md").read_text("utf-8")
+    assert f"Patroni {release}" in (ROOT / "docs/client-recipes.md").read_text("utf-8")

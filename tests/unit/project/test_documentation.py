@@ -73,7 +73,7 @@ def test_the_index_names_every_page_for_users() -> None:
 
 
 def test_the_manual_has_the_member_id_of_the_write_fence():
-    prefix = re.search(r"a member ID that begins with (\d+)", (ROOT / "docs" / "migrate.md").read_text("utf-8"))[1]
+    (prefix,) = re.findall(r"`etcdctl alarm list`.*?(\d{6,})", (ROOT / "docs" / "migrate.md").read_text("utf-8"))
     assert str(write_fence(1).member_id).startswith(prefix)
 
 
@@ -81,8 +81,9 @@ def test_the_recommended_settings_are_those_that_init_writes() -> None:
     readme, settings = ((ROOT / name).read_text(encoding="utf-8") for name in ("README.md", "docs/settings.md"))
     lines = [f'"etcd:{name}": {json.dumps(value)},\n' for name, value in NEW_CLUSTER.items() if name != "etcd_version"]
     assert "".join(lines) in settings
-    assert f"a release of etcd {NEW_CLUSTER['etcd_version']}," in settings
-    assert f"recommends etcd {NEW_CLUSTER['etcd_version']}," in readme
+    for page in (readme, settings):
+        versions_after_init = re.findall(r"\binit`.*?(\d\.\d+)", page)
+        assert NEW_CLUSTER["etcd_version"] in versions_after_init
 
 
 def test_the_settings_page_begins_with_settings_that_exist():
@@ -104,7 +105,8 @@ def test_the_readme_has_the_prices_that_init_prints(size):
         (settings,) = clusters_from_context({f"etcd:{name}": value for name, value in values.items()})
         prices.append(re.search(r"\$\d+", cost.estimate(settings))[0])
 
-    assert "**{}**, or {} in your VPC".format(*prices) in (ROOT / "README.md").read_text("utf-8")
+    lines = (ROOT / "README.md").read_text("utf-8").splitlines()
+    assert prices in [re.findall(r"\$\d+", line) for line in lines]
 
 
 def test_a_new_cluster_is_told_to_have_the_recommended_etcd() -> None:

@@ -59,7 +59,7 @@ def test_the_constructs_page_names_the_required_versions():
     nag_major = re.search(r"cdk-nag==(\d+)", (ROOT / "requirements.txt").read_text("utf-8"))[1]
 
     assert f"`aws-cdk-lib` {oldest_cdk} " in CONSTRUCT_PAGE
-    assert f"cdk-nag, it needs version {nag_major}." in CONSTRUCT_PAGE
+    assert nag_major in re.findall(r"cdk-nag\D*(\d+)", CONSTRUCT_PAGE)
 
 
 def python_blocks(page):

@@ -67,7 +67,8 @@ def assert_serves(cluster, data):
 
 def follow_runbook_for_started_cluster(cluster, final_snapshot):
     runbook = (ROOT / "docs" / "runbook.md").read_text(encoding="utf-8")
-    (steps,) = re.findall(r"\*\*If it has already started.*", runbook)
+    section = runbook.partition("### A stopped cluster has lost its record")[2].partition("\n#")[0]
+    (steps,) = (paragraph for paragraph in section.split("\n\n") if "last.db@" in paragraph)
     for command in re.findall(r"`etcd-aws (.*?)`", steps):
         line = command.replace("orders", "etcd").replace("2026-12-17T03:00:07", final_snapshot["time"])
         succeed(cluster, line if "--list" in line else f"{line} --yes")
