@@ -24,6 +24,7 @@ class Bucket:
     Attributes:
         rule: The bucket's rule for encryption, or the error that reading it raises.
         attempts: The algorithm and the key that each attempt to begin an upload has named.
+        accepted_request: The arguments of the last attempt that was accepted.
     """
 
     def __init__(self):
@@ -33,6 +34,7 @@ class Bucket:
         self.error_code = "AccessDenied"
         self.source = b""
         self.attempts = []
+        self.accepted_request = None
         self.operations = []
         self._parts = {}
 
@@ -59,6 +61,7 @@ class Bucket:
             self.attempts.append(headers)
             if not self.accepts(headers):
                 raise aws_error(self.error_code, 403, "the upload is refused")
+            self.accepted_request = request
         self._parts[request.get("PartNumber", 0)] = content
         return {"UploadId": "upload", "ETag": "etag", "CopyPartResult": {"ETag": "etag"}}
 
@@ -110,6 +113,26 @@ def test_a_denied_upload_is_repeated_with_the_buckets_key_and_all_its_content(bu
     send(bucket, content)
     assert bucket.attempts == [NO_HEADERS, ("aws:kms", KEY)]
     assert bucket.content() == content
+
+
+@each_size
+def test_a_repeated_upload_keeps_its_tag_and_its_metadata(bucket, content):
+    """Without its tag, S3 does not replicate a snapshot."""
+    arguments = {"Tagging": "copy=yes", "Metadata": {"revision": "7"}}
+
+    uploads.upload(bucket.s3, io.BytesIO(content), "backups", "key", ExtraArgs=arguments)
+
+    assert bucket.attempts == [NO_HEADERS, ("aws:kms", KEY)]
+    assert {name: bucket.accepted_request.get(name) for name in arguments} == arguments
+
+
+def test_a_repeated_copy_still_requires_an_unchanged_source(bucket):
+    bucket.source = SMALL
+
+    uploads.copy(bucket.s3, SOURCE, "backups", "key", ExtraArgs={"CopySourceIfMatch": "etag"})
+
+    assert bucket.attempts == [NO_HEADERS, ("aws:kms", KEY)]
+    assert bucket.accepted_request["CopySourceIfMatch"] == "etag"
 
 
 @each_kind
