@@ -1,4 +1,4 @@
-"""Decides whether the cluster works, and what is wrong with each member (docs/contributing/stages.md).
+"""Decides whether the cluster works, and what is wrong with each member (docs/json-output.md#the-diagnosis).
 
 Each function diagnoses its own fresh observation, because the controller may be the part that is broken. The facts are
 shared, but the burden of proof is not: what ``UNKNOWN`` permits is for each reader to decide.
