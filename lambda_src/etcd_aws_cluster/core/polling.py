@@ -6,11 +6,12 @@ from enum import Enum, auto
 from typing import NamedTuple, assert_never
 
 from ..api.reasons import Polling
+from .facts.etcd_alarms import is_corruption
 from .facts.model import Transition
 from .facts.policy import Policy
 from .observation.grace import is_grace_over
 from .observation.restarts import restarting_instances
-from .observation.view import View
+from .observation.view import View, alarms_of
 from .rules.actions import Act, Decision, Reason, Refuse, Settled, Wait
 from .rules.final_snapshot import final_snapshot_result
 from .rules.formation import can_host
@@ -18,7 +19,7 @@ from .rules.restoring import running_restore
 from .stored.record import Stored
 
 _DELAY_AS_SHARE_OF_WAIT = 1 / 16
-_RESTART_WATCH_DELAY = timedelta(seconds=2)
+_RECHECK_DELAY = timedelta(seconds=2)
 _MAX_REFUSAL_S = 10
 """A run stops after refusing for this long. An election is faster, and etcd rejects changes for only 5 to 7 s
 after a member has connected."""
@@ -60,8 +61,8 @@ class PollIntervals(NamedTuple):
 
         is_stuck = isinstance(decision, Refuse) and lasted_s >= _MAX_REFUSAL_S
         if is_stuck or not _may_end_soon(view, policy, decision):
-            if not is_stuck and _is_any_member_restarting(view):
-                return _RESTART_WATCH_DELAY
+            if not is_stuck and (_is_any_member_restarting(view) or _has_missed_checksum(view, decision)):
+                return _RECHECK_DELAY
             # The run ends, unless it has to retry a failed call to complete a lifecycle action.
             return self.aws_cache_time if view.has_hooks_to_retry else None
 
@@ -114,6 +115,14 @@ def _has_unready_launch(view: View) -> bool:
     """Whether a launching instance cannot run a member yet, usually because EC2 does not show it or its address."""
     unready = (instance for instance in view.waiting(Transition.LAUNCHING) if not can_host(instance))
     return any(not view.group.ec2_state(instance.instance_id).has_begun_terminating for instance in unready)
+
+
+def _has_missed_checksum(view: View, decision: Decision) -> bool:
+    """Whether a repair that this run has begun lacks a checksum, perhaps only because one request has timed out."""
+    has_begun_repair = view.has_changed_corrupt_alarm or bool(view.requested_attempt)
+    has_alarm = any(map(is_corruption, alarms_of(view.statuses)))
+    lacks_checksum = has_alarm and not all(status.is_hash_stable for status in view.statuses)
+    return decision.reason is Reason.DATA_DIFFERS and has_begun_repair and lacks_checksum
 
 
 def _is_any_member_restarting(view: View) -> bool:

@@ -7,7 +7,7 @@ import io
 import json
 from contextlib import redirect_stdout, suppress
 from datetime import timedelta
-from unittest.mock import Mock
+from unittest.mock import Mock, patch
 
 import pytest
 
@@ -93,6 +93,51 @@ def test_writes_resume_right_after_the_snapshots_without_auto_scaling(world, sna
     assert accepted == [True]
     assert damaged in world.in_service() - world.voters()
     assert [key for key, _ in world.backups.requested_snapshots] == ["replaced.db", "manual.db"]
+
+
+def time_out_checksums(world, numbers):
+    """Let the controller's requests for a checksum with these numbers time out, and return a mock that counts all."""
+    hash_data, request_final = world.etcd.hash_data, world.backups.request_final
+
+    def hash_or_time_out(*arguments):
+        if requests.call_count in numbers:
+            raise EtcdError("timeout", timed_out=True)
+        return hash_data(*arguments)
+
+    def back_up_without_timeouts():
+        with patch.object(world.etcd, "hash_data", hash_data):
+            request_final()
+
+    requests = Mock(side_effect=hash_or_time_out)
+    world.etcd.hash_data = requests
+    world.backups.request_final = back_up_without_timeouts
+    return requests
+
+
+def test_no_single_checksum_that_times_out_ends_the_run():
+    def repair(timed_out):
+        world = with_compared_data()
+        world.write()
+        world.etcd.processes[world.leader()].revision_offset = -1
+        requests = time_out_checksums(world, timed_out)
+        world.run()
+        assert world.write(), f"writes stay blocked after a timeout of request {timed_out}"
+        return requests.call_count
+
+    request_count = repair(timed_out=[])
+    assert request_count > 0
+    for number in range(1, request_count + 1):
+        repair(timed_out=[number])
+
+
+def test_if_all_checksums_time_out_only_the_run_that_raised_the_alarm_retries_and_not_for_long(world):
+    world.etcd.processes[world.leader()].revision_offset = -1
+    time_out_checksums(world, range(1000))
+    began_at = world.clock.now()
+
+    assert world.run().reason == "DATA_DIFFERS"
+    assert 10 <= world.clock.now() - began_at < 20
+    assert world.run().steps == 1
 
 
 def test_a_later_run_takes_over_the_wait(world):
