@@ -20,19 +20,28 @@ HANGS_S: Final = 1800.0
 _POLL_S: Final = 0.05
 
 
-@contextlib.contextmanager
-def slow_syncs(pid: int, sync_s: float, log: Path) -> Iterator[None]:
+def slow_syncs(pid: int, sync_s: float, log: Path) -> contextlib.AbstractContextManager[None]:
     """Delay each sync of a process inside the ``with`` block. A sync that is waiting continues at the block's end.
 
     Raises:
         LabError: strace is missing, or may not trace the process.
     """
+    return _delay_calls(pid, "fdatasync", sync_s, log)
+
+
+def prolong_defragmentation(pid: int, log: Path) -> contextlib.AbstractContextManager[None]:
+    """Let no defragmentation finish inside the ``with`` block. Its last step is to rename the new database file."""
+    return _delay_calls(pid, "/^rename", HANGS_S, log)
+
+
+@contextlib.contextmanager
+def _delay_calls(pid: int, system_calls: str, delay_s: float, log: Path) -> Iterator[None]:
     strace = shutil.which("strace")
     if strace is None:
         raise LabError("a slow disk needs the program strace")
 
-    delay = f"inject=fdatasync:delay_enter={round(sync_s * 1_000_000)}"
-    command = [strace, "-qqf", "-o", os.devnull, "-e", "trace=fdatasync", "-e", delay, "-p", str(pid)]
+    delay = f"inject={system_calls}:delay_enter={round(delay_s * 1_000_000)}"
+    command = [strace, "-qqf", "-o", os.devnull, "-e", f"trace={system_calls}", "-e", delay, "-p", str(pid)]
     _, tracer = processes.start(
         command, log=log, environment={}, directory=log.parent, preexec=processes.dies_with_parent
     )

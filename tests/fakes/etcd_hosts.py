@@ -91,6 +91,8 @@ class FakeEtcdProcess:
         hang_event: The position of its last hang among all starts and hangs.
         started_at: The time of its last start.
         sync_s: How long its disk takes for a sync. It is infinite if the disk hangs.
+        is_defragmenting: It serves no client, but still takes part in raft.
+        is_commit_hung: Its disk hangs in a commit of the database, and not only in a sync of the WAL.
         is_accept_queue_full: The kernel opens no more connections for it.
         known_leader: The leader that it reports. A process whose disk hangs learns of no change.
     """
@@ -117,6 +119,8 @@ class FakeEtcdProcess:
     hang_event: int = 0
     started_at: float | None = None
     sync_s: float = FAST_SYNC_S
+    is_defragmenting: bool = False
+    is_commit_hung: bool = False
     is_volume_full: bool = False
     open_files: int = 50
     is_accept_queue_full: bool = False
@@ -221,6 +225,7 @@ class EtcdHosts:
         cluster.leader_id = leader_id
         if leader_id is not None:
             cluster.term += 1
+            self._count_votes(cluster)
         cluster.in_sync.clear()
         self._announce_leader(cluster)
 
@@ -249,7 +254,18 @@ class EtcdHosts:
         """Set how long each sync of a member takes. With ``math.inf`` its disk hangs, and ``FAST_SYNC_S`` heals it."""
         self.update_counters()
         self.processes[name].sync_s = sync_s
+        self.processes[name].is_commit_hung = False
         self._settle()
+
+    def hang_disk_in_commit(self, name: str) -> None:
+        """Let a member's disk hang while its database is locked for a commit, as is likely under steady writes."""
+        self.slow_disk(name, math.inf)
+        self.processes[name].is_commit_hung = True
+
+    def set_defragmenting(self, name: str, *, is_defragmenting: bool = True) -> None:
+        """Begin or end a long defragmentation."""
+        self.update_counters()
+        self.processes[name].is_defragmenting = is_defragmenting
 
     def fill_volume(self, name: str) -> None:
         """Leave no space on a member's volume: etcd exits, and cannot start while ``is_volume_full`` is set."""
@@ -311,7 +327,7 @@ class EtcdHosts:
         """Return how long a quorum read takes at this member; infinite if it fails. It waits for earlier writes."""
         process = self.processes[name]
         leader = self._leader_of(process)
-        if leader is None or not process.is_ready:
+        if leader is None or not process.is_ready or process.is_defragmenting:
             return math.inf
 
         commit_s = self._commit_s(leader)
@@ -412,6 +428,8 @@ class EtcdHosts:
 
         process.is_hung = False
         process.is_ready = False
+        process.is_defragmenting = False
+        process.is_commit_hung = False
         process.is_accept_queue_full = False
         process.open_files = FakeEtcdProcess.open_files
         process.counters = Counters()
@@ -435,6 +453,12 @@ class EtcdHosts:
         process.damage = leader.damage if leader else 0
         process.revision_offset = leader.revision_offset if leader else 0
         process.received_snapshots += 1
+
+    def _count_votes(self, cluster: RaftCluster) -> None:
+        for voter in self._active_voters(cluster):
+            leader = self._leader_of(voter)
+            if leader and leader is not voter and math.isfinite(voter.sync_s):
+                leader.counters.received_bytes[voter.member_id] += 1
 
     def _count_writes(self, cluster: RaftCluster, writes: int) -> None:
         leader = self._process_of(cluster, cluster.leader_id)

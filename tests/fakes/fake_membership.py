@@ -103,6 +103,8 @@ class FakeEtcd(EtcdHosts):
             return with_error(MemberStatus(endpoint=endpoint), error)
         if self._pop_failure("read") is not None:
             return MemberStatus(endpoint=endpoint, error="the answer was lost")
+        if process.is_defragmenting or process.is_commit_hung:
+            return self._read_locked_database(endpoint)
 
         member = cluster.members.get(process.member_id)
         is_learner = member is not None and member.is_learner
@@ -259,6 +261,7 @@ class FakeEtcd(EtcdHosts):
             compact_revision=cluster.compact_revision,
             quota_bytes=self.quota_bytes,
             is_sending_snapshot=process.name in self.sends_snapshot,
+            is_defragmenting=process.is_defragmenting,
         )
         if self.time is None or self.version.startswith("2."):
             return metrics
@@ -311,6 +314,13 @@ class FakeEtcd(EtcdHosts):
     def disarm_alarm(self, endpoint: str, alarm: EtcdAlarm) -> None:
         self._reach_voter(endpoint)
         self.alarms.discard(alarm)
+
+    def _read_locked_database(self, endpoint: str) -> MemberStatus:
+        """Since etcd 3.6, even a request for the version reads the database."""
+        status = MemberStatus(endpoint=endpoint)
+        if parse_release(self.version).minor < (3, 6):
+            status = replace(status, version=self.version)
+        return with_error(status, EtcdError(f"{endpoint}: no answer", timed_out=True))
 
     def _writable_cluster(self) -> RaftCluster | None:
         for cluster in self.clusters:

@@ -1,4 +1,4 @@
-"""The fake etcd and real etcd react in the same way to slow disks, hanging disks, exhausted connections and a stall.
+"""The fake etcd and real etcd react alike to slow or hanging disks, defragmentations, exhausted connections and stalls.
 
 Cut links and full volumes need a lab. The torture runs compare those with the same rules as the fakes.
 """
@@ -18,28 +18,31 @@ import pytest
 from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
-from lab.slow_disks import HANGS_S, slow_syncs
+from lab.slow_disks import HANGS_S, prolong_defragmentation, slow_syncs
 from tests.contract.peer_proxy import PeerProxy
 from tests.contract.worlds import EtcdWorld, FakeEtcdProcesses
 from tests.fakes.etcd_hosts import FAST_SYNC_S
 from tests.fakes.fake_membership import READ_TIMEOUT_S, FakeEtcd
 from tests.support.real_etcd import PEER_PORT, V3, WAIT_S, RealEtcd, eventually, find_binary
 
+KINDS = ["fake", pytest.param("real", marks=pytest.mark.real_etcd)]
 TIMEOUT = timedelta(seconds=READ_TIMEOUT_S)
+SHORT_TIMEOUT = timedelta(seconds=0.3)
+"""For requests that are expected to hang, and are repeated until the member shows the expected state."""
 
 
 class Fake:
     """A fake cluster, in which each look at the clock takes a second."""
 
-    def __init__(self):
-        self.etcd = FakeEtcd(version="3.7.4")
+    def __init__(self, version="3.7.4"):
+        self.etcd = FakeEtcd(version=version)
         self.etcd.time = itertools.count(1).__next__
         self.cluster = EtcdWorld(self.etcd, FakeEtcdProcesses(self.etcd)).a_cluster(3)
 
     def write(self, name):
         return math.isfinite(self.etcd.write_s(name))
 
-    def read(self, name):
+    def read(self, name, _timeout=TIMEOUT):
         return self.cluster.read(name)
 
     def metrics(self, name):
@@ -50,6 +53,15 @@ class Fake:
         self.etcd.slow_disk(name, sync_s)
         yield
         self.etcd.slow_disk(name, FAST_SYNC_S)
+
+    def begin_commit(self, name):
+        self.etcd.hang_disk_in_commit(name)
+
+    @contextmanager
+    def defragmentation(self, name):
+        self.etcd.set_defragmenting(name)
+        yield
+        self.etcd.set_defragmenting(name, is_defragmenting=False)
 
     def exhaust_connections(self, name):
         self.etcd.exhaust_connections(name)
@@ -79,8 +91,8 @@ class Real:
             return False
         return True
 
-    def read(self, name):
-        with new_client() as client:
+    def read(self, name, timeout=TIMEOUT):
+        with new_client(timeout) as client:
             return client.read(self._hosts.endpoint(name))
 
     def metrics(self, name):
@@ -90,6 +102,15 @@ class Real:
     def slow_disk(self, name, sync_s):
         self._commit_database(name)
         return slow_syncs(self._hosts.pid(name), min(sync_s, HANGS_S), self._hosts.directory / f"{name}.strace")
+
+    def begin_commit(self, name):
+        self._begin(name, "/maintenance/hash")
+
+    @contextmanager
+    def defragmentation(self, name):
+        with prolong_defragmentation(self._hosts.pid(name), self._hosts.directory / f"{name}.strace"):
+            eventually(lambda: self._begin(name, "/maintenance/defragment") or self.metrics(name).is_defragmenting)
+            yield
 
     def exhaust_connections(self, name):
         resource.prlimit(self._hosts.pid(name), resource.RLIMIT_NOFILE, (3, 3))
@@ -104,6 +125,11 @@ class Real:
     def restart(self, name):
         self._hosts.kill(name)
         self._hosts.restart(name)
+
+    def _begin(self, name, path):
+        """Send a request that will hang. etcd continues with it after the client has given up."""
+        with suppress(EtcdError):
+            self._client.call(self._hosts.endpoint(name), path, {}, SHORT_TIMEOUT)
 
     def _commit_database(self, name):
         """Leave no change for the database's next commit. While a commit hangs, etcd responds to no request."""
@@ -144,15 +170,21 @@ def new_client(timeout=TIMEOUT):
     return EtcdClient(connect_timeout=timeout, read_timeout=timeout)
 
 
-@pytest.fixture(scope="module", params=["fake", pytest.param("real", marks=pytest.mark.real_etcd)])
-def shared(request, tmp_path_factory):
-    if request.param == "fake":
-        yield Fake()
+@contextmanager
+def new_cluster(kind, minor, directory):
+    if kind == "fake":
+        yield Fake(f"{minor}.4")
         return
-    hosts = RealEtcd(find_binary(V3[-1]), tmp_path_factory.mktemp("etcd"))
+    hosts = RealEtcd(find_binary(minor), directory)
     with closing(hosts), new_client() as client, pytest.MonkeyPatch.context() as patch:
-        patch.delenv("ETCD_UNSAFE_NO_FSYNC")  # otherwise there is no sync to delay
+        patch.delenv("ETCD_UNSAFE_NO_FSYNC", raising=False)  # otherwise there is no sync to delay
         yield Real(hosts, client)
+
+
+@pytest.fixture(scope="module", params=KINDS)
+def shared(request, tmp_path_factory):
+    with new_cluster(request.param, V3[-1], tmp_path_factory.mktemp("etcd")) as cluster:
+        yield cluster
 
 
 @pytest.fixture
@@ -162,7 +194,7 @@ def etcd(shared):
     return shared
 
 
-@pytest.fixture(params=["fake", pytest.param("real", marks=pytest.mark.real_etcd)])
+@pytest.fixture(params=KINDS)
 def stallable(request, tmp_path):
     if request.param == "fake":
         yield Fake()
@@ -267,6 +299,40 @@ def test_a_member_whose_accept_queue_is_full_looks_unreachable_but_takes_part_in
     etcd.restart(name)
 
     eventually(lambda: etcd.read(name).is_linearizable)
+
+
+@pytest.mark.parametrize("minor", [minor for minor in V3 if minor >= "3.5"])
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_leader_hears_a_member_that_defragments_but_not_one_whose_disk_hangs(kind, minor, tmp_path):
+    symptom_of_locked_database = Symptom.SLOW if minor == "3.5" else Symptom.HANGS
+    with new_cluster(kind, minor, tmp_path) as etcd:
+        leader, follower = etcd.cluster.leader(), etcd.cluster.followers()[0]
+        member_id = etcd.cluster.member(follower).member_id
+
+        def is_heard():
+            before = etcd.metrics(leader).received_bytes.get(member_id)
+            for _ in range(3):
+                eventually(lambda: etcd.write(leader))
+            return etcd.metrics(leader).received_bytes.get(member_id) != before
+
+        def shows(symptom, *, has_status):
+            status = etcd.read(follower, SHORT_TIMEOUT)
+            return status.symptom is symptom and bool(status.member_id) == has_status
+
+        def commit_hangs():
+            etcd.begin_commit(follower)
+            return shows(symptom_of_locked_database, has_status=False)
+
+        with etcd.defragmentation(follower):
+            eventually(lambda: shows(symptom_of_locked_database, has_status=False))
+            eventually(is_heard)
+            assert etcd.metrics(follower).is_defragmenting
+
+        with etcd.slow_disk(follower, math.inf):
+            eventually(lambda: not is_heard())
+            eventually(lambda: shows(Symptom.SLOW, has_status=True))
+            eventually(commit_hangs)
+            assert not etcd.metrics(follower).is_defragmenting
 
 
 def _if_readable(status):
