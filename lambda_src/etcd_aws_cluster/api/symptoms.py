@@ -41,7 +41,7 @@ class Symptom(StrEnum):
     SLOW = "slow"
     """etcd runs, but a login or a quorum read timed out. The member is healthy if another quorum read succeeded."""
     HANGS = "hangs"
-    """The connection opens, so the network works, but etcd does not respond. It is frozen, or out of open files."""
+    """The connection opens, but etcd does not respond. It is frozen, out of open files, or since 3.6 defragmenting."""
     UNREACHABLE = "unreachable"
     """No connection opens. The host is down, the network is blocked, or etcd is out of connections."""
     REFUSED = "refused"

@@ -20,7 +20,7 @@ from ..core.stored.record import ClusterRecord
 from ..core.stored.stage import has_cluster
 from ..etcd.login import CREDENTIALS_RETRY_DELAY
 
-_ELECTION_S = 5
+ELECTION_S = 5
 _RETRY_DELAY_S = 0.2
 _T = TypeVar("_T")
 
@@ -90,7 +90,7 @@ def may_be_electing(statuses: Sequence[MemberStatus], record: ClusterRecord | No
 
 
 def retry_while(
-    should_retry: Callable[[_T], bool], read: Callable[[], _T], clock: Clock | None = None, timeout_s: int = _ELECTION_S
+    should_retry: Callable[[_T], bool], read: Callable[[], _T], clock: Clock | None = None, timeout_s: int = ELECTION_S
 ) -> _T:
     """Call ``read`` until ``should_retry`` is false or the time is up. Return the last result.
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from functools import partial
 
+from ..api.symptoms import Symptom
 from ..core.errors import AwsError, EtcdError
 from ..core.facts.etcd_alarms import is_corruption
 from ..core.facts.model import (
@@ -37,6 +38,9 @@ from .members import may_be_electing, retry_while
 from .metrics_history import MIN_INTERVAL_S
 from .peer_traffic import PeerTraffic
 from .process_memory import ProcessMemory
+
+_SILENCE_INTERVAL_S = 10
+"""How often the metrics are read while a disk may hang. Only a new reading can end that member's grace period."""
 
 
 @dataclass(slots=True)
@@ -126,6 +130,7 @@ class Observer:
         self._may_recount = may_recount  # whether full members may be made to recount their free pages
         self._metrics: dict[str, MemberMetrics | None] = {}  # by endpoint; None if they could not be read
         self._metrics_read_at = self._began
+        self._hanging: set[str] = set()  # the endpoints that hung in the previous observation
         self._peer_traffic = PeerTraffic(members, clock)
         self._group_checker = GroupChecker(group, policy, clock)
         self._aws_cache: tuple[Group, Stored] | None = None
@@ -150,8 +155,9 @@ class Observer:
         group, stored = self._read_aws()
         view = self._read_members(group, stored)
         self._remember(view)
-        view = replace(view, quorum_age_s=self.process_memory.recovery.age_s(view, self._clock.monotonic()))
+        view = self.process_memory.recovery.with_ages(view, self._clock.monotonic())
         view = self._with_member_metrics(view)
+        view = self._with_silent_voters(view)
         view = replace(view, out_of_reach=self._peer_traffic.unreachable_but_active(view))
         view = self._with_leaving_in_grace(view)
 
@@ -225,17 +231,33 @@ class Observer:
         in_grace = frozenset(member_id for member_id, since in timers.items() if now - since < grace_s)
         return replace(view, leaving_in_grace=in_grace)
 
+    def _with_silent_voters(self, view: View) -> View:
+        silent_for_s = self.process_memory.silent_voters.durations_s(
+            view, metrics_read_at=self._metrics_read_at, now=self._clock.monotonic()
+        )
+        return replace(view, silent_for_s=silent_for_s)
+
     def _with_member_metrics(self, view: View) -> View:
         """Return the view with the metrics of every member that runs, healthy or not.
 
         A run can observe ten times a second. So it reads the metrics only at its start, at intervals, and when a member
-        has come back, possibly as a new process.
+        begins to hang or has come back, possibly as a new process.
         """
-        if self._clock.monotonic() - self._metrics_read_at >= MIN_INTERVAL_S:
+        interval_s = _SILENCE_INTERVAL_S if self.process_memory.silent_voters.is_timing else MIN_INTERVAL_S
+        if self._clock.monotonic() - self._metrics_read_at >= interval_s:
             self._metrics_read_at = self._clock.monotonic()
             self._metrics = {}
-        running = [status.endpoint for status in view.statuses if status.is_running]
-        self._metrics = {endpoint: metrics for endpoint, metrics in self._metrics.items() if endpoint in running}
+
+        # Since etcd 3.6, a member that defragments serves only its metrics.
+        hanging = {status.endpoint for status in view.statuses if status.symptom is Symptom.HANGS}
+        running = [status.endpoint for status in view.statuses if status.is_running or status.endpoint in hanging]
+        changed = hanging ^ self._hanging
+        self._hanging = hanging
+        self._metrics = {
+            endpoint: metrics
+            for endpoint, metrics in self._metrics.items()
+            if endpoint in running and endpoint not in changed
+        }
 
         history = self.process_memory.metrics_history
         unread = [endpoint for endpoint in running if endpoint not in self._metrics]

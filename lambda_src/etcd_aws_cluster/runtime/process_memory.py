@@ -9,6 +9,7 @@ from ..core.facts.stall import Stall
 from ..core.stored.record import Stored
 from .metrics_history import MetricsHistory
 from .recovery import QuorumRecovery
+from .silence import SilentVoters
 from .stopped_launches import StoppedLaunches
 
 
@@ -24,6 +25,7 @@ class ProcessMemory:
             at that time. If forgotten, such a member is defragmented once more.
         metrics_history: The members' earlier metrics. If forgotten, a slow disk is timed from zero again.
         recovery: When the quorum last returned. If forgotten, the quorum counts as long established.
+        silent_voters: How long each busy voter has been silent. If forgotten, a hung disk is timed from zero again.
         leaving_unhealthy_since: The monotonic time since which each leaving voter has been unhealthy. If forgotten, its
             grace period begins again.
         stopped_launches: How long each launching instance has been stopped. If forgotten, its launch is abandoned a
@@ -46,6 +48,7 @@ class ProcessMemory:
     defragmented: dict[MemberId, float] = field(default_factory=dict)
     metrics_history: MetricsHistory = field(default_factory=MetricsHistory)
     recovery: QuorumRecovery = field(default_factory=QuorumRecovery)
+    silent_voters: SilentVoters = field(default_factory=SilentVoters)
     leaving_unhealthy_since: Mapping[MemberId, float] = field(default_factory=dict)
     stopped_launches: StoppedLaunches = field(default_factory=StoppedLaunches)
     first_metrics: Mapping[str, MemberMetrics] = field(default_factory=dict)

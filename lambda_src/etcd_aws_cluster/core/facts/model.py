@@ -433,10 +433,10 @@ class MemberStatus:
 
     @property
     def is_busy(self) -> bool:
-        """Whether etcd is running but its database is blocked, for example during a defragmentation.
+        """Whether etcd is running but its database is blocked, for example by load or by a hung disk.
 
-        Before etcd 3.6, a busy member reports no status. Since 3.6, it reports a status that names the leader, whereas
-        a partitioned member knows no leader.
+        A busy member reports no status, or a status that names the leader, whereas a partitioned member knows no
+        leader. Since etcd 3.6, a defragmentation blocks the version too, so only the member's metrics show it.
         """
         if not self.is_running or self.is_linearizable or self.reports_no_leader:
             return False

@@ -35,7 +35,7 @@ def track_faults(view: View, previous: ClusterRecord, membership: Membership) ->
         if instance is None or instance.lifecycle is Lifecycle.STANDBY:
             continue
         timer = _disk_timer(view, previous.faults.get(instance.instance_id), membership, voter)
-        timer = _connections_timer(_status_of(view, membership, voter), timer, int(view.observed_at))
+        timer = _connections_timer(status_of(view, membership, voter), timer, int(view.observed_at))
         if timer:
             faults[instance.instance_id] = timer
     return faults
@@ -54,18 +54,23 @@ def fault_of(view: View, record: ClusterRecord, instance_id: InstanceId | None) 
 
 def has_failing_disk(view: View, membership: Membership, voter: Member) -> bool | None:
     """Whether a follower's syncs are very slow now, while those of all other voters are fast; None if unknown."""
-    status = _status_of(view, membership, voter)
+    status = status_of(view, membership, voter)
     if voter.member_id == membership.leader or _is_occupied(status):
         return False
     if status.recent_sync_s is not None and status.recent_sync_s <= FAILING_SYNC_S:
         return False
 
-    other_syncs_s = [_status_of(view, membership, other).recent_sync_s for other in membership.voters if other != voter]
+    other_syncs_s = [status_of(view, membership, other).recent_sync_s for other in membership.voters if other != voter]
     if any(sync_s is not None and sync_s >= SLOW_SYNC_S for sync_s in other_syncs_s):
         return False  # load slows all disks
     if status.recent_sync_s is None or None in other_syncs_s or _may_defragment_unnoticed(status):
         return None
     return True
+
+
+def may_be_occupied(status: MemberStatus) -> bool:
+    """Whether it cannot be ruled out that the member sends a snapshot or defragments."""
+    return status.metrics is None or _is_occupied(status) or _may_defragment_unnoticed(status)
 
 
 def _disk_timer(view: View, timer: FaultTimer | None, membership: Membership, voter: Member) -> FaultTimer | None:
@@ -151,7 +156,7 @@ def _may_defragment_unnoticed(status: MemberStatus) -> bool:
     return not has_metric and status.cluster_id is None
 
 
-def _status_of(view: View, membership: Membership, voter: Member) -> MemberStatus:
+def status_of(view: View, membership: Membership, voter: Member) -> MemberStatus:
     """Return a voter's status. If its login fails, it does not report its ID, and is found by its address."""
     if voter.member_id in membership.responding:
         return membership.responding[voter.member_id]

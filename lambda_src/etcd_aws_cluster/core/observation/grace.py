@@ -1,12 +1,13 @@
 """How long an instance may lack a healthy voter before it is replaced (docs/contributing/decisions/0039).
 
 A member that is only slow is never replaced, because one healthy response resets its grace period. The period is
-shortened only if etcd does not respond at all and EC2 reports that the instance's underlying host has failed.
+shortened only if etcd does not respond at all and EC2 reports that the instance's underlying host has failed. It is
+extended for a busy database, but not for a hung disk.
 """
 
 from urllib.parse import urlsplit
 
-from ..facts.model import Instance
+from ..facts.model import Instance, MemberStatus
 from ..facts.policy import Policy
 from ..stored.record import ClusterRecord
 from .view import View
@@ -25,18 +26,31 @@ def is_grace_over(view: View, policy: Policy, record: ClusterRecord, instance: I
     After an outage, the quorum must have been back for as long, because members do not return at the same moment.
     """
     since = record.unresponsive_since.get(instance.instance_id, view.observed_at)
-    has_expired = view.seconds_since(since) >= _grace_s(view, policy, instance)
+    has_expired = view.seconds_since(since) >= _grace_s(view, policy, instance, since)
     return has_expired and view.run_age_s >= _BRIEF_STALL_S and view.quorum_age_s >= _BRIEF_STALL_S
 
 
-def _grace_s(view: View, policy: Policy, instance: Instance) -> float:
+def _grace_s(view: View, policy: Policy, instance: Instance, unresponsive_since: float) -> float:
     """Return the instance's grace period in seconds: longer if its database is busy, shorter if its host has failed."""
     configured_s = policy.unresponsive_grace.total_seconds()
     statuses = [status for status in view.statuses if urlsplit(status.endpoint).hostname == instance.private_ip]
-    if any(status.is_busy for status in statuses):
-        return configured_s * _BUSY_FACTOR
 
+    # This comes first, because the metrics that show a defragmentation can be from before the host failed.
     is_etcd_down = all(status.cluster_id is None and not status.is_running for status in statuses)
     if is_etcd_down and instance.instance_id in view.failed_hosts:
         return min(configured_s, _BRIEF_STALL_S)  # just long enough to rule out a brief stall
+
+    has_hung_disk = any(view.silent_for_s.get(status.endpoint, 0) >= configured_s for status in statuses)
+    # Disks that hang together do not recover at the same moment, so the last one keeps the longer period.
+    outage_ended_at = view.observed_at - view.outage_age_s
+    has_failed_alone = unresponsive_since - outage_ended_at > configured_s
+    if has_hung_disk and has_failed_alone:
+        return configured_s
+
+    if any(status.is_busy or _is_defragmenting(status) for status in statuses):
+        return configured_s * _BUSY_FACTOR
     return configured_s
+
+
+def _is_defragmenting(status: MemberStatus) -> bool:
+    return status.metrics is not None and status.metrics.is_defragmenting

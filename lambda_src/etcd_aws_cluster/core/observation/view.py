@@ -39,6 +39,7 @@ class View:
         observed_at: Epoch seconds.
         run_age_s: Seconds since this run began.
         quorum_age_s: Seconds since the quorum returned; infinite if the controller remembers no outage.
+        outage_age_s: Like ``quorum_age_s``, but an election does not count as an outage.
         completed: Lifecycle actions that this run has completed. AWS may still show them as waiting.
         has_hooks_to_retry: Whether the call to complete one of those actions has failed, and this run will retry it.
         abandoned: Instances whose launch this run has abandoned, or that it has terminated.
@@ -46,6 +47,7 @@ class View:
         hosts_up: Instances that pass EC2's status checks. Only read if etcd has no learners.
         failed_hosts: Instances that fail EC2's system status check. Only read if they have no healthy voter.
         out_of_reach: Instances that the controller cannot reach, but whose members take part in the cluster.
+        silent_for_s: For how long the leader has certainly heard nothing from each busy voter, by its endpoint.
         leaving_in_grace: Leaving voters that are unhealthy, but have not been seen so for a whole grace period.
         stopped_launches: Instances at the launch hook that EC2 has reported as stopped for at least a minute.
         defragmented: The members that the controller remembers defragmenting, and how many compactions each had run
@@ -65,6 +67,7 @@ class View:
     statuses: tuple[MemberStatus, ...] = ()
     run_age_s: float = 0.0
     quorum_age_s: float = math.inf
+    outage_age_s: float = math.inf
     completed: frozenset[LifecycleAction] = frozenset()
     has_hooks_to_retry: bool = False
     abandoned: frozenset[InstanceId] = frozenset()
@@ -72,6 +75,7 @@ class View:
     hosts_up: frozenset[InstanceId] = frozenset()
     failed_hosts: frozenset[InstanceId] = frozenset()
     out_of_reach: frozenset[InstanceId] = frozenset()
+    silent_for_s: Mapping[str, float] = field(default_factory=dict)
     leaving_in_grace: frozenset[MemberId] = frozenset()
     stopped_launches: frozenset[InstanceId] = frozenset()
     defragmented: Mapping[MemberId, float] = field(default_factory=dict)
