@@ -1,4 +1,4 @@
-"""The clients' write latency while a member's disk is slow (docs/contributing/benchmarks.md). This needs strace."""
+"""What clients see while a member's disk is slow or hangs (docs/contributing/benchmarks.md). This needs strace."""
 
 from __future__ import annotations
 
@@ -16,12 +16,13 @@ from urllib.parse import urlsplit
 from benchmarks.by_hand import ByHand, find_leader
 from benchmarks.deployed import Deployed
 from benchmarks.results import BY_HAND, OURS, Results
+from etcd_aws_cluster.core.facts.policy import Policy
 from lab import Lab
 from lab.clients import Clients
 from lab.history import Write
 from lab.kv import Kv
 from lab.paths import LabError
-from lab.slow_disks import slow_syncs
+from lab.slow_disks import HANGS_S, slow_syncs
 from lab.threads import in_background
 
 _RATIO: Final = "ratio"
@@ -30,13 +31,15 @@ _MINUTE_S: Final = 60.0
 _TARGET_S: Final = 300.0
 _FOLLOWER_SYNC_S: Final = 0.8
 _FOLLOWER_TARGET_S: Final = 900.0
+_GRACE_S: Final = Policy().unresponsive_grace.total_seconds()
+_HUNG_TARGET_S: Final = _GRACE_S + 2 * _MINUTE_S
 _HEALTHY_S: Final = 30.0
 _WRITES_IN_A_ROW: Final = 20
 
 
 def main() -> None:
-    """Slow down a member of both clusters at the same time: first the leader, and then a follower."""
-    parts = {"leader": _slow_down_leader, "follower": _slow_down_follower}
+    """Slow down the leaders of both clusters, and then a follower of each. At last, let our leader's disk hang."""
+    parts = {"leader": _slow_down_leader, "follower": _slow_down_follower, "hung": _hang_leader}
     parser = argparse.ArgumentParser(prog="python -m benchmarks.slow_leader", description=__doc__)
     parser.add_argument("--only", choices=parts, help="run one part")
     only = parser.parse_args().only
@@ -76,8 +79,7 @@ def _slow_down_follower(lab: Lab, stack: Deployed, hand: ByHand, log: Path) -> R
     """Measure the clients of that follower, until a minute after its instance has left."""
     instances = set(lab.instances())
     our_follower = stack.member(leader=False)
-    address = next(host["address"] for host in lab.hosts() if host["instance_id"] == our_follower)
-    our_url = next(url for url in stack.urls() if urlsplit(url).hostname == address)
+    our_url = _url_of(lab, our_follower)
     hands_url = next(url for url in hand.urls() if url != hand.leader_url())
     hands_pid = hand.pids()[hand.urls().index(hands_url)]
 
@@ -91,9 +93,62 @@ def _slow_down_follower(lab: Lab, stack: Deployed, hand: ByHand, log: Path) -> R
             last_minute_at = time.monotonic()
             time.sleep(_MINUTE_S)
 
-    if others := instances - {our_follower} - set(lab.instances()):
-        raise LabError(f"a healthy instance was replaced: {sorted(others)}")
+    _check_not_replaced(lab, instances - {our_follower})
     return _compare(clients, "follower", slow_since, last_minute_at)
+
+
+def _hang_leader(lab: Lab, stack: Deployed, _hand: ByHand, _log: Path) -> Results:
+    """Measure how long clients can still connect to a leader whose disk hangs. By hand, it would stay for good."""
+    lab.wait_in_service(3, _TARGET_S)
+    instances = set(lab.instances())
+    time.sleep(_GRACE_S + 1)  # right after an outage or a cluster's start, a hung disk gets the longer period
+    leader = stack.member(leader=True)
+    url = _url_of(lab, leader)
+    other_urls = [other for other in stack.urls() if other != url]
+    clients = Clients(lambda: other_urls, stack.tls)
+    lab.wait_for_idle_controller(_TARGET_S)
+
+    with Kv(stack.tls, (_MINUTE_S, _MINUTE_S)) as kv:
+        # A member that hangs in a commit of its database looks dead, which is the easy case. A hash commits now.
+        kv.post(url, "/v3/maintenance/hash", {})
+        hung_since = time.monotonic()
+        with lab.slow_disk(leader, HANGS_S), clients:
+            kv.post(url, "/v3/maintenance/status", {})  # it still responds, like a busy member
+            while _is_in_dns(lab, url):
+                if time.monotonic() - hung_since > _HUNG_TARGET_S:
+                    raise LabError(f"{leader} is still in DNS {_HUNG_TARGET_S:g} s after its disk began to hang")
+                time.sleep(1)
+            in_dns_s = time.monotonic() - hung_since
+            lab.wait_for(lambda: url not in stack.urls(), _TARGET_S, f"{leader} to be terminated")
+            running_s = time.monotonic() - hung_since
+
+    lab.wait_in_service(3, _TARGET_S)
+    _check_not_replaced(lab, instances - {leader})
+    if problems := clients.problems():
+        raise LabError("; ".join(problems))
+
+    results = Results("seconds", "grace periods")
+    for row, duration_s in {"until the member leaves DNS": in_dns_s, "until its host is off": running_s}.items():
+        results.add(row, "seconds", duration_s)
+        results.add(row, "grace periods", duration_s / _GRACE_S)
+    return results
+
+
+def _url_of(lab: Lab, instance_id: str) -> str:
+    address = next(host["address"] for host in lab.hosts() if host["instance_id"] == instance_id)
+    return next(url for url in lab.client_urls() if urlsplit(url).hostname == address)
+
+
+def _is_in_dns(lab: Lab, url: str) -> bool:
+    route53 = lab.client("route53")
+    (zone,) = route53.list_hosted_zones()["HostedZones"]
+    records = route53.list_resource_record_sets(HostedZoneId=zone["Id"])["ResourceRecordSets"]
+    return any({"Value": urlsplit(url).hostname} in record["ResourceRecords"] for record in records)
+
+
+def _check_not_replaced(lab: Lab, healthy_instances: set[str]) -> None:
+    if replaced := healthy_instances - set(lab.instances()):
+        raise LabError(f"a healthy instance was replaced: {sorted(replaced)}")
 
 
 def _clients_of_followers(cluster: Deployed | ByHand) -> Clients:
