@@ -109,7 +109,7 @@ verify-nightly: docs lab-tests long-lab-tests
 WORKERS ?= 4
 LAB_OPTIONS = -n $(WORKERS) --dist loadfile --no-loadscope-reorder -r fEs --durations 15
 # These follow the manual's longer procedures, each in a lab of its own.
-LONG_LAB_TESTS := $(patsubst %,tests/end_to_end/test_%.py,acceptance disaster_recovery documented_commands \
+LONG_LAB_TESTS := $(patsubst %,tests/end_to_end/test_%.py,acceptance attached_tls disaster_recovery documented_commands \
 	first_deployment own_pki patching project_upgrade revocation strictest_account template transfers two_clusters versions)
 
 lab-tests: etcds function-python

@@ -63,6 +63,7 @@ LONGEST_FIRST = (
     "end_to_end/test_newcomer.py",
     "contract/backup/continuous/test_restore_points.py",
     "end_to_end/test_backups.py",
+    "end_to_end/test_attached_tls.py",
     "end_to_end/test_versions.py",
     "contract/etcd/test_client_tls_and_users.py",
     "end_to_end/test_package.py",

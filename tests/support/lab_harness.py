@@ -76,10 +76,14 @@ class LabHarness:
 
     def endpoint(self) -> str:
         """Return the URL in the stack's output."""
+        return self.output("Endpoint")
+
+    def output(self, key: str) -> str:
+        """Return the value of one of the stack's outputs."""
         stack_name = f"etcd-aws-cluster-{self.lab.state.cluster}"
         (stack,) = self.lab.client("cloudformation").describe_stacks(StackName=stack_name)["Stacks"]
-        (endpoint,) = (output["OutputValue"] for output in stack["Outputs"] if output["OutputKey"] == "Endpoint")
-        return str(endpoint)
+        (value,) = (output["OutputValue"] for output in stack["Outputs"] if output["OutputKey"] == key)
+        return str(value)
 
     def is_settled(self, count: int) -> bool:
         """Whether the group has ``count`` instances, all are in service, and they are exactly the voters."""
