@@ -356,8 +356,8 @@ OTHER_BUGS = (
         (
             Edit(
                 TOP + "controller/reconcile.py",
-                "                self.clock.sleep(self.poll_intervals.aws_cache_time.total_seconds())\n",
-                "                pass\n",
+                "        self.clock.sleep(self.poll_intervals.aws_cache_time.total_seconds())\n",
+                "        pass\n",
             ),
         ),
         tests=(FAILED_CALLS,),
