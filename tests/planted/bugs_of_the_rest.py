@@ -337,9 +337,9 @@ OTHER_BUGS = (
         "crewjam: the answer's status is ignored",
         (
             Edit(
-                TOP + "controller/execute.py",
-                "            if memory.failures[key] < MAX_ATTEMPTS:\n",
-                "            if False:\n",
+                TOP + "runtime/run_memory.py",
+                "        if self.failures[action] < max_attempts:\n",
+                "        if False:\n",
             ),
         ),
         tests=(FAILED_CALLS,),
@@ -347,7 +347,7 @@ OTHER_BUGS = (
     Bug(
         "a failed completion of one hook holds up the others",
         "one error ends the whole pass",
-        (Edit(TOP + "controller/execute.py", "            memory.failures[key] += 1\n", "            raise\n"),),
+        (Edit(TOP + "controller/execute.py", "memory.record_failed_completion(key, MAX_ATTEMPTS)\n", "raise\n"),),
         tests=(FAILED_CALLS,),
     ),
     Bug(

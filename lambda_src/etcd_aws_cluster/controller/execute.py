@@ -7,7 +7,7 @@ from typing import assert_never
 from ..api.metrics import Metric
 from ..core.errors import AwsError, EtcdError
 from ..core.facts.etcd_alarms import CORRUPT_ALARM, is_corruption
-from ..core.facts.model import LifecycleAction, Result
+from ..core.facts.model import LifecycleAction
 from ..core.observation.view import View, recorded_membership
 from ..core.ports import EtcdApi, InstanceGroup, RecordStore, SnapshotRequests
 from ..core.rules import actions
@@ -125,17 +125,11 @@ class ActionExecutor:
         except AwsError as error:
             self.telemetry.warning("lifecycle action not completed", error, Metric.RECONCILE_ERRORS)
             self.completion_errors[key] = str(error)
-            memory.failures[key] += 1
-            if memory.failures[key] < MAX_ATTEMPTS:
-                memory.failed.add(key)  # this run tries again after its next read of AWS
-            else:
-                memory.completed.add(key)  # give up: this run treats it as completed, and the next run tries again
+            memory.record_failed_completion(key, MAX_ATTEMPTS)
             return
 
         self.completion_errors.pop(key, None)
-        memory.completed.add(key)
-        if action.result is Result.ABANDON:
-            memory.abandoned.add(action.instance_id)
+        memory.record_completion(key, action.result)
 
     def _change_etcd(self, view: View, action: _EtcdAction) -> Wait | Refuse | None:
         """Send a change to etcd. Return None on success, or a decision that explains why the change is not done."""

@@ -1,9 +1,8 @@
 """Reads the group, the record and etcd into one View."""
 
-from collections import Counter
 from collections.abc import Callable, Mapping
 from concurrent.futures import Executor, Future
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from datetime import timedelta
 from functools import partial
 
@@ -14,9 +13,7 @@ from ..core.facts.model import (
     HELD_BY,
     Ec2State,
     Group,
-    Instance,
     InstanceId,
-    LifecycleAction,
     MemberMetrics,
     MemberStatus,
     Transition,
@@ -38,55 +35,10 @@ from .members import may_be_electing, retry_while
 from .metrics_history import MIN_INTERVAL_S
 from .peer_traffic import PeerTraffic
 from .process_memory import ProcessMemory
+from .run_memory import RunMemory
 
 _SILENCE_INTERVAL_S = 10
 """How often the metrics are read while a disk may hang. Only a new reading can end that member's grace period."""
-
-
-@dataclass(slots=True)
-class RunMemory:
-    """What this run has done. AWS may not show it yet.
-
-    Attributes:
-        failed: Lifecycle actions whose completion failed. They are left alone until AWS has been read again.
-        failures: How often the completion of each lifecycle action failed.
-        unhealthy: Instances that the group was told to replace.
-        refusals: How many changes have failed at each endpoint.
-        longest_wait_s: The longest wait of a launching instance or a learner in this run.
-        requested_attempt: The attempt for which this run has requested a final snapshot.
-    """
-
-    completed: set[LifecycleAction] = field(default_factory=set)
-    failed: set[LifecycleAction] = field(default_factory=set)
-    failures: Counter[LifecycleAction] = field(default_factory=Counter)
-    abandoned: set[InstanceId] = field(default_factory=set)
-    unhealthy: set[InstanceId] = field(default_factory=set)
-    refusals: Counter[str] = field(default_factory=Counter)
-    transfer_failed: bool = False
-    longest_wait_s: float = 0.0
-    requested_attempt: int = 0
-    has_changed_corrupt_alarm: bool = False
-
-    def add_to(self, view: View) -> View:
-        """Return the view, updated with what this run of the controller has done, which AWS may not show yet."""
-        instances = tuple(self._with_marked_health(instance) for instance in view.group.instances)
-        return replace(
-            view,
-            group=replace(view.group, instances=instances),
-            # A lifecycle action whose completion failed counts as completed, so its retry waits for the next AWS read.
-            completed=frozenset(self.completed | self.failed),
-            has_hooks_to_retry=bool(self.failed),
-            abandoned=frozenset(self.abandoned),
-            transfer_failed=self.transfer_failed,  # a transfer of leadership
-            requested_attempt=self.requested_attempt,
-            has_changed_corrupt_alarm=self.has_changed_corrupt_alarm,
-        )
-
-    def _with_marked_health(self, instance: Instance) -> Instance:
-        """Return the instance as unhealthy if this run has told Auto Scaling so, which AWS may not show yet."""
-        if instance.instance_id in self.unhealthy:
-            return replace(instance, is_healthy_in_group=False)
-        return instance
 
 
 class Observer:
@@ -308,7 +260,7 @@ class Observer:
         self._aws_read_at = self._clock.monotonic()
         self._launching_hosts_up = frozenset()  # a separate cache, which ``_with_hosts_up`` refills on demand
         self._is_refreshing = None
-        self.memory.failed.clear()  # lifecycle actions whose completion failed may now be retried
+        self.memory.allow_completion_retries()
         self.is_fresh = True
         return self._aws_cache
 

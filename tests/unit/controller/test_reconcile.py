@@ -1,6 +1,7 @@
 """One run of the controller: its background tasks, when it ends, and what it logs.
 
-Also tests lambda_src/etcd_aws_cluster/controller/background.py and
+Also tests lambda_src/etcd_aws_cluster/controller/background.py,
+lambda_src/etcd_aws_cluster/controller/run_timer.py and
 lambda_src/etcd_aws_cluster/controller/decision_log.py.
 """
 
