@@ -11,12 +11,13 @@ import time
 import uuid
 import zipfile
 from graphlib import TopologicalSorter
+from itertools import takewhile
 from typing import TYPE_CHECKING, Any, Final
 
 from lab.paths import LabError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Iterator, Mapping
     from pathlib import Path
 
 _POLL_S: Final = 0.25
@@ -135,23 +136,25 @@ class CloudAssembly:
 
     def _execute(self, change_set: Mapping[str, Any]) -> None:
         stack_id = change_set["StackId"]
-        earlier_events = {event["EventId"] for event in self._events(stack_id)}
+        previous_event = next(self._events(stack_id), None)
 
         self._cloudformation.execute_change_set(StackName=stack_id, ChangeSetName=change_set["ChangeSetId"])
         status = self._wait_for_stack(stack_id)
         if status in {"CREATE_COMPLETE", "UPDATE_COMPLETE"}:
             return
 
+        new_events = list(takewhile(lambda event: event != previous_event, self._events(stack_id)))
         failures = [
             f"{event['ResourceStatus']} | {event['LogicalResourceId']} | {event.get('ResourceStatusReason', '')}"
-            for event in reversed(self._events(stack_id))
-            if _explains_failure(event) and event["EventId"] not in earlier_events
+            for event in reversed(new_events)
+            if _explains_failure(event)
         ]
         raise LabError("\n".join([f"the deployment of {change_set['StackName']} ended in {status}:", *failures]))
 
-    def _events(self, stack_id: str) -> list[dict[str, Any]]:
+    def _events(self, stack_id: str) -> Iterator[dict[str, Any]]:
+        """Return the events, the newest first. Pages are read on demand, because each deployment adds several."""
         pages = self._cloudformation.get_paginator("describe_stack_events").paginate(StackName=stack_id)
-        return [event for page in pages for event in page["StackEvents"]]
+        return (event for page in pages for event in page["StackEvents"])
 
     def _wait_for_stack(self, stack_id: str) -> str:
         """Wait until the stack's operation has ended, and return the stack's status."""

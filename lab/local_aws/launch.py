@@ -6,7 +6,6 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-import gc
 import json
 import os
 import socket
@@ -46,7 +45,6 @@ def main() -> None:
     parser.add_argument("--children", default="{}", help="JSON object: more variables for what this process starts")
     options = parser.parse_args()
     sys.argv[1:] = []
-    gc.set_threshold(50_000)  # with the default, the collector scans AWS's large API models again and again
     os.environ.update(
         {
             "GATEWAY_PORT": str(options.port),

@@ -1,6 +1,8 @@
 """Refuses connections and name lookups beyond loopback. Python runs this at start if its folder is in PYTHONPATH."""
 
+import atexit
 import errno
+import gc
 import ipaddress
 import os
 import socket
@@ -42,8 +44,18 @@ def drop_if_cut_off(event: str, arguments: tuple[object, ...]) -> None:
         raise TimeoutError("timed out")
 
 
+def collect_less_garbage() -> None:
+    """Keep the garbage collector from scanning boto3's API models again and again, and once more at exit.
+
+    A lab starts hundreds of short processes, and Python runs only one ``sitecustomize`` in each.
+    """
+    gc.set_threshold(50_000)
+    atexit.register(gc.freeze)
+
+
 # pip is the one exception: `cdk synth` runs it to install the functions' packages, by their checksums.
 if __name__ == "sitecustomize" and sys.orig_argv[1:3] != ["-m", "pip"]:
+    collect_less_garbage()
     sys.addaudithook(check)
     if "LAB_CUT_OFF" in os.environ:
         sys.addaudithook(drop_if_cut_off)
