@@ -25,12 +25,14 @@ from .commands import (
     explain,
     free_space,
     history,
-    instances,
     log,
     pause,
+    refresh,
     repair_record,
     restore_keys,
+    start,
     status,
+    stop,
 )
 from .commands.destroy import destroy
 from .commands.init.command import init
@@ -54,9 +56,9 @@ GROUPS = {
     "Set up and delete": (init, template, check_group.check_group, certificate.certificate, destroy),
     "Maintain": (
         pin,
-        instances.stop,
-        instances.start,
-        instances.refresh,
+        stop.stop,
+        start.start,
+        refresh.refresh,
         pause.pause_command,
         pause.resume_command,
         free_space.free_space,

@@ -1,0 +1,112 @@
+"""``etcd-aws refresh``. Auto Scaling and the controller continue after Ctrl-C."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+
+from boto3.session import Session
+from botocore.exceptions import ClientError
+
+from etcd_aws_cluster.api.group_problems import Operation, hook_obstacle
+from etcd_aws_cluster.api.group_remedies import cancel_refresh_command
+from etcd_aws_cluster.api.names import ACTIVE_REFRESH_STATES, LAUNCH_AND_TERMINATE
+
+from ..client.cluster import Cluster
+from ..client.group import require_hooks
+from ..client.health import can_replace_members, health, status_hint
+from ..client.progress import Progress, continues
+from ..client.retries import FAILED_CALL, retry_until_confirmed
+from ..console import Consent, say
+from ..errors import CommandError, InconclusiveError
+from ..subcommand import CLUSTER, YES, command
+
+
+@command("refresh", "replace all instances one by one, keeping the quorum", CLUSTER, YES)
+def refresh(session: Session, options: Namespace) -> None:
+    cluster = Cluster(session, options.cluster, options.clock)
+    size = cluster.group["DesiredCapacity"]
+
+    latest_refresh = cluster.latest_refresh()
+    if latest_refresh.get("Status") in ACTIVE_REFRESH_STATES:
+        say("An instance refresh is already in progress. Waiting for it to finish.")
+        refresh_id = latest_refresh["InstanceRefreshId"]
+    else:
+        _refuse_unsafe_refresh(cluster)
+        say(f"This replaces all instances of {cluster.name}. Each new member joins before an old one leaves.")
+        Consent(cluster.name, ask=not options.yes).agree()
+
+        require_hooks(cluster.read_status(), Operation.REFRESH)  # the operator may have taken a long time to confirm
+        refresh_id = _start_refresh(cluster, previous_id=latest_refresh.get("InstanceRefreshId"))
+
+    # Instances are replaced one by one, so the timeout grows with their number.
+    progress = Progress(cluster.read_status, say, options.clock, timeout_factor=size or 1)
+    with continues("instance refresh", cluster.name):
+        progress.wait("Instances replaced", lambda: _refresh_progress(cluster, refresh_id), until="100 %")
+        cluster.wait_until_ready(size)
+
+
+def _start_refresh(cluster: Cluster, previous_id: str | None) -> str:
+    """Start an instance refresh, and return its ID. If another has started since ``previous_id``, return that one's."""
+
+    def start_once() -> str:
+        # An earlier attempt may have started the refresh, and lost the response.
+        newest_id = cluster.latest_refresh().get("InstanceRefreshId")
+        if newest_id and newest_id != previous_id:
+            return str(newest_id)
+
+        try:
+            response = cluster.autoscaling.start_instance_refresh(
+                AutoScalingGroupName=cluster.name,
+                Preferences={"MinHealthyPercentage": 100, "MaxHealthyPercentage": 100, "SkipMatching": False},
+            )
+        except ClientError as error:
+            if error.response["Error"]["Code"] != "InstanceRefreshInProgress":
+                raise
+            raise InconclusiveError("AWS does not list the running instance refresh yet", is_transient=True) from error
+        return response["InstanceRefreshId"]
+
+    return retry_until_confirmed(start_once, cluster.progress.clock, cluster.name)
+
+
+def _refuse_unsafe_refresh(cluster: Cluster) -> None:
+    cluster.require_replaceable_instances((*LAUNCH_AND_TERMINATE, "InstanceRefresh"))
+    require_hooks(cluster.status, Operation.REFRESH)
+
+    status = cluster.status
+    if status.is_restoring:
+        raise CommandError(f"nothing was changed, because a restore is replacing the instances of {cluster.name}")
+    if not can_replace_members(status):
+        raise CommandError(
+            f"nothing was changed, because {cluster.name} is {health(status)}. {status_hint(cluster.name)}"
+        )
+
+
+def _refresh_progress(cluster: Cluster, refresh_id: str) -> str:
+    """Return a refresh's progress, such as "40 %". It reaches "100 %" only when the refresh has succeeded."""
+    instance_refresh = cluster.latest_refresh(InstanceRefreshIds=[refresh_id])
+    state = instance_refresh.get("Status", "Pending")
+    if state == "Successful":
+        return "100 %"
+    if state not in ACTIVE_REFRESH_STATES:
+        raise CommandError(
+            f"the instance refresh has not succeeded ({state}). {instance_refresh.get('StatusReason', '')}\n"
+            "If a new instance did not join: etcd-aws explain JoinTimeout"
+        )
+
+    _require_hooks_during_refresh(cluster)
+    percent = min(instance_refresh.get("PercentageComplete", 0), 99)
+    return f"{percent} %"
+
+
+def _require_hooks_during_refresh(cluster: Cluster) -> None:
+    """Raise an error if a lifecycle hook is broken by now. If the status cannot be read, the wait continues."""
+    try:
+        status = cluster.read_status()
+    except (CommandError, *FAILED_CALL):
+        return
+
+    if obstacle := hook_obstacle(status.group_problems, Operation.REFRESH):
+        raise CommandError(
+            f"the instance refresh can destroy the cluster, because {obstacle}\n"
+            f"Or cancel the refresh at once: {cancel_refresh_command(cluster.name)}"
+        )

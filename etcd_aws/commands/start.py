@@ -1,0 +1,106 @@
+"""``etcd-aws start``. Auto Scaling and the controller continue after Ctrl-C."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+
+from boto3.session import Session
+
+from etcd_aws_cluster.api.group_problems import Operation, hook_obstacle
+from etcd_aws_cluster.api.names import MAX_MEMBERS
+from etcd_aws_cluster.api.stage import StageName
+
+from ..client.cluster import Cluster
+from ..client.group import require_hooks
+from ..client.health import status_hint
+from ..client.progress import continues
+from ..client.ready import require_writable
+from ..client.retries import USUAL_READ_LAG_S, reread
+from ..client.status import Status
+from ..console import say
+from ..errors import CommandError
+from ..messages.restart_notice import restart_notice
+from ..messages.start_data import start_data_problem
+from ..subcommand import CLUSTER, command, option
+
+
+@command(
+    "start",
+    "start a stopped cluster with the data that it had",
+    CLUSTER,
+    option("--size", type=int, choices=range(1, MAX_MEMBERS + 1), metavar="N", help="members (default: etcd:size)"),
+)
+def start(session: Session, options: Namespace) -> None:
+    """Scale a stopped cluster's group up, and wait until etcd is ready. If the cluster is not stopped, only wait."""
+    cluster = Cluster(session, options.cluster, options.clock)
+    size = cluster.group["DesiredCapacity"]
+    was_stopped = size == 0
+    if not was_stopped and options.size not in {None, size}:
+        raise CommandError(
+            f"{cluster.name} is already running with {size} members. To resize it, change etcd:size and deploy"
+        )
+    if not was_stopped and cluster.status.has_lost_quorum:
+        raise CommandError(
+            f"{cluster.name} is already started, but no quorum is confirmed. {status_hint(cluster.name)}"
+        )
+
+    if was_stopped:
+        _refuse_start_without_record(cluster)
+    if problem := start_data_problem(cluster.status):
+        say(f"Warning: {problem}")
+        if cluster.status.missing_record:
+            say(
+                "Starting anyway. If no cluster forms, or an empty one, you can still restore the old data. "
+                "Name its snapshot, because a new cluster takes backups too."
+            )
+
+    if was_stopped:
+        size = _scale_up(cluster, options.size)
+
+    require_writable(cluster.status)  # no member can join a corrupt cluster, so the wait might never end
+    with continues("start", cluster.name):
+        cluster.readiness.wait_for_instances(size)
+        status = cluster.wait_until_ready(size)
+
+    if was_stopped or status.resumed_at:
+        notice = restart_notice(status)
+        if notice:
+            say(notice)
+
+
+def _scale_up(cluster: Cluster, requested_size: int | None) -> int:
+    """Give a stopped cluster's group its size, and return that size."""
+    cluster.require_no_pause()
+    # A stop may be blocking writes because its snapshot fails. The old members can resume without any hook.
+    cancels_stop = cluster.status.stage in {StageName.RUNNING, StageName.SAVING}
+    if not cancels_stop:
+        require_hooks(cluster.status, Operation.START)
+
+    size = requested_size or cluster.status.configured_size
+    if not size:
+        raise CommandError(f"the stack of {cluster.name} does not report its size. Add --size, such as --size 3")
+    cluster.resize(size)
+
+    if obstacle := hook_obstacle(cluster.status.group_problems, Operation.START):
+        raise CommandError(f"the group's size is {size} again, but no new instance can join, because {obstacle}")
+    return size
+
+
+def _refuse_start_without_record(cluster: Cluster) -> None:
+    if not _would_leave_data_behind(cluster.status):
+        return
+
+    # The status may not show a discard that was requested a moment ago.
+    cluster.status = reread(
+        cluster.read_status, cluster.progress.clock, may_be_late=_would_leave_data_behind, for_s=USUAL_READ_LAG_S
+    )
+    if _would_leave_data_behind(cluster.status):
+        raise CommandError(f"nothing was changed, because {start_data_problem(cluster.status)}")
+
+
+def _would_leave_data_behind(status: Status) -> bool:
+    """Whether a stopped cluster is known to have data that nobody has discarded, and no record that leads to it."""
+    report = status.missing_record
+    if report is None or status.is_discarding:
+        return False
+    return report["has_own_bucket"] and report["has_snapshots"] is True

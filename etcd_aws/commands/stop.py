@@ -1,0 +1,155 @@
+"""``etcd-aws stop``. Auto Scaling and the controller continue after Ctrl-C."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+
+from boto3.session import Session
+
+from etcd_aws_cluster.api.group_problems import Operation, ProblemCode, hook_obstacle
+
+from ..client.cluster import Cluster
+from ..client.group import may_be_attached, require_hooks
+from ..client.health import has_healthy_majority, status_hint
+from ..client.progress import continues
+from ..client.status import Status
+from ..console import Consent, say
+from ..errors import CommandError, TentativeError
+from ..messages.launch_risks import bucket_check_advice, launch_risks
+from ..messages.versioning import versioning_warning_of
+from ..subcommand import CLUSTER, YES, command
+
+
+@command("stop", "save the data and terminate all instances, until you start the cluster again", CLUSTER, YES)
+def stop(session: Session, options: Namespace) -> None:
+    cluster = Cluster(session, options.cluster, options.clock)
+    size = cluster.group["DesiredCapacity"]
+    has_discard_request = cluster.status.is_discarding
+    versioning_warning = versioning_warning_of(cluster.status)
+    if versioning_warning:
+        say(versioning_warning)
+
+    if size:  # at size 0, a stop is already done or in progress, and the command only waits for it
+        _refuse_unsafe_stop(cluster)
+        _announce_stop(cluster)
+        Consent(cluster.name, ask=not options.yes).agree()
+
+        cluster.status = cluster.read_status()  # the operator may have taken a long time to confirm
+        _refuse_unsafe_stop(cluster)
+        if cluster.status.is_discarding and not has_discard_request:
+            raise CommandError(f"{cluster.name} was not stopped, because somebody has run etcd-aws discard meanwhile")
+        cluster.resize(0)
+
+    how_to_start = f"etcd-aws start {cluster.name}"
+    if size not in {0, cluster.status.configured_size}:
+        how_to_start += f" --size {size}"
+    had_cluster = cluster.status.voters is not None  # cluster.status is from before the wait
+    with continues("stop", cluster.name):
+        status = _wait_until_stopped(cluster, how_to_start, expects_snapshot=had_cluster and not has_discard_request)
+
+    say(_describe_stop(status))
+    if status.skipped_checks:
+        say(f"Skipped checks: {status.skipped_checks}")
+    if not versioning_warning and (late_warning := versioning_warning_of(status)):
+        say(late_warning)  # the final snapshot is the first without versioning
+    say(f"To start it: {how_to_start}")
+
+
+def _announce_stop(cluster: Cluster) -> None:
+    """Print what the stop does, and what could keep the cluster from starting again."""
+    if cluster.status.is_discarding:
+        say(
+            f"This terminates the instances of {cluster.name} WITHOUT a final snapshot, because somebody has "
+            "run etcd-aws discard."
+        )
+    else:
+        say(f"This stores a final snapshot of {cluster.name} and terminates its instances. etcd is then unavailable.")
+
+    if obstacle := hook_obstacle(cluster.status.group_problems, Operation.START):
+        say(f"Warning: {cluster.name} cannot be started again while {obstacle}")
+    for risk in launch_risks(cluster.status, cluster.group):
+        say(risk.warning)
+    if may_be_attached(cluster.group) and not cluster.status.is_discarding:
+        say(bucket_check_advice(cluster.name))
+
+
+def _describe_stop(status: Status) -> str:
+    detail = status.next_start
+    return f"{status.cluster} is stopped: {detail}" if detail else f"{status.cluster} is stopped"
+
+
+def _require_final_snapshot(status: Status) -> None:
+    """Raise an error unless a stopped cluster will start from its final snapshot."""
+    if status.has_final_snapshot:
+        return
+    # If the next cluster has a snapshot to start from, the detail names it.
+    consequence = "" if status.plan.detail else ", so it will start empty"
+    raise TentativeError(
+        f"{_describe_stop(status)}\nThe cluster will not start from a final snapshot{consequence}. Either somebody ran "
+        "etcd-aws restore or etcd-aws discard during the stop, or the cluster never had data. To see its "
+        f"snapshots: etcd-aws backup {status.cluster} --list"
+    )
+
+
+def _refuse_unsafe_stop(cluster: Cluster) -> None:
+    cluster.require_replaceable_instances()
+    require_hooks(cluster.status, Operation.STOP)
+
+    if cluster.status.stop_refusal:
+        message = f"{cluster.name} was not stopped, because {cluster.status.stop_refusal}"
+        for problem in cluster.status.group_problems:
+            if problem.code == ProblemCode.INSTANCES_NOT_RETAINED:
+                message += f"\nTo retain instances: {problem.repair}"
+        raise CommandError(message)
+
+    if not has_healthy_majority(cluster.status):
+        raise CommandError(
+            f"{cluster.name} was not stopped, because its data cannot be saved without a quorum. "
+            f"{status_hint(cluster.name)}"
+        )
+
+
+def _wait_until_stopped(cluster: Cluster, how_to_start: str, *, expects_snapshot: bool) -> Status:
+    """Wait until the cluster's instances are terminated, and return the status at that moment.
+
+    Raises:
+        CommandError: The final snapshot has failed, the quorum is lost, or somebody has cancelled the stop.
+    """
+    # The record's modules would make every other command start more slowly.
+    from ..client import stop_watch  # noqa: PLC0415
+
+    watch = stop_watch.StopWatch(cluster.progress.clock, cluster.read_group, cluster.read_status)
+    status = cluster.status
+    lingering = _lingering_instances(status)
+
+    def count_instances() -> int:
+        nonlocal status
+        status = cluster.read_status()
+        watch.require_not_cancelled()
+        remaining = [instance for instance in status.instances if instance["id"] not in lingering]
+        if expects_snapshot and not remaining:
+            _require_final_snapshot(status)
+        return len(remaining)
+
+    try:
+        cluster.progress.wait("Cluster", watch.describe, until=stop_watch.STOPPED)
+        cluster.progress.wait("Instances left", count_instances, until=0)
+    except stop_watch.SnapshotFailedError as error:
+        raise CommandError(
+            f"the data is not saved yet, so the instances keep running while the controller tries again: {error}\n"
+            f"To cancel the stop: {how_to_start}"
+        ) from error
+    except stop_watch.CannotFenceError as error:
+        raise CommandError(f"{cluster.name} is not stopped, because {error}. {status_hint(cluster.name)}") from error
+    except stop_watch.StopCancelledError as error:
+        raise CommandError(f"{cluster.name} is not stopped, because {error}") from error
+    return status
+
+
+def _lingering_instances(status: Status) -> set[str | None]:
+    """Return the instances that a running cluster has left behind. A failed host can stay shutting-down for hours."""
+    if status.voters is None:
+        return set()
+    members = {member["instance"] for member in status.members or ()}
+    terminating = {instance["id"] for instance in status.instances if instance["lifecycle"] == "Terminating:Proceed"}
+    return terminating - members

@@ -1,0 +1,34 @@
+"""What ``refresh`` refuses, and when it fails. test_newcomer.py runs it."""
+
+import pytest
+
+from tests.support.operations import request_restore
+
+PAUSED = {"paused": {"until": "2026-12-17T03:00:00+00:00", "reason": "disk test"}}
+
+
+@pytest.mark.parametrize(
+    ("line", "changes", "group", "said"),
+    [
+        ("refresh etcd -y", {"healthy_voters": 2, "well": False}, {}, "is degraded"),
+        ("refresh etcd -y", {"alarms": ["Corrupt"], "well": False}, {}, "is degraded"),
+        ("refresh etcd -y", {"service": "stalled", "well": False}, {}, "is unavailable"),
+        ("refresh etcd -y", PAUSED, {}, "is paused"),
+    ],
+)
+def test_a_refresh_that_would_hang_or_risk_data_is_refused(run_failing, line, changes, group, said):
+    message, has_changed = run_failing(line, changes, **group)
+    assert said in message
+    assert not has_changed
+
+
+def test_a_cancelled_refresh_is_an_error(run_failing):
+    assert "has not succeeded (Cancelled)" in run_failing("refresh etcd -y", {})[0]
+
+
+def test_a_refresh_that_would_interfere_with_a_restore_is_refused(cluster):
+    cluster.describe_instance_refreshes = lambda **_: {"InstanceRefreshes": []}
+    request_restore(cluster.world)
+    exit_code, output = cluster.run("refresh etcd --yes")
+    assert (exit_code, "a restore is replacing" in output) == (2, True)
+    assert not cluster.resizes
