@@ -1,5 +1,8 @@
 """The errors that the command prints without a stack trace."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from botocore.exceptions import ClientError, NoCredentialsError
 
 _DENIED = ("AccessDenied", "UnauthorizedOperation")
@@ -50,3 +53,13 @@ def with_remedy(error: BaseException) -> str:
             return f"{error}\nCheck --profile. For the permissions of each command, run: etcd-aws explain permissions"
         cause = cause.__cause__
     return str(error)
+
+
+@contextmanager
+def suggesting_snapshot_only(cluster: str, snapshot_name: str) -> Iterator[None]:
+    """Add a remedy to any CommandError: restoring only the snapshot, without the changes from continuous backup."""
+    try:
+        yield
+    except CommandError as error:
+        remedy = f"To restore the snapshot without later changes: etcd-aws restore {cluster} {snapshot_name}"
+        raise CommandError(f"nothing was changed: {error}\n{remedy}") from error

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Sequence
 from datetime import datetime
 from typing import Any, Literal, NamedTuple
 
@@ -22,7 +21,6 @@ from etcd_aws_cluster.api.snapshots import (
     NULL_VERSION,
     WRITTEN_MEANWHILE,
     NoSuchSnapshotError,
-    choose,
     identity_of,
     is_overwriting,
     name_of,
@@ -32,7 +30,8 @@ from etcd_aws_cluster.api.snapshots import (
 
 from ..clock import SYSTEM_CLOCK, Clock
 from ..console import Consent, say
-from ..errors import CommandError
+from ..errors import CommandError, suggesting_snapshot_only
+from . import old_stacks
 from .functions import Function, FunctionFailedError
 
 SCHEDULED = frozenset({HOURLY, DAILY})
@@ -191,7 +190,7 @@ class BackupClient:
         )
 
     def _call(self, operation: operations.Operation) -> Any:  # noqa: ANN401 - each operation has its own type
-        return self._function.query(**operation.event())
+        return old_stacks.call_backup_function(self._function, self._cluster, operation)
 
     def _require_snapshot(self, taken: payloads.TakenSnapshot) -> payloads.TakenSnapshot:
         if not taken["bytes"]:  # the function reports 0 bytes if the cluster is not running
@@ -202,7 +201,7 @@ class BackupClient:
         return taken
 
     def list(self) -> list[Snapshot]:
-        """Return the snapshots that are kept, the newest first. Only functions up to 0.8.0 include uploads."""
+        """Return the snapshots that are kept, the newest first. An old stack includes uploads."""
         return [_snapshot(entry) for entry in self._call(operations.ListSnapshots(without_uploads=True))]
 
     def list_with_origins(self) -> Listing:
@@ -227,7 +226,8 @@ class BackupClient:
             return False
         try:
             if snapshot.key == ASSEMBLED:  # no name selects it. A search reports what has its key and version now
-                return self._with_changes(snapshot, until=0).snapshot.time != snapshot.time
+                report = self._call(operations.FindRestorePoint({"snapshot": snapshot.as_payload(), "until": 0}))
+                return _restore_point(report).snapshot.time != snapshot.time
             self.find({"key": snapshot.key, "until": seconds_of(snapshot.as_payload())})
         except FunctionFailedError as error:
             return error.error_type == NoSuchSnapshotError.__name__
@@ -236,15 +236,12 @@ class BackupClient:
         return False
 
     def has_restoring_controller(self) -> bool | None:
-        """Whether this function's release has a controller that carries out restores. None if that is unknown.
-
-        Both that controller and the origins in the list of snapshots came with release 0.5.0.
-        """
+        """Whether this function's release has a controller that carries out restores. None if that is unknown."""
         try:
             listed = self._call(operations.ListWithOrigins(without_uploads=True))
-        except FunctionFailedError:  # functions up to 0.8.0 list the whole bucket, which may be too large
+        except FunctionFailedError:  # an old stack lists the whole bucket, which may be too large
             return None
-        return "origin" in listed[0] if listed else None
+        return old_stacks.has_restoring_controller(listed[0]) if listed else None
 
     def find(self, selection: payloads.Selection) -> RestorePoint:
         """Return the restore point that matches the operator's selection.
@@ -252,10 +249,7 @@ class BackupClient:
         Raises:
             CommandError: No restore point matches.
         """
-        response = self._call(operations.SelectRestorePoint(selection))
-        # Functions up to 0.3.0 cannot select a restore point, and return a list of all snapshots instead.
-        point = self._select_from(response, selection) if isinstance(response, list) else _restore_point(response)
-
+        point = _restore_point(self._call(operations.SelectRestorePoint(selection)))
         if "revision" in selection:  # a new snapshot has to be built that ends at exactly this revision
             return point._replace(has_changes_to_apply=True, is_named_revision=True)
         return point
@@ -268,42 +262,6 @@ class BackupClient:
         except CommandError:
             return True
         return newest_point.live_cluster_has_quorum
-
-    def _select_from(self, snapshots: Sequence[payloads.Snapshot], selection: payloads.Selection) -> RestorePoint:
-        """Select a restore point here, because the backup function of release 0.3.0 or older cannot do that."""
-        if "revision" in selection:
-            response = self._call(operations.FindRestorePoint({"revision": selection["revision"]}))
-            if isinstance(response, list):  # functions up to 0.2.0 have no continuous backup
-                raise CommandError(
-                    "this stack cannot restore a revision. Deploy the current release, or select by time"
-                )
-            return _restore_point(response)
-
-        # These releases do not report which cluster a snapshot is from, so every snapshot counts as the cluster's own.
-        try:
-            chosen, is_exact_match = choose(snapshots, selection, is_own=lambda _: True)
-        except NoSuchSnapshotError as error:
-            raise CommandError(str(error)) from error
-        snapshot = _snapshot(chosen)
-
-        wants_snapshot_only = is_exact_match and not selection.get("with_changes")
-        if wants_snapshot_only:
-            # until=0 adds no changes. The call only finds out whether the snapshot has failed verification. That
-            # information is optional, so an error must not prevent the restore.
-            with suppress(CommandError):
-                return self._with_changes(snapshot, until=0)
-            return RestorePoint(snapshot, snapshot.time, origin=None)
-
-        until = None if is_exact_match else selection.get("until")  # None adds all later changes
-        with _suggesting_snapshot_only(self._cluster, snapshot):
-            return self._with_changes(snapshot, until)
-
-    def _with_changes(self, snapshot: Snapshot, until: float | None) -> RestorePoint:
-        """Return a restore point made of a snapshot and the continuous backup's changes up to ``until`` (None: all)."""
-        response = self._call(operations.FindRestorePoint({"snapshot": snapshot.as_payload(), "until": until}))
-        if isinstance(response, list):  # functions up to 0.2.0 have no continuous backup
-            return RestorePoint(snapshot, snapshot.time, origin=None)
-        return _restore_point(response)
 
     def is_copied(self, name: str) -> bool:
         """Whether S3 has replicated this snapshot, or a later one, to the bucket ``etcd:backup_copy``.
@@ -318,17 +276,12 @@ class BackupClient:
             taken_at = datetime.fromisoformat(name.partition("@")[2]).timestamp()
         except ValueError:  # the name is KIND@VERSION, which has no time
             return False
-        oldest_uncopied_at = lag.get("missing_since", 0)  # release 0.4.0 omits this time, so assume "not copied"
+        oldest_uncopied_at = lag.get("missing_since", 0)  # without this time, assume "not copied"
         return taken_at < oldest_uncopied_at
 
     def bucket(self) -> str:
         """Return the name of the bucket with the snapshots."""
-        response = self._call(operations.NameBucket())
-        if isinstance(response, list):  # an old function returns all snapshots for an unknown operation
-            raise CommandError(
-                f"the stack of {self._cluster} is too old to import or export snapshots. Deploy the current release"
-            )
-        return str(response["bucket"])
+        return str(self._call(operations.NameBucket())["bucket"])
 
     def bucket_for_messages(self) -> str:
         """Return the bucket's name, or a placeholder if the function does not report it."""
@@ -341,7 +294,7 @@ class BackupClient:
         """Return one snapshot with all of a restore point's data. If necessary, have the backup function build it."""
         if not point.has_changes_to_apply:
             return point.snapshot
-        with _suggesting_snapshot_only(self._cluster, point.snapshot):
+        with suggesting_snapshot_only(self._cluster, point.snapshot.name):
             # The snapshot may already be past the revision. Roll it back only if the operator has named that revision.
             may_keep_later_revisions = not point.is_named_revision
             search = payloads.Search(
@@ -371,13 +324,6 @@ class BackupClient:
 
         if problem := inspection["problem"]:
             raise CommandError(f"nothing was changed, because {point.name} cannot be restored: {problem}")
-
-        # The function of release 0.4.0 lists the checks that it has skipped, but has no check for CORRUPT alarms.
-        omits_alarm_check = "skipped" in inspection and "has_corrupt_alarm" not in inspection
-        if omits_alarm_check:
-            note = "The check for a CORRUPT alarm in the snapshot, because this stack's release is too old."
-            inspection["skipped"] = [*inspection["skipped"], note]
-        inspection.setdefault("skipped", ["All checks except the checksum, because this stack's release is too old."])
         return snapshot, inspection
 
 
@@ -417,16 +363,6 @@ def _restore_point(report: payloads.RestorePointReport) -> RestorePoint:
         live_cluster_has_quorum=report.get("has_quorum", True),
         complete_until=report.get("complete_until", ""),
     )
-
-
-@contextmanager
-def _suggesting_snapshot_only(cluster: str, snapshot: Snapshot) -> Iterator[None]:
-    """Add a remedy to any CommandError: restoring only the snapshot, without the changes from continuous backup."""
-    try:
-        yield
-    except CommandError as error:
-        remedy = f"To restore the snapshot without later changes: etcd-aws restore {cluster} {snapshot.name}"
-        raise CommandError(f"nothing was changed: {error}\n{remedy}") from error
 
 
 def as_table(snapshots: Sequence[payloads.ListedSnapshot]) -> str:

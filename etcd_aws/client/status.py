@@ -1,4 +1,4 @@
-"""A cluster's status as the commands see it. Parsing fills in most of what the stacks of earlier releases omit."""
+"""A cluster's status as the commands see it."""
 
 from __future__ import annotations
 
@@ -6,31 +6,28 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
+from typing import TypeVar
 
 from boto3.session import Session
 from botocore.config import Config
 
 from etcd_aws_cluster.api import payloads
 from etcd_aws_cluster.api.diagnosis import MemberState, Service
-from etcd_aws_cluster.api.group_problems import GroupProblem, check_processes
-from etcd_aws_cluster.api.loss import GONE_STATES
+from etcd_aws_cluster.api.group_problems import GroupProblem
 from etcd_aws_cluster.api.names import status_name
 from etcd_aws_cluster.api.reasons import Reason
 from etcd_aws_cluster.api.restore import Phase
-from etcd_aws_cluster.api.snapshots import FINAL
 from etcd_aws_cluster.api.stage import StageName, StopObstacle
-from etcd_aws_cluster.api.symptoms import Symptom
-from etcd_aws_cluster.core.observation.majorities import is_majority_unavailable
 
 from ..clock import Clock
+from . import old_stacks
 from .functions import Function
 
 _SHORT_TIMEOUT_NO_RETRIES = Config(read_timeout=90, retries={"total_max_attempts": 1})
 """The status function runs for at most a minute."""
 _DEFAULT_CLIENT_PORT = 2379
-_OLD_HOSTS_CANNOT_RESTORE = "new instances could not restore the data (docs/attach.md#size-0)"
-"""Stacks up to 0.5.0 report this obstacle only as a sentence."""
-_TOO_OLD_TO_STOP = "its stack is too old to confirm that a stop keeps the data. Deploy the current release"
+
+_Code = TypeVar("_Code", bound=StrEnum)
 
 
 class DecisionKind(StrEnum):
@@ -59,9 +56,10 @@ class Status:
 
     Attributes:
         response: The function's response as it came, which ``-o json`` prints.
-        start_began_at: Since when the group has wanted members although it has no cluster. None in stacks up to 0.7.0.
+        start_began_at: Since when the group has wanted members although it has no cluster.
         has_failed_formation: Whether an attempt to form a cluster has ended without one, and none has formed since.
         failure_tolerance: How many more voters can fail. It is negative without a quorum.
+        has_etcd_alarm: Whether etcd has raised an alarm. A write fence does not count.
         has_etcd_user: Whether the functions log in to etcd.
         can_leave_instances_behind: Whether a restore can finish before all old instances are terminated.
         lingering_instances: The old instances that a restore has left behind, and that are not terminated yet.
@@ -74,8 +72,8 @@ class Status:
         stop_error: Why the final snapshot of a stop has failed or is overdue.
         has_final_snapshot: Whether a stopped cluster will start from its final snapshot.
         skipped_checks: The checks that could not run on that snapshot.
-        missing_record: What is left of a stopped cluster that has no record. None in stacks up to 0.8.0.
-        missing_snapshot: The final snapshot that the next cluster needs, if it is gone. None in stacks up to 0.8.0.
+        missing_record: What is left of a stopped cluster that has no record.
+        missing_snapshot: The final snapshot that the next cluster needs, if it is gone.
         is_discarding: Whether ``etcd-aws discard`` is in effect, so that a stop would take no final snapshot.
         setup: What remains to be set up of users and DNS. None until the controller has reported on that.
     """
@@ -108,6 +106,7 @@ class Status:
     alarms_error: str
     has_monitoring: bool
     etcd_alarms: Sequence[payloads.EtcdAlarmRow]
+    has_etcd_alarm: bool
     last_run_at: str | None
     last_run_error: str | None
     log_group: str
@@ -163,12 +162,9 @@ class Status:
     @property
     def service(self) -> Service:
         """What the cluster's clients get."""
-        return _service(self.response, self.members)
-
-    @property
-    def has_etcd_alarm(self) -> bool:
-        """Whether etcd has raised an alarm. A write fence does not count."""
-        return _has_etcd_alarm(self.response)
+        if "service" not in self.response:
+            return old_stacks.derive_service(self.response, self.members)
+        return _known(Service, self.response["service"]) or Service.UNKNOWN
 
     @property
     def has_lost_quorum(self) -> bool:
@@ -183,7 +179,7 @@ class Status:
         if self.missing_record and not self.is_discarding:
             return "its record is missing"
 
-        # The plan's detail has the S3 version instead of the name, because the command of 0.5.0 parses it.
+        # The plan's detail has the S3 version instead of the name, because installed commands parse it.
         final_snapshot = self.response.get("final_snapshot")
         if final_snapshot and "name" in final_snapshot:
             return f"it will start from the snapshot {final_snapshot['name']}"
@@ -192,7 +188,7 @@ class Status:
     @property
     def can_replace_forming_cluster(self) -> bool:
         """Whether a restore request stays valid if a cluster that was forming at its confirmation forms first."""
-        return self.controller_can_restore and self.stack_version not in {"0.5.0", "0.6.0"}
+        return self.controller_can_restore and self.stack_version not in old_stacks.CANNOT_REPLACE_FORMING_CLUSTER
 
     @property
     def is_restoring(self) -> bool:
@@ -206,19 +202,19 @@ def status_reader(session: Session, cluster: str, clock: Clock) -> Callable[[], 
     return lambda: parse_status(function.query())
 
 
-def parse_status(response: payloads.Status) -> Status:
-    """Convert the response of any release's status function, and fill in what that release omits."""
-    plan = _plan(response["plan"])
+def parse_status(original: payloads.Status) -> Status:
+    """Convert the response of any release's status function."""
+    response = old_stacks.translate_status(original)
     final_snapshot = response.get("final_snapshot")
     return Status(
-        response=response,
+        response=original,
         cluster=response["cluster"],
         observed_at=response["observed_at"],
-        stack_version=response.get("stack_version", "0.3.0 or earlier"),
-        stage=_stage(response, plan),
+        stack_version=response["stack_version"],
+        stage=_known(StageName, response["stage"]),
         start_began_at=response.get("start_began_at"),
         has_failed_formation=response.get("formation_failed", False),
-        plan=plan,
+        plan=_plan(response["plan"]),
         pause=response["paused"],
         is_healthy=response["well"],
         accepts_writes=response.get("accepts_writes", True),
@@ -227,16 +223,17 @@ def parse_status(response: payloads.Status) -> Status:
         failure_tolerance=response["failure_tolerance"],
         instances=response["instances"],
         empty_retained_instances=response.get("empty_retained_instances", ()),
-        members=None if response["members"] is None else [_member(member) for member in response["members"]],
+        members=response["members"],
         group=response.get("group"),
-        group_problems=_group_problems(response),
+        group_problems=[_group_problem(row) for row in response["group_problems"]],
         hooks_error=response.get("hooks_error", ""),
         configured_size=response.get("size"),
         alarms=response["alarms"],
-        alarms_in_cloudwatch=response.get("alarms_in_cloudwatch", response["alarms"]),
+        alarms_in_cloudwatch=response["alarms_in_cloudwatch"],
         has_monitoring=response.get("has_monitoring", True),
         alarms_error=response.get("alarms_error", ""),
         etcd_alarms=response.get("etcd_alarms", ()),
+        has_etcd_alarm=old_stacks.has_etcd_alarm(original),
         last_run_at=response.get("last_run_at"),
         last_run_error=_last_run_error(response),
         log_group=response.get("log_group", ""),
@@ -250,11 +247,11 @@ def parse_status(response: payloads.Status) -> Status:
         authentication=response.get("authentication", payloads.Authentication(enabled=None, setting=None)),
         password_clients=response.get("password_clients"),
         setup=response.get("setup", payloads.SetupReport(pending=[], problems=[])),
-        backup=_backup(response["backup"]),
+        backup=response["backup"],
         continuous_backup=response.get("changes"),
-        controller_can_restore="restore" in response,
+        controller_can_restore=old_stacks.controller_can_restore(original),
         lingering_instances=response.get("lingering_instances", ()),
-        can_leave_instances_behind="stage" in response,  # both are missing in stacks up to 0.5.0
+        can_leave_instances_behind=old_stacks.can_leave_instances_behind(original),
         restore=response.get("restore"),
         recovered_at=response.get("recovered_at"),
         restarting=response.get("restarting", ()),
@@ -263,11 +260,11 @@ def parse_status(response: payloads.Status) -> Status:
         fault_replacement=response.get("fault_replacement"),
         leader_moves=response.get("leader_moves", ()),
         resumed_at=response.get("resumed_at"),
-        stop_obstacle=_stop_obstacle(response),
+        stop_obstacle=_known(StopObstacle, response["size_zero_code"]),
         stop_warning=response.get("size_zero") or None,
-        stop_refusal=response.get("size_zero", _TOO_OLD_TO_STOP) or None,
-        stop_error=_stop_error(response, plan),
-        has_final_snapshot=_has_final_snapshot(response),
+        stop_refusal=old_stacks.stop_refusal(original),
+        stop_error=response["stop_error"],
+        has_final_snapshot=old_stacks.has_final_snapshot(original),
         skipped_checks=final_snapshot["skipped"] if final_snapshot else "",
         missing_record=response.get("missing_record"),
         missing_snapshot=response.get("missing_snapshot"),
@@ -279,73 +276,24 @@ def parse_status(response: payloads.Status) -> Status:
 
 def state_of(member: payloads.MemberRow) -> MemberState:
     """Return the diagnosis of a member. A state that this command does not know counts as unknown."""
-    if "state" in member:
-        return next((state for state in MemberState if state == member["state"]), MemberState.UNKNOWN)
-
-    # Stacks up to 0.6.0 report no diagnosis.
-    if member["instance_state"] in GONE_STATES and not member["running"]:
-        return MemberState.GONE
-    if member["role"] == "learner":
-        return MemberState.JOINING
-    if member.get("symptom") == Symptom.SLOW:
-        return MemberState.SLOW
-    if member["healthy"]:
-        return MemberState.HEALTHY
-    return _state_of_unhealthy(member)
+    if "state" not in member:
+        return old_stacks.derive_state(member)
+    return _known(MemberState, member["state"]) or MemberState.UNKNOWN
 
 
-def _state_of_unhealthy(member: payloads.MemberRow) -> MemberState:
-    if member.get("symptom") == Symptom.NO_LEADER:
-        return MemberState.NO_LEADER
-
-    is_on_live_host = member["instance_state"] in {"running", "unknown"}
-    # Stacks up to 0.5.0 report no symptom, and count every member that they cannot read as down.
-    leaves_doubt = "symptom" in member and member["error"] and member["symptom"] != Symptom.REFUSED
-    return MemberState.UNKNOWN if is_on_live_host and leaves_doubt else MemberState.DOWN
-
-
-def _service(response: payloads.Status, members: Sequence[payloads.MemberRow] | None) -> Service:
-    if "service" in response:
-        return next((service for service in Service if service == response["service"]), Service.UNKNOWN)
-
-    # Stacks up to 0.6.0 report no diagnosis, and cannot see a stall.
-    if members is None:
-        return Service.UNKNOWN
-    voters = [member for member in members if member["role"] != "learner"]
-    if response["healthy_voters"] or any(voter["healthy"] for voter in voters):
-        if _has_etcd_alarm(response):
-            return Service.READ_ONLY
-        return Service.SLOW if any(voter.get("symptom") == Symptom.SLOW for voter in voters) else Service.SERVING
-    if response["voters"] is None:
-        return Service.NO_CLUSTER
-    return Service.DOWN if is_majority_unavailable([state_of(voter) for voter in voters]) else Service.UNKNOWN
-
-
-def _has_etcd_alarm(response: payloads.Status) -> bool:
-    if "etcd_alarms" in response:
-        return bool(response["etcd_alarms"])
-    return not {"NoSpace", "Corrupt"}.isdisjoint(response["alarms"])
+def _known(codes: type[_Code], value: str | None) -> _Code | None:
+    """Return the code with this value, or None if there is none. A later release may have more codes."""
+    return next((code for code in codes if code == value), None)
 
 
 def _plan(plan: payloads.Plan) -> Plan:
     return Plan(
-        decision=next((kind for kind in DecisionKind if kind == plan["decision"]), None),
+        decision=_known(DecisionKind, plan["decision"]),
         action=plan["action"],
         reason=Reason.__members__.get(plan["reason"]),
         because=plan["because"],
         detail=plan["detail"],
     )
-
-
-def _stage(response: payloads.Status, plan: Plan) -> StageName | None:
-    if "stage" in response:
-        return next((stage for stage in StageName if stage == response["stage"]), None)
-
-    # For stacks up to 0.5.0, the plan shows the two stages of a stop.
-    if plan.reason is Reason.SAVING_DATA:
-        return StageName.SAVING
-    has_shut_down = plan.decision is DecisionKind.SETTLED and plan.reason is Reason.GROUP_SHUTDOWN
-    return StageName.STOPPED if has_shut_down and response["voters"] is None else None
 
 
 def _last_run_error(response: payloads.Status) -> str | None:
@@ -359,43 +307,5 @@ def _last_run_error(response: payloads.Status) -> str | None:
     return response.get("last_run_error")
 
 
-def _group_problems(response: payloads.Status) -> Sequence[GroupProblem]:
-    if "group_problems" in response:
-        rows = response["group_problems"]
-        return [GroupProblem(row["code"], row["message"], row["repair"], row["hook"]) for row in rows]
-
-    group = response.get("group")  # stacks up to 0.6.0 report only the suspended processes
-    return list(check_processes(response["cluster"], group["suspended"])) if group else []
-
-
-def _stop_obstacle(response: payloads.Status) -> StopObstacle | None:
-    if "size_zero_code" in response:
-        return next((obstacle for obstacle in StopObstacle if obstacle == response["size_zero_code"]), None)
-    return StopObstacle.HOSTS_CANNOT_RESTORE if response.get("size_zero") == _OLD_HOSTS_CANNOT_RESTORE else None
-
-
-def _stop_error(response: payloads.Status, plan: Plan) -> str | None:
-    # Stacks up to 0.5.0 begin each attempt by publishing the record. Only a retry has a detail: the previous failure.
-    is_retrying = plan.reason is Reason.SAVING_DATA and plan.action == "PublishRecord" and bool(plan.detail)
-    has_failed = is_retrying or "DataNotSaved" in response["alarms"]
-    return response.get("stop_error", plan.detail if has_failed else None)
-
-
-def _has_final_snapshot(response: payloads.Status) -> bool:
-    if "final_snapshot" in response:
-        return response["final_snapshot"] is not None
-    return f" {FINAL} " in response["plan"]["detail"]  # stacks up to 0.4.0 name the snapshot's file there
-
-
-def _member(member: payloads.MemberRow) -> payloads.MemberRow:
-    # Stacks up to 0.4.0 do not report "running". They ask etcd for its version first, and call the v3 API only if that
-    # has worked. So either a version or an error from the v3 API shows that etcd has responded.
-    error = member.get("error", "")
-    has_responded = bool(member["version"]) or "/v3/" in error
-    return {**member, "error": error, "running": member.get("running", has_responded)}
-
-
-def _backup(backup: payloads.BackupReport | None) -> payloads.BackupReport | None:
-    if backup is None:
-        return None
-    return {**backup, "oldest": backup.get("oldest"), "unchanged_until": backup.get("unchanged_until")}
+def _group_problem(row: payloads.GroupProblemRow) -> GroupProblem:
+    return GroupProblem(row["code"], row["message"], row["repair"], row["hook"])
