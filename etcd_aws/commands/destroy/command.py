@@ -173,7 +173,7 @@ class DestroyCommand:
                 self._say(
                     "Warning: without this stack, no new instance with the agent can join etcd, so an instance refresh "
                     "deletes all data. The stack also stops taking backups and renewing certificates, and its DNS "
-                    "records are deleted. First follow these steps: etcd-aws explain docs/attach.md#give-the-group-back"
+                    "records are deleted. See: etcd-aws explain docs/attach.md#give-the-group-back"
                 )
 
         buckets = [
