@@ -15,7 +15,6 @@ if not _HAS_OWN_ENVIRONMENT and (_VENV / ".installed").exists() and Path(sys.pre
 
 import aws_cdk as cdk
 import cdk_nag
-from boto3.session import Session
 
 import infra  # noqa: F401 - puts the packages of this clone on the path
 
@@ -26,6 +25,7 @@ from etcd_aws_cdk.settings.clusters import clusters_from_context
 from etcd_aws_cdk.settings.lookalikes import lookalikes
 from etcd_aws_cdk.settings.model import KEY_PREFIX, Settings, SettingsError, problem
 from etcd_aws_cdk.stack import EtcdClusterStack
+from etcd_aws_cdk.support.aws_session import create_session
 from etcd_aws_cdk.support.failed_creation import is_first_deployment, memory_limit_notice, protected_failed_creation
 from etcd_aws_cdk.support.resource_counts import count_stack_resources
 from etcd_aws_cluster.api.names import stack_name
@@ -74,7 +74,7 @@ def _advise_on_first_deployment(stack: cdk.Stack, settings: Settings, account: s
     ``cdk deploy --strict``. An error says what to do if the stack's creation has failed, and deletion protection keeps
     CDK from deleting the stack to try again.
     """
-    session = Session(region_name=region)
+    session = create_session(region_name=region)
     is_first = is_first_deployment(session, stack.stack_name)
     # The CDK CLI does not pass its --profile to the app, which may then have no credentials to look for the stack.
     may_be_first = is_first is not False

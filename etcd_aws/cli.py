@@ -7,8 +7,9 @@ import sys
 from argparse import Namespace
 from collections.abc import Sequence
 
-import boto3.session
 from botocore.exceptions import BotoCoreError, ClientError
+
+from etcd_aws_cdk.support.aws_session import create_session
 
 from .client.clusters import not_found_message
 from .clock import Clock
@@ -92,7 +93,7 @@ def run_command(arguments: Sequence[str], clock: Clock) -> int:
 
 def _run(options: Namespace) -> int | None:
     """Run the parsed command in an AWS session. If its cluster is not found, suggest what may have been meant."""
-    session = boto3.session.Session(region_name=options.region, profile_name=options.profile)
+    session = create_session(region_name=options.region, profile_name=options.profile)
     if options.needs_region and session.region_name is None:
         raise CommandError("no region is set. Add --region, or set AWS_REGION")
     try:

@@ -11,6 +11,8 @@ import boto3.session
 from botocore.config import Config
 from botocore.exceptions import ClientError, HTTPClientError
 
+from etcd_aws_cdk.support.aws_session import UnreadableResponseError
+
 from ..clock import SYSTEM_CLOCK, Clock
 from ..console import say
 from ..errors import CommandError, InconclusiveError, NotFoundError
@@ -91,7 +93,10 @@ class Function:
             raise self._no_response(error) from error
 
         self.log = b64decode(response.get("LogResult", "")).decode(errors="replace")
-        result = json.loads(payload)
+        try:
+            result = json.loads(payload)
+        except ValueError as error:  # botocore does not parse the payload, so a proxy's page gets this far
+            raise self._no_response(UnreadableResponseError(error=error)) from error
         if "FunctionError" in response:
             raise FunctionFailedError(f"{self._name} failed: {result.get('errorMessage')}", result.get("errorType"))
         return result

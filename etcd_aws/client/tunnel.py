@@ -17,6 +17,7 @@ from typing import IO
 from boto3.session import Session
 from botocore.exceptions import BotoCoreError, ClientError
 
+from etcd_aws_cdk.support.aws_session import create_session
 from etcd_aws_cluster.api.names import PORT_FORWARDING
 
 from ..errors import CommandError
@@ -61,7 +62,14 @@ def tunnel(session: Session, profile: str | None, instance: str, port: int) -> I
     if asks_for_mfa_code(session.profile_name):
         environment = environment_with_keys(session)
         # After a long session, renewing the credentials would ask for another code, only to close the tunnel.
-        session = Session(*current_keys(session), region_name=session.region_name, profile_name=session.profile_name)
+        keys = current_keys(session)
+        session = create_session(
+            aws_access_key_id=keys.access_key,
+            aws_secret_access_key=keys.secret_key,
+            aws_session_token=keys.token,
+            region_name=session.region_name,
+            profile_name=session.profile_name,
+        )
     elif profile:
         command += ["--profile", profile]
 

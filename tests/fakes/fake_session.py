@@ -12,6 +12,8 @@ from botocore.stub import Stubber
 from etcd_aws.commands.template.bucket import Place
 
 PLACE = Place("111122223333", "eu-west-1", "files")
+NO_EVENTS = SimpleNamespace(register=lambda _event, _handler: None)
+"""The ``events`` of a fake session, which parses no HTTP response."""
 _SESSION = boto3.session.Session("key", "secret", region_name=PLACE.region)
 
 
@@ -41,6 +43,7 @@ class _Session:
 
     region_name = _SESSION.region_name
     profile_name = "default"
+    events = NO_EVENTS
 
 
 class ScriptedSession(_Session):

@@ -7,9 +7,9 @@ import argparse
 import os
 import sys
 
-import boto3
 from botocore.exceptions import BotoCoreError, ClientError
 
+from ..support.aws_session import create_session
 from .report import check
 
 
@@ -30,7 +30,7 @@ def main(arguments: list[str] | None = None) -> int:
 
     region = os.environ.get("AWS_REGION")  # boto3 itself reads only AWS_DEFAULT_REGION
     try:
-        session = boto3.session.Session(region_name=region)
+        session = create_session(region_name=region)
         report = check(session, options.group, vpc_id=options.vpc_id, security_group=options.members_security_group_id)
     except (BotoCoreError, ClientError) as error:
         sys.stderr.write(f"{options.group} could not be checked: {error}\n")

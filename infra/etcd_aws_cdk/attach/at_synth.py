@@ -5,6 +5,7 @@ from aws_cdk import Annotations, Environment, Stack
 from botocore.exceptions import BotoCoreError, ClientError
 
 from ..settings.model import Settings
+from ..support.aws_session import create_session
 from .check import ExistingGroup, recommendations, refusals
 
 _WARNING_ID = "etcd-aws-cluster:attach"
@@ -18,7 +19,7 @@ def check_group(stack: Stack, settings: Settings, env: Environment) -> None:
     """
     annotations = Annotations.of(stack)
     name = settings.cluster_name
-    session = boto3.session.Session(region_name=env.region)
+    session = create_session(region_name=env.region)
 
     problem = _credentials_problem(session, env)
     if problem:

@@ -36,6 +36,7 @@ from etcd_aws_cluster.status import function as status_function
 from etcd_aws_cluster.status.backups import last_backup
 from etcd_aws_cluster.status.lifecycle import obstacle_to_final_snapshot
 from tests.fakes.fake_functions import BACKUP_RESPONSES, STATUS, FakeFunctions, key_names, lost_keys, restore_point
+from tests.fakes.fake_session import NO_EVENTS
 from tests.support.operations import count_running, with_data
 from tests.support.transfer_stack import snapshot_of
 
@@ -83,6 +84,7 @@ class CommandHarness:
         self.clock = SimpleNamespace(monotonic=self.world.clock.monotonic, now=self.world.clock.now, sleep=self.step)
         self.functions = self._create_functions()
         self.session = self
+        self.events = NO_EVENTS
         self.size = size
         self._capsys = capsys
 

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from botocore.exceptions import ConnectionClosedError
 
-from tests.fakes.fake_session import aws_error
+from tests.fakes.fake_session import NO_EVENTS, aws_error
 from tests.unit.command.command_harness import CONTROLLER
 
 _READS = ("describe", "get", "list", "filter", "head", "download")
@@ -82,6 +82,7 @@ class UnreliableAws:
         self._fault = fault
         self._earlier_results = []
         cluster.session = self
+        self.events = NO_EVENTS
         cluster.on_step = self.remember
 
     def client(self, *_arguments, **_options):

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from etcd_aws.__main__ import main
+from tests.fakes.fake_session import NO_EVENTS
 
 UNFINISHED_SEARCH = {
     "changes": [],
@@ -22,7 +23,7 @@ ROW = {"first": 50, "last": 50, "deleted": 1, "overwritten": 0, "created": 0, "e
 @pytest.fixture
 def run(functions, monkeypatch, capsys):
     """Return a function that runs a command line, checks its exit code, and returns its output."""
-    session = SimpleNamespace(region_name="eu-west-1", client=lambda *_, **__: None)
+    session = SimpleNamespace(region_name="eu-west-1", events=NO_EVENTS, client=lambda *_, **__: None)
     monkeypatch.setattr("boto3.session.Session", lambda **_: session)
     functions.respond("changes", UNFINISHED_SEARCH)
 

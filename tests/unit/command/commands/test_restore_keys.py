@@ -14,6 +14,7 @@ from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.backup_operations import AssembleSnapshot, ListSnapshots, SelectRestorePoint, TakeSnapshot
 from etcd_aws_cluster.api.snapshots import choose, seconds_of
 from tests.fakes.fake_functions import key_names, lost_keys, restore_point
+from tests.fakes.fake_session import NO_EVENTS
 
 KEYS = ("/app/1", "/app/10", "/app/2", "/other")
 OLD_CLUSTER, NEW_CLUSTER = "c1", "c2"
@@ -129,7 +130,7 @@ class RestoredOnce:
 @pytest.fixture
 def stack(functions, monkeypatch, capsys):
     clients = {"lambda": None, "sts": SimpleNamespace(get_caller_identity=lambda: {"Arn": "arn:alice"})}
-    session = SimpleNamespace(region_name="eu-west-1", client=lambda service, **_: clients[service])
+    session = SimpleNamespace(region_name="eu-west-1", events=NO_EVENTS, client=lambda service, **_: clients[service])
     monkeypatch.setattr("boto3.session.Session", lambda **_: session)
     return RestoredOnce(functions, capsys)
 

@@ -1,0 +1,53 @@
+"""The AWS session of the command and the CDK app, which may run behind a company's proxy.
+
+For a proxy's error page, botocore raises a ResponseParserError, which is no BotoCoreError, or a KeyError, or a
+ClientError without a code. In this session such a call fails like any other, so that no caller has to know that.
+"""
+
+import re
+from http import HTTPStatus
+from typing import Any
+
+import boto3.session
+from botocore.exceptions import BotoCoreError, HTTPClientError
+from botocore.model import OperationModel
+from botocore.parsers import ResponseParserError
+
+_WEB_PAGE = re.compile(rb"\s*(<\?xml[^>]*>\s*)?<(!doctype html|html)", re.IGNORECASE)
+_REMEDY = "Check whether a proxy or a firewall blocks calls to AWS"
+
+
+class WebPageError(BotoCoreError):
+    """Something other than AWS has responded to a call."""
+
+    fmt = "the call {operation} got a web page with HTTP status {status} instead of a response from AWS. " + _REMEDY
+
+
+class UnreadableResponseError(HTTPClientError):
+    """A response cannot be parsed. As with a lost response, AWS may have carried out the call."""
+
+    fmt = "the response to a call to AWS is unreadable. " + _REMEDY
+
+
+def create_session(**options: Any) -> boto3.session.Session:
+    """Return a session with these options of boto3."""
+    session = boto3.session.Session(**options)
+    session.events.register("before-parse", _reject_web_page)
+    session.events.register("after-call-error", _convert_parser_error)
+    return session
+
+
+def _reject_web_page(operation_model: OperationModel, response_dict: dict[str, Any], **_: object) -> None:
+    body = response_dict["body"]
+    if not isinstance(body, bytes) or not _WEB_PAGE.match(body):  # the body of a download is a stream
+        return
+
+    status = response_dict["status_code"]
+    if status < HTTPStatus.INTERNAL_SERVER_ERROR:
+        raise WebPageError(operation=operation_model.name, status=status)
+    response_dict["body"] = b""  # botocore then reports the status as the error's code, and retries
+
+
+def _convert_parser_error(exception: Exception, **_: object) -> None:
+    if isinstance(exception, ResponseParserError):
+        raise UnreadableResponseError(error=exception) from exception
