@@ -115,3 +115,12 @@ def test_history_refuses_fewer_than_one_line(lines, capsys):
     with pytest.raises(SystemExit, match="2"):
         main(["history", "orders", "/app/", "--lines", lines])
     assert f"--lines: got '{lines}', expected a whole number of 1 or more" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("prefix", "changes", "has_hint"),
+    [("/app/*", [], True), ("/app/*/name", [], True), ("/app/", [], False), ("/app/*", [ROW], False)],
+)
+def test_a_star_that_matches_nothing_is_pointed_out(run, functions, prefix, changes, has_hint):
+    functions.add_keys("changes", changes=changes)
+    assert ("no wildcards" in run("history", "orders", prefix)) == has_hint
