@@ -72,7 +72,7 @@ class CdkDeployer:
             return assembly
 
         is_project_app = not app and self._sources == ROOT
-        needs_vpc_lookup = "etcd:vpc_id" in context
+        needs_vpc_lookup = "etcd:vpc_id" in context and not self._earlier_lookups()
         needs_cli = cdk_cli or not is_project_app or needs_vpc_lookup or not is_runtime_deployable()
 
         # Labs that start together would all build the same bundles, so they wait for the first one.
@@ -117,7 +117,7 @@ class CdkDeployer:
         """Synthesize in the process that keeps CDK loaded. Return False if the CLI has to do it instead."""
         self._log.parent.mkdir(parents=True, exist_ok=True)
         request = Request(
-            context={**self._cdk_json()["context"], **context},
+            context={**self._cdk_json()["context"], **self._earlier_lookups(), **context},
             output=str(output),
             environment=sealed(self._environment()) | {"CDK_DEFAULT_ACCOUNT": ACCOUNT, "CDK_DEFAULT_REGION": REGION},
             log=str(self._log),
@@ -138,6 +138,11 @@ class CdkDeployer:
         for name, value in context.items():
             flags += ["--context", f"{name}={value}"]
         self._cdk("synth", "--quiet", "--output", str(output), *flags, timeout_s=_SYNTH_TIMEOUT_S, folder=project)
+
+    def _earlier_lookups(self) -> dict[str, Any]:
+        """Return what the CLI looked up during its last synthesis in this lab, such as a VPC."""
+        path = self._log.with_name("cdk-project") / "cdk.context.json"
+        return json.loads(path.read_text(encoding="utf-8")) if path.exists() else {}
 
     def _cdk_json(self) -> dict[str, Any]:
         """Return the project's cdk.json, without settings.
