@@ -16,9 +16,12 @@ from ..core.rules.data_comparison import MAX_BYTES_FOR_CHECKSUMS, largest_databa
 from ..runtime.members import read_caught_up
 from ..runtime.telemetry import logger
 
+MAX_KEYS_FOR_CHECKSUMS = 1_000_000
+"""A checksum walks etcd's whole index, so more keys would block writes for seconds, however small they are."""
 _CHECKSUM_TIMEOUT = timedelta(seconds=5)
 """Half of a run's shutdown margin, so that the join can still follow a timeout."""
 _NEWEST_REVISION = 0
+_CHECKSUMS_SKIPPED = "a member joins without a comparison of checksums"
 
 Voters = Mapping[MemberId, MemberStatus]
 
@@ -59,10 +62,16 @@ class DataComparison:
         if mismatch or not is_new_join or largest_database_bytes(membership) > MAX_BYTES_FOR_CHECKSUMS:
             return mismatch
 
+        key_count = max((status.metrics.keys for status in voters.values() if status.metrics), default=0)
+        if key_count > MAX_KEYS_FOR_CHECKSUMS:
+            reason = f"the database has {key_count} keys, and the limit for checksums is {MAX_KEYS_FOR_CHECKSUMS}"
+            logger.warning(_CHECKSUMS_SKIPPED, extra={"error": reason})
+            return None
+
         try:
             return compare_checksums(self._etcd, voters, self._executor)
         except EtcdError as error:
-            logger.warning("a member joins without a comparison of checksums", extra={"error": str(error)})
+            logger.warning(_CHECKSUMS_SKIPPED, extra={"error": str(error)})
             return None
 
     def _note_join(self, planned: Decision) -> bool:
