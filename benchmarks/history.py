@@ -1,11 +1,12 @@
 """Measures what reading changes costs a member, and how fast ``etcd-aws history`` searches.
 
-``python -m benchmarks.history member`` or ``search`` measures only one of them.
+``python -m benchmarks.history member``, ``small-keys`` or ``search`` measures only one part.
 """
 
 from __future__ import annotations
 
 import gzip
+import hashlib
 import json
 import os
 import random
@@ -14,7 +15,7 @@ import sys
 import tempfile
 import time
 from base64 import b64encode
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from datetime import timedelta
 from functools import partial
@@ -30,6 +31,9 @@ from etcd_aws_cluster.etcd.client import EtcdClient
 from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
 _PROCESSOR_TIME, _WALL_TIME, _MEMORY = "processor time, s", "wall time, s", "peak memory, MB"
+_LISTINGS = "ratio to one listing"
+_PARTS = ("member", "small-keys", "search")
+_SMALL_KEYS = 400_000
 _PATIENT = timedelta(minutes=1)
 _KEYS_PER_TRANSACTION = 125
 _WRITES_PER_MINUTE, _MINUTES_PER_DAY = 6000, 1440
@@ -62,6 +66,18 @@ class Member:
             if "request timed out" not in error.message:  # on a busy machine. etcd applies it all the same
                 raise
             eventually(lambda: self._client.read(self._endpoint).is_linearizable)
+
+    def create(self, keys: Sequence[bytes]) -> None:
+        """Write each key with a small value."""
+        value = _text(bytes(110))
+        for start in range(0, len(keys), _KEYS_PER_TRANSACTION):
+            batch = keys[start : start + _KEYS_PER_TRANSACTION]
+            self.call("/kv/txn", success=[{"request_put": {"key": _text(key), "value": value}} for key in batch])
+
+    def advance(self, revisions: int) -> None:
+        """Add revisions that no search is looking for."""
+        for _ in range(revisions):
+            self.call("/kv/put", key=_text(b"/other"))
 
     def run(self, job: str, prefix: str = "", lines: int = 20) -> Any:  # noqa: ANN401 - JSON
         """Run a job, and return what it prints."""
@@ -98,12 +114,25 @@ def _text(raw: bytes) -> str:
 
 def after_deletion(member: Member, job: str, count: int) -> Cost:
     """Measure a job after one deletion of so many keys."""
-    for start in range(0, count, _KEYS_PER_TRANSACTION):
-        keys = (b"/app/sessions/%08d" % number for number in range(start, start + _KEYS_PER_TRANSACTION))
-        member.call("/kv/txn", success=[{"request_put": {"key": _text(key), "value": _text(key * 5)}} for key in keys])
+    member.create([b"/app/sessions/%08d" % number for number in range(count)])
     member.run("backup")
     member.call("/kv/deleterange", key=_text(b"/app/"), range_end=_text(b"/app0"))
     return member.cost_of(job, "/app/")
+
+
+def after_older_deletion(member: Member) -> Cost:
+    """Measure ``history`` after a deletion of keys like Vault's, which is in no backup and too old for a watch."""
+    digests = (hashlib.sha256(b"%d" % number).hexdigest() for number in range(_SMALL_KEYS))
+    member.create([f"/vault/sys/expire/id/auth/kubernetes/login/h{digest}".encode() for digest in digests])
+    member.advance(10_000)
+    listing = member.cost_of("listing", "/vault/")
+
+    member.call("/kv/deleterange", key=_text(b"/vault/"), range_end=_text(b"/vault0"))
+    member.advance(1500)
+    history = member.cost_of("history", "/vault/")
+
+    ratio = history.figures[_PROCESSOR_TIME] / listing.figures[_PROCESSOR_TIME]
+    return Cost(listing.has_found and history.has_found, {**history.figures, _LISTINGS: ratio})
 
 
 def after_large_values(member: Member, job: str) -> Cost:
@@ -120,8 +149,7 @@ def search_of_a_day(member: Member) -> Cost:
     # The stored changes have to lead up to the member's revision. To save time, each object's name claims only one
     # revision, and the days before the search's end belong to an earlier cluster ID.
     revisions = _MINUTES_PER_DAY + 20
-    for _ in range(revisions):
-        member.call("/kv/put", key=_text(b"/other"))
+    member.advance(revisions)
     member.call("/kv/compaction", revision=str(revisions + 1))
 
     dice = random.Random(0)  # noqa: S311 - no secret
@@ -154,18 +182,22 @@ def _segment_content(events: list[Mapping[str, object]]) -> bytes:
 
 def main(only: str = "") -> None:
     """Measure and print."""
-    if only not in {"", "member", "search"}:
-        sys.exit(f"the argument is {only!r}, expected member or search")
+    if only and only not in _PARTS:
+        sys.exit(f"the argument is {only!r}, expected one of {', '.join(_PARTS)}")
+    parts = [only] if only else _PARTS
+
     measures: dict[str, Callable[[Member], Cost]] = {}
-    if only != "search":
+    if "member" in parts:
         for job in ("backup", "history"):
             for count in (10_000, 100_000):
                 measures[f"{job}, {count:,} keys deleted"] = partial(after_deletion, job=job, count=count)
             measures[f"{job}, 400 values of 300 kB"] = partial(after_large_values, job=job)
-    if only != "member":
+    if "small-keys" in parts:
+        measures[f"history, {_SMALL_KEYS:,} keys deleted earlier"] = after_older_deletion
+    if "search" in parts:
         measures["search of a day"] = search_of_a_day
 
-    results = Results(_PROCESSOR_TIME, _WALL_TIME, _MEMORY)
+    results = Results(_PROCESSOR_TIME, _WALL_TIME, _MEMORY, _LISTINGS)
     for name, measure in measures.items():
         with new_member() as member:
             cost = measure(member)

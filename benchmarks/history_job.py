@@ -13,11 +13,13 @@ from unittest.mock import Mock
 import boto3.session
 from botocore.config import Config
 
+from etcd_aws_cluster.api.key_names import KeyPattern
 from etcd_aws_cluster.backup.continuous.capture import capture
 from etcd_aws_cluster.buckets.changes import ChangeBucket
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.history import search
+from etcd_aws_cluster.history.keys import Keys
 from etcd_aws_cluster.repair.function import Repair
 from etcd_aws_cluster.runtime.telemetry import logger
 
@@ -32,7 +34,7 @@ def peak_memory_mb(pid: int | str) -> float:
 
 
 def main(job: str, endpoint: str, s3_url: str, prefix: str, lines: str) -> None:
-    """Run ``backup``, ``history`` or ``search``. Print whether it has found a change, and what it has cost."""
+    """Run ``backup``, ``listing``, ``history`` or ``search``. Print whether it has found anything, and its cost."""
     logger.setLevel("ERROR")
     if job == "search":
         search.SEARCH_S = _NO_LIMIT_S  # the search continues until it has found its change, however busy the machine is
@@ -48,6 +50,9 @@ def main(job: str, endpoint: str, s3_url: str, prefix: str, lines: str) -> None:
                 capture(etcd, [endpoint], (), no_snapshots, changes, has_nat=False)
                 cluster = f"{etcd.read(endpoint).cluster_id or 0:x}"
                 has_found = not changes.segments(cluster, 0)[0].is_start
+            elif job == "listing":
+                keys = Keys(etcd, endpoint, etcd.read(endpoint).used_bytes or 0)
+                has_found = bool(keys.list(KeyPattern(prefix.encode()), keys.revision()))
             else:
                 repair = Repair(etcd, [endpoint], math.inf, buckets=(None, changes))
                 has_found = bool(repair.changes(prefix, int(lines))["changes"])

@@ -103,6 +103,13 @@ class Keys:
             return {key: mod_revision for key, mod_revision in listing.items() if pattern.matches(key)}
         return listing
 
+    def count(self, pattern: KeyPattern, revision: int) -> int:
+        """Return how many keys match a pattern at a revision. etcd counts a prefix in one pass over its index."""
+        if pattern.is_exact or pattern.digest:
+            return len(self.list(pattern, revision))
+        response = self._call("/kv/range", {**_range(pattern.start), "revision": str(revision), "count_only": True})
+        return int(response.get("count", 0))
+
     def sizes(self, revision: int) -> Iterator[tuple[bytes, int]]:
         """Yield every key with the combined size of the key and its value."""
         for page in self._pages(_range(b""), revision, _FIRST_PAGE_VALUES):

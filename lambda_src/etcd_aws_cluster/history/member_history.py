@@ -24,7 +24,7 @@ _SMALL_WRITE_BYTES = 2048
 _FIRST_WINDOW = 16
 _MAX_WINDOW_GROWTH = 128
 _STRIDE = 10_000
-"""Listings are at most this many revisions apart."""
+"""The keys are compared at revisions that are at most this far apart."""
 
 
 class MemberHistory:
@@ -81,29 +81,45 @@ class MemberHistory:
         The events come from comparing listings. A listing has the keys that exist at a revision, each with the revision
         of its last write. It does not show when a key was deleted, so a binary search finds that revision.
         """
-        listing_at_high = self.list(end)
+        listing = self.list(end)
         while end > stop_revision:
-            # Step back to just before the last write, but by at most ``_STRIDE`` revisions.
-            last_write = max(listing_at_high.values(), default=0)
-            low = max(stop_revision, end - _STRIDE, last_write - 1)
-            high = end
-            listing_at_low = self.list(low)
+            start = max(stop_revision, end - _STRIDE)
+            changed_at = self._find_last_change(listing, start, end)
+            if changed_at is None:
+                end = start
+                yield [], end
+                continue
 
-            # Bisect until ``high`` is the last revision that changed the listing. That is usually the last write, so
-            # the revision just after ``low`` is tried first.
-            middle = low + 1
-            while listing_at_low != listing_at_high and high > low + 1:
-                listing = self.list(middle)
-                if listing == listing_at_high:
-                    high = middle
-                else:
-                    low = middle
-                    listing_at_low = listing
-                middle = (low + high) // 2
+            end = changed_at - 1
+            earlier_listing = self.list(end)
+            yield events_between(earlier_listing, listing, changed_at), end
+            listing = earlier_listing
 
-            yield events_between(listing_at_low, listing_at_high, high), low
-            listing_at_high = listing_at_low
-            end = low
+    def _find_last_change(self, listing: Listing, low: int, high: int) -> int | None:
+        """Return the revision after ``low`` that led to the listing at ``high``; None if ``low`` has the same keys.
+
+        From the listing's last write on, each revision has all of the listed keys unchanged. So an equal count means an
+        equal listing, and counting costs the member a fraction of listing.
+        """
+        # As in ``_count``, a key counts once for each pattern that it matches.
+        count_at_high = sum(pattern.matches(key) for pattern in self._patterns for key in listing)
+        last_write = max(listing.values(), default=0)
+        if last_write > low:
+            low = last_write - 1
+        elif self._count(low) == count_at_high:
+            return None
+
+        middle = low + 1  # the change is usually the last write, so the binary search tries that revision first
+        while high > low + 1:
+            if self._count(middle) == count_at_high:
+                high = middle
+            else:
+                low = middle
+            middle = (low + high) // 2
+        return high
+
+    def _count(self, revision: int) -> int:
+        return sum(self._keys.count(pattern, revision) for pattern in self._patterns)
 
     def list(self, revision: int) -> Listing:
         """Return the matching keys that exist at a revision, each with the revision of its last write."""

@@ -7,6 +7,7 @@ import pytest
 
 from etcd_aws_cluster.api.key_names import KeyPattern
 from etcd_aws_cluster.history import keys, member_history
+from tests.contract.backed_up import each_etcd
 from tests.contract.gateway import ALL_KEYS, b64
 from tests.contract.key_history import repair, summary
 
@@ -69,6 +70,19 @@ def test_a_listing_has_small_pages_if_its_values_may_be_large(cluster, monkeypat
         call.reset_mock()
         assert len(keys.Keys(cluster.client, cluster.endpoint, database_bytes).list(KeyPattern(b"/"), 0)) == 500
         assert call.call_count == requests
+
+
+@each_etcd
+def test_a_count_agrees_with_the_listing_of_the_same_revision(cluster):
+    revisions = [cluster.put(key) for key in (b"/other", b"/app/a", b"/app/b", b"/app/b")]
+    cluster.delete(b"/app/a")
+    member = keys.Keys(cluster.client, cluster.endpoint)
+    revisions.append(member.revision())
+    prefix = KeyPattern(b"/app/")
+
+    counts = [member.count(prefix, revision) for revision in revisions]
+
+    assert counts == [len(member.list(prefix, revision)) for revision in revisions] == [0, 1, 2, 2, 1]
 
 
 def test_a_compaction_during_the_search_does_not_end_it(cluster, monkeypatch):
