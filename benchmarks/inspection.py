@@ -1,12 +1,18 @@
-"""Measures what verifying a snapshot adds to a restore and to a scale to 0, with the backup function's own code."""
+"""Measures what verifying a snapshot adds to a restore and to a scale to 0, with the backup function's own code.
+
+``python -m benchmarks.inspection small-keys`` instead measures the restore test with millions of small entries. A
+further argument, such as ``"512 MiB"``, selects the rows that contain it.
+"""
 
 from __future__ import annotations
 
 import os
+import sys
 import tempfile
 import time
 from pathlib import Path
 
+from benchmarks import inspection_small_keys
 from benchmarks.backups import KEYS, fill, seconds
 from benchmarks.by_hand import ByHand
 from benchmarks.results import Results
@@ -51,8 +57,14 @@ def measure(results: Results, size: str, inspector: Inspector, hand: ByHand) -> 
     results.add(row, _ALL, seconds(lambda: inspector.stored(snapshot)))
 
 
-def main() -> None:
+def main(part: str = "", only: str = "") -> None:
     """Measure and print."""
+    if part == "small-keys":
+        inspection_small_keys.main(only)
+        return
+    if part:
+        sys.exit(f"the argument is {part!r}, expected small-keys")
+
     results = Results(_CHECKSUM, _ALL)
     logger.setLevel("WARNING")
     with (
@@ -78,4 +90,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    main(*sys.argv[1:3])

@@ -32,6 +32,7 @@ from ..snapshot.bolt import require_checksum
 from ..snapshot.checksum import DIGEST_BYTES
 from ..snapshot.mvcc import Database, Size, StoredUser
 from .snapshot_users import foreign_users
+from .trial_memory import needed_memory_bytes
 from .trial_restore import CannotRunError, install_etcd, running_etcd, work_folder
 
 if TYPE_CHECKING:
@@ -42,10 +43,8 @@ if TYPE_CHECKING:
 _MIB = 1024**2
 _GROWTH_BYTES = 64 * _MIB
 """etcd's database file grows in steps, so a full one is larger than its quota."""
-_OVERHEAD_BYTES = 300 * _MIB
-"""The overhead on disk (etcd's binaries and write-ahead log), and also in memory (Python and an empty etcd)."""
-_ENTRY_BYTES = 500
-"""What etcd needs in memory for each entry of its database."""
+_DISK_OVERHEAD_BYTES = 300 * _MIB
+"""etcd's binaries and write-ahead log."""
 _BYTES_PER_SECOND = 5 * 10**6
 """A low estimate of the inspection's speed with 1 GiB of memory or more. With 512 MiB, Lambda is half as fast."""
 _FULL_SPEED_MEMORY_BYTES = 1024 * _MIB
@@ -385,14 +384,14 @@ class Inspector:
         The key count, or a rejected login, is stored in ``findings``.
         """
         folder = path.parent
-        needed_memory_bytes = counts.entries * _ENTRY_BYTES + _OVERHEAD_BYTES
-        if needed_memory_bytes > self.memory_bytes:
-            findings.needs_more_memory = needed_memory_bytes <= _MAX_MEMORY_BYTES
+        needed_bytes = needed_memory_bytes(counts, time_left_s=self.backups.deadline - time.monotonic())
+        if needed_bytes > self.memory_bytes:
+            findings.needs_more_memory = needed_bytes <= _MAX_MEMORY_BYTES
             raise _TooLargeError(
                 f"its {counts.entries} entries need more memory than the backup function has (raise "
                 "etcd:function_memory_mib)"
             )
-        if path.stat().st_size + _OVERHEAD_BYTES > shutil.disk_usage(folder).free:
+        if path.stat().st_size + _DISK_OVERHEAD_BYTES > shutil.disk_usage(folder).free:
             raise _TooLargeError("the backup function's disk has no room for both the snapshot and the restored data")
 
         sources = (self.settings.etcd_copy, self.settings.etcd_url)

@@ -26,6 +26,8 @@ if TYPE_CHECKING:
 
 _TIMEOUT_S = 120
 """The time limit for each of etcd's programs."""
+MAX_START_S = 3 * _TIMEOUT_S
+"""The longest that ``running_etcd`` waits for its three programs."""
 _DOWNLOAD_TIMEOUTS_S = (3, 30)  # to connect, and to read
 _MAX_REASON_CHARS = 300
 _FOLDER_PREFIX = "restore-test-"

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import zlib
 from binascii import a2b_base64
-from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from struct import Struct
 from typing import IO, Any, NamedTuple
@@ -42,10 +41,19 @@ _MAX_COUNTED_KEYS = 4_000_000
 
 
 class Size(NamedTuple):
-    """The number of entries in a database, and of keys that exist. ``keys`` is None if there are too many to count."""
+    """How much a database holds.
+
+    Attributes:
+        keys: The number of keys that exist; None if there are too many to count.
+        overwrites: The entries that are known to change an existing key. Every other put counts as a creation.
+        created_key_bytes: The total length of the keys of all creations.
+    """
 
     entries: int
     keys: int | None
+    overwrites: int = 0
+    created_key_bytes: int = 0
+    leases: int = 0
 
 
 class StoredUser(NamedTuple):
@@ -101,14 +109,16 @@ class Database:
         return {message: alarm for message, alarm in alarms.items() if is_corruption(alarm)}
 
     def read_all(self) -> Size:
-        """Count the entries and keys. This reads every page in use, so any corrupt page raises an error.
+        """Count the entries, keys and leases. This reads every page in use, so any corrupt page raises an error.
 
         The number of keys is None if there are too many to count in memory.
         """
-        for bucket in set(self._reader.buckets) - {_KEYS}:
-            deque(self._reader.pairs(bucket), maxlen=0)  # reads the bucket and keeps nothing
+        other_buckets = set(self._reader.buckets) - {_KEYS}
+        pair_counts = {bucket: sum(1 for _ in self._reader.pairs(bucket)) for bucket in other_buckets}
 
         entry_count = 0
+        overwrite_count = 0
+        created_key_bytes = 0
         key_hashes: set[int] = set()
         for entry_id, message in self._reader.pairs(_KEYS):
             entry_count += 1
@@ -116,14 +126,17 @@ class Database:
                 continue
             key = _key_of(message)
             if not key or len(key_hashes) >= _MAX_COUNTED_KEYS:
-                continue
-            if len(entry_id) > _ENTRY_ID.size:  # only the ID of a deletion has a suffix
+                created_key_bytes += len(key)
+            elif len(entry_id) > _ENTRY_ID.size:  # only the ID of a deletion has a suffix
                 key_hashes.discard(hash(key))
+            elif hash(key) in key_hashes:
+                overwrite_count += 1
             else:
                 key_hashes.add(hash(key))
+                created_key_bytes += len(key)
 
         key_count = len(key_hashes) if len(key_hashes) < _MAX_COUNTED_KEYS else None
-        return Size(entry_count, key_count)
+        return Size(entry_count, key_count, overwrite_count, created_key_bytes, leases=pair_counts.get(_LEASES, 0))
 
     def versions(self, is_wanted: Callable[[bytes], bool]) -> Iterator[tuple[bytes, bytes | None, int, int]]:
         """Yield each change of the wanted keys as (key, value, revision, lease), the oldest first.

@@ -123,6 +123,23 @@ def test_a_snapshot_that_only_etcd_refuses_is_refused(cluster):
     assert found.problem.startswith(("etcdutl cannot restore the snapshot", "etcd does not start from the snapshot"))
 
 
+def test_overwrites_are_counted_apart_from_creations_and_deletions(cluster, monkeypatch):
+    cluster.put(b"key0")
+    cluster.delete(b"key1")
+    cluster.put(b"key1")
+    cluster.call("/lease/grant", TTL="3600")
+    key_bytes = sum(len(b"key%d" % number) for number in range(100)) + len(b"key1")
+
+    with cluster.backups.open(cluster.snapshot()) as file:
+        size = Database(file).read_all()
+        monkeypatch.setattr("etcd_aws_cluster.snapshot.mvcc._MAX_COUNTED_KEYS", 10)
+        uncounted = Database(file).read_all()
+
+    assert size == Size(entries=103, keys=100, overwrites=1, created_key_bytes=key_bytes, leases=1)
+    assert (uncounted.keys, uncounted.overwrites) == (None, 0)
+    assert uncounted.created_key_bytes >= key_bytes
+
+
 def test_etcd_has_to_find_as_many_keys_as_the_file_has(cluster, monkeypatch):
     monkeypatch.setattr(Database, "read_all", lambda _self: Size(entries=101, keys=101))
     assert (

@@ -290,7 +290,7 @@ def test_the_restore_test_needs_etcd_if_the_function_has_enough_memory(backup):
 
 
 def test_a_restore_test_that_no_setting_enables_is_reported_as_skipped_and_raises_no_alarm(backup, monkeypatch):
-    monkeypatch.setattr("etcd_aws_cluster.backup.inspection._ENTRY_BYTES", 10**10)
+    monkeypatch.setattr("etcd_aws_cluster.backup.trial_memory._ENTRY_BYTES", 10**10)
     backup.add_snapshot("daily.db")
 
     assert backup.invoke({"drill": True})["outcome"] == "skipped"

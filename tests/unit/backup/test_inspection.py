@@ -20,6 +20,21 @@ def test_a_corrupt_snapshot_is_refused(backup):
     assert "its database is damaged" in backup.invoke({"check": snapshot})["problem"]
 
 
+@pytest.mark.parametrize(
+    ("key_count", "minutes_left", "lacks_memory"), [(10, 15, False), (3000, 15, True), (10, 7, True)]
+)
+def test_overwrites_are_charged_less_than_keys_while_there_is_time_for_a_slow_start(
+    backup, key_count, minutes_left, lacks_memory
+):
+    backup.context.remaining_s = minutes_left * 60
+    backup.context.memory_limit_in_mb = "301"  # leaves 1 MiB for the entries
+    writes = [f"key{number % key_count}" for number in range(3000)]
+
+    (skipped,) = backup.invoke({"check": backup.add_snapshot("daily.db", snapshot_file(writes))})["skipped"]
+
+    assert ("etcd:function_memory_mib" in skipped) is lacks_memory
+
+
 def test_a_snapshot_above_the_quota_is_refused(backup):
     backup.configure(etcd_quota_bytes=100)
     assert "Raise etcd:quota_mib" in backup.invoke({"check": backup.add_snapshot("daily.db")})["problem"]

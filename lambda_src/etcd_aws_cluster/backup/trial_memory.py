@@ -1,0 +1,39 @@
+"""Estimates the memory of a trial restore. ``benchmarks.inspection small-keys`` measures it at these limits."""
+
+import math
+
+from ..snapshot.mvcc import Size
+from .trial_restore import MAX_START_S
+
+_OVERHEAD_BYTES = 300 * 1024**2
+"""Python and an empty etcd."""
+_ENTRY_BYTES = 500
+_OVERWRITE_BYTES = 100
+"""An overwrite only adds a revision to a key that is in etcd's index already."""
+_KEY_COPIES = 4
+"""A starting etcd holds a key up to twice, and Go lets the heap double before it collects garbage."""
+_LEASE_BYTES = 1000
+_MAX_ITEMIZED_ENTRIES = 20_000_000
+"""More entries could exhaust the function's time, which more memory does not extend."""
+_MIN_TIME_LEFT_S = MAX_START_S + 60
+"""Enough for the slowest start of etcd, and for counting its keys."""
+
+
+def needed_memory_bytes(size: Size, *, time_left_s: float = math.inf) -> int:
+    """Return the memory that the backup function needs to start etcd on a database.
+
+    The itemized estimate is generous for keys and leases. It counts only where it is below the flat estimate, because
+    it would otherwise refuse many databases that fit. The flat estimate also keeps a trial short, so it applies alone
+    when time is scarce: a stop fails if the function times out.
+    """
+    flat_bytes = size.entries * _ENTRY_BYTES
+    if size.entries > _MAX_ITEMIZED_ENTRIES or time_left_s < _MIN_TIME_LEFT_S:
+        return _OVERHEAD_BYTES + flat_bytes
+
+    itemized_bytes = (
+        (size.entries - size.overwrites) * _ENTRY_BYTES
+        + size.overwrites * _OVERWRITE_BYTES
+        + size.created_key_bytes * _KEY_COPIES
+        + size.leases * _LEASE_BYTES
+    )
+    return _OVERHEAD_BYTES + min(flat_bytes, itemized_bytes)
