@@ -10,8 +10,8 @@ _OVERHEAD_BYTES = 300 * 1024**2
 _ENTRY_BYTES = 500
 _OVERWRITE_BYTES = 100
 """An overwrite only adds a revision to a key that is in etcd's index already."""
-_KEY_COPIES = 4
-"""A starting etcd holds a key up to twice, and Go lets the heap double before it collects garbage."""
+_KEY_COPIES = 6
+"""With Go's uncollected garbage, a starting etcd needs about five times the length of a key that has a lease."""
 _LEASE_BYTES = 1000
 _MAX_ITEMIZED_ENTRIES = 20_000_000
 """More entries could exhaust the function's time, which more memory does not extend."""
