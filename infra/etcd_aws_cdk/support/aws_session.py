@@ -9,18 +9,12 @@ from http import HTTPStatus
 from typing import Any
 
 import boto3.session
-from botocore.exceptions import BotoCoreError, HTTPClientError
+from botocore.exceptions import ClientError, HTTPClientError
 from botocore.model import OperationModel
 from botocore.parsers import ResponseParserError
 
 _WEB_PAGE = re.compile(rb"\s*(<\?xml[^>]*>\s*)?<(!doctype html|html)", re.IGNORECASE)
 _REMEDY = "Check whether a proxy or a firewall blocks calls to AWS"
-
-
-class WebPageError(BotoCoreError):
-    """Something other than AWS has responded to a call."""
-
-    fmt = "the call {operation} got a web page with HTTP status {status} instead of a response from AWS. " + _REMEDY
 
 
 class UnreadableResponseError(HTTPClientError):
@@ -44,7 +38,13 @@ def _reject_web_page(operation_model: OperationModel, response_dict: dict[str, A
 
     status = response_dict["status_code"]
     if status < HTTPStatus.INTERNAL_SERVER_ERROR:
-        raise WebPageError(operation=operation_model.name, status=status)
+        # Callers handle this like a refusal by AWS. The code is not the status, because "404" would mean "absent".
+        message = f"got a web page with HTTP status {status} instead of a response from AWS. {_REMEDY}"
+        refusal: Any = {
+            "Error": {"Code": "WebPage", "Message": message},
+            "ResponseMetadata": {"HTTPStatusCode": status},
+        }
+        raise ClientError(refusal, operation_model.name)
     response_dict["body"] = b""  # botocore then reports the status as the error's code, and retries
 
 

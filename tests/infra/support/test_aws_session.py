@@ -7,6 +7,8 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 
 from etcd_aws.__main__ import main
+from etcd_aws.client.functions import Function
+from etcd_aws.errors import InconclusiveError
 from etcd_aws_cdk.support.aws_session import create_session
 from etcd_aws_cdk.support.failed_creation import is_first_deployment
 from lab.paths import ROOT
@@ -64,6 +66,17 @@ def test_the_page_of_a_server_error_is_retried(proxy, monkeypatch):
     with pytest.raises(ClientError, match="503"):
         sts.get_caller_identity()
     assert len(proxy.requests) == 2
+
+
+@pytest.mark.parametrize(("status", "is_transient"), [(403, False), (404, False), (429, True)])
+def test_a_page_in_place_of_a_functions_response_is_inconclusive(proxy, status, is_transient):
+    """Commands continue after this error if the call was optional, and retry if the proxy only limits the rate."""
+    proxy.responses["/2015-03-31/functions/etcd-status-orders/invocations"] = http(status, HTML)
+    function = Function(create_session(region_name="eu-west-1"), "etcd-status-orders", FakeClock())
+
+    with pytest.raises(InconclusiveError, match="a proxy") as raised:
+        function.invoke()
+    assert raised.value.is_transient == is_transient
 
 
 def test_the_command_and_the_app_create_no_other_session():
