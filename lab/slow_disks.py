@@ -29,19 +29,29 @@ def slow_syncs(pid: int, sync_s: float, log: Path) -> contextlib.AbstractContext
     return _delay_calls(pid, "fdatasync", sync_s, log)
 
 
+def hang_wal(pid: int, data_directory: Path, log: Path) -> contextlib.AbstractContextManager[None]:
+    """Let the syncs of a member's current WAL file hang inside the ``with`` block. Its database can still commit."""
+    current_file = max(data_directory.glob("member/wal/*.wal"))
+    return _delay_calls(pid, "fdatasync", HANGS_S, log, only_file=current_file)
+
+
 def prolong_defragmentation(pid: int, log: Path) -> contextlib.AbstractContextManager[None]:
     """Let no defragmentation finish inside the ``with`` block. Its last step is to rename the new database file."""
     return _delay_calls(pid, "/^rename", HANGS_S, log)
 
 
 @contextlib.contextmanager
-def _delay_calls(pid: int, system_calls: str, delay_s: float, log: Path) -> Iterator[None]:
+def _delay_calls(
+    pid: int, system_calls: str, delay_s: float, log: Path, *, only_file: Path | None = None
+) -> Iterator[None]:
     strace = shutil.which("strace")
     if strace is None:
         raise LabError("a slow disk needs the program strace")
 
     delay = f"inject={system_calls}:delay_enter={round(delay_s * 1_000_000)}"
     command = [strace, "-qqf", "-o", os.devnull, "-e", f"trace={system_calls}", "-e", delay, "-p", str(pid)]
+    if only_file:
+        command += ["-P", str(only_file)]
     _, tracer = processes.start(
         command, log=log, environment={}, directory=log.parent, preexec=processes.dies_with_parent
     )

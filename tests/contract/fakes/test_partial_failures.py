@@ -18,7 +18,7 @@ import pytest
 from etcd_aws_cluster.api.symptoms import Symptom
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
-from lab.slow_disks import HANGS_S, prolong_defragmentation, slow_syncs
+from lab.slow_disks import HANGS_S, hang_wal, prolong_defragmentation, slow_syncs
 from tests.contract.peer_proxy import PeerProxy
 from tests.contract.worlds import EtcdWorld, FakeEtcdProcesses
 from tests.fakes.etcd_hosts import FAST_SYNC_S
@@ -53,6 +53,9 @@ class Fake:
         self.etcd.slow_disk(name, sync_s)
         yield
         self.etcd.slow_disk(name, FAST_SYNC_S)
+
+    def hung_wal(self, name):
+        return self.slow_disk(name, math.inf)
 
     def begin_commit(self, name):
         self.etcd.hang_disk_in_commit(name)
@@ -102,6 +105,11 @@ class Real:
     def slow_disk(self, name, sync_s):
         self._commit_database(name)
         return slow_syncs(self._hosts.pid(name), min(sync_s, HANGS_S), self._hosts.directory / f"{name}.strace")
+
+    def hung_wal(self, name):
+        """If all syncs hung, a follower that lags could apply an entry during its sync, and hang in a commit too."""
+        directory = self._hosts.directory
+        return hang_wal(self._hosts.pid(name), directory / f"{name}.data", directory / f"{name}.strace")
 
     def begin_commit(self, name):
         self._begin(name, "/maintenance/hash")
@@ -328,9 +336,11 @@ def test_the_leader_hears_a_member_that_defragments_but_not_one_whose_disk_hangs
             eventually(is_heard)
             assert etcd.metrics(follower).is_defragmenting
 
-        with etcd.slow_disk(follower, math.inf):
+        with etcd.hung_wal(follower):
             eventually(lambda: not is_heard())
             eventually(lambda: shows(Symptom.SLOW, has_status=True))
+
+        with etcd.slow_disk(follower, math.inf):
             eventually(commit_hangs)
             assert not etcd.metrics(follower).is_defragmenting
 
