@@ -185,6 +185,47 @@ def test_if_all_disks_hang_the_last_one_to_recover_is_kept(head_start_s):
     incident.assert_kept(until_s=180 + 2 * GRACE_S)
 
 
+@pytest.mark.parametrize(("steady_s", "grace_s"), [(60, LONGER_GRACE_S), (180, GRACE_S)])
+def test_a_disk_that_hangs_after_an_outage_gets_the_longer_period_only_at_first(steady_s, grace_s):
+    incident = Incident()
+    for other in incident.others:
+        incident.etcd.slow_disk(other, math.inf)
+    incident.run_until(60)
+    for other in incident.others:
+        incident.etcd.slow_disk(other, FAST_SYNC_S)
+    incident.run_until(60 + steady_s)
+
+    incident.hang_disk()
+
+    incident.assert_replaced_after(60 + steady_s + grace_s)
+
+
+def test_two_hangs_do_not_add_up_although_the_recovery_falls_between_two_runs():
+    incident = Incident()
+    incident.hang_disk()
+    incident.run_until(GRACE_S)
+
+    incident.etcd.slow_disk(incident.member, FAST_SYNC_S)
+    incident.world.clock.advance(timedelta(seconds=1))
+    incident.hang_disk()
+
+    incident.assert_replaced_after(2 * GRACE_S)
+
+
+def test_cached_metrics_do_not_prolong_a_silence_that_has_ended(monkeypatch):
+    incident = Incident()
+    change_status(incident.world, incident.member, only_version)
+    incident.hang_disk()
+    incident.world.run()
+    incident.world.clock.advance(timedelta(seconds=GRACE_S - 5 - incident.now))
+
+    # The next run reads the metrics just before the disk recovers, and still uses them when the grace period ends.
+    poll_every(monkeypatch, 6)
+    incident.world.clock.on_advance = lambda: incident.etcd.slow_disk(incident.member, FAST_SYNC_S)
+
+    incident.assert_kept()
+
+
 # Busy members
 
 
