@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import time
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, assert_never
 
@@ -70,6 +71,8 @@ def handle(event: object, context: LambdaContext) -> object:
     if isinstance(operation, operations.TakeSnapshotIfDue) and operation.is_quick:
         time_limit_s = QUICK_S  # quick runs start every minute, and must not overlap
     restores, changes = _build(settings, s3, cluster, context, deadline=time.monotonic() + time_limit_s)
+    if isinstance(operation, operations.TakeFinalSnapshot | operations.InspectSnapshot):
+        restores = replace(restores, inspector=replace(restores.inspector, is_urgent=True))
     # The bucket tags these kinds of snapshots for replication.
     restores.backups.copies = copied_kinds(operation) if settings.backup_copy else ()
 

@@ -46,7 +46,10 @@ _GROWTH_BYTES = 64 * _MIB
 _DISK_OVERHEAD_BYTES = 300 * _MIB
 """etcd's binaries and write-ahead log."""
 _BYTES_PER_SECOND = 5 * 10**6
-"""A low estimate of the inspection's speed with 1 GiB of memory or more. With 512 MiB, Lambda is half as fast."""
+"""The inspection's speed with 1 GiB of memory or more. With 512 MiB, Lambda is half as fast.
+
+The estimate is low for large values. Millions of tiny entries can take twice as long.
+"""
 _FULL_SPEED_MEMORY_BYTES = 1024 * _MIB
 _MAX_MEMORY_BYTES = 10240 * _MIB
 """The most that ``etcd:function_memory_mib`` allows."""
@@ -141,6 +144,8 @@ class Inspector:
         users: One reader for each etcd user that the functions can log in as.
         memory_bytes: The size of the function's memory.
         clients: Reads the declared clients.
+        is_urgent: Whether a stop, a restore or a repair is waiting. Writes may be blocked, and the function may still
+            have to upload a snapshot, so etcd is not started on a database with very many overwrites.
     """
 
     backups: SnapshotBucket
@@ -148,6 +153,7 @@ class Inspector:
     users: Sequence[Callable[[], User]]
     memory_bytes: int
     clients: Callable[[], Sequence[Client]] = tuple
+    is_urgent: bool = False
 
     def stored(self, snapshot: Snapshot) -> Findings:
         """Inspect a snapshot in the bucket. If disk space or time is short, verify only its checksum."""
@@ -384,7 +390,8 @@ class Inspector:
         The key count, or a rejected login, is stored in ``findings``.
         """
         folder = path.parent
-        needed_bytes = needed_memory_bytes(counts, time_left_s=self.backups.deadline - time.monotonic())
+        time_left_s = self.backups.deadline - time.monotonic()
+        needed_bytes = needed_memory_bytes(counts, time_left_s=time_left_s, is_urgent=self.is_urgent)
         if needed_bytes > self.memory_bytes:
             findings.needs_more_memory = needed_bytes <= _MAX_MEMORY_BYTES
             raise _TooLargeError(

@@ -19,15 +19,15 @@ _MIN_TIME_LEFT_S = MAX_START_S + 60
 """Enough for the slowest start of etcd, and for counting its keys."""
 
 
-def needed_memory_bytes(size: Size, *, time_left_s: float = math.inf) -> int:
+def needed_memory_bytes(size: Size, *, time_left_s: float = math.inf, is_urgent: bool = False) -> int:
     """Return the memory that the backup function needs to start etcd on a database.
 
     The itemized estimate is generous for keys and leases. It counts only where it is below the flat estimate, because
     it would otherwise refuse many databases that fit. The flat estimate also keeps a trial short, so it applies alone
-    when time is scarce: a stop fails if the function times out.
+    if the inspection is urgent, or if the function could time out.
     """
     flat_bytes = size.entries * _ENTRY_BYTES
-    if size.entries > _MAX_ITEMIZED_ENTRIES or time_left_s < _MIN_TIME_LEFT_S:
+    if is_urgent or size.entries > _MAX_ITEMIZED_ENTRIES or time_left_s < _MIN_TIME_LEFT_S:
         return _OVERHEAD_BYTES + flat_bytes
 
     itemized_bytes = (

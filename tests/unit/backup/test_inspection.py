@@ -7,12 +7,17 @@ import pytest
 from botocore.exceptions import ReadTimeoutError
 
 from etcd_aws_cluster.backup.inspection import Inspector
+from etcd_aws_cluster.backup.trial_restore import CannotRunError
+from etcd_aws_cluster.snapshot.mvcc import Database, Size
 from tests.support.lambda_harness import snapshot_file, with_damaged_page
 
 pytestmark = pytest.mark.filterwarnings("ignore:No application metrics to publish")
 
 VALID_SECRET = {"SecretString": '{"password": "valid"}'}
 INVALID_SECRET = {"SecretString": "plain text"}
+NO_MEMORY = "etcd:function_memory_mib"
+NO_ETCD = "no URL from which to download"
+"""These tests have no etcd, so an admitted trial restore ends with this error."""
 
 
 def test_a_corrupt_snapshot_is_refused(backup):
@@ -20,19 +25,44 @@ def test_a_corrupt_snapshot_is_refused(backup):
     assert "its database is damaged" in backup.invoke({"check": snapshot})["problem"]
 
 
-@pytest.mark.parametrize(
-    ("key_count", "minutes_left", "lacks_memory"), [(10, 15, False), (3000, 15, True), (10, 7, True)]
-)
-def test_overwrites_are_charged_less_than_keys_while_there_is_time_for_a_slow_start(
-    backup, key_count, minutes_left, lacks_memory
-):
-    backup.context.remaining_s = minutes_left * 60
+def with_3000_writes(backup, *, key_count):
+    """Store a snapshot, and limit the memory so that its entries fit only if most of them are overwrites."""
     backup.context.memory_limit_in_mb = "301"  # leaves 1 MiB for the entries
     writes = [f"key{number % key_count}" for number in range(3000)]
+    return backup.add_snapshot("daily.db", snapshot_file(writes))
 
-    (skipped,) = backup.invoke({"check": backup.add_snapshot("daily.db", snapshot_file(writes))})["skipped"]
 
-    assert ("etcd:function_memory_mib" in skipped) is lacks_memory
+@pytest.mark.parametrize(
+    ("key_count", "minutes_left", "obstacle"), [(10, 15, NO_ETCD), (3000, 15, NO_MEMORY), (10, 7, NO_MEMORY)]
+)
+def test_the_restore_test_charges_less_for_overwrites_while_there_is_time_for_a_slow_start(
+    backup, key_count, minutes_left, obstacle
+):
+    backup.context.remaining_s = minutes_left * 60
+    with_3000_writes(backup, key_count=key_count)
+
+    with pytest.raises(CannotRunError, match=obstacle):
+        backup.invoke({"drill": True})
+
+
+def test_a_restore_does_not_wait_for_etcd_to_start_on_many_overwrites(backup):
+    backup.context.remaining_s = 900
+    snapshot = with_3000_writes(backup, key_count=10)
+
+    (skipped,) = backup.invoke({"check": snapshot})["skipped"]
+
+    assert NO_MEMORY in skipped
+
+
+def test_writes_are_not_blocked_while_etcd_starts_on_many_overwrites(backup, monkeypatch):
+    backup.context.remaining_s = 900
+    backup.context.memory_limit_in_mb = "1024"
+    monkeypatch.setattr(Database, "read_all", lambda _self: Size(entries=5_801_000, keys=1000, overwrites=5_800_000))
+
+    final = backup.request_final_snapshot()
+
+    assert final.key == "last.db"
+    assert NO_MEMORY in final.skipped_checks
 
 
 def test_a_snapshot_above_the_quota_is_refused(backup):

@@ -293,7 +293,7 @@ class MemberMetrics:
         compactions: How often the member has compacted its history.
         compact_revision: The revision of the latest compaction, which may still be running.
         round_trip_s: The round-trip times to all other members.
-        keys: The number of keys in the index. Deleted keys count until the next compaction.
+        keys: The number of keys that exist. Deleted keys do not count, although the index has them until a compaction.
         reads: The number of range reads that this member has served.
         writes: The number of puts and deletes. Each member applies the writes of the whole cluster.
         written_bytes: The size of the keys and values of these puts.
