@@ -2,6 +2,7 @@
 
 import hashlib
 import io
+import math
 import os
 import tempfile
 import time
@@ -138,6 +139,21 @@ def test_overwrites_are_counted_apart_from_creations_and_deletions(cluster, monk
     assert size == Size(entries=103, keys=100, overwrites=1, created_key_bytes=key_bytes, leases=1)
     assert (uncounted.keys, uncounted.overwrites) == (None, 0)
     assert uncounted.created_key_bytes >= key_bytes
+
+
+def test_a_final_snapshot_is_stored_although_etcd_takes_too_long_to_start(cluster, monkeypatch):
+    def time_out(_endpoint):
+        clock.monotonic = lambda: math.inf
+        return False
+
+    clock = SimpleNamespace(monotonic=time.monotonic)
+    monkeypatch.setattr("etcd_aws_cluster.backup.trial_restore.time", clock)
+    monkeypatch.setattr("etcd_aws_cluster.backup.trial_restore._is_serving", time_out)
+
+    _, (skipped,) = inspector(cluster).take(cluster.client, cluster.client.read(cluster.endpoint), "last.db")
+
+    assert "etcd took more than" in skipped
+    assert [snapshot["key"] for snapshot in cluster.backups.list()] == ["last.db"]
 
 
 def test_etcd_has_to_find_as_many_keys_as_the_file_has(cluster, monkeypatch):
