@@ -23,9 +23,11 @@ from etcd_aws_cluster.core.stored.stage import has_cluster, stage_of
 _AGENT_PATTERN = re.compile(r"etcd-aws-agent|/etc/etcd-aws-cluster/agent\.env")
 # The agent's own command line has this name too, as a folder.
 _BASH_CONTAINER_PATTERN = re.compile(r"monsantoco/etcd-aws-cluster|docker run[^\n]*etcd-aws-cluster(?!/)")
-# The \n is a line break in the argument of printf.
-_BUCKET_ASSIGNMENT_PATTERN = re.compile(r"(?:\b|\\n)BACKUP_BUCKET=(.*?)(?=[\s;>]|\\n|$)")
-_BUCKET_NAME_PATTERN = re.compile(r"[a-z0-9][a-z0-9.-]+[a-z0-9]")
+# The \n is a line break in the argument of printf. systemd allows spaces around the equals sign.
+_BUCKET_ASSIGNMENT_PATTERN = re.compile(r"(?:\b|\\n)BACKUP_BUCKET *= *(.+?|$)(?=[\s;>|&,\]]|\\n|$)")
+# A bucket's name, or what people mistake for it: its URL, its ARN, or a path in it.
+_LITERAL_BUCKET_PATTERN = re.compile(r"(s3://|arn:[a-z-]+:s3:::)?[a-z0-9][a-z0-9.-]+[a-z0-9](/[\w./-]*)?")
+_COMMENT_PATTERN = re.compile(r"(^|\s)#.*")
 _NEEDED_PROCESSES = ("Launch", "Terminate", "HealthCheck", "ReplaceUnhealthy", "InstanceRefresh")
 _RUNNING_REFRESH_STATUSES = frozenset({"Pending", "InProgress", "Cancelling", "RollbackInProgress", "Baking"})
 _NOT_DEPLOYED_PREFIXES = ("REVIEW_", "CREATE_FAILED", "ROLLBACK_", "DELETE_")
@@ -254,8 +256,9 @@ def warn_of_stale_bucket(group: ExistingGroup) -> Iterator[str]:
 
     buckets = _literal_buckets(_read_user_data(group) or "")
     if buckets and group.backup_bucket not in buckets:
+        value = buckets[-1] or "an empty value"
         yield (
-            f"the user data of new instances sets BACKUP_BUCKET to {buckets[-1]}, but the stack stores its snapshots "
+            f"the user data of new instances sets BACKUP_BUCKET to {value}, but the stack stores its snapshots "
             f"in {group.backup_bucket}, so no cluster would form after a restore or a stop. Set "
             f"BACKUP_BUCKET={group.backup_bucket} in the launch template or configuration "
             "(docs/attach.md#prepare-for-stops-and-restores)"
@@ -263,13 +266,13 @@ def warn_of_stale_bucket(group: ExistingGroup) -> Iterator[str]:
 
 
 def _literal_buckets(user_data: str) -> list[str]:
-    """Return the names that user data assigns to BACKUP_BUCKET. Empty if a script may compute the value."""
+    """Return the values that user data assigns to BACKUP_BUCKET. Empty if a script may compute the value."""
     values = []
     for line in user_data.splitlines():
-        if not line.lstrip().startswith("#"):
-            values += [value.strip("\"'") for value in _BUCKET_ASSIGNMENT_PATTERN.findall(line)]
+        code = _COMMENT_PATTERN.sub("", line)
+        values += [value.strip("\\\"'") for value in _BUCKET_ASSIGNMENT_PATTERN.findall(code)]
 
-    are_all_literal = all(_BUCKET_NAME_PATTERN.fullmatch(value) for value in values)
+    are_all_literal = all(_LITERAL_BUCKET_PATTERN.fullmatch(value) for value in values if value)
     return values if are_all_literal else []
 
 
@@ -361,7 +364,8 @@ def _check_existing_hooks(group: ExistingGroup) -> Iterator[str]:
         if name in _OUR_HOOKS:
             yield (
                 f"the hook {name} exists already, but the stack {group.own_stack} needs that name for its own hook: "
-                "find out what created the hook, then delete it (aws autoscaling delete-lifecycle-hook)"
+                "find out what created the hook, then delete it (aws autoscaling delete-lifecycle-hook). Keep the "
+                "hook if the group is already attached to a stack with another name"
             )
         elif hook.transition == "TERMINATING" and hook.default_result == "ABANDON":
             yield (

@@ -109,6 +109,10 @@ def test_an_attached_group_gets_proposed_settings_only_in_json(run_check):
         r"printf 'CLUSTER_NAME=legacy\nBACKUP_BUCKET=backups-old\n'",
         "docker run -e BACKUP_BUCKET=backups-old $IMAGE",
         "# BACKUP_BUCKET=backups\nBACKUP_BUCKET=backups-old",
+        "export BACKUP_BUCKET=backups-old  # later: BACKUP_BUCKET=backups",
+        "BACKUP_BUCKET = backups-old",
+        r'echo "BACKUP_BUCKET=\"backups-old\""|tee -a agent.env',
+        '- [docker, run, -e, "BACKUP_BUCKET=backups-old", agent]',
     ],
 )
 def test_a_stale_bucket_is_a_recommendation_that_names_both_buckets(run_check, user_data):
@@ -117,6 +121,12 @@ def test_a_stale_bucket_is_a_recommendation_that_names_both_buckets(run_check, u
     (line,) = [line for line in output.splitlines() if "backups-old," in line]
     assert line.startswith("RECOMMENDED")
     assert "Set BACKUP_BUCKET=backups " in line
+
+
+@pytest.mark.parametrize("value", ["s3://backups", "arn:aws:s3:::backups", "backups/", "backups/legacy", "", '""'])
+def test_a_value_that_is_not_a_buckets_name_is_a_recommendation(value):
+    (recommendation,) = report_of(**attached_with_bucket("backups", f"BACKUP_BUCKET={value}")).recommended
+    assert "Set BACKUP_BUCKET=backups " in recommendation
 
 
 @pytest.mark.parametrize(
@@ -130,6 +140,9 @@ def test_a_stale_bucket_is_a_recommendation_that_names_both_buckets(run_check, u
         "BACKUP_BUCKET=__BUCKET__",
         "BACKUP_BUCKET=unset\necho BACKUP_BUCKET=$bucket >> agent.env",
         "BACKUP_BUCKET=backups-old\nBACKUP_BUCKET=backups",
+        "BACKUP_BUCKET=\nsed -i s/BACKUP_BUCKET=/BACKUP_BUCKET=$bucket/ agent.env",
+        "printf BACKUP_BUCKET= >> agent.env; cat bucket >> agent.env",
+        "BACKUP_BUCKET=s3://$bucket",
         "LOG_BACKUP_BUCKET=logs",
     ],
 )
