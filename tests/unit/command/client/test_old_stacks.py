@@ -1,4 +1,4 @@
-"""The command understands the status of earlier releases as it does that of its own release."""
+"""The command understands the status of earlier releases."""
 
 from dataclasses import replace
 from itertools import combinations_with_replacement

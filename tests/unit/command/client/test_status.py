@@ -1,4 +1,4 @@
-"""The command understands the status of later releases as it does that of its own release."""
+"""The command understands the status of later releases."""
 
 import pytest
 
