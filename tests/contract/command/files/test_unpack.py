@@ -46,7 +46,7 @@ def imported(tmp_path, monkeypatch):
     """Converts a file's content, and returns the findings of the inspection and the notes of the conversion."""
     monkeypatch.setenv("PATH", str(find_binary(V3[-1]).parent), prepend=os.pathsep)
     settings = read_settings(etcd_version=TESTED[V3[-1]])
-    backups = SimpleNamespace(s3=None, owner=Owner("orders"))
+    backups = SimpleNamespace(s3=None, deadline=float("inf"), owner=Owner("orders"))
     inspector = Inspector(backups=backups, settings=settings, users=(), memory_bytes=10**9)
 
     def convert(content):
