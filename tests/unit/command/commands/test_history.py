@@ -121,6 +121,10 @@ def test_history_refuses_fewer_than_one_line(lines, capsys):
     ("prefix", "changes", "has_hint"),
     [("/app/*", [], True), ("/app/*/name", [], True), ("/app/", [], False), ("/app/*", [ROW], False)],
 )
-def test_a_star_that_matches_nothing_is_pointed_out(run, functions, prefix, changes, has_hint):
+def test_a_star_that_matches_nothing_gets_a_hint_instead_of_a_restore_command(run, functions, prefix, changes, has_hint):
     functions.add_keys("changes", changes=changes)
-    assert ("no wildcards" in run("history", "orders", prefix)) == has_hint
+
+    output = run("history", "orders", prefix)
+
+    assert ("no wildcards" in output) == has_hint
+    assert ("restore-keys" in output) != has_hint
