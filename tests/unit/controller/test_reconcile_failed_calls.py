@@ -41,6 +41,7 @@ def fail_completions_of(world: World, chosen: Callable[[InstanceId], bool]) -> l
     def completing(instance_id: InstanceId, transition: Transition, result: Result, **options: bool) -> None:
         if chosen(instance_id):
             tried.append(instance_id)
+            assert len(tried) < 100, "the run retries without a pause, so its simulated time never ends"
             raise AwsError("throttled")
         complete(instance_id, transition, result, **options)
 
