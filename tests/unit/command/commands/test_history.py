@@ -121,7 +121,7 @@ def test_history_refuses_fewer_than_one_line(lines, capsys):
     ("prefix", "changes", "has_hint"),
     [("/app/*", [], True), ("/app/*/name", [], True), ("/app/", [], False), ("/app/*", [ROW], False)],
 )
-def test_a_star_that_matches_nothing_gets_a_hint_instead_of_a_restore_command(run, functions, prefix, changes, has_hint):
+def test_a_star_that_matches_nothing_gets_a_hint_and_no_restore_command(run, functions, prefix, changes, has_hint):
     functions.add_keys("changes", changes=changes)
 
     output = run("history", "orders", prefix)
