@@ -1,5 +1,6 @@
 """The project works in an editable installation, in a shallow clone, and in a download without git."""
 
+import re
 import shutil
 import subprocess
 import sys
@@ -20,6 +21,15 @@ import importlib.util, sys
 for name in sys.argv[1:]:
     print(importlib.util.find_spec(name).origin)
 """
+FUNCTIONS_ONLY = {"cryptography", "h2"}
+"""The functions' packages that ``make install`` leaves out. cryptography has no wheel for Intel Macs."""
+IMPORT_WITHOUT = """
+import importlib, pkgutil, sys
+sys.modules.update(dict.fromkeys(sys.argv[1:]))  # None makes an import fail
+for package in map(importlib.import_module, ["etcd_aws", "etcd_aws_cdk", "acceptance"]):
+    for module in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
+        importlib.import_module(module.name)
+"""
 
 
 def imported_folders(folder, environment):
@@ -32,6 +42,30 @@ def imported_folders(folder, environment):
 def touch(path):
     path.parent.mkdir(parents=True, exist_ok=True)
     path.touch()
+
+
+def packages_in(requirements_file):
+    """Return the packages that a requirements file installs, also through the files that it includes."""
+    text = (ROOT / requirements_file).read_text("utf-8")
+    packages = set(re.findall(r"^\w[\w-]*", text, re.MULTILINE))
+    for included_file in re.findall(r"^-r (.+)", text, re.MULTILINE):
+        packages |= packages_in(included_file)
+    return packages
+
+
+def test_only_make_dev_installs_all_packages_of_the_functions():
+    function_packages = packages_in("lambda_src/requirements.txt")
+
+    assert function_packages - packages_in("requirements.txt") == FUNCTIONS_ONLY
+    assert function_packages <= packages_in("requirements-dev.txt")
+
+
+def test_the_command_the_construct_and_the_acceptance_run_need_no_package_that_make_install_leaves_out():
+    command = [sys.executable, "-c", IMPORT_WITHOUT, *FUNCTIONS_ONLY]
+
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+
+    assert result.returncode == 0, result.stderr
 
 
 def test_the_installed_packages_are_the_sources_and_no_copies(tmp_path):
