@@ -1,4 +1,4 @@
-"""make installs with the Python that the user names, and recovers from an interrupted installation."""
+"""make installs with the Python that the user names, recovers from an interruption, and knows what needs Linux."""
 
 import os
 import shutil
@@ -27,6 +27,8 @@ def clone(tmp_path):
     (clone / "lambda_src").mkdir(parents=True)
     for name in (
         "Makefile",
+        "package.json",
+        "package-lock.json",
         "pyproject.toml",
         "requirements.txt",
         "requirements-dev.txt",
@@ -42,11 +44,15 @@ def clone(tmp_path):
     return clone
 
 
-def install(clone, *arguments):
+def make(clone, *arguments):
     """Run make in a shell that has activated ``.venv``."""
     environment = {"PATH": f"{clone}/.venv/bin:{clone}/bin:{os.environ['PATH']}"}
-    command = ["make", ".venv/.installed", *arguments]
+    command = ["make", *arguments]
     return subprocess.run(command, cwd=clone, env=environment, capture_output=True, text=True, check=False)
+
+
+def install(clone, *arguments):
+    return make(clone, ".venv/.installed", *arguments)
 
 
 def test_another_python_replaces_the_environment(clone):
@@ -90,3 +96,28 @@ def test_an_environment_without_the_pip_command_does_not_use_another_pip(clone):
 
     assert result.returncode == 0
     assert "installed outside the clone" not in result.stdout
+
+
+@pytest.fixture
+def clone_on_macos(clone):
+    """A clone in which nothing is installed yet."""
+    shutil.rmtree(clone / ".venv")
+    write_program(clone / "bin/uname", "echo Darwin")
+    return clone
+
+
+@pytest.mark.parametrize("target", ["demo", "test", "verify", "lab-up"])
+def test_outside_linux_the_lab_and_the_tests_are_refused_before_anything_is_installed(clone_on_macos, target):
+    result = make(clone_on_macos, "--jobs=4", target)
+
+    assert result.returncode != 0
+    assert f"make {target} needs Linux" in result.stderr
+    assert result.stdout == ""
+
+
+@pytest.mark.parametrize("target", ["install", "dev", "check", "docs", "synth", "acceptance"])
+def test_targets_without_the_lab_are_not_refused_outside_linux(clone_on_macos, target):
+    result = make(clone_on_macos, "--dry-run", target)
+
+    assert result.returncode == 0
+    assert "uv pip install" in result.stdout
