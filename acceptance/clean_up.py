@@ -10,11 +10,19 @@ from acceptance.masking import mask
 def clean_up_command(region: str) -> str:
     """Return the command that deletes what a run has left, also from a new shell."""
     command = f"AWS_REGION={region} make acceptance ARGS=--clean-up"
-    if profile := os.environ.get("AWS_PROFILE") or os.environ.get("AWS_DEFAULT_PROFILE"):
+    if profile := _profile():
         command = f"AWS_PROFILE={shlex.quote(profile)} {command}"
-        if mask(profile) != profile:  # the default name of an SSO profile contains the account number
-            command += "  # if the profile is masked, see: aws configure list-profiles"
     return command
+
+
+def is_profile_masked() -> bool:
+    """Whether the saved files hide a part of the profile. The default name of an SSO profile has the account number."""
+    profile = _profile()
+    return profile is not None and mask(profile) != profile
+
+
+def _profile() -> str | None:
+    return os.environ.get("AWS_PROFILE") or os.environ.get("AWS_DEFAULT_PROFILE")
 
 
 class CleanUpError(Exception):

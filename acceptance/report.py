@@ -7,6 +7,7 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
+from acceptance.clean_up import is_profile_masked
 from acceptance.run_folder import REPORT, RunFolder
 from acceptance.workspace import ROOT
 from etcd_aws_cluster.api.version import VERSION
@@ -56,7 +57,7 @@ class StepReport:
 def report_heading(region: str, settings: Mapping[str, str], clean_up_command: str) -> list[str]:
     """Return what somebody needs to repeat the run, and to clean up after it."""
     assignments = " ".join(f"{key}={value}" for key, value in settings.items())
-    return [
+    heading = [
         f"Commit:    {_commit()} (release {VERSION})",
         f"Region:    {region}",
         f"Settings:  {assignments or 'none'}",
@@ -64,6 +65,9 @@ def report_heading(region: str, settings: Mapping[str, str], clean_up_command: s
         f"Began:     {time.strftime('%Y-%m-%d %H:%M:%S UTC', time.gmtime())}",
         f"Clean up:  {clean_up_command}",
     ]
+    if is_profile_masked():
+        heading.append("Profile:   is masked in the saved files. To find its name, run: aws configure list-profiles")
+    return heading
 
 
 def _commit() -> str:

@@ -77,7 +77,11 @@ CLUSTER = option("cluster", help="the cluster's name")
 OUTPUT = option("-o", "--output", choices=["table", "json"], default="table", help="the format (default: table)")
 YES = option("-y", "--yes", action="store_true", help="skip the confirmation")
 PROGRAM = option(
-    "program", nargs="*", default=[], metavar="COMMAND", help="the command to run, with its arguments; put -- before it"
+    "program",
+    nargs="*",
+    default=[],
+    metavar="COMMAND",
+    help="the command to run, with its arguments; put -- before it (default: a shell)",
 )
 FORCE = switch("--force", "with --yes: continue even if data that is in no snapshot may be lost")
 WITHOUT_SNAPSHOT = switch("--without-snapshot", "continue without a snapshot of the data")

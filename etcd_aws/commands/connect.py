@@ -36,7 +36,7 @@ _SIGNAL_EXIT_BASE = 128
     "run etcdctl or a shell through a Session Manager tunnel, with a certificate",
     CLUSTER,
     PROGRAM,
-    examples=["orders -- etcdctl get /a", "orders   # a shell"],
+    examples=["orders -- etcdctl get /a", "orders"],
 )
 def connect(session: Session, options: Namespace) -> int:
     program = options.program or [os.environ.get("SHELL") or "sh"]

@@ -31,6 +31,7 @@ from tests.support import volume_rescue
 from tests.support.attach_guide import blocks
 from tests.support.aws_cli import aws_cli
 from tests.support.lab_harness import SETTINGS, SETTLE_S, lose_most_members, next_moment, wait_for_first_snapshot
+from tests.support.page_commands import commands
 
 pytestmark = [
     pytest.mark.end_to_end,
@@ -57,27 +58,6 @@ PROGRAMS = (
     "true",
     "xargs",
 )
-IN_A_SENTENCE = r"`((?:aws|etcd-aws|etcdctl) [^`\s]+ [^`]+|(?:make|npx cdk) [^`]+)`"
-
-
-def commands(page: str) -> str:
-    """Return a page with nothing but its commands. They keep their lines, so that bash names those of the page."""
-    lines, block = [], ""
-    for line in page.splitlines():
-        if fence := re.match(r" *```(\w*)", line):
-            block = "" if block else fence[1] or "text"
-            lines.append("")
-        elif block:
-            if block == "console":  # commands follow a prompt, and the rest is their output
-                is_continued = lines[-1].endswith("\\")
-                lines.append(line if is_continued else "".join(re.findall(r"^ *\$ (.*)", line)))
-            else:
-                lines.append(line if block == "sh" else "")
-        else:
-            lines.append("; ".join(re.findall(IN_A_SENTENCE, line)))
-    return "\n".join(lines)
-
-
 ALL_PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *ROOT.glob("docs/contributing/*.md")])
 TUTORIAL = ROOT / "docs" / "tutorial.md"  # test_tutorial.py runs it in a lab of its own
 PAGES = [page for page in ALL_PAGES if page != TUTORIAL and commands(page.read_text("utf-8")).strip()]

@@ -52,7 +52,7 @@ def outwait_late_reads():
 def readme_commands():
     section = (ROOT / "README.md").read_text("utf-8").partition("## Deploy it")[2].partition("\n## ")[0]
     blocks = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
-    return [line.partition("#")[0].strip() for block in blocks for line in block.splitlines()]
+    return [line for block in blocks for line in block.splitlines()]
 
 
 def clone(folder):

@@ -1,6 +1,6 @@
 """``python -m tests.explorer``: explore every scope, two at a time, and print what was found.
 
-python -m tests.explorer --states 10000000 --seconds 3600   # make explore
+python -m tests.explorer --states 10000000 --seconds 3600
 python -m tests.explorer --scope form-3 --states 100000
 python -m tests.explorer --replay form-1:0.0
 """

@@ -25,7 +25,10 @@ _SOURCE = re.compile(r"(s3://|cluster:|[.~/]).*|.*\.[a-z]\w+", re.IGNORECASE)
     option("when", nargs="*", default=[], metavar="TIME", help="the same as --at"),
     AT,
     option(
-        "--from", dest="source", metavar="SOURCE", help="import from FILE, s3://BUCKET/KEY, s3://BUCKET or cluster:NAME"
+        "--from",
+        dest="source",
+        metavar="SOURCE",
+        help="import from FILE, s3://BUCKET/KEY or s3://BUCKET, or clone cluster:NAME",
     ),
     YES,
     FORCE,
@@ -34,9 +37,9 @@ _SOURCE = re.compile(r"(s3://|cluster:|[.~/]).*|.*\.[a-z]\w+", re.IGNORECASE)
     examples=[
         "orders",
         'orders --at "2 hours ago"',
-        "orders --from old.db   # migrate in",
-        "staging --from cluster:orders   # clone",
-        "orders --yes   # in a script",
+        "orders --from old.db",
+        "staging --from cluster:orders",
+        "orders --yes",
     ],
 )
 def restore(session: Session, options: Namespace) -> None:

@@ -8,7 +8,6 @@ from contextlib import redirect_stdout
 import pytest
 
 from acceptance.boot_probe import BootProbe
-from acceptance.clean_up import clean_up_command
 from acceptance.names import STACK
 from tests.unit.acceptance.fake_account import INSTANCE, REGION, aws_error
 
@@ -130,9 +129,11 @@ def test_a_second_run_does_not_delete_a_kept_cluster(run_until, account, saved):
     assert account.instances == [INSTANCE]
 
 
-def test_the_saved_command_says_how_to_complete_a_masked_profile(monkeypatch):
+def test_the_report_says_how_to_complete_a_masked_profile(run, saved, monkeypatch):
     monkeypatch.setenv("AWS_PROFILE", "AdministratorAccess-111122223333")
-    assert "aws configure list-profiles" in clean_up_command("us-east-1")
+    run()
+    assert f"Clean up:  AWS_PROFILE=AdministratorAccess-[account] {CLEAN_UP}\n" in saved()
+    assert "aws configure list-profiles" in saved()
 
 
 def test_credentials_that_expire_before_anything_was_seen_do_not_mean_that_nothing_is_left(run_until, saved):

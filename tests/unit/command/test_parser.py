@@ -19,7 +19,7 @@ COMMANDS = [each for group in GROUPS.values() for each in group]
 
 
 def parsed(line):
-    return vars(PARSER.parse(shlex.split(line, comments=True)))
+    return vars(PARSER.parse(shlex.split(line)))
 
 
 def refusal(line, capsys):
