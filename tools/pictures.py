@@ -11,6 +11,7 @@ import re
 import subprocess
 import sys
 import textwrap
+from itertools import groupby
 from pathlib import Path
 from typing import Final
 
@@ -34,6 +35,8 @@ _INDENT: Final = " " * 12
 _GAP: Final = f"{_INDENT}…"
 _RESTART_NOTICE: Final = "These clients may need a restart"
 """How the notice about passwords begins. It concerns the demo's client, which the picture does not introduce."""
+_AGEING_LINE: Final = re.compile(r"Versions: |etcd \S+ is \d+ d old|The age of etcd ")
+"""How the lines of the status begin that would be outdated by the next release, or the next day."""
 
 
 def main() -> int:
@@ -52,7 +55,7 @@ def draw_pictures(demo_output: str, folder: Path) -> None:
     _draw(folder / "demo.svg", "make demo", "\n\n".join(failures), _COLUMNS)
 
     _heading, *lines = _step(demo_output, "How things stand")
-    status = textwrap.dedent("\n".join(lines))
+    status = _without_ageing_lines(textwrap.dedent("\n".join(lines)))
     _headline, table, _notes = Text.from_ansi(status).plain.split("\n\n", 2)
     if "?" in table:
         sys.exit(f"status.svg was not drawn, because the status has an unknown value. Try again.\n{table}")
@@ -72,6 +75,21 @@ def _shortened(step: list[str]) -> str:
         lines = [*lines[:_FIRST_LINES], _GAP, *lines[-_LAST_LINES:]]
     lines = [_GAP if _RESTART_NOTICE in line else line for line in lines]
     return "\n".join(textwrap.fill(line, _COLUMNS, subsequent_indent=_INDENT) for line in lines)
+
+
+def _without_ageing_lines(status: str) -> str:
+    """Leave out the lines with versions and etcd's age, and mark each gap."""
+    lines: list[str] = []
+    for is_ageing, adjacent_lines in groupby(status.splitlines(), key=_is_ageing):
+        if is_ageing:
+            lines.append("…")
+        else:
+            lines.extend(adjacent_lines)
+    return "\n".join(lines)
+
+
+def _is_ageing(line: str) -> bool:
+    return bool(_AGEING_LINE.match(Text.from_ansi(line).plain))
 
 
 def _draw(path: Path, title: str, output: str, max_width: int) -> None:

@@ -2,14 +2,17 @@
 
 import html
 import re
+from datetime import date
 from types import SimpleNamespace
 
 import pytest
 
 from etcd_aws.messages.restart_notice import restart_notice
+from etcd_aws_cdk.settings.known_releases import describe_age
 from tools.pictures import draw_pictures
 
 NOTICE = restart_notice(SimpleNamespace(authentication={"enabled": True, "setting": True}, password_clients=["lab"]))
+ETCD_AGE = describe_age("3.7.4", date(2027, 1, 1))
 DEMO_OUTPUT = f"""
 == A host dies
     8.44 s  i-04 is InService
@@ -21,6 +24,8 @@ DEMO_OUTPUT = f"""
             i-04      us-east-1a  leader
 
             Quota used: 0 %
+            {ETCD_AGE}
+            \x1b[2mVersions: stack 0.14.0, etcd-aws 0.14.0\x1b[0m
 
 == All hosts die
    13.42 s  took a snapshot
@@ -54,9 +59,9 @@ def test_a_gap_replaces_the_notice_about_passwords(pictures):
     assert words.endswith("orders is back, after 21 s. … 44.47 s 346 of 346 writes found")
 
 
-def test_the_status_is_drawn_whole(pictures):
+def test_one_gap_replaces_the_versions_and_the_age_of_etcd(pictures):
     words = words_in(pictures / "status.svg")
-    assert words.endswith("orders is healthy INSTANCE ZONE ROLE i-04 us-east-1a leader Quota used: 0 %")
+    assert words.endswith("orders is healthy INSTANCE ZONE ROLE i-04 us-east-1a leader Quota used: 0 % …")
 
 
 def test_a_status_with_an_unknown_value_is_not_drawn(tmp_path):
