@@ -120,7 +120,11 @@ def _download(url: str, sha256: str) -> bytes:
 
 def _short_reason(error: Exception) -> str:
     if isinstance(error, ClientError):
-        return f"{error.operation_name} returned {error.response['Error']['Code']}"
+        code = error.response["Error"]["Code"]
+        reason = f"{error.operation_name} returned {code}"
+        if code == "AccessDenied":  # the stack grants this access, so another policy must have denied it
+            return f"{reason} (check your organization's policies: docs/deploy.md#in-an-organization)"
+        return reason
     if isinstance(error, requests.HTTPError) and error.response is not None:
         return f"HTTP {error.response.status_code}"
     return type(error).__name__

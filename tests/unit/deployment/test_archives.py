@@ -67,3 +67,14 @@ def test_a_failed_copy_only_warns_unless_the_hosts_have_no_other_source(mirror, 
     failure = f"{mirror}/{status} could not be copied to S3: {reason}"
     assert copy_with(f"{mirror}/{status}", MISSING)[0].startswith(f"Warning: {failure}")
     assert copy_with(f"{mirror}/{status}", MISSING, required="true")[0].startswith(failure)
+
+
+@pytest.mark.parametrize("required", ["true", "false"])
+@pytest.mark.parametrize(("code", "blames_policies"), [("AccessDenied", True), ("SlowDown", False)])
+def test_only_a_denied_copy_points_to_the_organizations_policies(mirror, monkeypatch, required, code, blames_policies):
+    monkeypatch.setattr(archives, "_RETRY_S", 0)
+
+    (finding,) = copy_with(f"{mirror}/200", ("get_object", code), required=required)
+
+    assert f"GetObject returned {code}" in finding
+    assert ("docs/deploy.md#in-an-organization" in finding) is blames_policies
