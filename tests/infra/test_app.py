@@ -1,4 +1,7 @@
-"""The messages of app.py."""
+"""The messages of app.py.
+
+Also tests infra/etcd_aws_cdk/settings/cdk_json.py.
+"""
 
 import json
 import os
