@@ -71,7 +71,8 @@ class _Pip:
     def try_bundle(self, output_dir: str, *_: object, **__: object) -> bool:
         """Install the packages for Lambda's platform, and copy the code. Lambda's runtime has boto3 already."""
         files = [f"--requirement={SOURCE / 'requirements.txt'}", f"--target={output_dir}"]
-        command = [sys.executable, "-m", "pip", "install", "--quiet", "--no-compile", *self._options, *files]
+        pip_install = [sys.executable, "-m", "pip", "install", "--quiet", "--no-compile", "--no-user"]
+        command = [*pip_install, *self._options, *files]
         subprocess.run(command, check=True, stdout=sys.stderr.fileno())  # noqa: S603
         shutil.copytree(SOURCE, output_dir, dirs_exist_ok=True, ignore=shutil.ignore_patterns("__pycache__"))
         return True
