@@ -82,6 +82,8 @@ check: dev ## seconds: format, lint, architecture, spelling, types
 	lint-imports --no-logo
 	codespell
 	mypy lambda_src bootstrap_agent etcd_aws infra lab tools app.py benchmarks acceptance
+# In a run of their own, because the shop's folder is on their path, and has an app.py too.
+	MYPYPATH=examples/shop mypy examples/*.py examples/shop/*.py examples/team tests/infra/construct_types.py
 
 # The checks use one processor, so they run beside the tests.
 test: ## up to eight minutes: the checks, the unit tests, the compatibility tests, and a synthesis of the recommended stack

@@ -44,6 +44,15 @@ _RARELY_NEEDED = (
     "function_timeout_s",
 )
 """The page lists these settings last, and not in their groups."""
+_STRUCTURED_TYPES = {
+    "ca_trusted": "str | Sequence[int | str]",
+    "client_roles": "Mapping[str, str | None] | str | Sequence[str]",
+    "clients": "Sequence[Mapping[str, object]] | str",
+    "etcd_flags": "Mapping[str, object] | str | Sequence[str]",
+    "etcd_sha256": "Mapping[str, str] | str",
+    "tags": "Mapping[str, str] | str | Sequence[str]",
+}
+"""The arguments that accept dictionaries or lists of numbers, which the fields of their settings do not show."""
 _ARGUMENTS = '''\
 """The arguments of ``EtcdCluster``, for editors and type checkers. Written by ``python -m tools.settings_table``."""
 # ruff: noqa: PYI051 - editors offer the literals, and texts from elsewhere are fine too
@@ -96,7 +105,10 @@ def render_arguments() -> str:
     for name in (name for group in Settings.__bases__ if group is not AttachSettings for name in group.__annotations__):
         field = Settings.model_fields[name]
         about = re.sub(r"\[([^]]*)\]\([^)]*\)", r"\1", field.description or "")  # without links
-        values = f"{_default(field) and f'Default: {_default(field)}. '}Expected: {expected(field)}."
+        default = "the construct's id" if name == "cluster_name" else _default(field)
+        values = f"Expected: {expected(field)}."
+        if default:
+            values = f"Default: {default}. {values}"
         lines = textwrap.wrap(values, 114, break_long_words=False, break_on_hyphens=False)
         body = "".join(f"    {line}\n" for line in lines)
         kind = _type(name, field)
@@ -137,10 +149,8 @@ def _type(name: str, field: FieldInfo) -> str:
         return f"str | {construct.interface}"
     if get_origin(kind) is Literal and isinstance(field.default, str):
         return "Literal[" + ", ".join(f'"{each}"' for each in get_args(kind)) + "] | str"
-    if name == "clients":
-        return "Sequence[Mapping[str, object]] | str"
-    if name == "etcd_sha256":
-        return "Mapping[str, str] | str"
+    if name in _STRUCTURED_TYPES:
+        return _STRUCTURED_TYPES[name]
     if kind is str:
         is_list = any(re.search(r"\([, ]", getattr(each, "pattern", None) or "") for each in field.metadata)
         return "str | Sequence[str]" if is_list else "str"

@@ -3,6 +3,7 @@
 import json
 import sys
 from pathlib import Path
+from typing import Any
 
 import aws_cdk as cdk
 
@@ -12,7 +13,7 @@ ACCOUNTS = {
     "staging": cdk.Environment(account="111111111111", region="us-east-1"),
     "production": cdk.Environment(account="222222222222", region="us-east-1"),
 }
-SETTINGS = {
+SETTINGS: dict[str, dict[str, Any]] = {
     "staging": {"vpc_id": "vpc-11111111111111111", "size": 1},
     "production": {
         "vpc_id": "vpc-22222222222222222",

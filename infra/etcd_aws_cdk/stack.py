@@ -1,7 +1,7 @@
 """The public construct for one etcd cluster, and a stack that contains only that construct."""
 
 from collections.abc import Mapping, Sequence
-from typing import Unpack, cast
+from typing import Any, Literal, Unpack, cast, overload
 
 import jsii
 from aws_cdk import Annotations, CfnOutput, Environment, Stack, Tags
@@ -12,6 +12,8 @@ from aws_cdk import aws_iam as iam
 from aws_cdk import aws_secretsmanager as secretsmanager
 from constructs import Construct
 
+from etcd_aws_cluster.api.alarms import DASHBOARD_ONLY
+from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.names import client_security_group_export
 
 from .arguments import allow_keys, read_arguments, select_subnets, without_prefixes
@@ -56,7 +58,7 @@ class EtcdCluster(Construct):
         alarms: All alarms of the cluster. Empty without monitoring.
 
     Raises:
-        SettingsError: A setting is invalid, or conflicts with another setting.
+        ValueError: A setting is invalid, or conflicts with another setting.
     """
 
     def __init__(
@@ -65,7 +67,7 @@ class EtcdCluster(Construct):
         construct_id: str,
         *,
         vpc: ec2.IVpc | None = None,
-        vpc_subnets: ec2.SubnetSelection | None = None,
+        vpc_subnets: ec2.SubnetSelection | Mapping[str, Any] | None = None,
         settings: Settings | None = None,
         **arguments: Unpack[Arguments],
     ) -> None:
@@ -146,6 +148,34 @@ class EtcdCluster(Construct):
         """
         return self._connections
 
+    @overload
+    def grant_client(
+        self,
+        role: iam.IRole | None = None,
+        user: str = "",
+        *,
+        read: Sequence[str] | None = None,
+        write: Sequence[str] | None = None,
+        admin: bool = False,
+        password: bool = False,
+        secret: Literal[True],
+        certificate_hours: int | None = None,
+    ) -> secretsmanager.ISecret: ...
+
+    @overload
+    def grant_client(
+        self,
+        role: iam.IRole | None = None,
+        user: str = "",
+        *,
+        read: Sequence[str] | None = None,
+        write: Sequence[str] | None = None,
+        admin: bool = False,
+        password: bool = False,
+        secret: bool = False,
+        certificate_hours: int | None = None,
+    ) -> secretsmanager.ISecret | None: ...
+
     def grant_client(
         self,
         role: iam.IRole | None = None,
@@ -184,7 +214,7 @@ class EtcdCluster(Construct):
             With ``password`` or ``secret``, the client's secret in Secrets Manager. ``role`` may read it.
 
         Raises:
-            SettingsError: An argument is invalid, or conflicts with the cluster's settings or with another client.
+            ValueError: An argument is invalid, or conflicts with the cluster's settings or with another client.
         """
         if isinstance(role, str):
             raise SettingsError(
@@ -215,7 +245,7 @@ class EtcdCluster(Construct):
         The role also needs a certificate and permissions in etcd: see ``grant_client``.
 
         Raises:
-            SettingsError: The cluster does not have ``session_manager=True``.
+            ValueError: The cluster does not have ``session_manager=True``.
         """
         if not self._settings.session_manager:
             raise SettingsError("grant_connect: expected a cluster with session_manager=True")
@@ -226,7 +256,7 @@ class EtcdCluster(Construct):
         """Allow a role to download snapshots. They contain all of etcd's data in clear text.
 
         Raises:
-            SettingsError: The cluster has no backups.
+            ValueError: The cluster has no backups.
         """
         if self._backups is None:
             raise SettingsError("grant_read_backups: expected a cluster with backups")
@@ -242,13 +272,20 @@ class EtcdCluster(Construct):
             self._backups.bucket.grant_read(role)
 
     def metric(self, name: str, statistic: str = "Maximum") -> cloudwatch.Metric:
-        """Return one of the controller's metrics, which docs/metrics.md lists.
+        """Return one of the cluster's metrics, which docs/metrics.md lists.
+
+        Synthesis prints a notice if the name is unknown, or if the metric needs the dashboard and that is disabled.
+        There is no notice for the metric of another disabled feature, such as ``CopyLag`` without ``backup_copy``.
 
         Raises:
-            SettingsError: The cluster has ``monitoring=False``, so it publishes no metrics.
+            ValueError: The cluster has ``monitoring=False``, so it publishes no metrics.
         """
         if not self._settings.monitoring:
             raise SettingsError("metric: expected a cluster with monitoring=True, because no other publishes metrics")
+
+        notice = _unpublished_metric_notice(name, self._settings)
+        if notice:  # a warning would fail `cdk deploy --strict`
+            Annotations.of(self).add_info_v2(f"etcd-aws-cluster:metric:{name}", notice)
         return self._metrics.get(name, statistic)
 
     def _add_outputs(self, outputs: Mapping[str, str]) -> None:
@@ -278,6 +315,14 @@ class EtcdClusterStack(Stack):
         super().__init__(scope, construct_id, env=env, description=description)
         # CDK leaves the id "Default" out of the names of resources and outputs.
         EtcdCluster(self, "Default", settings=settings)
+
+
+def _unpublished_metric_notice(name: str, settings: Settings) -> str | None:
+    if name not in frozenset(Metric):
+        return f"metric: the cluster publishes no metric named {name!r}. Use a name from docs/metrics.md."
+    if name in DASHBOARD_ONLY and not settings.dashboard:
+        return f"metric: the cluster does not publish {name}, because its dashboard is disabled. Set dashboard=True."
+    return None
 
 
 def _add_tags_and_protection(cluster: EtcdCluster, settings: Settings) -> None:

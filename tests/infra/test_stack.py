@@ -125,6 +125,34 @@ def test_a_role_of_another_stack_may_read_the_backups(stack: cdk.Stack, vpc: ec2
     assert "Audit" in json.dumps(allowed["Principal"])
 
 
+@pytest.mark.parametrize(
+    ("dashboard", "name", "remedy"),
+    [
+        (True, "DatabaseUsge", "docs/metrics.md"),
+        (True, "MemoryHigh", "docs/metrics.md"),
+        (False, "WalSyncLatency", "dashboard=True"),
+    ],
+    ids=["typing error", "name of an alarm", "disabled dashboard"],
+)
+def test_a_metric_that_is_never_published_gets_a_notice(stack: cdk.Stack, vpc: ec2.IVpc, dashboard, name, remedy):
+    cluster = EtcdCluster(stack, "Orders", vpc=vpc, dashboard=dashboard)
+
+    assert cluster.metric(name).metric_name == name
+
+    (notice,) = (entry for entry in cluster.node.metadata if name in str(entry.data))
+    assert notice.type == "aws:cdk:info"  # a warning would fail `cdk deploy --strict`
+    assert remedy in notice.data
+
+
+@pytest.mark.parametrize(("dashboard", "name"), [(True, "WalSyncLatency"), (False, "DatabaseUsage")])
+def test_a_published_metric_gets_no_notice(stack: cdk.Stack, vpc: ec2.IVpc, dashboard, name):
+    cluster = EtcdCluster(stack, "Orders", vpc=vpc, dashboard=dashboard)
+
+    assert cluster.metric(name).metric_name == name
+
+    assert [entry.data for entry in cluster.node.metadata if name in str(entry.data)] == []
+
+
 EXAMPLES = [*sorted((ROOT / "examples").glob("*.py")), ROOT / "examples" / "shop" / "app.py"]
 
 

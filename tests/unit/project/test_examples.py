@@ -87,7 +87,8 @@ def test_mypy_accepts_the_python_client_and_the_code_of_its_page(tmp_path):
 
 
 def test_the_teams_production_has_the_settings_for_production():
-    settings = ast.literal_eval(re.search(r"^SETTINGS = (.*?^})", APPS["team/app.py"], re.DOTALL | re.MULTILINE)[1])
+    assignment = re.search(r"^SETTINGS: .*? = (.*?^})", APPS["team/app.py"], re.DOTALL | re.MULTILINE)
+    settings = ast.literal_eval(assignment[1])
     assert settings["production"].items() >= PRODUCTION.items()
 
 

@@ -1,0 +1,35 @@
+"""What a type checker must accept and reject in a user's app. ``make check`` runs mypy on this file.
+
+mypy reports an ignored error that does not occur, so each ignored error is an assertion.
+"""
+
+from typing import assert_type
+
+from aws_cdk import Stack
+from aws_cdk.aws_ec2 import IVpc
+from aws_cdk.aws_iam import IRole
+from aws_cdk.aws_secretsmanager import ISecret
+
+from etcd_aws_cdk import ETCDCluster, EtcdCluster  # type: ignore[attr-defined]  # noqa: F401 - a misspelled name
+
+
+def dictionaries_and_lists_are_accepted(stack: Stack, vpc: IVpc) -> None:
+    EtcdCluster(
+        stack,
+        "Orders",
+        vpc=vpc,
+        vpc_subnets={"subnet_group_name": "Private"},
+        ca_trusted=[1, 2],
+        tags={"team": "orders"},
+        etcd_flags={"heartbeat-interval": 200, "metrics": "extensive"},
+        client_roles={"orders-app": "orders", "patroni": None},
+    )
+
+
+def a_misspelled_argument_is_rejected(stack: Stack) -> None:
+    EtcdCluster(stack, "Orders", sizes=3)  # type: ignore[call-arg]
+
+
+def only_a_client_with_a_secret_certainly_returns_one(cluster: EtcdCluster, role: IRole) -> None:
+    assert_type(cluster.grant_client(user="shop", write=["/shop/"], secret=True), ISecret)
+    assert_type(cluster.grant_client(role, "shop", write=["/shop/"]), ISecret | None)
