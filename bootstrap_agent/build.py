@@ -60,8 +60,12 @@ def build(output: Path) -> Path:
 def _own_modules() -> Iterator[tuple[str, bytes]]:
     """Yield the name and the code, without comments, of each of the agent's modules."""
     for path in (HERE / "etcd_aws_agent").rglob("*.py"):
-        code = without_comments(path.read_text(encoding="utf-8"))
-        yield path.relative_to(HERE).as_posix(), code.encode()
+        name = path.relative_to(HERE)
+        # A stray file, such as "._run.py" or "run 2.py", would change the checksum, which replaces all members.
+        is_importable = all(part.isidentifier() for part in name.with_suffix("").parts)
+        if is_importable:
+            code = without_comments(path.read_text(encoding="utf-8"))
+            yield name.as_posix(), code.encode()
 
 
 def without_comments(source: str) -> str:

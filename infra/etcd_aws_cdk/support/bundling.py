@@ -23,7 +23,8 @@ from ..settings.model import Settings
 _HERE = Path(__file__).parents[1]
 SOURCES = _HERE if (_HERE / "lambda_src").exists() else _HERE.parents[1]
 """The folder with ``lambda_src`` and ``bootstrap_agent``: this package if it is installed, or the root of a clone."""
-_CACHES = ("__pycache__", "*.pyc")
+_IGNORED = ("__pycache__", "*.pyc", ".*")
+"""Caches, and hidden files such as macOS's .DS_Store. They are neither bundled, nor part of the asset's hash."""
 
 
 class AgentFile(s3_assets.Asset):
@@ -63,7 +64,7 @@ def function_code(source: Path, lock_file: str, settings: Settings, *, stack: St
     return lambda_.Code.from_asset(
         str(source),
         asset_hash_type=AssetHashType.SOURCE,
-        exclude=list(_CACHES),
+        exclude=list(_IGNORED),
         ignore_mode=IgnoreMode.GIT,
         bundling=BundlingOptions(
             image=DockerImage.from_registry("none"),  # required, and never used
@@ -106,8 +107,9 @@ def build_code(output: Path, source: Path, lock_file: str, settings: Settings) -
     ``lock_file`` is the name of the requirements file in ``source``.
     """
     options = (*_pip_options(settings), f"--requirement={source / lock_file}", f"--target={output}")
-    _run([sys.executable, "-m", "pip", "install", *options])
-    shutil.copytree(source, output, dirs_exist_ok=True, ignore=shutil.ignore_patterns("requirements*", *_CACHES))
+    # With "user = true" in its settings, pip would refuse --target.
+    _run([sys.executable, "-m", "pip", "install", "--no-user", *options])
+    shutil.copytree(source, output, dirs_exist_ok=True, ignore=shutil.ignore_patterns("requirements*", *_IGNORED))
     compile_for(settings.function_runtime, output)
 
     # Lambda runs the code as another user, so everyone must be able to read it, whatever the umask is here.

@@ -18,7 +18,7 @@ from aws_cdk.assertions import Template
 
 from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.settings.model import Settings
-from etcd_aws_cdk.support.bundling import compile_for, function_code
+from etcd_aws_cdk.support.bundling import build_code, compile_for, function_code
 from lab.paths import ROOT
 from tests.support.templates import ATTACHED, SOMEWHERE, make_app, make_stack, properties_of
 
@@ -137,12 +137,13 @@ def test_unbundled_code_reaches_no_function_of_an_attached_stack():
 
 
 def test_the_bundle_changes_only_with_its_sources(tmp_path: Path) -> None:
-    source = tmp_path / "src"
+    source = tmp_path / ".venv" / "src"  # as in an installed package
     package = source / "package"
     (package / "__pycache__").mkdir(parents=True)
     (source / "requirements.lock").write_text("", encoding="utf-8")
     (package / "__init__.py").write_text("", encoding="utf-8")
     (package / "__pycache__" / "stale.pyc").write_text("", encoding="utf-8")
+    (package / ".DS_Store").touch()
     first = bundled(source, tmp_path / "one")
     (folder,) = (tmp_path / "one").glob(f"asset.{first.removesuffix('.zip')}")
     # The compiled file is there only if this machine has the runtime's Python.
@@ -150,6 +151,20 @@ def test_the_bundle_changes_only_with_its_sources(tmp_path: Path) -> None:
     assert files == [folder / "package" / "__init__.py"]
 
     (package / "__pycache__" / "another.pyc").write_text("", encoding="utf-8")
+    (source / ".DS_Store").touch()
     assert bundled(source, tmp_path / "two") == first
     (package / "__init__.py").write_text("changed = True", encoding="utf-8")
     assert bundled(source, tmp_path / "three") != first
+
+
+def test_packages_are_bundled_although_pip_is_set_to_install_for_the_user(tmp_path, monkeypatch):
+    (tmp_path / "pip.conf").write_text("[global]\nuser = true\n")
+    monkeypatch.setenv("PIP_CONFIG_FILE", str(tmp_path / "pip.conf"))
+    source = tmp_path / "src"
+    source.mkdir()
+    (source / "requirements.lock").touch()
+    (source / "handler.py").touch()
+
+    build_code(tmp_path / "bundle", source, "requirements.lock", Settings())
+
+    assert (tmp_path / "bundle/handler.py").exists()

@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from bootstrap_agent.build import CACHE, SERVICES, build, without_comments
+from bootstrap_agent.build import CACHE, HERE, SERVICES, build, without_comments
 from tests.fakes.fake_host_aws import INSTANCE, FakeAws, FakeAwsServer, parameter
 from tests.support.agent_authority import Authority, key_pem, new_key
 from tests.support.agent_host import AgentHost
@@ -133,6 +133,20 @@ def test_a_proxy_stops_on_sigterm(bundle: Path, host: AgentHost, aws: FakeAws) -
 
 def test_the_build_is_reproducible(built: Path, tmp_path: Path) -> None:
     assert build(tmp_path / "deeper" / "again.pyz").read_bytes() == built.read_bytes()
+
+
+def test_hidden_files_and_copies_do_not_change_the_bundle(
+    built: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sources = shutil.copytree(HERE, tmp_path / "sources")
+    package = sources / "etcd_aws_agent"
+    (package / "._run.py").write_bytes(b"\x00\x05\x16\x07\xff")  # macOS's metadata, which is not UTF-8
+    (package / ".AppleDouble").mkdir()
+    for name in ("run 2.py", "run.sync-conflict.py", ".AppleDouble/run.py"):
+        shutil.copy(package / "run.py", package / name)
+    monkeypatch.setattr("bootstrap_agent.build.HERE", sources)
+
+    assert filecmp.cmp(build(tmp_path / "again.pyz"), built, shallow=False)
 
 
 def test_windows_builds_the_same_bundle(built: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
