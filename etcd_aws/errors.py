@@ -1,12 +1,26 @@
 """The errors that the command prints without a stack trace."""
 
+import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from botocore.exceptions import ClientError, NoCredentialsError
+from botocore.exceptions import ClientError, LoginError, NoCredentialsError, SSOError, TokenRetrievalError
 
+from etcd_aws_cdk.support.aws_session import ExpiredKeysError
+
+_SIGNED_OUT = (NoCredentialsError, LoginError, SSOError, TokenRetrievalError)
 _DENIED = ("AccessDenied", "UnauthorizedOperation")
 _INVALID_CREDENTIALS = ("ExpiredToken", "RequestExpired", "InvalidClientTokenId", "UnrecognizedClient", "AuthFailure")
+
+_SIGN_IN = (
+    "Sign in with `aws login` or `aws sso login`, and add the same --profile if you gave one. "
+    "Or choose other credentials with --profile."
+)
+_REPLACE_EXPORTED_KEYS = (
+    "Without --profile, exported keys take precedence over a sign-in. To remove them, run:\n"
+    "  unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_SESSION_TOKEN AWS_CREDENTIAL_EXPIRATION\n"
+    "Then export new keys, or sign in with `aws login` or `aws sso login`."
+)
 
 
 class CommandError(Exception):
@@ -43,12 +57,15 @@ def is_denied(error: ClientError) -> bool:
 
 
 def with_remedy(error: BaseException) -> str:
-    """Return the error's message. If its cause is missing credentials or a missing permission, add what to do."""
+    """Return the error's message. If its cause is the credentials or a missing permission, add what to do."""
     cause: BaseException | None = error
     while cause is not None:
         code = cause.response.get("Error", {}).get("Code", "") if isinstance(cause, ClientError) else ""
-        if isinstance(cause, NoCredentialsError) or code.startswith(_INVALID_CREDENTIALS):
-            return f"{error}\nSign in with `aws login` or `aws sso login`, or choose other credentials with --profile."
+        has_invalid_keys = isinstance(cause, ExpiredKeysError) or code.startswith(_INVALID_CREDENTIALS)
+        if has_invalid_keys and os.environ.get("AWS_ACCESS_KEY_ID"):
+            return f"{error}\n{_REPLACE_EXPORTED_KEYS}"
+        if has_invalid_keys or isinstance(cause, _SIGNED_OUT):
+            return f"{error}\n{_SIGN_IN}"
         if code.startswith(_DENIED):
             return f"{error}\nCheck --profile. For the permissions of each command, run: etcd-aws explain permissions"
         cause = cause.__cause__

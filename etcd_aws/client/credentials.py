@@ -9,6 +9,8 @@ import botocore.session
 from boto3.session import Session
 from botocore.exceptions import NoCredentialsError
 
+from etcd_aws_cdk.support.aws_session import convert_expiry_error
+
 _COMPETING_VARIABLES = ("AWS_DEFAULT_PROFILE", "AWS_SECURITY_TOKEN", "AWS_CREDENTIAL_EXPIRATION")
 """The AWS CLI would prefer these to the profile and the keys that it is given, or take the keys for expired."""
 
@@ -26,7 +28,12 @@ def current_keys(session: Session) -> Keys:
     credentials = session.get_credentials()
     if credentials is None:
         raise NoCredentialsError
-    frozen = credentials.get_frozen_credentials()
+
+    try:
+        frozen = credentials.get_frozen_credentials()
+    except RuntimeError as error:
+        convert_expiry_error(error)  # the session does this only during a call
+        raise
     return Keys(frozen.access_key or "", frozen.secret_key or "", frozen.token or "")
 
 

@@ -2,6 +2,7 @@
 
 For a proxy's error page, botocore raises a ResponseParserError, which is no BotoCoreError, or a KeyError, or a
 ClientError without a code. In this session such a call fails like any other, so that no caller has to know that.
+The same holds for a call with expired keys, for which botocore raises a RuntimeError.
 """
 
 import re
@@ -9,7 +10,7 @@ from http import HTTPStatus
 from typing import Any
 
 import boto3.session
-from botocore.exceptions import ClientError, HTTPClientError
+from botocore.exceptions import BotoCoreError, ClientError, HTTPClientError
 from botocore.model import OperationModel
 from botocore.parsers import ResponseParserError
 
@@ -23,12 +24,25 @@ class UnreadableResponseError(HTTPClientError):
     fmt = "the response to a call to AWS is unreadable. " + _REMEDY
 
 
+class ExpiredKeysError(BotoCoreError):
+    """The keys from the environment or from a ``credential_process`` have expired. No request was sent."""
+
+    fmt = "the AWS credentials have expired"
+
+
 def create_session(**options: Any) -> boto3.session.Session:
     """Return a session with these options of boto3."""
     session = boto3.session.Session(**options)
     session.events.register("before-parse", _reject_web_page)
     session.events.register("after-call-error", _convert_parser_error)
+    session.events.register("after-call-error", convert_expiry_error)
     return session
+
+
+def convert_expiry_error(exception: Exception, **_: object) -> None:
+    """Raise an ``ExpiredKeysError`` if botocore's error means that. Only its wording identifies the error."""
+    if isinstance(exception, RuntimeError) and "still expired" in str(exception):
+        raise ExpiredKeysError from exception
 
 
 def _reject_web_page(operation_model: OperationModel, response_dict: dict[str, Any], **_: object) -> None:
