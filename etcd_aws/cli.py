@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import os
 import sys
 from argparse import Namespace
@@ -77,6 +78,10 @@ GROUPS = {
 
 def run_command(arguments: Sequence[str], clock: Clock) -> int:
     """Run a command and return its exit code."""
+    # On Windows, a pipe or a file gets an encoding such as cp1252, which lacks most characters.
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(errors="backslashreplace")
+
     options = Parser(GROUPS).parse(arguments)
     options.clock = clock
 

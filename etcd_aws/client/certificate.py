@@ -24,6 +24,9 @@ def get_certificate(
     session: Session, profile: str | None, cluster: str, folder: Path, clock: Clock = SYSTEM_CLOCK
 ) -> dict[str, str]:
     """Write a key, a certificate and the CA into a folder. Return the variables with which etcdctl uses them."""
+    if os.name != "posix":
+        raise CommandError("certificate needs Linux or macOS. On Windows, use WSL")
+
     # Imported here because the agent's code needs Linux or macOS, and the other commands do not.
     from etcd_aws_agent.aws import Aws  # noqa: PLC0415
     from etcd_aws_agent.certificates import Certificates  # noqa: PLC0415

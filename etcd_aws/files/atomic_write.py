@@ -42,6 +42,9 @@ def write_atomically(path: Path, content: bytes, *, expected_content: bytes | No
 def _copy_permissions(source: Path, destination: Path) -> None:
     """Copy the mode, and if possible the group and the owner."""
     shutil.copymode(source, destination)
+    if not hasattr(os, "chown"):  # as on Windows
+        return
+
     with contextlib.suppress(PermissionError):
         shutil.chown(destination, group=source.stat().st_gid)  # any member of that group may do this
         shutil.chown(destination, user=source.stat().st_uid)  # only root may give a file to another user

@@ -1,7 +1,8 @@
-"""``connect`` and ``certificate`` repeat a call of the signer that may succeed the next time."""
+"""``connect`` and ``certificate`` repeat a call of the signer that may succeed the next time. Both need POSIX."""
 
 import io
 import json
+import sys
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -45,3 +46,11 @@ def test_a_request_is_repeated_if_a_call_of_the_signer_has_failed(monkeypatch, t
 def test_a_request_that_the_signer_refuses_fails_at_once(monkeypatch, tmp_path):
     with pytest.raises(CommandError, match="not in etcd:clients"):
         request_after(payload(refused="the role is not in etcd:clients"), monkeypatch, tmp_path)
+
+
+def test_windows_is_refused_before_the_agents_code_is_imported(monkeypatch, tmp_path):
+    monkeypatch.setattr("etcd_aws.client.certificate.os", SimpleNamespace(name="nt"))
+    monkeypatch.setitem(sys.modules, "etcd_aws_agent.certificates", None)  # on Windows, its import fails too
+
+    with pytest.raises(CommandError, match="use WSL"):
+        get_certificate(Session("key", "secret", region_name="us-east-1"), None, "orders", tmp_path)

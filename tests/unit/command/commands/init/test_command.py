@@ -76,6 +76,14 @@ def test_init_does_not_offer_to_overwrite_the_settings_of_another_cluster(conten
     assert Path("etcd.json").read_text() == content
 
 
+def test_settings_are_replaced_on_windows_which_has_no_chown(monkeypatch):
+    Path("etcd.json").write_text('{"cluster_name": "orders"}')
+    monkeypatch.delattr("os.chown")
+
+    assert main(["init", "orders", "--force", "--yes"]) == 0
+    assert written() == {"cluster_name": "orders", **NEW_CLUSTER}
+
+
 @pytest.mark.parametrize("typed", [None, "Admin", " admin ", "arn:aws:sts::111122223333:assumed-role/Admin/you"])
 def test_the_administrator_is_written_as_an_arn_with_its_path(typed, aws):
     arn = "arn:aws:iam::111122223333:role/managed/Admin"

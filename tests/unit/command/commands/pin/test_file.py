@@ -267,6 +267,15 @@ def test_a_link_and_the_files_permissions_stay(pin):
     assert sorted(Path().iterdir()) == [FILE, target]
 
 
+def test_the_file_is_replaced_on_windows_which_has_no_chown(pin, monkeypatch):
+    write(pinned(OLD))
+    monkeypatch.delattr("os.chown")
+
+    pin()
+
+    assert read() == pinned(NEW, OLD)
+
+
 def test_repeated_comment_keys_stay(pin):
     start = '{"//": "a", "//": "b", "context": {"//": "c", "//": "d", "etcd:cluster_name": "orders", '
     Path("cdk.json").write_text(start + '"etcd:etcd_version": "3.7"}}')
