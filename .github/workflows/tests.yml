@@ -1,5 +1,5 @@
 # For each change: make test, and the parts of make verify-change.
-# Each night, and when you start this workflow by hand: the rest of make verify too, make hosts, and the newest Python.
+# Each night, and when you start this workflow by hand: the rest of make verify too, make hosts, the newest Python, and macOS.
 name: Tests
 
 on:
@@ -62,6 +62,26 @@ jobs:
           check-latest: true
       - run: make demo
       - run: make test
+
+  # What a deployment from a Mac does before it needs an AWS account.
+  macos:
+    if: github.event_name == 'workflow_dispatch' || (github.event_name == 'schedule' && vars.SCHEDULED_WORKFLOWS == 'true')
+    runs-on: ${{ matrix.image }}
+    timeout-minutes: 20
+    strategy:
+      fail-fast: false
+      matrix:
+        image: [macos-26, macos-26-intel]
+    steps:
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@ece7cb06caefa5fff74198d8649806c4678c61a1 # v6.3.0
+        with:
+          python-version: "3.14"
+      - run: make install
+      - run: .venv/bin/etcd-aws init orders --trial --yes
+      - run: make synth
 
   hosts:
     if: github.event_name == 'workflow_dispatch' || (github.event_name == 'schedule' && vars.SCHEDULED_WORKFLOWS == 'true')

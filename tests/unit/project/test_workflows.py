@@ -18,6 +18,7 @@ JOBS = {
 WITHOUT_SET_UP = {
     "etcd-releases/propose",  # it may write to the repository, so it runs none of the project's code
     "tests/newest-python",  # it has only what the README asks for
+    "tests/macos",  # the set-up is for Ubuntu
 }
 TEST_JOBS = {name: job for name, job in JOBS.items() if name not in WITHOUT_SET_UP}
 # No other target uses these programs.
@@ -51,8 +52,8 @@ def test_no_job_has_a_set_up_of_its_own(name):
     assert not any(action.startswith("actions/setup-python@") for action in actions_in(steps))
 
 
-def test_all_jobs_run_on_the_same_image():
-    assert len({job["runs-on"] for job in JOBS.values()}) == 1
+def test_all_linux_jobs_run_on_the_same_image():
+    assert len({job["runs-on"] for name, job in JOBS.items() if name != "tests/macos"}) == 1
 
 
 def test_each_action_is_pinned_to_the_same_commit_everywhere():
