@@ -3,16 +3,29 @@
 from __future__ import annotations
 
 import sys
+import traceback
 from collections.abc import Sequence
 
 from .clock import SYSTEM_CLOCK, Clock
 
 
 def main(arguments: Sequence[str] | None = None, clock: Clock = SYSTEM_CLOCK) -> int:
-    """Run a command and return its exit code."""
-    if arguments is None:
-        arguments = sys.argv[1:]
+    """Run a command and return its exit code.
 
+    Without ``arguments``, this is the program, which reports a crash with exit code 2. A caller that gives
+    ``arguments`` gets the exception instead, so that no test can mistake a crash for a refusal.
+    """
+    if arguments is not None:
+        return _run(arguments, clock)
+
+    try:
+        return _run(sys.argv[1:], clock)
+    except Exception:  # noqa: BLE001 - Python would exit with 1, which means that the cluster is not healthy
+        traceback.print_exc()
+        return 2
+
+
+def _run(arguments: Sequence[str], clock: Clock) -> int:
     try:
         # Importing boto3 takes long enough for the operator to press Ctrl-C.
         from .cli import run_command  # noqa: PLC0415

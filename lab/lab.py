@@ -17,6 +17,7 @@ from etcd_aws_cluster.api.names import ACTIVE_REFRESH_STATES, stack_name
 from lab import clock, processes
 from lab.client_tls import ROLE
 from lab.control import ControlError
+from lab.crashes import raise_if_crashed
 from lab.deployment import ACCOUNT, CdkDeployer, create_toolkit_stack, function_platform
 from lab.etcds import ANY_RELEASE, Etcds
 from lab.fault_injection import FaultInjection
@@ -338,12 +339,18 @@ class Lab(FaultInjection):
         return result.stdout
 
     def try_etcd_aws(self, command: str, *options: str, role: str = OPERATOR_ROLE) -> subprocess.CompletedProcess[str]:
-        """Run ``etcd-aws`` without a terminal, and return its exit code and output."""
+        """Run ``etcd-aws`` without a terminal, and return its exit code and output.
+
+        Raises:
+            CommandCrashedError: The command printed a traceback.
+        """
         environment = self.operator_environment(role)
         arguments = [sys.executable, "-m", "etcd_aws", command, self.state.cluster, *options]
-        return subprocess.run(
+        result = subprocess.run(
             arguments, cwd=ROOT, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
         )
+        raise_if_crashed(result.stderr)
+        return result
 
     def operator_environment(self, role: str = OPERATOR_ROLE) -> dict[str, str]:
         """Return environment variables with the credentials of a role, by default the administrator's."""

@@ -120,7 +120,8 @@ class Progress:
 def unfinished(consequence: str | Callable[[], str]) -> Iterator[None]:
     """Report what becomes of an operation if the command ends in the ``with`` block without knowing its outcome.
 
-    That happens if the operator presses Ctrl-C, if AWS keeps failing or refuses a call, or if a wait times out.
+    That happens if the operator presses Ctrl-C, if AWS keeps failing or refuses a call, if a wait times out, or if the
+    command crashes.
 
     Args:
         consequence: The report, or a function that returns it if it depends on how far the operation has come.
@@ -133,6 +134,11 @@ def unfinished(consequence: str | Callable[[], str]) -> Iterator[None]:
         raise
     except FAILED_CALL as error:
         raise CommandError(f"the outcome is unknown: {error}\n{describe()}") from error
+    except CommandError:  # its message has the outcome
+        raise
+    except Exception as error:
+        error.add_note(describe())  # the traceback ends with its notes
+        raise
 
 
 def continues(operation: str, cluster: str) -> AbstractContextManager[None]:

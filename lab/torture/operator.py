@@ -20,6 +20,7 @@ from etcd_aws_cluster.core.facts.etcd_alarms import is_corruption
 from etcd_aws_cluster.core.facts.model import MemberStatus
 from etcd_aws_cluster.etcd.wire import parse_status
 from lab.control import ControlError
+from lab.crashes import raise_if_crashed
 from lab.history import Restore
 from lab.kv import FAILURES, Kv
 from lab.paths import ROOT, LabError
@@ -374,6 +375,7 @@ class Operator:
                     output, _ = process.communicate(timeout=_POLL_S)
         said = f"etcd-aws {' '.join(arguments[3:])} ended with {process.returncode}:\n{output}"
         self.transcript.append(f"{datetime.fromtimestamp(began, UTC):%H:%M:%S.%f} {said}")
+        raise_if_crashed(output)
         if process.returncode:
             raise LabError(said)
 

@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 from lab import Lab
+from lab.crashes import raise_if_crashed
 from lab.loopback_only import sealed
 from lab.paths import HOME
 from lab.settings import OPERATOR_ROLE
@@ -59,6 +60,7 @@ class Terminal:
             check=False,
         )
         sys.stdout.write(f"$ {commands}\n{result.stdout}")  # pytest shows it if the test fails
+        raise_if_crashed(result.stdout)
         assert result.returncode == 0
         return result.stdout
 

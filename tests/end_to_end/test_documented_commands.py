@@ -21,6 +21,7 @@ from etcd_aws.__main__ import main
 from etcd_aws_cluster.api.names import status_name
 from etcd_aws_cluster.api.parameters import Parameter
 from lab import Lab
+from lab.crashes import raise_if_crashed
 from lab.deployment import aws_environment
 from lab.paths import ROOT
 from lab.settings import OPERATOR_ROLE
@@ -162,6 +163,7 @@ def test_the_commands_of_a_page_work(page: Path, lab: Lab, tmp_path: Path) -> No
         text=True,
         check=False,
     )
+    raise_if_crashed(done.stdout)  # the stand-ins expect some commands to fail
     if done.returncode:
         last = "\n".join(done.stdout.splitlines()[-30:])
         pytest.fail(f"{page.relative_to(ROOT)}: exit code {done.returncode} after this:\n{last}", pytrace=False)

@@ -18,6 +18,7 @@ from etcd_aws_cluster.api.snapshots import name_of
 from etcd_aws_cluster.api.version import VERSION
 from lab import Lab
 from lab.clients import Clients
+from lab.crashes import raise_if_crashed
 from lab.deployment import aws_environment
 from lab.paths import ROOT
 from lab.settings import without, without_newer_settings
@@ -54,8 +55,11 @@ def ask(lab: Lab, sources: Path, command: str, *options: str) -> Any:
     """Run the ``etcd-aws`` of a checkout, and return its JSON output."""
     words = [sys.executable, "-m", "etcd_aws", command, lab.state.cluster, *options, "--output", "json"]
     environment = {**os.environ, **aws_environment(lab.state.aws_endpoint), "PYTHONPATH": python_path(sources)}
-    # The exit code is also 1 while a member is slow. A command that fails prints no JSON.
-    return json.loads(subprocess.run(words, cwd=sources, env=environment, stdout=subprocess.PIPE, check=False).stdout)
+    result = subprocess.run(words, cwd=sources, env=environment, capture_output=True, text=True, check=False)
+
+    raise_if_crashed(result.stderr)
+    assert result.returncode in {0, 1}, result.stderr  # it is 1 while a member is slow
+    return json.loads(result.stdout)
 
 
 def changelog_promises_to_keep_members():

@@ -27,6 +27,7 @@ from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED, TESTED
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.names import METRICS_NAMESPACE, stack_name
 from lab import Lab
+from lab.crashes import raise_if_crashed
 from lab.deployment import ACCOUNT, ZONES, aws_environment, function_platform
 from lab.paths import ROOT, LabError
 from lab.settings import without
@@ -166,6 +167,7 @@ def test_the_template_shows_every_remedy_before_a_function_is_in_the_vpc(lab, vp
 
     assert deployment.returncode
     reason = run(["sh", "-c", re.findall("etcd-aws status .*", instructions)[0]])
+    raise_if_crashed(reason.stdout.decode())
     screen = " ".join(reason.stdout.decode().split())
     dns = f"modify-vpc-attribute --vpc-id {vpc['etcd:vpc_id']} --enable-dns-hostnames"
     assert [remedy for remedy in (*REMEDIES, dns) if remedy not in screen] == [], screen

@@ -11,6 +11,7 @@ import pytest
 
 from etcd_aws_cluster.snapshot import bolt
 from lab import Lab
+from lab.crashes import raise_if_crashed
 from lab.etcdctl import Etcdctl
 from lab.kv import Kv
 from lab.loopback_only import sealed
@@ -53,6 +54,7 @@ def etcd_aws(lab):
         done = subprocess.run(
             [program, *map(str, words)], cwd=place, env=environment, capture_output=True, text=True, check=False
         )
+        raise_if_crashed(done.stderr)
         assert done.returncode == code, done.stdout + done.stderr
         return done.stdout + done.stderr
 

@@ -8,6 +8,7 @@ import subprocess
 from pathlib import Path
 
 from lab import Lab
+from lab.crashes import raise_if_crashed
 from lab.deployment import aws_environment, function_platform
 from lab.paths import CACHE, ROOT
 from lab.settings import with_lab_client
@@ -33,5 +34,6 @@ def run(lab: Lab, command: str, folder: Path = CACHE, *, fails: bool = False) ->
     result = subprocess.run(
         shlex.split(command), cwd=folder, env=environment, capture_output=True, text=True, check=False
     )
+    raise_if_crashed(result.stderr)
     assert bool(result.returncode) == fails, result.stdout + result.stderr
     return result.stdout

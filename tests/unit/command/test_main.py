@@ -1,4 +1,4 @@
-"""The command's entry point: its version, its imports, an early Ctrl-C and a closed pipe.
+"""The command's entry point: its version, its imports, an early Ctrl-C, a crash, and its output in a pipe.
 
 Also tests etcd_aws/cli.py.
 """
@@ -13,6 +13,7 @@ import pytest
 
 from etcd_aws.__main__ import main
 from etcd_aws_cluster.api.version import VERSION
+from tests.fakes.fake_functions import STATUS
 
 INTERRUPTED_START = """
 import runpy, signal, sys
@@ -45,6 +46,36 @@ def test_a_reader_that_stops_early_causes_no_traceback():
 def test_ctrl_c_during_the_imports_causes_no_traceback():
     done = subprocess.run([sys.executable, "-c", INTERRUPTED_START, "explain"], capture_output=True, check=False)
     assert (done.returncode, done.stderr) == (130, b"")
+
+
+def test_output_that_the_encoding_of_a_pipe_lacks_is_escaped():
+    command = [sys.executable, "-m", "etcd_aws", "explain", "deploy"]
+    as_on_windows = os.environ | {"PYTHONIOENCODING": "cp1252"}
+
+    done = subprocess.run(command, env=as_on_windows, capture_output=True, check=False)
+
+    assert (done.returncode, done.stderr) == (0, b"")
+    assert b"\\u" in done.stdout
+
+
+@pytest.mark.usefixtures("aws")
+def test_the_program_reports_a_crash_with_its_traceback_and_exit_code_2(functions, monkeypatch, capsys):
+    functions.respond(STATUS, ZeroDivisionError("a bug"))
+    monkeypatch.setattr("sys.argv", ["etcd-aws", "status", "orders"])
+
+    assert main() == 2
+
+    error = capsys.readouterr().err
+    assert error.startswith("Traceback")
+    assert error.endswith("ZeroDivisionError: a bug\n")
+
+
+@pytest.mark.usefixtures("aws")
+def test_a_caller_that_gives_arguments_gets_the_exception_of_a_crash(functions):
+    functions.respond(STATUS, ZeroDivisionError("a bug"))
+
+    with pytest.raises(ZeroDivisionError):
+        main(["status", "orders"])
 
 
 def test_the_command_starts_without_modules_that_few_subcommands_need():

@@ -83,6 +83,14 @@ def test_missing_credentials_and_permissions_end_a_wait_at_once(monkeypatch, cap
     assert remedy in output
 
 
+@pytest.mark.parametrize("name", WAITING)
+def test_the_traceback_of_a_crash_ends_with_what_becomes_of_the_operation(name, monkeypatch, capsys):
+    with pytest.raises(ZeroDivisionError) as crash:
+        run_with_outage(name, monkeypatch, capsys, ZeroDivisionError(), 60)
+
+    assert re.search("(?i)To watch it: etcd-aws status|run this command again", crash.value.__notes__[-1])
+
+
 def stop_members(cluster, count):
     stopped = sorted(cluster.world.in_service())[:count]
     for instance_id in stopped:
