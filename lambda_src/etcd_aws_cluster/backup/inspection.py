@@ -33,7 +33,7 @@ from ..snapshot.checksum import DIGEST_BYTES
 from ..snapshot.mvcc import Database, Size, StoredUser
 from .snapshot_users import foreign_users
 from .trial_memory import needed_memory_bytes
-from .trial_restore import CannotRunError, install_etcd, running_etcd, work_folder
+from .trial_restore import CannotRunError, MemoryShortageError, install_etcd, running_etcd, work_folder
 
 if TYPE_CHECKING:
     from ..buckets.snapshots import SnapshotBucket
@@ -53,6 +53,7 @@ The estimate is low for large values. Millions of tiny entries can take twice as
 _FULL_SPEED_MEMORY_BYTES = 1024 * _MIB
 _MAX_MEMORY_BYTES = 10240 * _MIB
 """The most that ``etcd:function_memory_mib`` allows."""
+_MEMORY_REMEDY = "raise etcd:function_memory_mib"
 _ETCD_TIMEOUT = timedelta(minutes=1)
 _LOGIN_REMEDY = (
     "Set etcd:auth. Or choose a user in the snapshot who has the role root, and set etcd:etcd_user_secret_arn "
@@ -167,7 +168,7 @@ class Inspector:
             return self.written(lambda file: self.backups.download(snapshot, file))
 
         findings = Findings(skipped=[f"Only its checksum was verified, because {reason}."])
-        findings.needs_more_memory = self.memory_bytes < _FULL_SPEED_MEMORY_BYTES and size <= MAX_TESTED_BYTES
+        findings.needs_more_memory = self._would_finish_with_more_memory(size)
         if not has_checksum(self.backups.chunks(snapshot)):
             findings.problem = "its checksum is wrong: it is damaged"
         min_revision = self.backups.info(snapshot).revision
@@ -236,8 +237,14 @@ class Inspector:
         if self.memory_bytes < _FULL_SPEED_MEMORY_BYTES:  # Lambda gives less CPU to a function with less memory
             estimated_s *= 2
         if time.monotonic() + estimated_s > self.backups.deadline:
-            return "the backup function would time out before it had inspected all of it"
+            reason = "the backup function would time out before it had inspected all of it"
+            if self._would_finish_with_more_memory(size):
+                reason += f" ({_MEMORY_REMEDY})"
+            return reason
         return None
+
+    def _would_finish_with_more_memory(self, size: int) -> bool:
+        return self.memory_bytes < _FULL_SPEED_MEMORY_BYTES and size <= MAX_TESTED_BYTES
 
     def _inspect(self, file: IO[bytes], *, is_from_running_member: bool = False) -> Findings:
         """Verify a snapshot file's checksum and its content. The checksum takes seconds, so both run in parallel."""
@@ -296,10 +303,17 @@ class Inspector:
             skipped_check = "etcd was not started on it"
             if users and not self._can_recover_login(database, users):
                 skipped_check += ", and the Lambda functions' login was not tested"
-            findings.skipped.append(f"{skipped_check}, because {error}.")
+            reason = self._with_remedy(error)
+            findings.skipped.append(f"{skipped_check}, because {reason}.")
             if not isinstance(error, _TooLargeError):  # the restore test fails on any other reason for the skip
-                findings.trial_error = error
+                findings.trial_error = CannotRunError(reason)
         return findings
+
+    def _with_remedy(self, error: CannotRunError) -> str:
+        """Return the error's message, and the setting for the function's memory if a higher value may help."""
+        if isinstance(error, MemoryShortageError) and self.memory_bytes < _MAX_MEMORY_BYTES:
+            return f"{error} ({_MEMORY_REMEDY})"
+        return str(error)
 
     def _restoring_version(self) -> str:
         """Return the etcd version that would restore a snapshot, or an empty string if it is unknown.
@@ -394,10 +408,10 @@ class Inspector:
         needed_bytes = needed_memory_bytes(counts, time_left_s=time_left_s, is_urgent=self.is_urgent)
         if needed_bytes > self.memory_bytes:
             findings.needs_more_memory = needed_bytes <= _MAX_MEMORY_BYTES
-            raise _TooLargeError(
-                f"its {counts.entries} entries need more memory than the backup function has (raise "
-                "etcd:function_memory_mib)"
-            )
+            reason = f"its {counts.entries} entries need more memory than the backup function has"
+            if findings.needs_more_memory:
+                reason += f" ({_MEMORY_REMEDY})"
+            raise _TooLargeError(reason)
         if path.stat().st_size + _DISK_OVERHEAD_BYTES > shutil.disk_usage(folder).free:
             raise _TooLargeError("the backup function's disk has no room for both the snapshot and the restored data")
 
@@ -416,6 +430,8 @@ class Inspector:
             try:
                 response = client.call(endpoint, "/kv/range", request, _ETCD_TIMEOUT)
             except EtcdError as error:
+                if error.is_timeout or not error.message:  # without a message, etcd may have been killed
+                    raise MemoryShortageError(f"it did not respond: {error}") from error
                 if not error.is_wrong_user:
                     raise CannotRunError(f"it did not respond: {error}") from error
                 if not self._can_recover_login(database, users):

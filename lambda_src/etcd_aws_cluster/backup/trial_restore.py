@@ -25,17 +25,25 @@ if TYPE_CHECKING:
     from mypy_boto3_s3.client import S3Client
 
 _TIMEOUT_S = 120
-"""The time limit for each of etcd's programs."""
+"""The time limit for each of etcd's programs. ``snapshot restore`` also gets what ``snapshot status`` has left."""
 MAX_START_S = 3 * _TIMEOUT_S
 """The longest that ``running_etcd`` waits for its three programs."""
 _DOWNLOAD_TIMEOUTS_S = (3, 30)  # to connect, and to read
 _MAX_REASON_CHARS = 300
 _FOLDER_PREFIX = "restore-test-"
-_RESOURCE_ERRORS = ("no space left on device", "cannot allocate memory", "out of memory", "address already in use")
+_MEMORY_ERRORS = ("cannot allocate memory", "out of memory")
 
 
 class CannotRunError(ClusterError):
     """The trial restore could not run, so it is unknown whether the snapshot is usable."""
+
+
+class MemoryShortageError(CannotRunError):
+    """More memory may let the trial restore run.
+
+    That includes timeouts: etcd is slow unless the memory can cache the snapshot, and Lambda gives a function processor
+    time in proportion to its memory.
+    """
 
 
 def work_folder() -> tempfile.TemporaryDirectory[str]:
@@ -121,27 +129,34 @@ def running_etcd(snapshot: Path, folder: Path, programs: Path) -> Iterator[str]:
             if process.poll() is not None:
                 raise _failure("etcd does not start from the snapshot", process.returncode, log)
             if time.monotonic() > deadline:
-                raise CannotRunError(f"etcd took more than {_TIMEOUT_S} s to start")
+                raise MemoryShortageError(f"etcd took more than {_TIMEOUT_S} s to start")
             time.sleep(0.05)
         yield client_url
 
 
 def _check_and_restore(snapshot: Path, folder: Path, programs: Path) -> None:
-    """Run ``snapshot status`` and ``snapshot restore``, as a host does. They run in parallel: both only read."""
+    """Run ``snapshot status`` and then ``snapshot restore``, as a host does.
+
+    Each reads its own copy of the database many times. If they ran in parallel, the function's memory would have to
+    cache both copies.
+    """
     tool = programs / "etcdutl" if (programs / "etcdutl").exists() else programs / "etcdctl"
-    status_log = folder / "status.log"
-    restore_log = folder / "restore.log"
-    with (
-        _process([tool, "snapshot", "status", snapshot], status_log) as status,
-        _process([tool, "snapshot", "restore", snapshot, "--data-dir", folder / "data"], restore_log) as restore,
-    ):
-        for process, log in ((status, status_log), (restore, restore_log)):
-            try:
-                process.wait(_TIMEOUT_S)
-            except subprocess.TimeoutExpired as error:
-                raise CannotRunError(f"{tool.name} took more than {_TIMEOUT_S} s") from error
-            if process.returncode:
-                raise _failure(f"{tool.name} cannot restore the snapshot", process.returncode, log)
+    deadline = time.monotonic() + 2 * _TIMEOUT_S
+    _run_tool(tool, ["status", snapshot], folder / "status.log", timeout_s=_TIMEOUT_S)
+
+    time_left_s = deadline - time.monotonic()
+    _run_tool(tool, ["restore", snapshot, "--data-dir", folder / "data"], folder / "restore.log", timeout_s=time_left_s)
+
+
+def _run_tool(tool: Path, arguments: Sequence[str | Path], log: Path, *, timeout_s: float) -> None:
+    """Run a subcommand of the tool's ``snapshot``, and raise an error unless it succeeds in time."""
+    with _process([tool, "snapshot", *arguments], log) as process:
+        try:
+            process.wait(timeout_s)
+        except subprocess.TimeoutExpired as error:
+            raise MemoryShortageError(f"{tool.name} took more than {timeout_s:.0f} s") from error
+        if process.returncode:
+            raise _failure(f"{tool.name} cannot restore the snapshot", process.returncode, log)
 
 
 @contextmanager
@@ -163,10 +178,12 @@ def _failure(summary: str, exit_code: int, log: Path) -> ClusterError:
     """Return the error for a failed process. It blames the snapshot, unless the function ran out of resources."""
     output = log.read_text(errors="replace")
     was_killed = exit_code == -signal.SIGKILL  # as the kernel does when it runs out of memory
-    if was_killed or any(message in output for message in _RESOURCE_ERRORS):
-        return CannotRunError(
-            "the backup function ran out of memory or disk space, or a port that etcd needs was in use"
-        )
+    if was_killed or any(message in output for message in _MEMORY_ERRORS):
+        return MemoryShortageError("the backup function ran out of memory")
+    if "no space left on device" in output:
+        return CannotRunError("the backup function ran out of disk space")
+    if "address already in use" in output:
+        return CannotRunError("a port that etcd needs was in use")
 
     lines = output.strip().splitlines() or [f"exit code {exit_code}"]
     error_lines = (line for line in lines if line.startswith(("panic:", "Error:")))

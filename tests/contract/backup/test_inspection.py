@@ -6,6 +6,7 @@ import math
 import os
 import tempfile
 import time
+from contextlib import contextmanager
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -13,6 +14,7 @@ import pytest
 
 from etcd_aws_cdk.settings.etcd_versions import TESTED
 from etcd_aws_cluster.backup.inspection import Inspector, UnusableSnapshotError
+from etcd_aws_cluster.backup.trial_restore import running_etcd
 from etcd_aws_cluster.buckets.metadata import Owner
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
@@ -152,8 +154,23 @@ def test_a_final_snapshot_is_stored_although_etcd_takes_too_long_to_start(cluste
 
     _, (skipped,) = inspector(cluster).take(cluster.client, cluster.client.read(cluster.endpoint), "last.db")
 
-    assert "etcd took more than" in skipped
+    assert "etcd took more than 120 s to start (raise etcd:function_memory_mib)" in skipped
     assert [snapshot["key"] for snapshot in cluster.backups.list()] == ["last.db"]
+
+
+def test_an_etcd_that_is_killed_after_its_start_is_reported_as_a_lack_of_memory(cluster, monkeypatch):
+    @contextmanager
+    def killed_etcd(*arguments):
+        with running_etcd(*arguments) as endpoint:
+            pass
+        yield endpoint
+
+    monkeypatch.setattr("etcd_aws_cluster.backup.inspection.running_etcd", killed_etcd)
+
+    (skipped,) = inspector(cluster).stored(cluster.snapshot()).skipped
+
+    assert "it did not respond" in skipped
+    assert "raise etcd:function_memory_mib" in skipped
 
 
 def test_etcd_has_to_find_as_many_keys_as_the_file_has(cluster, monkeypatch):

@@ -1,6 +1,7 @@
 """Which snapshots the inspection refuses. tests/contract/backup/test_inspection.py has snapshots of real etcd."""
 
 import json
+import re
 from unittest.mock import Mock
 
 import pytest
@@ -63,6 +64,72 @@ def test_writes_are_not_blocked_while_etcd_starts_on_many_overwrites(backup, mon
 
     assert final.key == "last.db"
     assert NO_MEMORY in final.skipped_checks
+
+
+@pytest.fixture
+def install_tool(backup, tmp_path, monkeypatch):
+    """Return a function that makes the trial restore run a shell command instead of etcdutl."""
+    backup.context.memory_limit_in_mb = "1024"
+    monkeypatch.setattr("etcd_aws_cluster.backup.inspection.install_etcd", lambda *_arguments: tmp_path)
+
+    def install(command):
+        (tmp_path / "etcdutl").write_text(f"#!/bin/sh\n{command}\n")
+        (tmp_path / "etcdutl").chmod(0o755)
+
+    return install
+
+
+@pytest.mark.parametrize(
+    ("command", "reason"),
+    [
+        ("kill -KILL $$", f"the backup function ran out of memory (raise {NO_MEMORY})"),
+        ("echo fatal error: out of memory; exit 2", f"the backup function ran out of memory (raise {NO_MEMORY})"),
+        ("echo Error: no space left on device; exit 1", "the backup function ran out of disk space"),
+        ("echo bind: address already in use; exit 1", "a port that etcd needs was in use"),
+    ],
+)
+def test_a_trial_that_lacks_resources_names_the_setting_only_for_memory(backup, install_tool, command, reason):
+    install_tool(command)
+    snapshot = backup.add_snapshot("daily.db")
+
+    assert backup.invoke({"check": snapshot})["skipped"] == [f"etcd was not started on it, because {reason}."]
+    with pytest.raises(CannotRunError, match=f"^{re.escape(reason)}$"):
+        backup.invoke({"drill": True})
+
+
+@pytest.mark.parametrize(("memory_mib", "names_setting"), [(1024, True), (10240, False)])
+def test_a_slow_trial_names_the_setting_unless_it_is_at_its_maximum(
+    backup, install_tool, monkeypatch, memory_mib, names_setting
+):
+    install_tool("exec /bin/sleep 600")
+    monkeypatch.setattr("etcd_aws_cluster.backup.trial_restore._TIMEOUT_S", 0)
+    backup.context.memory_limit_in_mb = str(memory_mib)
+
+    skipped_checks = backup.request_final_snapshot().skipped_checks
+
+    assert "etcdutl took more than" in skipped_checks
+    assert (NO_MEMORY in skipped_checks) is names_setting
+
+
+def test_the_setting_is_not_named_for_more_entries_than_any_function_can_hold(backup, monkeypatch):
+    monkeypatch.setattr("etcd_aws_cluster.backup.trial_memory._ENTRY_BYTES", 10**11)
+
+    (skipped,) = backup.invoke({"check": backup.add_snapshot("daily.db")})["skipped"]
+
+    assert skipped.endswith("need more memory than the backup function has.")
+
+
+@pytest.mark.parametrize(("memory_mib", "names_setting"), [(512, True), (1024, False)])
+def test_an_inspection_without_enough_time_names_the_setting_if_it_makes_the_function_faster(
+    backup, monkeypatch, memory_mib, names_setting
+):
+    monkeypatch.setattr("etcd_aws_cluster.backup.inspection._BYTES_PER_SECOND", 1)
+    backup.context.memory_limit_in_mb = str(memory_mib)
+
+    (skipped,) = backup.invoke({"check": backup.add_snapshot("daily.db")})["skipped"]
+
+    assert "would time out" in skipped
+    assert (NO_MEMORY in skipped) is names_setting
 
 
 def test_a_snapshot_above_the_quota_is_refused(backup):

@@ -109,7 +109,7 @@ def final_snapshot_error(view: View, snapshot: FinalSnapshot) -> str | None:
     # A report without an S3 key means that the backup function has started, but has not finished.
     is_in_progress = snapshot.attempt and not snapshot.key
     if is_in_progress and _is_overdue(view, snapshot):
-        return "the snapshot took too long"
+        return f"the snapshot took too long ({_CRASHED})"
     return None
 
 

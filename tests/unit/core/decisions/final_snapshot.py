@@ -53,7 +53,7 @@ CASES = [
         saving(
             STOPPING, attempt=int(NOW) - 960, final_snapshot=FinalSnapshot(attempt=int(NOW) - 960), is_requested=True
         ),
-        "Refuse: DATA_NOT_SAVED the snapshot took too long. AWS delays the instances' termination until 1970-01-14 13:30 UTC (soon)",
+        "Refuse: DATA_NOT_SAVED the snapshot took too long (the backup function may have run out of memory or time; see etcd:function_memory_mib). AWS delays the instances' termination until 1970-01-14 13:30 UTC (soon)",
     ),
     # Resuming writes
     (
