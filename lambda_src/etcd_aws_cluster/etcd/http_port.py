@@ -90,6 +90,8 @@ class HttpPortTransport(Transport):
             # A member with one port also closes connections, for example for a revoked certificate. It is not dead.
             if error.symptom is Symptom.REFUSED:
                 raise client_port_error from error
+            if error.timed_out:  # since etcd 3.6, a member that defragments serves its metrics, but not its version
+                self._http_endpoints[endpoint] = http_endpoint
             raise
         return http_endpoint
 
