@@ -17,6 +17,7 @@ from .settings.sizing import (
     continuous_backup_warning,
     log_files_warning,
     log_warning,
+    memory_warning,
     retention_warning,
     volume_warning,
 )
@@ -143,6 +144,8 @@ def _add_risk_notices(annotations: Annotations, settings: Settings) -> None:
     """Report risks that deployed stacks may have. A CDK warning would fail their `cdk deploy --strict`."""
     if large_database := continuous_backup_warning(settings):
         annotations.add_info_v2("etcd-aws-cluster:continuous_backup", f"Warning: {large_database}")
+    if small_memory := memory_warning(settings):
+        annotations.add_info_v2("etcd-aws-cluster:host_memory", f"Warning: {small_memory}")
     if many_log_files := log_files_warning(settings):
         annotations.add_info_v2("etcd-aws-cluster:max_wals", f"Warning: {many_log_files}")
     if unusable_suites := cipher_suites_warning(settings):

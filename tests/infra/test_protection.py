@@ -62,6 +62,16 @@ def test_common_spellings_of_tags_are_accepted(tags):
     assert read_settings({"etcd:tags": tags}).tag_values == {"a": "1", "b": "x=y"}
 
 
+def test_a_tag_with_a_forbidden_character_is_refused_with_the_allowed_characters():
+    with pytest.raises(SettingsError, match=re.escape("only letters, digits, spaces and _ . : / + @ -")):
+        read_settings({"etcd:tags": {"team": "R&D"}})
+
+
+def test_a_tag_may_have_each_character_that_the_refusal_names():
+    key = "a1 _.:/+@-"
+    assert read_settings({"etcd:tags": {key: f"{key}="}}).tag_values == {key: f"{key}="}
+
+
 @pytest.mark.parametrize(
     ("given", "key"),
     [

@@ -1,4 +1,7 @@
-"""Sizes the data volume, which must hold two copies of the database and the write-ahead log (docs/capacity.md)."""
+"""Checks that the database fits the hosts, and sizes etcd's write-ahead log (docs/capacity.md).
+
+The data volume must hold two copies of the database and the log.
+"""
 
 import math
 
@@ -22,6 +25,9 @@ _MAX_ENTRIES = 10_000
 """The default of ``--snapshot-count`` since etcd 3.6. Earlier versions keep 100,000, and hold them in memory too."""
 _MAX_RETENTION_HOURS = 72
 """A weekly maintenance window, or a deployment with a new image, replaces the members."""
+_HOST_MEMORY_GIB = {"m7g.medium": 4, "t4g.small": 2}
+"""The default instance type, and a trial's. Synthesis cannot look up the memory of other types."""
+_SPARE_MEMORY_GIB = 1
 
 
 def data_volume_setting(settings: Settings) -> str | None:
@@ -88,6 +94,24 @@ def continuous_backup_warning(settings: Settings) -> str | None:
         f"{KEY_PREFIX}quota_mib={settings.quota_mib} lets the database grow beyond {REPLAY_LIMIT}. The continuous "
         "backup of such a database may not be restorable, and a restore then loses the writes since the last snapshot. "
         f"Keep the database smaller, or disable {KEY_PREFIX}continuous_backup (docs/backups.md#limits)."
+    )
+
+
+def memory_warning(settings: Settings) -> str | None:
+    """Return a warning if a raised quota lets the database outgrow the memory that a host needs to restore it."""
+    memory_gib = _HOST_MEMORY_GIB.get(settings.instance_type)
+    if settings.attach or memory_gib is None:  # the hosts' memory is unknown
+        return None
+
+    is_quota_raised = settings.quota_mib > Settings.model_fields["quota_mib"].default
+    needed_gib = math.ceil(settings.quota_mib / 1024) + _SPARE_MEMORY_GIB
+    if not is_quota_raised or needed_gib <= memory_gib:
+        return None
+    return (
+        f"{KEY_PREFIX}quota_mib={settings.quota_mib} lets the database outgrow the {memory_gib} GiB of memory of "
+        f"{settings.instance_type}. A restore, or a start after a stop, may then time out in every attempt. Set "
+        f"{KEY_PREFIX}instance_type to a type with at least {needed_gib} GiB, plus memory for the key index "
+        "(docs/capacity.md#memory)."
     )
 
 

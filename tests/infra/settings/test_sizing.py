@@ -8,11 +8,20 @@ import pytest
 from aws_cdk.assertions import Annotations, Match
 
 from etcd_aws_cdk.settings.model import SettingsError
-from etcd_aws_cdk.settings.sizing import log_files_warning, log_warning, retention_warning, usable_mib, volume_warning
+from etcd_aws_cdk.settings.recommended import TRIAL
+from etcd_aws_cdk.settings.rules import read_settings
+from etcd_aws_cdk.settings.sizing import (
+    log_files_warning,
+    log_warning,
+    memory_warning,
+    retention_warning,
+    usable_mib,
+    volume_warning,
+)
 from etcd_aws_cdk.user_data.host_files import agent_environment
 from lab.paths import ROOT
 from tests.infra.settings.reading import settings
-from tests.support.templates import make_stack
+from tests.support.templates import ATTACHED, make_stack
 
 LOCAL_DISK = {"data_volume": "instance-store", "instance_type": "m7gd.medium"}
 
@@ -116,3 +125,34 @@ def test_synthesis_warns_if_the_database_can_outgrow_the_continuous_backup(conte
     annotations = Annotations.from_stack(make_stack(context))
 
     assert bool(annotations.find_info("*", Match.string_like_regexp("may not be restorable"))) is warns
+
+
+@pytest.mark.parametrize(
+    ("given", "needed_gib"),
+    [
+        ({}, None),
+        ({"quota_mib": 3072}, None),
+        ({"quota_mib": 3073}, 5),
+        ({"quota_mib": 4096}, 5),
+        ({"quota_mib": 4096, "instance_type": "m7g.large"}, None),
+        ({"quota_mib": 2048, "instance_type": TRIAL["instance_type"]}, None),
+        ({"quota_mib": 2049, "instance_type": TRIAL["instance_type"]}, 4),
+    ],
+)
+def test_a_raised_quota_gets_a_warning_if_the_hosts_are_known_to_lack_the_memory(given, needed_gib):
+    message = memory_warning(settings(**given))
+    if needed_gib is None:
+        assert message is None
+    else:
+        assert f"etcd:instance_type to a type with at least {needed_gib} GiB" in message
+
+
+def test_an_attached_group_gets_no_warning_because_its_instance_type_is_unknown():
+    assert memory_warning(read_settings(ATTACHED | {"etcd:quota_mib": 8192})) is None
+
+
+def test_synthesis_reports_too_little_memory_without_failing_a_strict_deployment():
+    annotations = Annotations.from_stack(make_stack(EIGHT_GIB))
+
+    annotations.has_info("*", Match.string_like_regexp("outgrow the 4 GiB of memory of m7g.medium"))
+    annotations.has_no_warning("*", Match.string_like_regexp("memory"))
