@@ -31,7 +31,6 @@ from .commands import (
     pause,
     refresh,
     repair_record,
-    restore_keys,
     start,
     status,
     stop,
@@ -40,6 +39,7 @@ from .commands.destroy import destroy
 from .commands.init.command import init
 from .commands.pin.command import pin
 from .commands.restore import restore
+from .commands.restore_keys.command import bring_back, restore_keys
 from .commands.template.command import template
 from .console import say
 from .errors import CommandError, NotFoundError, with_remedy
@@ -54,7 +54,7 @@ GROUPS = {
         log.log,
         explain.explain,
     ),
-    "Recover data": (restore, history.history, restore_keys.restore_keys, restore_keys.bring_back),
+    "Recover data": (restore, history.history, restore_keys, bring_back),
     "Set up and delete": (init, template, check_group.check_group, certificate.certificate, destroy),
     "Maintain": (
         pin,

@@ -124,7 +124,7 @@ AREAS: Final = {
             "core/rules/test_restoring_when_stalled.py",
         ],
     ),
-    "restore-keys": Area(["etcd_aws/commands/restore_keys.py"], ["command/commands/test_restore_keys.py"]),
+    "restore-keys": Area(["etcd_aws/commands/restore_keys/*.py"], ["command/commands/restore_keys/test_command.py"]),
 }
 
 _SETTINGS: Final = {

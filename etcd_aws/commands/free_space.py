@@ -13,6 +13,7 @@ from rich.filesize import decimal
 
 from etcd_aws_cluster.api.alarms import DATABASE_ALARM_PERCENT
 from etcd_aws_cluster.api.payloads import Defragmented, SpaceReport, Usage
+from etcd_aws_cluster.api.quota import RAISE_QUOTA
 
 from ..client.backups import Snapshot
 from ..client.pause import current_pause, expected_pause, pause, resume
@@ -110,9 +111,7 @@ def _show_usage(usage: Usage) -> None:
     if usage["percent"] >= DATABASE_ALARM_PERCENT:
         say(
             f"The database still uses {usage['percent']} % of its quota, and at 100 % etcd accepts no writes. Delete "
-            "keys that nobody needs, and run this again. Or raise etcd:quota_mib, and deploy. In an attached group, "
-            "that setting reaches no host, so first raise etcd's --quota-backend-bytes in the launch template and "
-            "replace the instances."
+            f"keys that nobody needs, and run this again. Or {RAISE_QUOTA}."
         )
 
     caveat = "" if usage["is_whole"] else " (there was not enough time to read all keys)"

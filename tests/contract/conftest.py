@@ -33,8 +33,15 @@ def cluster(request: pytest.FixtureRequest, lab: Lab, tmp_path: Path) -> Iterato
 @pytest.fixture
 def no_repair_time_limits(monkeypatch):
     """Lift the repair function's time limits, so that no result depends on the machine's speed."""
-    for limit in ("repair.restore_keys.WRITE_S", "history.search.SEARCH_S", "history.search.LISTING_S"):
+    limits = (
+        "repair.restore_keys.WRITE_S",
+        "history.search.SEARCH_S",
+        "history.search.LISTING_S",
+        "history.timeline.SLOW_LISTINGS_S",
+    )
+    for limit in limits:
         monkeypatch.setattr(f"etcd_aws_cluster.{limit}", float("inf"))
+    monkeypatch.setattr("etcd_aws_cluster.history.keys._STATUS_TIMEOUT", CALL_TIMEOUT)
 
 
 @pytest.fixture(params=V3)

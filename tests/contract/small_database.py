@@ -21,6 +21,7 @@ class SmallDatabase:
 
     def __init__(self, etcd: RealEtcd, client: EtcdClient, version: str) -> None:
         self.version = version
+        self.client = client
         self.endpoint = etcd.endpoint("a")
         self.repair = Repair(client, [self.endpoint], math.inf)
         self.kv = Kv(timeout_s=REQUEST_TIMEOUTS_S)

@@ -610,6 +610,14 @@ class History(TypedDict):
     is_discarded: NotRequired[bool]
 
 
+class SpaceShortage(TypedDict):
+    """An estimate of the space that restoring keys needs in etcd's database, and the space that it may use."""
+
+    min_needed_bytes: int
+    max_needed_bytes: int
+    free_bytes: int
+
+
 class LostKeys(TypedDict):
     """What restoring keys would do, as of the cluster's ``revision``.
 
@@ -618,6 +626,7 @@ class LostKeys(TypedDict):
         existed: How many of the selected keys existed at the restore point. A function that sends this key also
             understands escapes in key names.
         newer: The keys in ``writes`` whose current value would be overwritten.
+        shortage: Present if the values may not fit into the database.
     """
 
     source: NotRequired[str]
@@ -627,6 +636,7 @@ class LostKeys(TypedDict):
     newer: KeyNames
     leased: KeyNames
     created: KeyNames
+    shortage: NotRequired[SpaceShortage]
 
 
 class RestoredKeys(TypedDict):
@@ -636,12 +646,16 @@ class RestoredKeys(TypedDict):
         written: How many keys the call has written.
         changed: The keys that somebody else has changed in the meantime.
         next: Where the next call continues.
+        is_almost_full: Whether the restore has stopped so as not to fill the database.
+        problem: The same as a message. A command up to 0.14.0 would otherwise report success.
     """
 
     written: int
     changed: KeyNames
     too_large: NotRequired[KeyNames]
     next: str
+    is_almost_full: NotRequired[bool]
+    problem: NotRequired[str]
 
 
 class KeySelection(TypedDict):

@@ -12,7 +12,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..api.payloads import Selection, Snapshot
-from ..api.snapshots import LISTED_KINDS
+from ..api.snapshots import LISTED_KINDS, MANUAL, NULL_VERSION, is_overwriting
 from ..buckets.chain import Segment
 from ..buckets.metadata import SnapshotInfo
 from ..core.errors import AwsError
@@ -115,6 +115,16 @@ class BackupIndex:
         """
         _, info = self._snapshots_around(position)
         return info.snapshot if info and info.cluster == position.cluster else None
+
+    def can_add_snapshot(self) -> bool:
+        """Whether ``etcd-aws backup`` is known to store a snapshot without overwriting another."""
+        newest_first = self._snapshots[::-1]
+        if self._snapshot_bucket is None or self.problem:
+            return False
+        has_manual_snapshot = any(
+            snapshot["key"] == MANUAL and snapshot["version"] == NULL_VERSION for snapshot in newest_first
+        )
+        return not (has_manual_snapshot and is_overwriting(newest_first))
 
     def last_backup_before(self, position: Position) -> Position | None:
         """Return where the last snapshot or continuous backup before a position ends, maybe in an earlier cluster."""

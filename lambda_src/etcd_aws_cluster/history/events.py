@@ -12,6 +12,10 @@ _MAX_WRITES = 127
 """etcd accepts 128 operations (``--max-txn-ops``). The level of nested transactions counts as one of them."""
 _MAX_BYTES = 1024 * 1024
 """etcd accepts requests of 1.5 MiB (``--max-request-bytes``)."""
+_MAX_BYTES_IN_LARGE_RESTORE = 64 * 1024
+"""Every member keeps its last 5,000 or more requests in memory, so thousands of large ones would exhaust them all."""
+MAX_SMALL_RESTORE_BYTES = 1536 * 1024
+"""The size of the largest request, so that the restore of a single key counts as small."""
 _WRITE_OVERHEAD_BYTES = 100
 """The size of a write in a request, apart from its key and its value."""
 _MAX_NAMES = 50
@@ -63,6 +67,11 @@ class Change(NamedTuple):
     key: bytes
     earlier: Value
     current: Value
+
+    @property
+    def write_bytes(self) -> int:
+        """The size of the write that restores the key. The key is sent twice: in the condition, and in the write."""
+        return 2 * len(self.key) + len(self.earlier.value) + _WRITE_OVERHEAD_BYTES
 
     @property
     def has_lease(self) -> bool:
@@ -120,19 +129,18 @@ def changed_keys(earlier: Listing, current: Listing) -> list[bytes]:
     return sorted(key for key, mod_revision in earlier.items() if current.get(key) != mod_revision)
 
 
-def batches(changes: Iterable[Change]) -> Iterator[list[Change]]:
+def batches(changes: Iterable[Change], *, is_large_restore: bool) -> Iterator[list[Change]]:
     """Split changes into batches that are small enough for one etcd transaction each."""
+    max_bytes = _MAX_BYTES_IN_LARGE_RESTORE if is_large_restore else _MAX_BYTES
     batch: list[Change] = []
     batch_bytes = 0
     for change in changes:
-        # The key is sent twice: in the condition, and in the write.
-        change_bytes = 2 * len(change.key) + len(change.earlier.value) + _WRITE_OVERHEAD_BYTES
-        if batch and (len(batch) == _MAX_WRITES or batch_bytes + change_bytes > _MAX_BYTES):
+        if batch and (len(batch) == _MAX_WRITES or batch_bytes + change.write_bytes > max_bytes):
             yield batch
             batch = []
             batch_bytes = 0
         batch.append(change)
-        batch_bytes += change_bytes
+        batch_bytes += change.write_bytes
     if batch:
         yield batch
 

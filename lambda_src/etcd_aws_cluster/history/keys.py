@@ -34,6 +34,7 @@ _TOO_LARGE = ("request is too large", "too many operations", "larger than max")
 """etcd's limits can be changed by flags, so a request that exceeds one is halved."""
 _PAGE_BYTES = 8 * 1024 * 1024
 _READ_TIMEOUT = timedelta(minutes=1)
+_STATUS_TIMEOUT = timedelta(seconds=2)
 _MAINTENANCE_TIMEOUT = timedelta(minutes=13)
 PROBE = b"etcd-aws-cluster-probe"
 _NO_SPACE = "etcdserver: mvcc: database space exceeded"
@@ -49,6 +50,17 @@ class WatchResult(NamedTuple):
     mean_bytes: float
 
 
+class DatabaseSize(NamedTuple):
+    """A member's database file, its used part, and the member's own quota, which can differ from the stack's setting.
+
+    The quota is 0 or less if it is unknown or disabled.
+    """
+
+    file_bytes: int
+    used_bytes: int
+    quota_bytes: int
+
+
 class Keys:
     """The keys of a cluster, as one member knows them."""
 
@@ -62,6 +74,20 @@ class Keys:
         """The mean size of the writes since the member's start."""
         metrics = self._etcd.read_metrics(self._endpoint)
         return metrics.written_bytes / max(1, metrics.writes)
+
+    def database_size(self) -> DatabaseSize:
+        """Return the size of the member's database at its last commit."""
+        status = self._call("/maintenance/status", {}, _STATUS_TIMEOUT)
+        return DatabaseSize(
+            file_bytes=int(status.get("dbSize", 0)),
+            used_bytes=int(status.get("dbSizeInUse", 0)),
+            quota_bytes=int(status.get("dbSizeQuota", 0)) or self._quota_from_metrics,
+        )
+
+    @cached_property
+    def _quota_from_metrics(self) -> int:
+        """Before etcd 3.6, only the metrics have the quota."""
+        return self._etcd.read_metrics(self._endpoint).quota_bytes
 
     def revision(self) -> int:
         """Return the current revision."""

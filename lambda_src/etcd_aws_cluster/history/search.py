@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import math
 import time
 from collections import deque
@@ -26,6 +27,8 @@ if TYPE_CHECKING:
 SEARCH_S = 50
 LISTING_S = 20
 """The shorter time limit for a search that is comparing listings, which keeps a member busy."""
+MAX_ROWS_BYTES = 6 * 10**6
+"""The limit for all rows as JSON. A Lambda response can have 6 MiB, which leaves room for the notes."""
 _MAX_EXAMPLES = 3
 
 
@@ -50,7 +53,7 @@ class HistorySearch:
     def run(self, max_rows: int, selection: Selection | None) -> History:
         """Return up to ``max_rows`` rows of changes, the newest first, and where a further search can continue.
 
-        There may be fewer rows if the search runs out of time.
+        There may be fewer rows if the search runs out of time, or if they do not fit into a response.
 
         Args:
             selection: The time, revision or snapshot to search back from; None for the present.
@@ -65,16 +68,17 @@ class HistorySearch:
             is_discarded = same_revision_now.cluster != start.cluster
 
         all_runs, has_more = self._collect(start, max_rows)
-        shown = all_runs[-max_rows:]
+        rows = self._rows_that_fit(all_runs[-max_rows:])
         notes = list(self._timeline.notes)
         end = self._timeline.position
-        if len(all_runs) > max_rows:  # the next search must continue just before the oldest row that is shown
-            end = self._position_of(shown[0].first - 1)
+        if len(all_runs) > len(rows):  # the next search must continue just before the oldest row that is shown
+            end = self._position_of(rows[-1]["first"] - 1)
             has_more = True
         elif has_more:
             notes.append(f"The search ended at revision {end.revision}, because it reached its time or size limit.")
+        if has_more and self._timeline.lacks_snapshot and self._index.can_add_snapshot():
+            notes.append("This search gets much further with a new snapshot. Run etcd-aws backup, and search again.")
 
-        rows = [self._row(run) for run in reversed(shown)]
         end_time = self._index.time_after(end)
 
         continue_at = None
@@ -137,6 +141,18 @@ class HistorySearch:
         # The writer is the oldest cluster that reached the revision. ``_cluster_ends`` has the oldest cluster last.
         ends = [end for end in self._cluster_ends.values() if end.revision >= revision]
         return ends[-1]._replace(revision=revision)
+
+    def _rows_that_fit(self, selected_runs: Sequence[Run]) -> Sequence[HistoryRow]:
+        """Return the rows of the newest runs that fit into a response, the newest first."""
+        rows = []
+        total_bytes = 0
+        for run in reversed(selected_runs):
+            row = self._row(run)
+            total_bytes += len(json.dumps(row)) + len(", ")
+            if total_bytes > MAX_ROWS_BYTES:
+                break
+            rows.append(row)
+        return rows
 
     def _row(self, run: Run) -> HistoryRow:
         """Summarize a run of changes: its first and last revision, its keys, and bounds for when it happened."""

@@ -6,6 +6,7 @@ Each range of revisions is read from the first source that has it: the continuou
 from __future__ import annotations
 
 import itertools
+import time
 from collections import deque
 from collections.abc import Generator, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -30,6 +31,8 @@ if TYPE_CHECKING:
 
 MAX_EVENTS = 200_000
 """A search stops when it has collected more events than this."""
+SLOW_LISTINGS_S = 3
+"""After this long, a snapshot replaces the listings. Each changed revision costs a listing, but a snapshot has all."""
 _PARALLEL_SEGMENTS = 8
 """Hides S3's latency. boto3 keeps ten connections."""
 _MAX_GAP_NOTES = 5
@@ -41,7 +44,8 @@ class Timeline:
     Attributes:
         position: How far back the search has got. All later changes have been yielded.
         notes: Warnings about changes that may be missing.
-        is_listing: Whether the last changes came from listings, which keep a member busy.
+        is_listing: Whether the next changes come from listings, which keep a member busy.
+        lacks_snapshot: Whether those listings are slow, and no snapshot is new enough to replace them.
         end_of_discarded_data: Where the previous cluster's backups end, if the search has reached a cluster that
             started empty.
     """
@@ -61,9 +65,11 @@ class Timeline:
         self._snapshot_bucket, self._change_bucket = buckets
         self._cached_snapshot: tuple[Snapshot, SnapshotHistory] | None = None
         self._gap_count = 0
+        self._can_snapshot_replace_listings = True
         self.position = present  # how far back the search has got
         self.notes: list[str] = []
         self.is_listing = False  # whether changes are being found by listing a member's keys
+        self.lacks_snapshot = False
         self.end_of_discarded_data: Position | None = None  # the last backup before the cluster started empty
 
     def back_from(self, start: Position) -> Generator[Sequence[Event]]:
@@ -148,21 +154,46 @@ class Timeline:
             for events, revision in self._member.events_from_watch(stop_revision, self.position.revision):
                 yield self._move_to(revision, events)
 
-            end = self.position.revision
-            if end > stop_revision:  # the watch stopped early, so as not to overload the member
-                self.notes.append(
-                    f"The results for revisions {stop_revision + 1} to {end} may omit keys that existed only for a "
-                    "short time."
-                )
-                self.is_listing = True  # shortens the search's time limit
-                for events, revision in self._member.events_from_listings(stop_revision, end):
-                    yield self._move_to(revision, events)
+            if self.position.revision > stop_revision:  # the watch stopped early, so as not to overload the member
+                yield from self._from_listings_or_snapshot(stop_revision)
         except EtcdError as error:
             # If etcd has compacted its history meanwhile, the search continues with the new ``oldest_revision``.
             has_compacted_meanwhile = error.message == COMPACTED and self._member.refresh_oldest_revision()
             if not has_compacted_meanwhile:
                 raise
         self.is_listing = False
+        self.lacks_snapshot = False
+
+    def _from_listings_or_snapshot(self, stop_revision: int) -> Iterator[Sequence[Event]]:
+        """Yield the events back to ``stop_revision`` from listings. If those are slow, continue in a later snapshot."""
+        end = self.position.revision
+        note_index = len(self.notes)
+        self.notes.append(_listings_note(stop_revision, end))
+        yield from self._from_listings(stop_revision)
+        if self.position.revision == stop_revision:
+            return
+
+        history = self._snapshot_at_position()
+        if history and history.first_revision < self.position.revision:
+            self.notes[note_index] = _listings_note(self.position.revision, end)  # a snapshot omits no key
+            yield self._move_to(max(stop_revision, history.first_revision), history.events)
+        else:
+            self._can_snapshot_replace_listings = False  # so an unreadable snapshot is not downloaded again
+            yield from self._from_listings(stop_revision)
+
+    def _from_listings(self, stop_revision: int) -> Iterator[Sequence[Event]]:
+        """Yield the events back to ``stop_revision``, but stop early if a snapshot should replace the listings."""
+        slow_at = time.monotonic() + SLOW_LISTINGS_S
+        self.is_listing = True  # shortens the search's time limit
+        for events, revision in self._member.events_from_listings(stop_revision, self.position.revision):
+            passed_events = self._move_to(revision, events)
+            if time.monotonic() > slow_at and self._can_snapshot_replace_listings:
+                self.lacks_snapshot = self._index.snapshot_after(self.position) is None
+                # Decide before the search checks its time limit, which a single slow listing can exceed.
+                self.is_listing = self.lacks_snapshot
+            yield passed_events
+            if not self.is_listing:
+                return
 
     # Snapshots
 
@@ -282,3 +313,7 @@ class Timeline:
             self.notes.append(note)
         elif self._gap_count == _MAX_GAP_NOTES + 1:
             self.notes.append(f"More changes may be missing before revision {self.position.revision + 1}.")
+
+
+def _listings_note(after: int, until: int) -> str:
+    return f"The results for revisions {after + 1} to {until} may omit keys that existed only for a short time."

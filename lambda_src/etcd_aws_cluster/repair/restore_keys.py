@@ -9,20 +9,28 @@ import weakref
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import accumulate
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..api.key_names import KeyPattern, readings
 from ..api.payloads import KeySelection, LostKeys, RestoredKeys
+from ..api.quota import RAISE_QUOTA
 from ..core.errors import EtcdError
-from ..history.events import Change, Listing, Value, batches, changed_keys, count_and_names
+from ..history.events import MAX_SMALL_RESTORE_BYTES, Change, Listing, Value, batches, changed_keys, count_and_names
 from ..history.keys import MAX_KEYS, Keys
 from ..snapshot.mvcc import Database
+from .quota import QuotaGuard, estimate_shortage
 
 if TYPE_CHECKING:
     from ..buckets.snapshots import SnapshotBucket
 
 WRITE_S = 3
 """How long one call writes. A call cannot be interrupted, so this is also how long Ctrl-C takes."""
+_ALMOST_FULL = (
+    "keys are still missing, because the restore stopped before it could fill etcd's database. To make room, "
+    f"{RAISE_QUOTA}. Then restore the keys again, with a revision or an absolute time. A compaction, also by etcd-aws "
+    "free-space, can discard the values to restore, unless a backup has them"
+)
 
 
 class _ValueLocation(NamedTuple):
@@ -65,7 +73,8 @@ class _SnapshotKeys:
         return Value(os.pread(self._file.fileno(), size, start), mod_revision, lease)
 
 
-class _Plan(NamedTuple):
+@dataclass
+class _Plan:
     """The keys whose values at ``revision`` must be compared with their earlier values.
 
     Attributes:
@@ -73,6 +82,7 @@ class _Plan(NamedTuple):
         created: The keys that did not exist at the earlier point.
         existed: How many keys existed at the earlier point.
         snapshot_keys: The earlier values from a snapshot; None if they are read from etcd's history.
+        is_large: Whether the whole restore, in all its calls, writes much data; None until that is known.
     """
 
     selection: KeySelection
@@ -81,6 +91,7 @@ class _Plan(NamedTuple):
     created: Sequence[bytes]
     existed: int
     snapshot_keys: _SnapshotKeys | None
+    is_large: bool | None = None
 
 
 @dataclass
@@ -105,15 +116,17 @@ class KeyRestore:
         writes: list[bytes] = []
         overwrites: list[bytes] = []  # the writes that would replace a current value
         leased: list[bytes] = []  # the keys that differ, but are not restored because of a lease
+        write_bytes = 0
         for change in self._changes(plan, after=b""):
             if change.needs_restore:
                 writes.append(change.key)
+                write_bytes += change.write_bytes
                 if change.current.mod_revision:  # the key exists
                     overwrites.append(change.key)
             elif change.has_lease and change.differs:
                 leased.append(change.key)
 
-        return LostKeys(
+        lost = LostKeys(
             source="backup" if "snapshot" in self._selection else "history",
             existed=plan.existed,
             revision=plan.revision,
@@ -122,14 +135,20 @@ class KeyRestore:
             leased=count_and_names(leased),
             created=count_and_names(plan.created),
         )
+        plan.is_large = write_bytes > MAX_SMALL_RESTORE_BYTES
+        if plan.is_large and (shortage := estimate_shortage(self._keys, write_bytes)):
+            lost["shortage"] = shortage
+        return lost
 
     def write(self, revision: int, after: bytes, deadline: float) -> RestoredKeys:
         """Restore the keys that ``find`` reported at ``revision``, starting after the key ``after``.
 
         The call stops after ``WRITE_S``, or at the monotonic time ``deadline``. Its result's ``next`` is the key to
-        continue after, in hex, or empty if the restore is complete.
+        continue after, in hex, or empty if the restore has ended. A large restore ends early if the database is almost
+        full.
         """
         plan = self._cached_plan(revision) or self._make_plan(revision)
+        is_large = self._is_large(plan)
         deadline = min(deadline, time.monotonic() + WRITE_S)
         last_key = b""  # set only if the time runs out
 
@@ -150,7 +169,13 @@ class KeyRestore:
         written = 0
         conflicts: list[bytes] = []
         too_large: list[bytes] = []
-        for batch in batches(changes_to_undo()):
+        guard = QuotaGuard(self._keys)
+        is_almost_full = False
+        for batch in batches(changes_to_undo(), is_large_restore=is_large):
+            if is_large and not guard.admits(batch):
+                is_almost_full = True
+                break
+
             batch_conflicts, batch_too_large = self._keys.write_back(batch)
             conflicts += batch_conflicts
             too_large += batch_too_large
@@ -159,15 +184,24 @@ class KeyRestore:
                 last_key = batch[-1].key
                 break
 
-        is_complete = not last_key
-        if is_complete:
-            self._cache.plan = None
-        return {
+        result: RestoredKeys = {
             "written": written,
             "changed": count_and_names(conflicts),
             "too_large": count_and_names(too_large),
             "next": last_key.hex(),
         }
+        if is_almost_full:
+            result |= {"next": "", "is_almost_full": True, "problem": _ALMOST_FULL}
+        if not result["next"]:
+            self._cache.plan = None
+        return result
+
+    def _is_large(self, plan: _Plan) -> bool:
+        """Whether the whole restore is large. That has to be measured again if another process ran ``find``."""
+        if plan.is_large is None:
+            sizes = (change.write_bytes for change in self._changes(plan, after=b"") if change.needs_restore)
+            plan.is_large = any(total > MAX_SMALL_RESTORE_BYTES for total in accumulate(sizes))
+        return plan.is_large
 
     def _cached_plan(self, revision: int) -> _Plan | None:
         plan = self._cache.plan

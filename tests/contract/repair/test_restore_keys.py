@@ -1,15 +1,18 @@
 """``restore-keys`` with real etcd and its backups."""
 
-from contextlib import closing
+import math
+from contextlib import closing, contextmanager
 from unittest.mock import Mock
 
 import pytest
 
 from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.etcd.client import EtcdClient
+from etcd_aws_cluster.history.keys import Keys
 from etcd_aws_cluster.repair import restore_keys
+from etcd_aws_cluster.repair.function import Repair
 from tests.contract.gateway import ALL_KEYS, CALL_TIMEOUT, b64
-from tests.contract.key_history import repair, summary
+from tests.contract.key_history import Operator, printed_command, repair, summary
 from tests.contract.small_database import SmallDatabase
 from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 
@@ -110,17 +113,23 @@ def test_the_log_records_who_restored_which_keys(cluster, monkeypatch):
     assert [logged[each] for each in ("by", "prefix", "before", "written")] == ["arn:alice", "key", mistake, 1]
 
 
-@pytest.fixture
-def database(request, tmp_path):
+@contextmanager
+def running(version, folder, flags):
     with (
-        closing(RealEtcd(find_binary(V3[-1]), tmp_path, request.param)) as etcd,
+        closing(RealEtcd(find_binary(version), folder, flags)) as etcd,
         EtcdClient(connect_timeout=CALL_TIMEOUT, read_timeout=CALL_TIMEOUT) as client,
     ):
         etcd.form(["a"])
         eventually(lambda: client.read(etcd.endpoint("a")).is_linearizable)
-        database = SmallDatabase(etcd, client, V3[-1])
+        database = SmallDatabase(etcd, client, version)
         with database.kv:
             yield database
+
+
+@pytest.fixture
+def database(request, tmp_path):
+    with running(V3[-1], tmp_path, request.param) as database:
+        yield database
 
 
 def restore_all(database):
@@ -143,3 +152,121 @@ def test_values_that_do_not_fit_into_one_response_are_read_in_parts(database, mo
         database.put(f"/app/{number}", "x" * 3 * 10**6)
     assert database.repair.usage()["prefixes"][0]["keys"] == 4
     assert restore_all(database)["written"] == 4
+
+
+# Near the quota
+
+
+MIB = 1024**2
+QUOTA_BYTES = 16 * MIB
+"""A large restore leaves 4 MiB of this to the other clients."""
+
+
+@pytest.fixture
+def limited(request, tmp_path):
+    """A member with a small quota. It commits each write, so that its reported size does not depend on its speed."""
+    version = getattr(request, "param", V3[-1])
+    with running(version, tmp_path, [f"--quota-backend-bytes={QUOTA_BYTES}", "--backend-batch-limit=1"]) as database:
+        yield database
+
+
+def write_values(database, prefix, count, value):
+    """Write numbered keys, and return the first revision."""
+    revisions = [database.put(f"{prefix}{number:03}", value) for number in range(count)]
+    return revisions[0]
+
+
+def fill_to(database, used_bytes):
+    while int(database.post("/v3/maintenance/status", {})["dbSizeInUse"]) < used_bytes:
+        database.put("/other", "x" * 200_000)
+
+
+def compact(database):
+    revision = database.put("/other", "")
+    database.post("/v3/kv/compaction", {"revision": str(revision), "physical": True})
+    for _ in range(3):  # bbolt reuses pages only after later commits
+        database.put("/other", "")
+
+
+@pytest.mark.parametrize("limited", V3, indirect=True)
+def test_a_restore_that_does_not_fit_warns_and_stops_while_clients_can_still_write(limited, monkeypatch, capsys):
+    good_value = "g" * 50_000
+    write_values(limited, "/app/", 105, good_value)
+    mistake = write_values(limited, "/app/", 105, "b" * 50_000)
+    operator = Operator(monkeypatch, capsys, limited.repair)
+    command = f"etcd-aws restore-keys orders /app/ --prefix --before {mistake} --without-snapshot"
+
+    assert "Warning: these values need about 5.3 MB to 10.5 MB" in operator.run(f"{command} --dry-run")
+    output = operator.run(f"{command} --yes", exit_code=2)
+
+    restored_count = list(limited.values("/app/").values()).count(good_value)
+    assert 0 < restored_count < 105
+    assert f"Only {restored_count} of 105 keys were written" in output
+    assert printed_command(output, "restore-keys") == command
+    write_values(limited, "/client/", 20, "x" * 100_000)
+
+
+def test_a_stop_is_a_problem_for_a_command_that_knows_nothing_of_the_quota(limited):
+    write_values(limited, "/app/", 20, "g" * 100_000)
+    fill_to(limited, 13 * MIB)
+
+    result = restore_all(limited)
+
+    assert result["written"] == 0
+    assert result["problem"].startswith("keys are still missing")
+
+
+def test_the_estimate_alone_stops_no_restore(limited):
+    write_values(limited, "/app/", 50, "g" * 100_000)
+    mistake = limited.delete("/app/", "/app0")
+
+    assert "shortage" in limited.repair.lost(prefix="/app/", before=mistake)
+    assert limited.repair.bring_back(prefix="/app/", before=mistake, revision=mistake)["written"] == 50
+
+
+def test_a_file_near_the_quota_stops_no_restore_that_fits_into_its_free_pages(limited):
+    write_values(limited, "/app/", 20, "g" * 100_000)
+    fill_to(limited, 14 * MIB)
+    compact(limited)
+    mistake = limited.delete("/app/", "/app0")
+
+    assert "shortage" not in limited.repair.lost(prefix="/app/", before=mistake)
+    assert limited.repair.bring_back(prefix="/app/", before=mistake, revision=mistake)["written"] == 20
+
+
+def test_a_small_restore_proceeds_in_an_almost_full_database_also_in_later_calls(limited, monkeypatch):
+    write_values(limited, "/app/", 300, "g" * 1500)
+    fill_to(limited, 13 * MIB)
+    mistake = limited.delete("/app/", "/app0")
+    monkeypatch.setattr(restore_keys, "WRITE_S", -1)
+    assert "shortage" not in limited.repair.lost(prefix="/app/", before=mistake)
+
+    def call(after):
+        new_process = Repair(limited.client, [limited.endpoint], math.inf)
+        return new_process.bring_back(prefix="/app/", before=mistake, revision=mistake, after=after)
+
+    results = [call(after="")]
+    while results[-1]["next"]:
+        results.append(call(results[-1]["next"]))
+
+    assert [result["written"] for result in results] == [127, 127, 46, 0]
+
+
+def test_a_restore_proceeds_if_the_size_cannot_be_read(limited, monkeypatch):
+    write_values(limited, "/app/", 20, "g" * 100_000)
+    fill_to(limited, 12 * MIB)
+    mistake = limited.delete("/app/", "/app0")
+    monkeypatch.setattr(Keys, "database_size", Mock(side_effect=EtcdError("timed out")))
+
+    assert "shortage" not in limited.repair.lost(prefix="/app/", before=mistake)
+    assert limited.repair.bring_back(prefix="/app/", before=mistake, revision=mistake)["written"] == 20
+
+
+@pytest.mark.parametrize("database", [["--quota-backend-bytes=-1"]], indirect=True)
+@pytest.mark.parametrize(("count", "transactions"), [(50, 1), (90, 30)], ids=["small", "large"])
+def test_only_a_large_restore_uses_small_transactions_and_none_needs_a_quota(database, count, transactions):
+    write_values(database, "/app/", count, "g" * 20_000)
+    deletion = database.put("/other", "") + 1
+
+    assert restore_all(database)["written"] == count
+    assert database.put("/other", "") == deletion + transactions + 1

@@ -1,4 +1,4 @@
-"""Which snapshot ``KEY@VERSION`` names when the search for changes begins there."""
+"""The index of backups in a bucket without versioning, where each snapshot has the version ``null``."""
 
 import pytest
 
@@ -19,3 +19,26 @@ def test_the_version_null_names_the_snapshot_with_that_key(key, revision):
     present = Position(cluster=OURS["cluster-id"], revision=99, time=600)
 
     assert index.start_of_search({"key": key, "version": "null"}, present).revision == revision
+
+
+@pytest.mark.parametrize(
+    ("keys", "unversioned_keys", "can_add"),
+    [
+        (["manual.db", "hourly.db"], [], True),
+        (["manual.db", "hourly.db"], ["manual.db", "hourly.db"], False),
+        (["hourly.db"], ["hourly.db"], True),
+        (["manual.db", "hourly.db"], ["manual.db"], True),
+    ],
+    ids=["versioning", "no versioning", "nothing to overwrite", "versioning enabled later"],
+)
+def test_a_snapshot_can_be_added_unless_it_would_overwrite_another(keys, unversioned_keys, can_add):
+    s3 = s3_with(*((key, minute, OURS) for minute, key in enumerate(keys)))
+    for stored in s3.objects["bucket"]:
+        if stored.key in unversioned_keys:
+            stored.version = "null"
+
+    assert BackupIndex(SnapshotBucket(s3, "bucket", Owner(OWNER)), None).can_add_snapshot() == can_add
+
+
+def test_no_snapshot_can_be_added_without_backups():
+    assert not BackupIndex(None, None).can_add_snapshot()

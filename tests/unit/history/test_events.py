@@ -38,9 +38,11 @@ def test_only_changed_keys_without_a_lease_are_restored() -> None:
 
 
 def test_writes_are_split_into_batches_that_etcd_accepts() -> None:
-    def sizes(*values: int) -> list[int]:
-        return [len(batch) for batch in batches(Change(b"key", Value(b"x" * size, 1), Value()) for size in values)]
+    def sizes(*value_sizes, is_large_restore=False):
+        changes = [Change(b"key", Value(b"x" * size, 1), Value()) for size in value_sizes]
+        return [len(batch) for batch in batches(changes, is_large_restore=is_large_restore)]
 
     assert sizes(*[10] * 300) == [127, 127, 46]
     assert sizes(1_500_000, 500_000, 400_000, 300_000) == [1, 2, 1]
+    assert sizes(500_000, 30_000, 30_000, 30_000, is_large_restore=True) == [1, 2, 1]
     assert sizes() == []

@@ -118,13 +118,23 @@ def test_history_refuses_fewer_than_one_line(lines, capsys):
 
 
 @pytest.mark.parametrize(
-    ("prefix", "changes", "has_hint"),
-    [("/app/*", [], True), ("/app/*/name", [], True), ("/app/", [], False), ("/app/*", [ROW], False)],
+    ("prefix", "hint"), [("/app/*", "no wildcards"), ("/app/*/name", "no wildcards"), ("app", "leading slash")]
 )
-def test_a_star_that_matches_nothing_gets_a_hint_and_no_restore_command(run, functions, prefix, changes, has_hint):
+@pytest.mark.parametrize("changes", [[], [ROW]])
+def test_a_prefix_that_matches_nothing_gets_a_hint_and_no_restore_command(run, functions, prefix, hint, changes):
     functions.add_keys("changes", changes=changes)
 
     output = run("history", "orders", prefix)
 
-    assert ("no wildcards" in output) == has_hint
-    assert ("restore-keys" in output) != has_hint
+    assert (hint in output) == (not changes)
+    assert ("restore-keys" in output) == bool(changes)
+
+
+@pytest.mark.parametrize(
+    ("changes", "continue_at", "warns"),
+    [([ROW], "revision=41", True), ([ROW], None, False), ([], "revision=41", False)],
+)
+def test_rows_with_earlier_history_may_show_only_the_end_of_a_mistake(run, functions, changes, continue_at, warns):
+    functions.add_keys("changes", changes=changes, continue_at=continue_at)
+
+    assert ("may have begun before the oldest row" in run("history", "orders", "/app/")) == warns

@@ -1,7 +1,13 @@
-"""Which data ``etcd-aws restore-keys`` reads, and which keys it writes. tests/contract has the steps with real etcd."""
+"""Which data ``etcd-aws restore-keys`` reads, and which keys it writes. tests/contract has the steps with real etcd.
 
+Also tests etcd_aws/commands/restore_keys/source.py, etcd_aws/commands/restore_keys/writing.py,
+etcd_aws/messages/key_recovery.py and lambda_src/etcd_aws_cluster/api/quota.py.
+"""
+
+import shlex
 import signal
 import threading
+from datetime import datetime
 from types import SimpleNamespace
 
 import pytest
@@ -9,7 +15,8 @@ import pytest
 from etcd_aws import console
 from etcd_aws.__main__ import main
 from etcd_aws.client.functions import FunctionFailedError
-from etcd_aws.commands import restore_keys
+from etcd_aws.clock import Clock
+from etcd_aws.commands.restore_keys import writing
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.backup_operations import AssembleSnapshot, ListSnapshots, SelectRestorePoint, TakeSnapshot
 from etcd_aws_cluster.api.snapshots import choose, seconds_of
@@ -300,6 +307,144 @@ def test_an_earlier_stack_restores_keys_and_does_not_claim_to_know_a_name_with_e
     assert "release is too old to understand" in stack.run("/jfs\udcfd", "--before", "71", "--yes", exit_code=2)
 
 
+# A database that is almost full
+
+
+SHORTAGE = {"min_needed_bytes": 30 * 10**6, "max_needed_bytes": 60 * 10**6, "free_bytes": 20 * 10**6}
+STOP = {"next": "", "is_almost_full": True, "problem": "for earlier commands"}
+FREE_SPACE = "\netcd-aws free-space orders\n"
+
+
+def continuation(output):
+    """Return the arguments of the printed command that restores the rest, without the cluster's name."""
+    (line,) = (line for line in output.splitlines() if line.startswith("etcd-aws restore-keys orders "))
+    return shlex.split(line)[3:]
+
+
+def stop_at_first_call(stack):
+    stack.functions.respond("bring_back", lambda call: stack.bring_back(**call.request) | STOP)
+
+
+def test_a_shortage_is_only_a_warning_also_in_a_dry_run(stack):
+    stack.functions.add_keys("lost", shortage=SHORTAGE)
+    arguments = ["/app/", "--prefix", "--before", "71"]
+    warning = "need about 30.0 MB to 60.0 MB, and etcd's database has room for 20.0 MB"
+
+    assert warning in stack.run(*arguments, "--dry-run")
+    assert warning in stack.run(*arguments, "--yes")
+    assert len(stack.written) == 3
+
+
+def test_a_stop_reports_the_missing_keys_and_how_to_raise_the_quota(stack):
+    stop_at_first_call(stack)
+
+    output = stack.run("/app/", "--prefix", "--before", "71", "--yes", exit_code=2)
+
+    assert "keys are still missing" in output
+    assert "Only 1 of 3 keys were written" in output
+    assert "raise etcd:quota_mib, and deploy. In an attached group" in output
+
+
+@pytest.mark.parametrize(
+    ("arguments", "version", "advice"),
+    [
+        (["--before", "71"], "v1", FREE_SPACE),
+        (["--before", "71"], "null", "a compaction can discard them"),
+        (["--before", "71", "--without-snapshot"], "v1", "a compaction can discard them"),
+        (["--at", "2026-01-17T02:10", "--without-snapshot"], "v1", FREE_SPACE),
+        (["--at", "2026-01-17T02:10", "--without-snapshot"], "null", "the next snapshot can overwrite"),
+    ],
+)
+def test_free_space_is_advised_only_if_a_backup_that_it_cannot_overwrite_has_the_values(
+    stack, arguments, version, advice
+):
+    stored = snapshot("02:00:07", "manual.db") | {"version": version}
+    stack._stored[version] = data_of(OLD_CLUSTER, 55)
+    stack.functions.respond(SelectRestorePoint, restore_point(stored, cluster=OLD_CLUSTER, revision=55))
+    stack.functions.respond(TakeSnapshot, stored)
+    stop_at_first_call(stack)
+
+    output = stack.run("/app/", "--prefix", *arguments, "--yes", exit_code=2)
+
+    assert advice in output
+    assert (FREE_SPACE in output) == (advice == FREE_SPACE)
+
+
+def test_the_warning_advises_no_free_space_before_a_snapshot_has_the_values(stack):
+    stack.functions.add_keys("lost", shortage=SHORTAGE)
+
+    output = stack.run("/app/", "--prefix", "--before", "71", "--dry-run")
+
+    assert FREE_SPACE not in output
+    assert "a compaction can discard them" in output
+
+
+def test_without_versioning_a_restore_that_may_stop_keeps_the_snapshot_that_a_second_run_needs(stack):
+    source = snapshot("03:30:07", "manual.db") | {"version": "null"}
+    stack.functions.respond(SelectRestorePoint, restore_point(source, cluster=OLD_CLUSTER, revision=30))
+    stack.functions.respond(AssembleSnapshot, snapshot("03:00:07"))
+    stack.functions.respond(ListSnapshots, [source])
+    stack.functions.add_keys("lost", shortage=SHORTAGE)
+
+    assert "would overwrite manual.db@" in stack.run("/app/1", "--before", "31", "--yes", exit_code=2)
+    assert stack.calls == []
+
+
+# The command that restores the rest
+
+
+@pytest.mark.parametrize(
+    ("later_revisions", "when", "fixed_point"),
+    [
+        (0, "1 hour ago", ["--before", "61"]),
+        (0, "4 hours ago", ["--at", "hourly.db@2026-01-17T02:00:07+00:00"]),
+        (3, "4 hours ago", ["--at", "2026-01-17T02:10:00+00:00"]),
+        (0, "revision=30", ["--before", "31"]),
+    ],
+    ids=["history", "snapshot", "snapshot with changes", "revision in a backup"],
+)
+def test_the_printed_command_restores_the_same_values_an_hour_later(
+    stack, monkeypatch, later_revisions, when, fixed_point
+):
+    now = datetime.fromisoformat("2026-01-17T06:10:00.5+00:00").timestamp()
+    monkeypatch.setattr(Clock, "now", lambda _clock: now)
+    stack.later_revisions = later_revisions
+    stop_at_first_call(stack)
+    arguments = continuation(stack.run("/app/", "--prefix", "--at", when, "--yes", exit_code=2))
+    assert arguments == ["/app/", "--prefix", *fixed_point]
+    first_value = stack.written["/app/1"]
+
+    now += 3600
+    stack.functions.respond("bring_back", lambda call: stack.bring_back(**call.request))
+    stack.run(*arguments, "--yes")
+
+    assert stack.written == dict.fromkeys(["/app/1", "/app/10", "/app/2"], first_value)
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        ["/app/1", "--before", "71"],
+        ["/app/", "--prefix", "--before", "71", "--only-deleted", "--without-snapshot", "--profile", "admin"],
+    ],
+)
+def test_after_an_error_of_etcd_the_printed_command_has_the_same_selection(stack, arguments):
+    stack.functions.respond("bring_back", {"problem": "Connection refused"})
+
+    output = stack.run(*arguments, "--yes", exit_code=2)
+
+    assert "Connection refused\nKeys may still be missing" in output
+    assert continuation(output) == arguments
+    assert ("also reverts" in output) == ("--only-deleted" not in arguments)
+
+
+def test_without_versioning_the_printed_command_does_not_overwrite_the_first_runs_snapshot(stack):
+    stack.functions.respond(TakeSnapshot, snapshot("07:00:00", "manual.db") | {"version": "null"})
+    stop_at_first_call(stack)
+
+    assert "--without-snapshot" in continuation(stack.run("/app/1", "--before", "71", "--yes", exit_code=2))
+
+
 # Ctrl-C
 
 
@@ -321,7 +466,7 @@ def press_ctrl_c(monkeypatch):
             while not printed.wait_for(lambda: any(until in line for line in lines), 0.1):
                 signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
 
-    monkeypatch.setattr(restore_keys, "say", say)
+    monkeypatch.setattr(writing, "say", say)
     handlers = {signal.SIGINT: signal.default_int_handler, signal.SIGUSR1: lambda *_: None}
     previous = {number: signal.signal(number, handler) for number, handler in handlers.items()}
     yield press
@@ -334,7 +479,8 @@ def test_ctrl_c_stops_after_the_running_call_and_reports_what_was_written(stack,
     output = stack.run("/app/", "--prefix", "--before", "71", "--yes", exit_code=130)
     assert list(stack.written) == ["/app/1", "/app/10"]
     assert "which takes a few seconds." in output
-    assert "Stopped. 2 of 3 keys were written, in key order up to /app/10. To restore the others, run" in output
+    assert "Stopped. 2 of 3 keys were written, in key order up to /app/10.\n" in output
+    assert continuation(output) == ["/app/", "--prefix", "--before", "71"]
 
 
 def test_ctrl_c_during_the_last_call_of_an_earlier_stack_waits_and_leaves_nothing_to_do(stack, press_ctrl_c):
@@ -343,6 +489,7 @@ def test_ctrl_c_during_the_last_call_of_an_earlier_stack_waits_and_leaves_nothin
     output = stack.run("/app/1", "--before", "71", "--yes", exit_code=130)
     assert "which takes up to 13 minutes" in output
     assert "Stopped. 1 of 1 keys were written.\n" in output
+    assert "etcd-aws restore-keys" not in output
 
 
 def test_a_call_without_a_response_reports_a_minimum_count(stack):
@@ -353,6 +500,7 @@ def test_a_call_without_a_response_reports_a_minimum_count(stack):
     stack.during_write = fail_second_call
     output = stack.run("/app/", "--prefix", "--before", "71", "--yes", exit_code=2)
     assert "the outcome is unknown: no response\nAt least 1 of 3 keys were written" in output
+    assert continuation(output) == ["/app/", "--prefix", "--before", "71"]
 
 
 def test_a_call_that_fails_after_ctrl_c_reports_a_minimum_count(stack, press_ctrl_c):
@@ -363,3 +511,4 @@ def test_a_call_that_fails_after_ctrl_c_reports_a_minimum_count(stack, press_ctr
     stack.during_write = interrupt_and_fail
     output = stack.run("/app/", "--prefix", "--before", "71", "--yes", exit_code=130)
     assert "At least 0 of 3 keys were written, and the Lambda function may write more" in output
+    assert continuation(output) == ["/app/", "--prefix", "--before", "71"]

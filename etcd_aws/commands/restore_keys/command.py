@@ -1,0 +1,182 @@
+"""Shows which keys would be restored, gets a confirmation, and restores them."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+
+from boto3.session import Session
+
+from etcd_aws_cluster.api.key_names import name_of_argument, readings
+from etcd_aws_cluster.api.payloads import KeySelection, LostKeys
+from etcd_aws_cluster.api.snapshots import NULL_VERSION
+
+from ...client.backups import Snapshot
+from ...client.repair import RepairClient, names
+from ...console import say
+from ...errors import CommandError
+from ...messages.key_recovery import command_line, how_to_make_room, risk_of_waiting, shortage_warning
+from ...subcommand import AT, CLUSTER, WITHOUT_SNAPSHOT, YES, command, option, switch
+from .source import Source, find_lost_keys, revision_flags
+from .writing import Advice, Writer, write_until_interrupted
+
+_BEFORE = option(
+    "--before",
+    type=int,
+    metavar="REVISION",
+    help="the first revision of the mistake, as etcd-aws history shows it",
+)
+
+
+@command(
+    "restore-keys",
+    "restore keys that were deleted or overwritten by mistake",
+    CLUSTER,
+    option("key", help="the key, such as /app/config"),
+    switch("--prefix", "treat the key as a prefix"),
+    _BEFORE._replace(one_of="time"),
+    AT._replace(one_of="time"),
+    switch("--only-deleted", "skip keys that exist now"),
+    switch("--dry-run", "only show what would be written"),
+    YES,
+    WITHOUT_SNAPSHOT,
+    examples=['orders /app/config --at "yesterday 17:00"', "orders /app/ --prefix --before 18302 --only-deleted"],
+)
+def restore_keys(session: Session, options: Namespace) -> None:
+    if options.before is None and not options.at:
+        raise CommandError("give --at TIME, or --before REVISION as etcd-aws history shows it")
+
+    repair = RepairClient(
+        session, options.cluster, ask=not options.yes, snapshot=not options.without_snapshot, clock=options.clock
+    )
+    # With --at, the revision 0 is a placeholder, which find_lost_keys replaces.
+    keys: KeySelection = {"prefix": name_of_argument(options.key), "before": options.before or 0}
+    # Lambda functions up to release 0.3.0 reject these two arguments, so send them only if they are needed.
+    if not options.prefix:
+        keys["exact"] = True
+    if options.only_deleted:
+        keys["only_deleted"] = True
+
+    lost, source = find_lost_keys(repair, keys, options.at)
+    _require_known_key(keys, lost, source.description)
+    _restore(repair, options, keys, lost, source, is_dry_run=options.dry_run)
+
+
+@command(
+    "bring-back",
+    "restore all keys under a prefix, using etcd's history",
+    CLUSTER,
+    option("prefix", help="the key prefix, such as /app/"),
+    _BEFORE._replace(properties={**_BEFORE.properties, "required": True}),
+    YES,
+    WITHOUT_SNAPSHOT,
+    examples=["orders /app/ --before 18302"],
+    is_listed=False,
+)
+def bring_back(session: Session, options: Namespace) -> None:
+    """Run the older, unlisted form of ``restore-keys --prefix``, which reads only etcd's history and no backups."""
+    repair = RepairClient(
+        session, options.cluster, ask=not options.yes, snapshot=not options.without_snapshot, clock=options.clock
+    )
+    keys: KeySelection = {"prefix": name_of_argument(options.prefix), "before": options.before}
+    lost = repair.steps.lost(**keys)
+    source = Source(f"the values from before revision {options.before}", revision_flags(keys))
+    _restore(repair, options, keys, lost, source)
+
+
+def _require_known_key(selection: KeySelection, lost: LostKeys, description: str) -> None:
+    """Refuse a name that matches no key at the restore point and no current key. It is most likely a typo."""
+    matched_at_restore_point = lost.get("existed") or lost["writes"]["count"] or lost["leased"]["count"]
+    if matched_at_restore_point or lost["created"]["count"]:
+        return
+
+    name = selection["prefix"]
+    if "existed" not in lost:  # functions up to 0.4.0 do not distinguish an unknown key from an unchanged one
+        may_contain_escapes = len(readings(name)) > 1  # decoding the name gives a second, different key
+        if may_contain_escapes:
+            raise CommandError(
+                f"nothing was changed: found nothing to restore for '{name}'. That name has escape sequences, "
+                "which this stack's release is too old to understand. Deploy the current release"
+            )
+        say("This stack's release cannot tell an unchanged key from one that never existed, so check the spelling.")
+        return
+
+    problem = f"no key begins with '{name}'"
+    remedy = "Check the spelling, or choose an earlier time"
+    if selection.get("exact"):
+        problem = f"there is no key '{name}'"
+        remedy += ". To restore all keys that begin with this name, add --prefix"
+    raise CommandError(
+        f"nothing was changed: {problem}, neither now nor in the data to restore ({description}). {remedy}"
+    )
+
+
+def _restore(
+    repair: RepairClient,
+    options: Namespace,
+    keys: KeySelection,
+    lost: LostKeys,
+    source: Source,
+    *,
+    is_dry_run: bool = False,
+) -> None:
+    """Print the plan. Unless this is a dry run, get a confirmation, store a snapshot, and write the keys."""
+    _show_plan(repair, keys, lost, source.description)
+    if not lost["writes"]["count"]:
+        return
+    if "shortage" in lost:
+        storage = source.storage(new_snapshot=None)
+        say(shortage_warning(lost["shortage"]))
+        say("\n".join([how_to_make_room(options, storage), *risk_of_waiting(storage)]))
+    if is_dry_run:
+        say("This was a dry run. Nothing was changed.")
+        return
+
+    if "snapshot" in keys:
+        repair.require_snapshot_is_kept(keys["snapshot"])
+    if source.backup and "shortage" in lost:  # a second run would have to assemble its snapshot from this one again
+        repair.require_snapshot_is_kept(source.backup.as_payload())
+    repair.consent.agree()
+    new_snapshot = repair.store_snapshot()
+    write_until_interrupted(Writer(repair, keys, lost), _advice(options, keys, source, new_snapshot))
+
+
+def _show_plan(repair: RepairClient, keys: KeySelection, lost: LostKeys, description: str) -> None:
+    """Print which keys would be written, and which would not."""
+    if lost["leased"]["count"]:
+        say(
+            "These keys are not restored, because they have leases that only their owners can keep alive: "
+            f"{names(lost['leased'])}"
+        )
+    if lost["created"]["count"]:
+        say(f"These keys did not exist at the restore point, and are kept: {names(lost['created'])}")
+
+    if not lost["writes"]["count"]:
+        hint = " To restore all keys that begin with this name, add --prefix." if keys.get("exact") else ""
+        say(f"No key needs to be restored to {description}. Nothing was changed.{hint}")
+        return
+
+    say(f"{repair.announcement} writes {description} to {names(lost['writes'])}")
+    if lost["newer"]["count"]:
+        say(
+            "These keys have changed since the restore point, and will lose their current values: "
+            f"{names(lost['newer'])}"
+        )
+
+
+def _advice(options: Namespace, keys: KeySelection, source: Source, new_snapshot: Snapshot | None) -> Advice:
+    """Return how to continue an unfinished restore with the same values."""
+    flags = [] if keys.get("exact") else ["--prefix"]
+    flags += source.flags
+    if keys.get("only_deleted"):
+        flags.append("--only-deleted")
+        instruction = "To restore the rest:"
+    else:
+        instruction = "To restore the rest, which also reverts what clients have written to these keys meanwhile:"
+
+    # Without versioning, a second snapshot would overwrite the first, which may be the only one with the values.
+    if new_snapshot is None or new_snapshot.version == NULL_VERSION:
+        flags.append("--without-snapshot")
+
+    storage = source.storage(new_snapshot)
+    lines = [*risk_of_waiting(storage), instruction, command_line("restore-keys", options, keys["prefix"], flags)]
+    return Advice(make_room=how_to_make_room(options, storage), restore_the_rest="\n".join(lines))

@@ -1,0 +1,143 @@
+"""Has the repair function write the keys, and reports how to continue if that ends early."""
+
+from __future__ import annotations
+
+from concurrent.futures import Future
+from threading import Event, Thread
+from typing import NamedTuple
+
+from etcd_aws_cluster.api.key_names import show
+from etcd_aws_cluster.api.payloads import KeySelection, LostKeys, RestoredKeys
+
+from ...client.repair import AlmostFullError, RepairClient, names
+from ...client.retries import FAILED_CALL
+from ...console import say
+from ...errors import CommandError
+
+
+class Advice(NamedTuple):
+    """What to print if not all keys are written.
+
+    Attributes:
+        make_room: How to get space in the database.
+        restore_the_rest: How to continue, with the command in the last line.
+    """
+
+    make_room: str
+    restore_the_rest: str
+
+
+class Writer:
+    """Invokes the repair function until all keys are written, or ``stop`` is set.
+
+    Attributes:
+        written: How many keys the finished calls have written.
+        too_large_count: How many keys the finished calls have skipped for their size.
+        continue_after: The key after which the next call continues, in hex. Empty at the start and at the end.
+    """
+
+    def __init__(self, repair: RepairClient, selection: KeySelection, lost_keys: LostKeys) -> None:
+        self._repair = repair
+        self._selection = selection
+        self.lost_keys = lost_keys
+        self.stop = Event()
+        self.written = 0
+        self.too_large_count = 0
+        self.continue_after = ""
+
+    @property
+    def progress(self) -> str:
+        """The written share of the keys, such as ``2 of 3 keys``."""
+        return f"{self.written} of {self.lost_keys['writes']['count']} keys"
+
+    def run(self) -> None:
+        """Restore the keys in batches, and print the progress."""
+        caller = self._repair.session.client("sts").get_caller_identity()["Arn"]  # for the function's log
+        preview_revision = self.lost_keys["revision"]  # keys that were written after the preview are left alone
+        while not self.stop.is_set():
+            try:
+                step = self._repair.steps.bring_back(
+                    **self._selection, by=caller, revision=preview_revision, after=self.continue_after
+                )
+            except AlmostFullError as error:
+                self._record(error.step)
+                raise
+
+            self._record(step)
+            if not self.continue_after:  # that was the last batch
+                break
+
+    def _record(self, step: RestoredKeys) -> None:
+        """Count and print what one call has done."""
+        self.written += step["written"]
+        self.continue_after = step["next"]
+
+        if step["changed"]["count"]:
+            say(f"These keys were skipped, because somebody has just changed them: {names(step['changed'])}")
+        too_large = step.get("too_large")
+        if too_large and too_large["count"]:
+            say(f"Too large for etcd's request size limit: {names(too_large)}")
+            self.too_large_count += too_large["count"]
+        say(f"{self.progress} are back.")
+
+
+def write_until_interrupted(writer: Writer, advice: Advice) -> None:
+    """Write in a thread, so that Ctrl-C does not lose the running call's report of what it has written.
+
+    Raises:
+        CommandError: Not all keys were written, or that is unknown.
+    """
+    outcome: Future[None] = Future()
+
+    def write() -> None:
+        try:
+            writer.run()
+            outcome.set_result(None)
+        except BaseException as error:  # noqa: BLE001 - the main thread raises it
+            outcome.set_exception(error)
+
+    try:
+        Thread(target=write, daemon=True).start()
+        outcome.result()
+    except KeyboardInterrupt:
+        writer.stop.set()
+        _report_interruption(writer, outcome, advice)
+        raise
+    except AlmostFullError as error:
+        raise CommandError(
+            f"keys are still missing, because the restore stopped before it could fill etcd's database. Only "
+            f"{writer.progress} were written.\n{advice.make_room}\n{advice.restore_the_rest}"
+        ) from error
+    except FAILED_CALL as error:  # the failed call may have written keys too
+        raise CommandError(
+            f"the outcome is unknown: {error}\nAt least {writer.progress} were written.\n{advice.restore_the_rest}"
+        ) from error
+    except CommandError as error:  # so may a call that etcd has failed halfway
+        raise CommandError(
+            f"{error}\nKeys may still be missing. At least {writer.progress} were written.\n{advice.restore_the_rest}"
+        ) from error
+
+    if writer.too_large_count:
+        raise CommandError(
+            f"{writer.too_large_count} of the keys were too large to restore. Raise --max-request-bytes in "
+            f"etcd:etcd_flags, and deploy.\n{advice.restore_the_rest}"
+        )
+
+
+def _report_interruption(writer: Writer, outcome: Future[None], advice: Advice) -> None:
+    """After Ctrl-C, wait for the running call, and print how many keys were written. A second Ctrl-C ends the wait."""
+    # Lambda functions up to release 0.4.0 do not send "existed", and each of their calls can write for much longer.
+    is_old_stack = "existed" not in writer.lost_keys
+    duration = "up to 13 minutes" if is_old_stack else "a few seconds"
+
+    try:
+        say(f"Stopping. Waiting for the writes in progress, which takes {duration}.")
+        outcome.result()
+    except (KeyboardInterrupt, CommandError, *FAILED_CALL):
+        say(f"At least {writer.progress} were written, and the Lambda function may write more for {duration}.")
+    else:
+        up_to = f", in key order up to {show(bytes.fromhex(writer.continue_after))}" if writer.continue_after else ""
+        say(f"Stopped. {writer.progress} were written{up_to}.")
+
+    if writer.written < writer.lost_keys["writes"]["count"]:
+        say(advice.restore_the_rest)

@@ -1,0 +1,70 @@
+"""The commands and the advice that ``history`` and ``restore-keys`` print for an operator's next step."""
+
+from __future__ import annotations
+
+import shlex
+from argparse import Namespace
+from collections.abc import Sequence
+from enum import Enum, auto
+
+from rich.filesize import decimal
+
+from etcd_aws_cluster.api.payloads import SpaceShortage
+from etcd_aws_cluster.api.quota import RAISE_QUOTA
+
+from ..subcommand import region_and_profile_flags
+
+
+class Storage(Enum):
+    """The safest place that is known to have the values to restore."""
+
+    HISTORY = auto()
+    UNVERSIONED_BACKUP = auto()
+    BACKUP = auto()
+
+
+_RISKS = {
+    Storage.HISTORY: (
+        "The values to restore may be only in etcd's history, where a compaction can discard them. So continue soon, "
+        "and do not run etcd-aws free-space first."
+    ),
+    Storage.UNVERSIONED_BACKUP: (
+        "The values to restore are in a snapshot without versioning, which the next snapshot can overwrite. So "
+        "continue soon, and do not run etcd-aws backup or free-space first."
+    ),
+}
+
+
+def command_line(name: str, options: Namespace, key: str, flags: Sequence[str]) -> str:
+    """Return an etcd-aws command line for a key or a prefix in the same cluster, quoted for a shell."""
+    flags = [*flags, *region_and_profile_flags(options)]
+
+    if key.startswith("-"):  # without --, the key would be read as an option
+        return shlex.join(["etcd-aws", name, *flags, "--", options.cluster, key])
+    return shlex.join(["etcd-aws", name, options.cluster, key, *flags])
+
+
+def risk_of_waiting(storage: Storage) -> list[str]:
+    """Return a line on what can destroy the values to restore, or no line if they are safe."""
+    return [_RISKS[storage]] if storage in _RISKS else []
+
+
+def how_to_make_room(options: Namespace, storage: Storage) -> str:
+    """Return how to get space for a restore. ``free-space`` drops etcd's history, and stores a snapshot."""
+    if storage is not Storage.BACKUP:
+        return f"To make room, {RAISE_QUOTA}."
+
+    free_space = shlex.join(["etcd-aws", "free-space", options.cluster, *region_and_profile_flags(options)])
+    return (
+        f"A backup has the values to restore, so you can make room by dropping etcd's history:\n{free_space}\n"
+        f"If that is not enough, {RAISE_QUOTA}."
+    )
+
+
+def shortage_warning(shortage: SpaceShortage) -> str:
+    """Return the warning that a restore may not fit into the database."""
+    return (
+        f"Warning: these values need about {decimal(shortage['min_needed_bytes'])} to "
+        f"{decimal(shortage['max_needed_bytes'])}, and etcd's database has room for {decimal(shortage['free_bytes'])}. "
+        "If they do not fit, the restore stops with keys missing, and clients may soon fill the rest of the database."
+    )
