@@ -39,7 +39,7 @@ def test_every_link_leads_to_a_page_and_a_heading_that_exist() -> None:
         for link in re.findall(r"\]\((?![a-z]+:)([^)\s]+)\)", without_code(page)):
             path, _, anchor = link.partition("#")
             target = page.parent / path if path else page
-            if not target.exists() or (anchor and anchor not in anchors(target)):
+            if not target.is_file() or (anchor and anchor not in anchors(target)):
                 broken.append(f"{page.relative_to(ROOT)}: {link}")
     assert PAGES
     assert broken == []
