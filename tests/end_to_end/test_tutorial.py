@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from lab.crashes import raise_if_crashed
 from lab.paths import ROOT
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
@@ -59,6 +60,7 @@ def run(lab: Path) -> list[str]:
         )
     finally:
         subprocess.run([sys.executable, "-m", "lab", "--dir", str(lab), "down"], cwd=ROOT, check=False)
+    raise_if_crashed(done.stdout)  # make lab-status accepts exit code 1
     assert done.returncode == 0, done.stdout
     return done.stdout.split(f"{NEXT}\n")[:-1]
 
