@@ -73,7 +73,7 @@ def _join_items(name: str, raw: object) -> object:
     """
     if isinstance(raw, Mapping) and name in {_FLAGS_SETTING, "client_roles"}:
         raw = [_format_item(name, key, value) for key, value in raw.items()]
-    if not isinstance(raw, list):
+    if not isinstance(raw, list | tuple):
         return raw
     separator = " " if name == _FLAGS_SETTING else ","
     return separator.join(map(str, raw))

@@ -15,6 +15,7 @@ from etcd_aws_cdk.settings.rules import read_settings
         ("ami_id", "ami-0123456789abcdef0", ["ami-0123456789ABCDEF0 "]),
         ("etcd_version", "3.5.33", ["v3.5.33", "3.5.33\n"]),
         ("zones", "eu-west-1a,eu-west-1b", [["eu-west-1a", "eu-west-1b"], "eu-west-1a, eu-west-1b"]),
+        ("zones", "eu-west-1a,eu-west-1b", [("eu-west-1a", "eu-west-1b")]),
         ("client_roles", "My-app:app,patroni", [["My-app:app", "patroni"], "My-app:app , patroni"]),
         ("etcd_flags", "--snapshot-count=5 --max-wals=2", [["--snapshot-count=5", "--max-wals=2"]]),
         ("operating_system", "ubuntu", ["Ubuntu"]),
