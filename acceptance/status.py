@@ -22,8 +22,14 @@ def healthy_voters(cluster: str) -> int:
 
 
 def status_problem(cluster: str, size: int) -> str | None:
-    """Return why the status does not show a ready cluster of this size."""
+    """Return why the status does not show a ready cluster of this size.
+
+    Raises:
+        RuntimeError: The command has crashed. Waiting for a later status would hide that from the report.
+    """
     result = run_status(cluster, "--output=json")
+    if "Traceback (most recent call last)" in result.stderr:
+        raise RuntimeError(f"etcd-aws status has crashed: {result.stderr.strip()}")
     if not result.stdout:
         return f"etcd-aws status failed: {result.stderr.strip()}"
     return readiness_problem(json.loads(result.stdout), size)

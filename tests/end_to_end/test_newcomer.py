@@ -24,6 +24,7 @@ import pytest
 
 from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
 from lab import Lab
+from lab.crashes import raise_if_crashed
 from lab.deployment import ACCOUNT, function_platform
 from lab.local_aws.habits.model import MAX_READ_LAG_S
 from lab.loopback_only import sealed
@@ -113,6 +114,7 @@ class Shell:
         with self.start(line) as process:
             said = process.communicate()[0]
         sys.stdout.write(f"$ {line}\n{said}")  # pytest shows it if the test fails
+        raise_if_crashed(said)
         assert process.returncode == exit_code
         return RETRY_NOTICE.sub("", said)
 

@@ -116,6 +116,9 @@ def write_until_interrupted(writer: Writer, advice: Advice) -> None:
         raise CommandError(
             f"{error}\nKeys may still be missing. At least {writer.progress} were written.\n{advice.restore_the_rest}"
         ) from error
+    except Exception as error:  # a traceback ends with its notes
+        error.add_note(f"At least {writer.progress} were written.\n{advice.restore_the_rest}")
+        raise
 
     if writer.too_large_count:
         raise CommandError(

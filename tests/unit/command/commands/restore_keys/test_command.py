@@ -492,6 +492,16 @@ def test_ctrl_c_during_the_last_call_of_an_earlier_stack_waits_and_leaves_nothin
     assert "etcd-aws restore-keys" not in output
 
 
+def test_the_traceback_of_a_crash_ends_with_a_minimum_count(stack):
+    def crash_in_second_call():
+        if stack.written:
+            raise ZeroDivisionError
+
+    stack.during_write = crash_in_second_call
+    with pytest.raises(ZeroDivisionError, match="At least 1 of 3 keys were written"):
+        stack.run("/app/", "--prefix", "--before", "71", "--yes")
+
+
 def test_a_call_without_a_response_reports_a_minimum_count(stack):
     def fail_second_call():
         if stack.written:
