@@ -57,6 +57,7 @@ PROGRAMS = (
     "timeout",
     "tr",
     "true",
+    "uname",
     "xargs",
 )
 ALL_PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *ROOT.glob("docs/contributing/*.md")])
