@@ -17,6 +17,7 @@ from rich.live import Live
 from rich.text import Text
 
 from etcd_aws_cdk.settings.text import printable
+from etcd_aws_cdk.support.aws_session import ExpiredKeysError
 from etcd_aws_cluster.api.version import VERSION
 
 from ..client.alarm_recipients import describe_missing_recipients
@@ -128,7 +129,10 @@ def _raise_if_deployment_failed(session: Session, cluster: str, error: CommandEr
 
 
 def watch(read_status: Callable[[], Status], clock: Clock) -> Status:
-    """Show the status until the operator presses Ctrl-C, and return the last one. Only the first read must succeed."""
+    """Show the status until the operator presses Ctrl-C, and return the last one.
+
+    The first read must succeed. Of later errors, only expired keys end the watch.
+    """
     status = read_status()
     console = Console() if sys.stdout.isatty() else _unlimited_console()
     with Live(show_status(status, terminal_width()), console=console, auto_refresh=False) as live:
@@ -138,6 +142,8 @@ def watch(read_status: Callable[[], Status], clock: Clock) -> Status:
                 try:
                     with _marking_slow_read(live, status):
                         status = read_status()
+                except ExpiredKeysError:  # unlike a sign-in, exported keys cannot be renewed while the command runs
+                    raise
                 except (CommandError, BotoCoreError, ClientError) as error:
                     _show_as_outdated(live, status, str(error))
                 else:

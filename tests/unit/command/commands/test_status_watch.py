@@ -9,6 +9,7 @@ import pytest
 from etcd_aws.client.status import parse_status
 from etcd_aws.commands.status import watch
 from etcd_aws.errors import CommandError
+from etcd_aws_cdk.support.aws_session import ExpiredKeysError
 from tests.fakes.fake_clock import FakeClock
 from tests.support.statuses import status
 from tests.world import formed
@@ -74,6 +75,14 @@ def test_a_failed_read_is_reported_in_the_first_line(screen, monkeypatch, rows):
     lines = screen.frame_after(read_healthy, fail).splitlines()
     assert f"{NOTICE}: the token is expired" in lines[0]
     assert len(lines) <= rows
+
+
+def test_expired_keys_end_the_watch_because_nothing_renews_them(screen):
+    def expire():
+        raise ExpiredKeysError
+
+    with pytest.raises(ExpiredKeysError):
+        screen.frame_after(read_healthy, expire)
 
 
 def test_a_terminal_with_one_row_shows_no_old_status(screen, monkeypatch):
