@@ -37,7 +37,7 @@ pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout
 MEMBERS = "legacy-etcd"
 PROXIES = "proxies"
 COMMANDS = attach_guide.blocks("Steps", "sh")
-INSTALL, CHECK, MAKE_ROOM, DEPLOY_CAUTIOUSLY, STATUS, DEPLOY, DOWNLOAD, UPLOAD, REFRESH = COMMANDS
+INSTALL, CHECK, MAKE_ROOM, DEPLOY_CAUTIOUSLY, STATUS, DEPLOY, DOWNLOAD, UPLOAD, USE_VERSION, REFRESH = COMMANDS
 SOME_INSTANCE = "i-0123456789abcdef0"
 
 
@@ -173,6 +173,7 @@ def replace_container(lab, terminal, group, lines):
     user_data = terminal.folder / "user-data"
     user_data.write_text(attach_guide.with_agent(user_data.read_text(), lines))
     terminal.run(filled_in(UPLOAD, values))
+    terminal.run(filled_in(USE_VERSION, values))
 
 
 def replace_instances(lab, terminal, group):
