@@ -51,8 +51,7 @@ class EtcdCluster(Construct):
         vpc: The VPC in which the cluster runs.
         auto_scaling_group: The group whose instances are the members.
         members_security_group: The members' security group.
-        client_security_group: The security group that may connect to the members. For an attached group it is None,
-            unless ``create_client_security_group`` is set.
+        client_security_group: The security group that may connect to the members.
         metrics_security_group: The security group that may connect only to ``metrics_port``. None without that setting.
         backup_bucket: The bucket with the snapshots. None without backups.
         alarms: All alarms of the cluster. Empty without monitoring.
@@ -99,7 +98,8 @@ class EtcdCluster(Construct):
         security_groups_type = AttachedSecurityGroups if settings.attach else SecurityGroups
         security_groups = security_groups_type(self, "Access", settings=settings, network=network)
         self.members_security_group = security_groups.members
-        self.client_security_group = security_groups.clients
+        # Only an attached group can lack this security group, and check_cluster refuses to attach in a user's stack.
+        self.client_security_group = cast("ec2.SecurityGroup", security_groups.clients)
         self.metrics_security_group = security_groups.metrics
         self._connections = ec2.Connections(
             security_groups=[security_groups.members], default_port=ec2.Port.tcp(settings.etcd_client_port)
@@ -137,7 +137,7 @@ class EtcdCluster(Construct):
             preflight=parts.preflight,
             endpoint=self.endpoint,
         )
-        self._add_outputs(output_values(settings, parts, self.endpoint))
+        self._add_outputs(output_values(settings, parts, self.endpoint), security_groups.clients)
 
     @property
     def connections(self) -> ec2.Connections:
@@ -288,18 +288,18 @@ class EtcdCluster(Construct):
             Annotations.of(self).add_info_v2(f"etcd-aws-cluster:metric:{name}", notice)
         return self._metrics.get(name, statistic)
 
-    def _add_outputs(self, outputs: Mapping[str, str]) -> None:
+    def _add_outputs(self, outputs: Mapping[str, str], client_security_group: ec2.SecurityGroup | None) -> None:
         """Add these outputs to the stack, and the ids of the security groups for metrics and for clients."""
         if self.metrics_security_group:
             outputs = {**outputs, "MetricsSecurityGroupId": self.metrics_security_group.security_group_id}
         for name, value in outputs.items():
             CfnOutput(self, name, value=value, description=DESCRIPTIONS[name])
 
-        if self.client_security_group:  # this output is also exported, so that other stacks can import it
+        if client_security_group:  # this output is also exported, so that other stacks can import it
             CfnOutput(
                 self,
                 "ClientSecurityGroupId",
-                value=self.client_security_group.security_group_id,
+                value=client_security_group.security_group_id,
                 export_name=client_security_group_export(self.cluster_name),
                 description=DESCRIPTIONS["ClientSecurityGroupId"],
             )

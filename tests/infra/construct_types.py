@@ -6,7 +6,7 @@ mypy reports an ignored error that does not occur, so each ignored error is an a
 from typing import assert_type
 
 from aws_cdk import Stack
-from aws_cdk.aws_ec2 import IVpc
+from aws_cdk.aws_ec2 import IVpc, SecurityGroup
 from aws_cdk.aws_iam import IRole
 from aws_cdk.aws_secretsmanager import ISecret
 
@@ -33,3 +33,7 @@ def a_misspelled_argument_is_rejected(stack: Stack) -> None:
 def only_a_client_with_a_secret_certainly_returns_one(cluster: EtcdCluster, role: IRole) -> None:
     assert_type(cluster.grant_client(user="shop", write=["/shop/"], secret=True), ISecret)
     assert_type(cluster.grant_client(role, "shop", write=["/shop/"]), ISecret | None)
+
+
+def the_construct_always_has_a_security_group_for_clients(cluster: EtcdCluster) -> None:
+    assert_type(cluster.client_security_group, SecurityGroup)
