@@ -25,14 +25,19 @@ class Storage(Enum):
 
 _RISKS = {
     Storage.HISTORY: (
-        "The values to restore may be only in etcd's history, where a compaction can discard them. So continue soon, "
-        "and do not run etcd-aws free-space first."
+        "The values to restore may be only in etcd's history, where a compaction can discard them soon. etcd-aws "
+        "free-space would do that at once."
     ),
     Storage.UNVERSIONED_BACKUP: (
-        "The values to restore are in a snapshot without versioning, which the next snapshot can overwrite. So "
-        "continue soon, and do not run etcd-aws backup or free-space first."
+        "The values to restore are in a snapshot without versioning, which the next snapshot can overwrite. Restore "
+        "the keys soon, and do not run etcd-aws backup or free-space first."
     ),
 }
+
+
+def cluster_command_line(name: str, options: Namespace) -> str:
+    """Return an etcd-aws command line for the same cluster, quoted for a shell."""
+    return shlex.join(["etcd-aws", name, options.cluster, *region_and_profile_flags(options)])
 
 
 def command_line(name: str, options: Namespace, key: str, flags: Sequence[str]) -> str:
@@ -54,7 +59,7 @@ def how_to_make_room(options: Namespace, storage: Storage) -> str:
     if storage is not Storage.BACKUP:
         return f"To make room, {RAISE_QUOTA}."
 
-    free_space = shlex.join(["etcd-aws", "free-space", options.cluster, *region_and_profile_flags(options)])
+    free_space = cluster_command_line("free-space", options)
     return (
         f"A backup has the values to restore, so you can make room by dropping etcd's history:\n{free_space}\n"
         f"If that is not enough, {RAISE_QUOTA}."

@@ -56,10 +56,9 @@ def printed_rows(output):
 
 
 def printed_command(output, name):
-    """Return the one command line with this subcommand that the output offers, or None."""
+    """Return the last command line with this subcommand that the output offers, or None."""
     lines = [line for line in output.splitlines() if line.startswith(f"etcd-aws {name} ")]
-    assert len(lines) <= 1
-    return lines[0] if lines else None
+    return lines[-1] if lines else None
 
 
 class Operator:

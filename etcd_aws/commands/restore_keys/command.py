@@ -14,7 +14,14 @@ from ...client.backups import Snapshot
 from ...client.repair import RepairClient, names
 from ...console import say
 from ...errors import CommandError
-from ...messages.key_recovery import command_line, how_to_make_room, risk_of_waiting, shortage_warning
+from ...messages.key_recovery import (
+    Storage,
+    cluster_command_line,
+    command_line,
+    how_to_make_room,
+    risk_of_waiting,
+    shortage_warning,
+)
 from ...subcommand import AT, CLUSTER, WITHOUT_SNAPSHOT, YES, command, option, switch
 from .source import Source, find_lost_keys, revision_flags
 from .writing import Advice, Writer, write_until_interrupted
@@ -124,16 +131,13 @@ def _restore(
     if not lost["writes"]["count"]:
         return
     if "shortage" in lost:
-        storage = source.storage(new_snapshot=None)
         say(shortage_warning(lost["shortage"]))
-        say("\n".join([how_to_make_room(options, storage), *risk_of_waiting(storage)]))
+        say(_preparation(repair, options, keys, source))
     if is_dry_run:
         say("This was a dry run. Nothing was changed.")
         return
 
-    if "snapshot" in keys:
-        repair.require_snapshot_is_kept(keys["snapshot"])
-    if source.backup and "shortage" in lost:  # a second run would have to assemble its snapshot from this one again
+    if source.backup:  # a second run needs it too, even if this run reads a snapshot that was assembled from it
         repair.require_snapshot_is_kept(source.backup.as_payload())
     repair.consent.agree()
     new_snapshot = repair.store_snapshot()
@@ -163,20 +167,40 @@ def _show_plan(repair: RepairClient, keys: KeySelection, lost: LostKeys, descrip
         )
 
 
+def _preparation(repair: RepairClient, options: Namespace, keys: KeySelection, source: Source) -> str:
+    """Return how to make room before the restore. That can take long, so the values must be safe meanwhile."""
+    storage = source.storage(new_snapshot=None)
+    lines = risk_of_waiting(storage)
+    if storage is Storage.HISTORY and repair.can_keep_snapshot():
+        lines += ["To save them before you make room:", cluster_command_line("backup", options)]
+
+    same_restore = _same_restore(options, keys, source, without_snapshot=options.without_snapshot)
+    lines += [how_to_make_room(options, storage), "Afterwards, use the same restore point:", same_restore]
+    return "\n".join(lines)
+
+
 def _advice(options: Namespace, keys: KeySelection, source: Source, new_snapshot: Snapshot | None) -> Advice:
     """Return how to continue an unfinished restore with the same values."""
-    flags = [] if keys.get("exact") else ["--prefix"]
-    flags += source.flags
     if keys.get("only_deleted"):
-        flags.append("--only-deleted")
         instruction = "To restore the rest:"
     else:
         instruction = "To restore the rest, which also reverts what clients have written to these keys meanwhile:"
 
     # Without versioning, a second snapshot would overwrite the first, which may be the only one with the values.
-    if new_snapshot is None or new_snapshot.version == NULL_VERSION:
-        flags.append("--without-snapshot")
+    without_snapshot = new_snapshot is None or new_snapshot.version == NULL_VERSION
+    same_restore = _same_restore(options, keys, source, without_snapshot=without_snapshot)
 
     storage = source.storage(new_snapshot)
-    lines = [*risk_of_waiting(storage), instruction, command_line("restore-keys", options, keys["prefix"], flags)]
+    lines = [*risk_of_waiting(storage), instruction, same_restore]
     return Advice(make_room=how_to_make_room(options, storage), restore_the_rest="\n".join(lines))
+
+
+def _same_restore(options: Namespace, keys: KeySelection, source: Source, *, without_snapshot: bool) -> str:
+    """Return the command line that restores the same values at any later time."""
+    flags = [] if keys.get("exact") else ["--prefix"]
+    flags += source.flags
+    if keys.get("only_deleted"):
+        flags.append("--only-deleted")
+    if without_snapshot:
+        flags.append("--without-snapshot")
+    return command_line("restore-keys", options, keys["prefix"], flags)

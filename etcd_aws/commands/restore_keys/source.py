@@ -7,6 +7,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import NamedTuple
 
+from etcd_aws_cluster.api.backup_limits import MAX_REPLAYED_BYTES
 from etcd_aws_cluster.api.payloads import KeySelection, LostKeys, Selection
 from etcd_aws_cluster.api.snapshots import NULL_VERSION
 
@@ -34,9 +35,10 @@ class Source(NamedTuple):
         """Return the safest place that has the values. A new snapshot includes etcd's history."""
         if self.backup:
             return Storage.UNVERSIONED_BACKUP if self.backup.version == NULL_VERSION else Storage.BACKUP
-        if new_snapshot and new_snapshot.version != NULL_VERSION:
-            return Storage.BACKUP
-        return Storage.HISTORY
+        if new_snapshot is None or new_snapshot.version == NULL_VERSION:
+            return Storage.HISTORY
+        # To read an earlier revision, the backup function has to assemble a second snapshot on its disk.
+        return Storage.BACKUP if new_snapshot.bytes <= MAX_REPLAYED_BYTES else Storage.HISTORY
 
 
 def find_lost_keys(repair: RepairClient, keys: KeySelection, at: str | None) -> tuple[LostKeys, Source]:

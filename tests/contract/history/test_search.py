@@ -14,6 +14,8 @@ from tests.support.real_etcd import V3
 
 pytestmark = [pytest.mark.real_etcd, pytest.mark.usefixtures("no_repair_time_limits")]
 
+LAMBDA_RESPONSE_BYTES = 6 * 1024**2
+
 
 def test_a_search_that_takes_too_long_shows_what_it_has_found_and_can_be_continued(cluster, monkeypatch):
     revisions = [cluster.put(b"/app/key") for _ in range(10)]
@@ -72,6 +74,7 @@ def test_without_continuous_backup_the_times_come_from_the_snapshots(cluster):
 
 
 def test_rows_that_do_not_fit_into_a_response_are_left_to_the_next_search(cluster, monkeypatch):
+    assert search.MAX_ROWS_BYTES < LAMBDA_RESPONSE_BYTES
     revisions = [cluster.put(b"/app/" + b"\xff" * 200) for _ in range(10)]
     monkeypatch.setattr(search, "MAX_ROWS_BYTES", 4000)
 

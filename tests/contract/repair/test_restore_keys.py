@@ -176,9 +176,11 @@ def write_values(database, prefix, count, value):
     return revisions[0]
 
 
-def fill_to(database, used_bytes):
-    while int(database.post("/v3/maintenance/status", {})["dbSizeInUse"]) < used_bytes:
-        database.put("/other", "x" * 200_000)
+def fill_to_the_reserve(database):
+    """Use the quota up to its last 4 MiB. Small values keep the file close to its used part."""
+    puts = [{"request_put": {"key": b64(f"/other/{number}"), "value": b64("x" * 10_000)}} for number in range(20)]
+    while int(database.post("/v3/maintenance/status", {})["dbSizeInUse"]) < QUOTA_BYTES - 4 * MIB:
+        database.post("/v3/kv/txn", {"success": puts})
 
 
 def compact(database):
@@ -203,12 +205,12 @@ def test_a_restore_that_does_not_fit_warns_and_stops_while_clients_can_still_wri
     assert 0 < restored_count < 105
     assert f"Only {restored_count} of 105 keys were written" in output
     assert printed_command(output, "restore-keys") == command
-    write_values(limited, "/client/", 20, "x" * 100_000)
+    write_values(limited, "/client/", 20, "x" * 10_000)
 
 
 def test_a_stop_is_a_problem_for_a_command_that_knows_nothing_of_the_quota(limited):
-    write_values(limited, "/app/", 20, "g" * 100_000)
-    fill_to(limited, 13 * MIB)
+    write_values(limited, "/app/", 80, "g" * 20_000)
+    fill_to_the_reserve(limited)
 
     result = restore_all(limited)
 
@@ -217,26 +219,26 @@ def test_a_stop_is_a_problem_for_a_command_that_knows_nothing_of_the_quota(limit
 
 
 def test_the_estimate_alone_stops_no_restore(limited):
-    write_values(limited, "/app/", 50, "g" * 100_000)
+    write_values(limited, "/app/", 110, "g" * 40_000)
     mistake = limited.delete("/app/", "/app0")
 
     assert "shortage" in limited.repair.lost(prefix="/app/", before=mistake)
-    assert limited.repair.bring_back(prefix="/app/", before=mistake, revision=mistake)["written"] == 50
+    assert limited.repair.bring_back(prefix="/app/", before=mistake, revision=mistake)["written"] == 110
 
 
 def test_a_file_near_the_quota_stops_no_restore_that_fits_into_its_free_pages(limited):
-    write_values(limited, "/app/", 20, "g" * 100_000)
-    fill_to(limited, 14 * MIB)
+    write_values(limited, "/app/", 80, "g" * 20_000)
+    fill_to_the_reserve(limited)
     compact(limited)
     mistake = limited.delete("/app/", "/app0")
 
     assert "shortage" not in limited.repair.lost(prefix="/app/", before=mistake)
-    assert limited.repair.bring_back(prefix="/app/", before=mistake, revision=mistake)["written"] == 20
+    assert limited.repair.bring_back(prefix="/app/", before=mistake, revision=mistake)["written"] == 80
 
 
 def test_a_small_restore_proceeds_in_an_almost_full_database_also_in_later_calls(limited, monkeypatch):
     write_values(limited, "/app/", 300, "g" * 1500)
-    fill_to(limited, 13 * MIB)
+    fill_to_the_reserve(limited)
     mistake = limited.delete("/app/", "/app0")
     monkeypatch.setattr(restore_keys, "WRITE_S", -1)
     assert "shortage" not in limited.repair.lost(prefix="/app/", before=mistake)
@@ -252,14 +254,23 @@ def test_a_small_restore_proceeds_in_an_almost_full_database_also_in_later_calls
     assert [result["written"] for result in results] == [127, 127, 46, 0]
 
 
+def test_unchanged_keys_do_not_make_a_restore_large(limited):
+    write_values(limited, "/app/", 80, "g" * 20_000)
+    mistake = write_values(limited, "/app/", 79, "g" * 20_000)
+    fill_to_the_reserve(limited)
+    revision = limited.put("/app/079", "wrong")
+
+    assert limited.repair.bring_back(prefix="/app/", before=mistake, revision=revision)["written"] == 1
+
+
 def test_a_restore_proceeds_if_the_size_cannot_be_read(limited, monkeypatch):
-    write_values(limited, "/app/", 20, "g" * 100_000)
-    fill_to(limited, 12 * MIB)
+    write_values(limited, "/app/", 80, "g" * 20_000)
+    fill_to_the_reserve(limited)
     mistake = limited.delete("/app/", "/app0")
     monkeypatch.setattr(Keys, "database_size", Mock(side_effect=EtcdError("timed out")))
 
     assert "shortage" not in limited.repair.lost(prefix="/app/", before=mistake)
-    assert limited.repair.bring_back(prefix="/app/", before=mistake, revision=mistake)["written"] == 20
+    assert limited.repair.bring_back(prefix="/app/", before=mistake, revision=mistake)["written"] == 80
 
 
 @pytest.mark.parametrize("database", [["--quota-backend-bytes=-1"]], indirect=True)

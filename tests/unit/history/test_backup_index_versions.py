@@ -1,9 +1,12 @@
 """The index of backups in a bucket without versioning, where each snapshot has the version ``null``."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from etcd_aws_cluster.buckets.metadata import Owner
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
+from etcd_aws_cluster.core.errors import AwsError
 from etcd_aws_cluster.history.backup_index import BackupIndex, Position
 from tests.support.owned_snapshots import OURS, OWNER, s3_with
 
@@ -40,5 +43,6 @@ def test_a_snapshot_can_be_added_unless_it_would_overwrite_another(keys, unversi
     assert BackupIndex(SnapshotBucket(s3, "bucket", Owner(OWNER)), None).can_add_snapshot() == can_add
 
 
-def test_no_snapshot_can_be_added_without_backups():
-    assert not BackupIndex(None, None).can_add_snapshot()
+@pytest.mark.parametrize("bucket", [None, Mock(list_keys=Mock(side_effect=AwsError("denied")))], ids=["none", "denied"])
+def test_no_snapshot_is_known_to_be_addable_without_a_bucket_that_can_be_listed(bucket):
+    assert not BackupIndex(bucket, None).can_add_snapshot()

@@ -118,7 +118,7 @@ def test_history_refuses_fewer_than_one_line(lines, capsys):
 
 
 @pytest.mark.parametrize(
-    ("prefix", "hint"), [("/app/*", "no wildcards"), ("/app/*/name", "no wildcards"), ("app", "leading slash")]
+    ("prefix", "hint"), [("/app/*", "no wildcards"), ("/app/*/name", "no wildcards"), ("app", "begin with a slash")]
 )
 @pytest.mark.parametrize("changes", [[], [ROW]])
 def test_a_prefix_that_matches_nothing_gets_a_hint_and_no_restore_command(run, functions, prefix, hint, changes):
@@ -128,6 +128,11 @@ def test_a_prefix_that_matches_nothing_gets_a_hint_and_no_restore_command(run, f
 
     assert (hint in output) == (not changes)
     assert ("restore-keys" in output) == bool(changes)
+
+
+@pytest.mark.parametrize("prefix", ["/app/", ""])
+def test_a_plausible_prefix_is_not_blamed_for_an_empty_result(run, prefix):
+    assert "check the prefix" not in run("history", "orders", prefix)
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,7 @@ from etcd_aws.__main__ import main
 from etcd_aws.client.functions import FunctionFailedError
 from etcd_aws.clock import Clock
 from etcd_aws.commands.restore_keys import writing
-from etcd_aws.errors import CommandError
+from etcd_aws.errors import CommandError, NotFoundError
 from etcd_aws_cluster.api.backup_operations import AssembleSnapshot, ListSnapshots, SelectRestorePoint, TakeSnapshot
 from etcd_aws_cluster.api.snapshots import choose, seconds_of
 from tests.fakes.fake_functions import key_names, lost_keys, restore_point
@@ -370,21 +370,41 @@ def test_free_space_is_advised_only_if_a_backup_that_it_cannot_overwrite_has_the
     assert (FREE_SPACE in output) == (advice == FREE_SPACE)
 
 
-def test_the_warning_advises_no_free_space_before_a_snapshot_has_the_values(stack):
+def test_free_space_is_not_advised_if_the_snapshot_is_too_large_to_assemble_an_earlier_revision(stack):
+    stack.functions.respond(TakeSnapshot, snapshot("07:00:00", "manual.db") | {"bytes": 8 * 1024**3})
+    stop_at_first_call(stack)
+
+    assert FREE_SPACE not in stack.run("/app/1", "--before", "71", "--yes", exit_code=2)
+
+
+@pytest.mark.parametrize(
+    ("listing", "advises_backup"),
+    [
+        ([snapshot("06:00:07")], True),
+        ([snapshot("06:00:07") | {"version": "null"}], False),
+        (NotFoundError("the cluster has no backups"), False),
+    ],
+    ids=["versioning", "no versioning", "no backups"],
+)
+def test_the_warning_says_how_to_keep_the_values_and_the_restore_point_while_making_room(
+    stack, listing, advises_backup
+):
     stack.functions.add_keys("lost", shortage=SHORTAGE)
+    stack.functions.respond(ListSnapshots, listing)
 
-    output = stack.run("/app/", "--prefix", "--before", "71", "--dry-run")
+    output = stack.run("/app/", "--prefix", "--at", "2026-01-17T05:10", "--dry-run")
 
-    assert FREE_SPACE not in output
     assert "a compaction can discard them" in output
+    assert ("\netcd-aws backup orders\n" in output) == advises_backup
+    assert FREE_SPACE not in output
+    assert continuation(output) == ["/app/", "--prefix", "--before", "61"]
 
 
-def test_without_versioning_a_restore_that_may_stop_keeps_the_snapshot_that_a_second_run_needs(stack):
+def test_without_versioning_the_snapshot_from_which_a_second_run_must_assemble_its_values_is_kept(stack):
     source = snapshot("03:30:07", "manual.db") | {"version": "null"}
     stack.functions.respond(SelectRestorePoint, restore_point(source, cluster=OLD_CLUSTER, revision=30))
     stack.functions.respond(AssembleSnapshot, snapshot("03:00:07"))
     stack.functions.respond(ListSnapshots, [source])
-    stack.functions.add_keys("lost", shortage=SHORTAGE)
 
     assert "would overwrite manual.db@" in stack.run("/app/1", "--before", "31", "--yes", exit_code=2)
     assert stack.calls == []
@@ -419,6 +439,17 @@ def test_the_printed_command_restores_the_same_values_an_hour_later(
     stack.run(*arguments, "--yes")
 
     assert stack.written == dict.fromkeys(["/app/1", "/app/10", "/app/2"], first_value)
+
+
+@pytest.mark.parametrize("when", ["latest", "2026-01-17T02:10:30"])
+def test_the_printed_time_is_not_in_the_future_where_more_changes_would_be_selected(stack, monkeypatch, when):
+    monkeypatch.setattr(Clock, "now", lambda _clock: datetime.fromisoformat("2026-01-17T02:10+00:00").timestamp())
+    stack.functions.respond(SelectRestorePoint, restore_point(snapshot("02:00:07"), cluster=OLD_CLUSTER, pieces=1))
+    stop_at_first_call(stack)
+
+    output = stack.run("/app/1", "--at", when, "--yes", exit_code=2)
+
+    assert continuation(output) == ["/app/1", "--at", "2026-01-17T02:10:00+00:00"]
 
 
 @pytest.mark.parametrize(
