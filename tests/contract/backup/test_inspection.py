@@ -9,6 +9,7 @@ import time
 from contextlib import contextmanager
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -17,7 +18,9 @@ from etcd_aws_cluster.backup.inspection import Inspector, UnusableSnapshotError
 from etcd_aws_cluster.backup.trial_restore import running_etcd
 from etcd_aws_cluster.buckets.metadata import Owner
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
+from etcd_aws_cluster.core.errors import EtcdError
 from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
+from etcd_aws_cluster.etcd.client import EtcdClient
 from etcd_aws_cluster.etcd.login import User
 from etcd_aws_cluster.snapshot.mvcc import Database, Size
 from tests.contract.backed_up import backed_up, each_etcd
@@ -171,6 +174,21 @@ def test_an_etcd_that_is_killed_after_its_start_is_reported_as_a_lack_of_memory(
 
     assert "it did not respond" in skipped
     assert "raise etcd:function_memory_mib" in skipped
+
+
+@pytest.mark.parametrize(
+    ("message", "names_setting"), [("etcdserver: request timed out", True), ("etcdserver: permission denied", False)]
+)
+def test_an_error_of_the_started_etcd_names_the_setting_only_for_a_timeout(
+    cluster, monkeypatch, message, names_setting
+):
+    snapshot = cluster.snapshot()
+    monkeypatch.setattr(EtcdClient, "call", Mock(side_effect=EtcdError(message, message)))
+
+    (skipped,) = inspector(cluster).stored(snapshot).skipped
+
+    assert message in skipped
+    assert ("etcd:function_memory_mib" in skipped) is names_setting
 
 
 def test_etcd_has_to_find_as_many_keys_as_the_file_has(cluster, monkeypatch):

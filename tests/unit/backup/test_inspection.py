@@ -132,6 +132,16 @@ def test_an_inspection_without_enough_time_names_the_setting_if_it_makes_the_fun
     assert (NO_MEMORY in skipped) is names_setting
 
 
+def test_the_setting_is_not_named_for_more_bytes_than_any_function_can_inspect(backup, monkeypatch):
+    monkeypatch.setattr("etcd_aws_cluster.backup.inspection._BYTES_PER_SECOND", 1)
+    monkeypatch.setattr("etcd_aws_cluster.backup.inspection.MAX_TESTED_BYTES", 1)
+    backup.context.memory_limit_in_mb = "512"
+
+    (skipped,) = backup.invoke({"check": backup.add_snapshot("daily.db")})["skipped"]
+
+    assert skipped.endswith("would time out before it had inspected all of it.")
+
+
 def test_a_snapshot_above_the_quota_is_refused(backup):
     backup.configure(etcd_quota_bytes=100)
     assert "Raise etcd:quota_mib" in backup.invoke({"check": backup.add_snapshot("daily.db")})["problem"]
