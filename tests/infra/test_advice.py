@@ -70,6 +70,7 @@ CONDITIONAL = {
     "If you have a copy or an export": "the stack has taken a final snapshot",
     "To start empty: ": "it gets --size if the stack does not know the size",
     "The last request of etcd-aws restore": "it describes a parameter, and is no advice",
+    "The values to restore ": "restore-keys warns against the commands",
 }
 """Words from the strings that only some stacks print, each with the condition."""
 
