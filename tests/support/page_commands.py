@@ -6,7 +6,7 @@ IN_A_SENTENCE = r"`((?:aws|etcd-aws|etcdctl) [^`\s]+ [^`]+|(?:make|npx cdk) [^`]
 
 
 def commands(page: str) -> str:
-    """Return a page with nothing but its commands. They keep their lines, so that bash names those of the page."""
+    """Return only the commands of a page. Each stays on its line, so that bash reports the line numbers of the page."""
     lines, block = [], ""
     for line in page.splitlines():
         if fence := re.match(r" *```(\w*)", line):
