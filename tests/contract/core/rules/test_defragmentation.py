@@ -55,10 +55,11 @@ class Member:
             puts = [{"request_put": {"key": key, "value": value}} for key in keys[start : start + per_request]]
             self.post("txn", {"success": puts})
 
-    def fill_with_history(self):
+    def fill_with_history(self, *, value_bytes=100_000):
+        key_count = 100_000 // value_bytes
         for _ in range(1_000):
             try:
-                self.write("overwritten", 1, 100_000)
+                self.write("overwritten", key_count, value_bytes)
             except requests.HTTPError:
                 eventually(lambda: self.status().alarms)
                 return
@@ -155,6 +156,7 @@ def test_no_defragmentation_is_due_if_the_compacted_space_was_reused(start):
     member = start(SMALL_QUOTA)
     member.write("first", 2, 100_000)
     member.compact()
-    member.fill_with_history()
+    # Small values fit into any free page. Large ones leave about a tenth of the pages free if they arrive slowly.
+    member.fill_with_history(value_bytes=1_000)
 
     assert not is_due(member.recounted(), {})
