@@ -152,11 +152,11 @@ def test_a_full_database_with_little_live_data_is_defragmented_on_a_small_host(s
     assert has_room(member.status())
 
 
-def test_no_defragmentation_is_due_if_the_compacted_space_was_reused(start):
+def test_no_defragmentation_is_due_if_the_database_filled_after_a_compaction(start):
     member = start(SMALL_QUOTA)
     member.write("first", 2, 100_000)
     member.compact()
-    # Small values fit into any free page. Large ones leave about a tenth of the pages free if they arrive slowly.
+    # Small values fit into any free page. Large ones can leave a tenth free, depending on how many share a commit.
     member.fill_with_history(value_bytes=1_000)
 
     assert not is_due(member.recounted(), {})
