@@ -156,7 +156,8 @@ def test_no_defragmentation_is_due_if_the_database_filled_after_a_compaction(sta
     member = start(SMALL_QUOTA)
     member.write("first", 2, 100_000)
     member.compact()
-    # Small values fit into any free page. Large ones can leave a tenth free, depending on how many share a commit.
+    # Small values reuse every free page. Large values can leave 10 % of the file free, which makes a defragmentation
+    # due. How much they leave depends on the pace of the writes.
     member.fill_with_history(value_bytes=1_000)
 
     assert not is_due(member.recounted(), {})
