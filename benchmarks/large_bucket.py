@@ -91,11 +91,11 @@ def _response(
 def _operations(s3: Any) -> Iterator[tuple[str, Callable[[], object]]]:  # noqa: ANN401 - boto3's client
     """Yield what the functions do for each command."""
     newest = Snapshot(time=as_time(_NOW), key=HOURLY, version=f"{0:032}", bytes=2_000_000)
-    store = Mock(last_backup=lambda: newest)
+    reports = Mock(last_backup=lambda: newest)
     settings = Mock(backup_bucket="shared", has_own_bucket=False, changes_bucket="")
     backups = SnapshotBucket(s3, "shared", Owner(_OWNER))
 
-    yield "status", lambda: report_backups(s3, store, None, settings, unchanged=(0, 0))
+    yield "status", lambda: report_backups(s3, reports, None, settings, unchanged=(0, 0))
     yield "restore", lambda: RestorePoints(backups, None).select({})
     yield "backup --list", lambda: list_with_origins(backups)
 

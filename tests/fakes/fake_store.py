@@ -11,6 +11,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.aws.parameter_store import SsmRecordStore
+from etcd_aws_cluster.aws.report_store import SsmReportStore
 from etcd_aws_cluster.core.stored.record import ClusterRecord
 
 from .failures import Failures
@@ -144,7 +145,8 @@ class FakeStore(SsmRecordStore):
     Attributes:
         parameters: The values by name, without the prefix: ``record``, ``initial-cluster``, ``generations/1``,
             ``generations/1/outcome``.
-        ssm: The client that the adapter calls.
+        ssm: The client that the adapters call.
+        reports: The port ``ReportStore``, with the same parameters and the same failures.
     """
 
     def __init__(self) -> None:
@@ -154,6 +156,7 @@ class FakeStore(SsmRecordStore):
         self.calls = self._failures.calls
         self.ssm = FailingParameters(self.parameters, self._failures)
         super().__init__(ssm=self.ssm, prefix="")  # type: ignore[arg-type]
+        self.reports = SsmReportStore(ssm=self.ssm, prefix="")  # type: ignore[arg-type]
         self._store_without_failures = SsmRecordStore(ssm=self.parameters, prefix="")  # type: ignore[arg-type]
         self._parsed_record: ClusterRecord | None = None
         self._parsed_after_changes = 0

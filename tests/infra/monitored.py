@@ -261,7 +261,7 @@ class MonitoredCluster(ExitStack):
 
         world.store.parameters.now = self.now
         with suppress(AwsError):
-            world.store.write_last_run(world.process_memory.for_next_process())
+            world.store.reports.write_last_run(world.process_memory.for_next_process())
         return report
 
     # The backup function
@@ -275,7 +275,9 @@ class MonitoredCluster(ExitStack):
         settings = settings_of(self.template, Handler.BACKUP)
         settings = replace(settings, policy=world.policy, backup_copy=variables.get("BACKUP_COPY", ""))
         etcd = FakeEtcdAsClient(world.etcd)
-        connections = SimpleNamespace(etcd=etcd, store=world.store, group=world.group, users=None)
+        connections = SimpleNamespace(
+            etcd=etcd, store=world.store, reports=world.store.reports, group=world.group, users=None
+        )
         self._connect_storage(settings, connections, clock)
 
         replacements = {

@@ -43,7 +43,7 @@ def test_a_restore_request_is_read_whole():
 
 
 def test_the_start_and_the_stall_of_the_last_run_are_read():
-    numbers = released_store("last-run").last_metrics()
+    numbers = released_store("last-run").reports.last_metrics()
 
     assert numbers[START_KEY] == WRITTEN_AT
     assert Stall.from_numbers(numbers) == Stall(generation=1, committed_index=42, seen_at=WRITTEN_AT + 60)
@@ -51,10 +51,10 @@ def test_the_start_and_the_stall_of_the_last_run_are_read():
 
 def test_the_last_backup_is_read_with_its_metadata():
     store = released_store("last-backup")
-    snapshot = store.last_backup()
+    snapshot = store.reports.last_backup()
 
     assert (snapshot["key"], snapshot["version"]) == ("hourly.db", "v8")
-    assert store.last_backup_metadata(snapshot) == {"cluster-id": "c1", "revision": "42"}
+    assert store.reports.last_backup_metadata(snapshot) == {"cluster-id": "c1", "revision": "42"}
 
 
 def test_the_guard_reads_the_bucket_and_the_secret_of_the_etcd_user():

@@ -16,28 +16,28 @@ def store():
 
 
 def test_a_new_stack_has_no_reports(store):
-    assert store.unchanged() == (0, 0)
-    assert store.last_backup() is None
-    assert store.last_backup_metadata(SNAPSHOT) is None
-    assert store.etcd_released_at() is None
-    assert store.last_metrics() == {}
-    assert store.last_run() is None
-    assert store.last_failure() is None
-    assert store.setup(1) is None
+    assert store.reports.unchanged() == (0, 0)
+    assert store.reports.last_backup() is None
+    assert store.reports.last_backup_metadata(SNAPSHOT) is None
+    assert store.reports.etcd_released_at() is None
+    assert store.reports.last_metrics() == {}
+    assert store.reports.last_run() is None
+    assert store.reports.last_failure() is None
+    assert store.reports.setup(1) is None
 
 
 def test_each_report_is_read_as_it_was_written(store):
-    store.write_unchanged(10, 20)
-    store.write_last_backup(SNAPSHOT, {"revision": "42"})
-    store.write_last_run({"writes": 2.5})
-    store.write_setup(1, {"pending": ["DNS"], "problems": []})
+    store.reports.write_unchanged(10, 20)
+    store.reports.write_last_backup(SNAPSHOT, {"revision": "42"})
+    store.reports.write_last_run({"writes": 2.5})
+    store.reports.write_setup(1, {"pending": ["DNS"], "problems": []})
 
-    assert store.unchanged() == (10, 20)
-    assert store.last_backup() == SNAPSHOT
-    assert store.last_backup_metadata(SNAPSHOT) == {"revision": "42"}
-    assert store.last_metrics() == {"writes": 2.5}
-    assert store.last_run() == WRITTEN_AT
-    assert store.setup(1) == {"pending": ["DNS"], "problems": []}
+    assert store.reports.unchanged() == (10, 20)
+    assert store.reports.last_backup() == SNAPSHOT
+    assert store.reports.last_backup_metadata(SNAPSHOT) == {"revision": "42"}
+    assert store.reports.last_metrics() == {"writes": 2.5}
+    assert store.reports.last_run() == WRITTEN_AT
+    assert store.reports.setup(1) == {"pending": ["DNS"], "problems": []}
 
 
 @pytest.mark.parametrize("text", ["not JSON", "null", "[]", "{}"])
@@ -45,18 +45,18 @@ def test_an_invalid_report_has_a_fallback(store, text):
     for name in ("last-backup", "last-run", "setup", "etcd-release"):
         store.parameters[name] = text
 
-    assert store.last_backup() is None
-    assert store.last_backup_metadata(SNAPSHOT) is None
-    assert store.last_metrics() == {}
-    assert store.setup(1) is None
-    assert store.etcd_released_at() == WRITTEN_AT
+    assert store.reports.last_backup() is None
+    assert store.reports.last_backup_metadata(SNAPSHOT) is None
+    assert store.reports.last_metrics() == {}
+    assert store.reports.setup(1) is None
+    assert store.reports.etcd_released_at() == WRITTEN_AT
 
 
 def test_a_failure_is_reported_until_a_later_run_completes(store):
-    store.write_last_run()
-    store.write_last_failure("access denied")
-    assert store.last_failure() == (WRITTEN_AT, "access denied")
+    store.reports.write_last_run()
+    store.reports.write_last_failure("access denied")
+    assert store.reports.last_failure() == (WRITTEN_AT, "access denied")
 
     store.parameters.now += 60
-    store.write_last_run()
-    assert store.last_failure() is None
+    store.reports.write_last_run()
+    assert store.reports.last_failure() is None

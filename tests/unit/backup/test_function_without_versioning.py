@@ -117,5 +117,5 @@ def test_each_new_null_version_is_compared_with_the_changes(backup):
 
 def test_the_last_backups_metadata_belongs_to_no_other_null_version(backup):
     taken = backup.invoke({"take": "manual"})
-    assert backup.store.last_backup_metadata(taken)
-    assert backup.store.last_backup_metadata(backup.add_snapshot("hourly.db")) is None
+    assert backup.store.reports.last_backup_metadata(taken)
+    assert backup.store.reports.last_backup_metadata(backup.add_snapshot("hourly.db")) is None

@@ -242,7 +242,7 @@ def test_a_restore_without_capacity_is_not_taken_for_a_stop_even_if_its_start_wa
     assert is_retired(world.store.read().record)
     assert not any(instance.is_up for instance in world.group.instances.values())
     world.store.parameters.now = world.clock.now()
-    world.store.write_last_run()
+    world.store.reports.write_last_run()
 
     world.cold_start()
     break_service(world, monkeypatch, "Auto Scaling")

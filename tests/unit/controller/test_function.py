@@ -81,6 +81,7 @@ def function(monkeypatch: pytest.MonkeyPatch) -> Iterator[Function]:
         members=etcd,
         group=group,
         store=store,
+        reports=store.reports,
         backups=FakeBackups(store, etcd),
         clock=clock,
         policy=policy,

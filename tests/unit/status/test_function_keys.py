@@ -39,7 +39,7 @@ def test_the_report_of_the_continuous_backup_has_each_declared_key():
     bucket = Mock()
     bucket.read_state.return_value = {"doubts": [{"found_at": TIME, "reason": "a key differs", "objects": []}]}
 
-    report = report_changes(bucket, store=Mock(), record=None, snapshot=None)
+    report = report_changes(bucket, reports=Mock(), record=None, snapshot=None)
 
     assert not missing_keys(report, payloads.ContinuousBackupReport)
     assert not missing_keys(report["doubts"][0], payloads.FailedVerification)

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
-from etcd_aws_cluster.aws.parameter_store import SsmRecordStore
+from etcd_aws_cluster.aws.report_store import SsmReportStore
 from etcd_aws_cluster.controller.tasks.etcd_age import EtcdAge
 from etcd_aws_cluster.core.errors import AwsError
 from tests.support.aws_stubs import SESSION, scripted
@@ -30,6 +30,6 @@ def test_an_unlisted_release_counts_from_its_deployment(value, age_days):
         parameter = {"Name": "/orders/etcd-release", "Value": value, "LastModifiedDate": deployed_at}
         script.add_response("get_parameters", {"Parameters": [parameter]})
 
-        released_at = SsmRecordStore(ssm=ssm, prefix="/orders").etcd_released_at()
+        released_at = SsmReportStore(ssm=ssm, prefix="/orders").etcd_released_at()
 
     assert NOW - released_at == age_days * DAY_S

@@ -14,5 +14,5 @@ from tests.builders import a_view
 def test_the_size_of_another_null_version_does_not_count(key, size):
     stored = a_view().stored
     record = replace(stored.record, next_snapshot=Restore(key="last.db", version="null", requested_at=1))
-    store = SimpleNamespace(last_backup=lambda: {"key": key, "version": "null", "bytes": 7})
-    assert saved_snapshot_bytes(store, replace(stored, record=record)) == size
+    reports = SimpleNamespace(last_backup=lambda: {"key": key, "version": "null", "bytes": 7})
+    assert saved_snapshot_bytes(reports, replace(stored, record=record)) == size
