@@ -250,6 +250,23 @@ def test_the_functions_have_to_be_able_to_log_in(cluster):
     assert found.foreign_users.keys() == {"root", "bob", "etcd-aws"}
 
 
+def test_a_login_problem_does_not_advise_a_setting_that_is_already_set(cluster):
+    """With etcd:auth and http, a snapshot of another cluster has that cluster's password for the functions."""
+    cluster.call("/auth/user/add", name="root", password="secret")
+    cluster.call("/auth/user/grant", user="root", role="root")
+    cluster.call("/auth/user/add", name="etcd-aws", password="of the lost cluster")
+    cluster.call("/auth/user/grant", user="etcd-aws", role="root")
+    cluster.call("/auth/enable")
+    with_auth_and_http = inspector(cluster, user="etcd-aws:of the new cluster", auth=True, can_recover_login=False)
+
+    problem = with_auth_and_http.stored(cluster.snapshot()).login_problem
+
+    assert "a different password" in problem
+    assert "set etcd:etcd_user_secret_arn" in problem
+    assert "etcd:auth, https and the stack's own CA" in problem
+    assert "set etcd:auth" not in problem.lower()
+
+
 @pytest.mark.parametrize("lack", ["download", "memory", "time", "disk"])
 def test_a_check_that_cannot_run_is_reported_as_skipped(cluster, lack, monkeypatch):
     snapshot, checks = cluster.snapshot(), inspector(cluster)
