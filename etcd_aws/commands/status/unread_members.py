@@ -1,0 +1,24 @@
+"""The status's lines on an attached group's members that the controller has never read."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from rich.text import Text
+
+from ...client.status import Status
+from ...times import to_minute
+
+
+def describe_unread_members(status: Status) -> Iterator[Text]:
+    """Yield until when each such member is kept, how to make it readable, and how to replace it if it is dead."""
+    for member in status.unread:
+        instance_id = member["instance"]
+        yield Text(
+            f"The controller has never read {instance_id}, which a wrong setting may hide. So it gets two hours, "
+            f"until {to_minute(member['kept_until'])}, unless AWS reports its failure or a new instance waits to join",
+            style="yellow",
+        )
+        yield Text("  If its etcd is running: etcd-aws explain docs/attach.md#if-etcd-cannot-be-read")
+        yield Text("  If it is really dead, put the agent into the group's user data, and then replace the instance:")
+        yield Text(f"    aws autoscaling set-instance-health --health-status Unhealthy --instance-id {instance_id}")
