@@ -170,19 +170,22 @@ def _to_choice(observation: Observation, view: View, decision: Decision, names: 
 
 
 def _judged(observation: Observation, choice: Choice) -> Choice:
-    if choice.call == REMOVE and _is_needed(observation, observation.facts[choice.target]):
+    """Judge a removal by the observation, because an operator can change the desired size at any moment after it."""
+    if choice.call != REMOVE or not _could_stay(observation, observation.facts[choice.target]):
+        return choice
+
+    working = sum(fact.reading == LINEARIZABLE for fact in observation.facts)
+    if working < observation.desired:
         return choice._replace(problem="INV-4: a working voter leaves a cluster that is below its desired size")
+    if observation.desired == 0 and not observation.discards:
+        return choice._replace(problem="INV-4: a working voter leaves at size 0 before the data is saved")
     return choice
 
 
-def _is_needed(observation: Observation, fact: Fact) -> bool:
-    """Whether a voter works, too few voters do, and AWS would keep its instance running.
-
-    This judges the observation, because an operator can raise the desired size at any moment after it.
-    """
-    working = sum(other.reading == LINEARIZABLE for other in observation.facts)
+def _could_stay(observation: Observation, fact: Fact) -> bool:
+    """Whether a voter works, and AWS would keep its instance running."""
     is_kept = observation.retains and fact.seen.ec2 == RUNNING and not observation.differs
-    return bool(fact.reading == LINEARIZABLE and working < observation.desired and is_kept)
+    return bool(fact.reading == LINEARIZABLE and is_kept)
 
 
 def _asked_node(observation: Observation, endpoint: str, names: Names) -> int:
