@@ -56,6 +56,23 @@ def test_a_closed_pipe_does_not_make_a_healthy_cluster_look_unhealthy(cluster, t
         assert main(["status", "etcd"], cluster.clock) == 141
 
 
+def run_in_shell(line):
+    return subprocess.run(
+        ["/bin/sh", "-c", f'"$0" -m etcd_aws {line}', sys.executable], capture_output=True, check=False
+    )
+
+
+@pytest.mark.parametrize("redirection", ["2>&-", ">&-", "<&-"])
+def test_a_command_runs_with_a_closed_standard_stream(redirection):
+    done = run_in_shell(f"explain deploy {redirection}")
+    assert (done.returncode, done.stderr) == (0, b"")
+
+
+def test_an_error_does_not_go_to_standard_output_if_standard_error_is_closed():
+    done = run_in_shell("explain no-such-page 2>&-")
+    assert (done.returncode, done.stdout) == (2, b"")
+
+
 def test_ctrl_c_during_the_imports_causes_no_traceback():
     done = subprocess.run([sys.executable, "-c", INTERRUPTED_START, "explain"], capture_output=True, check=False)
     assert (done.returncode, done.stderr) == (130, b"")
