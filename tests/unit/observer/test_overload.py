@@ -370,6 +370,23 @@ def run_out_of_files_and_forget(world, member):
     world.cold_start()
 
 
+def fail_snapshots(world, member, count):
+    counters = world.etcd.processes[world.leader()].counters
+    counters.failed_snapshots[world.etcd.processes[member].member_id] += count
+
+
+def reject_snapshots(world, member):
+    """The member has restarted, and has no room for the leader's database. It looks overloaded in every other way."""
+    world.etcd.overload(member)
+    let_hosts_act = world.clock.on_advance
+
+    def act_and_fail():
+        let_hosts_act()
+        fail_snapshots(world, member, 10)
+
+    world.clock.on_advance = act_and_fail
+
+
 def time_of_replacement(fail):
     world = formed()
     member = world.followers()[0]
@@ -397,6 +414,7 @@ def time_of_replacement_without_search(fail):
         block_database,
         block_database_and_metrics,
         campaign_without_reaching_the_leader,
+        reject_snapshots,
         run_out_of_files_and_send_the_version_once,
         run_out_of_files,
         run_out_of_files_after_a_steady_use,
@@ -405,6 +423,37 @@ def time_of_replacement_without_search(fail):
 )
 def test_other_faults_are_healed_as_soon_as_without_the_search_for_overloads(fail):
     assert time_of_replacement(fail) == time_of_replacement_without_search(fail)
+
+
+def test_a_member_is_replaced_if_each_snapshot_takes_a_minute_to_fail():
+    world, member = overloaded_follower()
+
+    for _ in range(15):
+        fail_snapshots(world, member, 1)
+        live(world, 1)
+        if member not in world.voters():
+            break
+
+    assert member not in world.voters()
+
+
+def test_an_overloaded_member_stays_if_a_few_snapshots_fail():
+    world, member = overloaded_follower()
+
+    for _ in range(9):
+        fail_snapshots(world, member, 1)
+        live(world, 1)
+
+    assert member in world.voters()
+
+
+def test_an_overloaded_member_stays_if_its_snapshots_have_failed_only_in_the_past():
+    world, member = overloaded_follower()
+    fail_snapshots(world, member, 1000)
+
+    live(world, 10)
+
+    assert member in world.voters()
 
 
 def test_a_member_that_freezes_during_a_run_is_not_kept_for_what_it_sent_before():
@@ -442,6 +491,19 @@ def test_the_status_says_that_a_member_that_times_out_may_be_kept(capsys):
     assert f"{member} {KEPT}" in text
     assert SECTION in text
     assert (world.clock.now(), record_version(world)) == (began_at, version), "it measures and stores nothing"
+
+
+def test_a_refusal_beside_a_kept_member_promises_no_replacement(capsys):
+    world, _ = overloaded_follower()
+    live(world, 3)
+    world.group.desired = 4
+    live(world, 3)
+
+    text = " ".join(printed(capsys, status(world)).split())
+
+    assert "QUORUM_AT_RISK" in text
+    assert "unless it looks overloaded" in text
+    assert SECTION in text
 
 
 def test_the_plan_predicts_no_replacement_of_a_kept_member():
