@@ -29,12 +29,15 @@ class Parameters(UserDict[str, str]):
         now: The time that the next write gets, in epoch seconds.
         changes: The number of writes and deletions.
         versions: All values of each parameter, the oldest first.
+        is_standard_tier_full: Whether the region has as many standard parameters as AWS allows.
     """
 
     def __init__(self) -> None:
         self.now = 0.0
         self.changes = 0
         self.versions: dict[str, list[str]] = {}
+        self.is_standard_tier_full = False
+        self._advanced: set[str] = set()
         self._written_at: dict[tuple[str, int], float] = {}
         super().__init__()
 
@@ -47,6 +50,7 @@ class Parameters(UserDict[str, str]):
     def __delitem__(self, name: str) -> None:
         self.changes += 1
         del self.versions[name]
+        self._advanced.discard(name)
         super().__delitem__(name)
 
     def clear(self) -> None:
@@ -91,12 +95,26 @@ class Parameters(UserDict[str, str]):
 
     def put_parameter(self, *, Name: str, Value: str, Overwrite: bool, Type: str, Tier: str, Description: str = ""):  # noqa: N803
         assert len(Description) <= 1024, "AWS's limit"
-        assert (Type, Tier) == ("String", "Standard"), "other tiers cost money, and cannot be changed back"
+        assert Type == "String"
         name = Name.removeprefix("/")
         if name in self and not Overwrite:
             raise ClientError({"Error": {"Code": "ParameterAlreadyExists", "Message": Name}}, "PutParameter")
+        self._choose_tier(name, Tier)
         self[name] = Value
         return {"Version": len(self.versions[name])}
+
+    def _choose_tier(self, name: str, tier: str) -> None:
+        if name in self._advanced:
+            refusal = {"Code": "ValidationException", "Message": "This parameter uses the advanced-parameter tier."}
+        elif name not in self and self.is_standard_tier_full:
+            refusal = {"Code": "ParameterLimitExceeded", "Message": name}
+        else:
+            assert tier == "Standard", "other tiers cost money, and cannot be changed back"
+            return
+
+        if tier != "Advanced":
+            raise ClientError({"Error": refusal}, "PutParameter")
+        self._advanced.add(name)
 
     def delete_parameters(self, *, Names: list[str]) -> None:  # noqa: N803
         assert len(Names) <= 10, "AWS's limit"
