@@ -10,17 +10,20 @@ from aws_cdk import aws_iam as iam
 from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cdk.parts.archives import ARCHIVES
 from etcd_aws_cdk.parts.preflight import ACCOUNT_CHECK, PREFLIGHT
+from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cluster.api.handlers import Handler
 from tests.support.templates import (
     ATTACHED,
     HTTPS,
     SOMEWHERE,
     UNBUNDLED,
+    as_list,
     function,
     make_stack,
     needed_by,
     of_type,
     only,
+    references,
     synthesize,
     text,
 )
@@ -41,6 +44,29 @@ def test_no_function_in_the_vpc_has_to_respond_before_the_egress_check(*, is_att
     assert answered_from_the_vpc
     assert [name for name in answered_from_the_vpc if first not in needed_by(template, name)] == []
     assert needed_by(template, first) >= {*of_type(template, "AWS::EC2::Route")}
+
+
+@pytest.mark.parametrize("is_attached", [False, True])
+def test_each_custom_resource_waits_for_the_functions_that_it_invokes(*, is_attached: bool) -> None:
+    """A reference is not enough: CloudFormation may resolve it while a new function in a VPC is still pending."""
+    clients = [{"user": "shop", "write": ["/shop/"], "secret": True}]
+    with_secret = HTTPS | as_context(production=True) | {"etcd:clients": clients}
+    template = synthesize(ATTACHED, env=SOMEWHERE) if is_attached else synthesize(with_secret)
+    resources = template["Resources"]
+    functions = of_type(template, "AWS::Lambda::Function").keys()
+
+    invocations = [
+        (name, function_id)
+        for name, resource in resources.items()
+        if "ServiceToken" in resource.get("Properties", {})
+        for function_id in references(resource["Properties"] | {"ServiceToken": None})
+        if function_id in functions
+    ]
+
+    assert invocations
+    for name, function_id in invocations:
+        predecessors = [resources[logical_id] for logical_id in {name, *needed_by(template, name)}]
+        assert any(function_id in as_list(resource.get("DependsOn", [])) for resource in predecessors), name
 
 
 def test_the_preflight_check_downloads_the_same_archive_as_the_instances(template: Template) -> None:
