@@ -9,8 +9,11 @@ SLOW_S = 0.51
 """The member still passes each health check, so no grace period ever runs."""
 
 
-def live(world, minutes):
-    """Run the controller at the start of each minute, however long a run takes."""
+def run_on_schedule(world, *, minutes):
+    """Run the controller at the start of each minute, however long a run takes.
+
+    Unlike ``World.live``, this does not compact etcd's history, and does not call ``check_promises``.
+    """
     for _ in range(minutes):
         began_at = world.clock.now()
         world.group.advance()
@@ -32,21 +35,21 @@ def slow_down(world, member):
 def leak_slowly(world, member):
     """Let one run see many open files. After that run, the member accepts no connection."""
     world.etcd.leak_connections(member, share=0.9001)
-    live(world, 1)
+    run_on_schedule(world, minutes=1)
     world.etcd.fill_accept_queue(member)
 
 
 def leak_quickly(world, member):
     """Let one run see requests that hang. After that run, the member accepts no connection."""
     world.etcd.exhaust_connections(member)
-    live(world, 1)
+    run_on_schedule(world, minutes=1)
     world.etcd.fill_accept_queue(member)
 
 
 def run_out_of_files(world, member):
     """Let one run see many open files. After that run, each new connection hangs."""
     world.etcd.leak_connections(member, share=0.9001)
-    live(world, 1)
+    run_on_schedule(world, minutes=1)
     world.etcd.exhaust_connections(member)
 
 

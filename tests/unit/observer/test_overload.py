@@ -12,7 +12,7 @@ from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.api.symptoms import Fault, Symptom
 from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.observer.overload import OverloadedVoters
-from tests.support.failing_voters import live, replaced, run_out_of_files
+from tests.support.failing_voters import replaced, run_on_schedule, run_out_of_files
 from tests.support.statuses import observed, printed, status
 from tests.world import formed
 
@@ -49,7 +49,7 @@ def test_an_overloaded_follower_stays_without_a_time_limit_and_counts_for_an_ala
     world, member = overloaded_follower(size)
 
     for _ in range(20):
-        live(world, 1)
+        run_on_schedule(world, minutes=1)
         assert world.write()
         assert world.telemetry.gauges[Metric.MEMBER_COUNT_MISMATCH] == 1
 
@@ -66,7 +66,7 @@ def test_an_overloaded_leader_stays(is_deposed):
     else:
         world.etcd.exhaust_connections(member)  # to the controller, that looks the same
 
-    live(world, 12)
+    run_on_schedule(world, minutes=12)
 
     assert member in world.voters()
     assert (world.leader() != member) == is_deposed
@@ -76,7 +76,7 @@ def test_a_member_that_reports_only_its_version_stays():
     world, member = overloaded_follower()
 
     with respond_with_version(world, member):
-        live(world, 15)
+        run_on_schedule(world, minutes=15)
 
     assert member in world.voters()
 
@@ -86,7 +86,7 @@ def test_a_member_stays_if_each_run_has_a_new_process():
 
     for _ in range(6):
         world.cold_start()
-        live(world, 1)
+        run_on_schedule(world, minutes=1)
 
     assert member in world.voters()
 
@@ -98,27 +98,27 @@ def test_a_member_stays_if_its_grace_period_expires_while_the_quorum_is_lost(is_
     assert member in world.store.record.unresponsive_since
     other = world.followers()[1]
     world.etcd.overload(other)
-    live(world, 3)
+    run_on_schedule(world, minutes=3)
 
     world.etcd.overload(other, is_overloaded=False)
     if is_cold:
         world.cold_start()
-    live(world, 2)
+    run_on_schedule(world, minutes=2)
 
     assert member in world.voters()
 
 
 def test_the_record_is_not_rewritten_while_a_member_is_kept():
     world, member = overloaded_follower()
-    live(world, 1)
+    run_on_schedule(world, minutes=1)
     with respond_with_version(world, member):
-        live(world, 1)
+        run_on_schedule(world, minutes=1)
     version = record_version(world)
 
     for _ in range(3):
-        live(world, 1)
+        run_on_schedule(world, minutes=1)
         with respond_with_version(world, member):
-            live(world, 1)
+            run_on_schedule(world, minutes=1)
 
     assert record_version(world) == version
 
@@ -153,21 +153,21 @@ def send_metrics(world, member, *, when, **changes):
 def test_a_busy_member_stays_if_its_load_grows_after_a_grace_period():
     world, member = overloaded_follower()
     with respond_with_version(world, member), send_metrics(world, member, when=lambda: True):
-        live(world, 4)
+        run_on_schedule(world, minutes=4)
 
-    live(world, 5)
+    run_on_schedule(world, minutes=5)
 
     assert member in world.voters()
 
 
 def test_metrics_that_arrive_in_most_runs_neither_start_a_timer_nor_rewrite_the_record():
     world, member = overloaded_follower(5)
-    live(world, 2)
+    run_on_schedule(world, minutes=2)
     version = record_version(world)
 
     with send_metrics(world, member, when=lambda: world.clock.now() // 60 % 7):
         for _ in range(15):
-            live(world, 1)
+            run_on_schedule(world, minutes=1)
             assert world.telemetry.gauges[Metric.MEMBER_COUNT_MISMATCH] == 1
 
     assert record_version(world) == version
@@ -175,11 +175,11 @@ def test_metrics_that_arrive_in_most_runs_neither_start_a_timer_nor_rewrite_the_
 
 def test_a_member_whose_database_is_blocked_after_an_overload_is_replaced():
     world, member = overloaded_follower()
-    live(world, 3)
+    run_on_schedule(world, minutes=3)
 
     world.etcd.overload(member, is_overloaded=False)
     block_database_and_metrics(world, member)
-    live(world, 15)
+    run_on_schedule(world, minutes=15)
 
     assert member not in world.voters()
 
@@ -195,7 +195,7 @@ def test_single_lost_requests_do_not_keep_a_member_whose_database_is_blocked():
 
 def test_a_kept_member_is_probed_only_once_at_a_time():
     world, _ = overloaded_follower()
-    live(world, 2)
+    run_on_schedule(world, minutes=2)
     probed_at = []
 
     def time_out(_endpoint):
@@ -203,17 +203,17 @@ def test_a_kept_member_is_probed_only_once_at_a_time():
         return False
 
     world.etcd.responds_at_once = time_out
-    live(world, 3)
+    run_on_schedule(world, minutes=3)
 
     assert len(probed_at) == len(set(probed_at)) > 0
 
 
 def test_a_member_that_responds_at_once_for_two_runs_is_still_overloaded():
     world, member = overloaded_follower()
-    live(world, 2)
+    run_on_schedule(world, minutes=2)
 
     with patch.object(world.etcd, "responds_at_once", return_value=True):
-        live(world, 1)
+        run_on_schedule(world, minutes=1)
         world.run(run_s=15)
 
     assert world.telemetry.decisions[-1].endswith(f"{member} (overloaded, so it is kept)")
@@ -226,7 +226,7 @@ def test_a_frozen_member_is_replaced_if_each_run_has_a_new_process():
 
     for _ in range(5):
         world.cold_start()
-        live(world, 1)
+        run_on_schedule(world, minutes=1)
 
     assert member not in world.voters()
 
@@ -251,9 +251,9 @@ def test_a_member_that_sends_in_bursts_or_whose_leader_sends_no_metrics_once_sta
 def test_a_member_that_has_recovered_is_not_kept_when_it_freezes_later():
     def recover_and_freeze(world, member):
         world.etcd.overload(member)
-        live(world, 1)
+        run_on_schedule(world, minutes=1)
         world.etcd.overload(member, is_overloaded=False)
-        live(world, 1)
+        run_on_schedule(world, minutes=1)
         freeze(world, member)
 
     assert time_of_replacement(recover_and_freeze) == time_of_replacement_without_search(recover_and_freeze)
@@ -263,34 +263,34 @@ def test_a_sudden_leak_is_healed_once_the_queue_is_full_even_if_the_version_has_
     world = formed()
     member = world.followers()[0]
     world.etcd.exhaust_connections(member)
-    live(world, 1)
+    run_on_schedule(world, minutes=1)
     with respond_with_version(world, member):
-        live(world, 1)
+        run_on_schedule(world, minutes=1)
 
     world.etcd.fill_accept_queue(member)
-    live(world, 7)
+    run_on_schedule(world, minutes=7)
 
     assert replaced(world) == [member]
 
 
 def test_a_member_that_runs_out_of_files_during_an_overload_is_replaced():
     world, member = overloaded_follower()
-    live(world, 2)
+    run_on_schedule(world, minutes=2)
     open_files = world.etcd.read_metrics(world.endpoint(world.leader())).max_open_files - 1
 
     with respond_with_version(world, member), send_metrics(world, member, when=lambda: True, open_files=open_files):
-        live(world, 1)
-    live(world, 5)
+        run_on_schedule(world, minutes=1)
+    run_on_schedule(world, minutes=5)
 
     assert member not in world.voters()
 
 
 def test_a_member_is_healthy_again_when_the_load_ends():
     world, member = overloaded_follower()
-    live(world, 3)
+    run_on_schedule(world, minutes=3)
 
     world.etcd.overload(member, is_overloaded=False)
-    live(world, 1)
+    run_on_schedule(world, minutes=1)
 
     assert status(world)["well"]
     assert world.telemetry.gauges[Metric.MEMBER_COUNT_MISMATCH] == 0
@@ -298,10 +298,10 @@ def test_a_member_is_healthy_again_when_the_load_ends():
 
 def test_a_kept_member_is_replaced_once_it_is_frozen():
     world, member = overloaded_follower()
-    live(world, 3)
+    run_on_schedule(world, minutes=3)
 
     world.etcd.hang(world.endpoint(member))
-    live(world, 5)
+    run_on_schedule(world, minutes=5)
 
     assert member not in world.voters()
 
@@ -311,10 +311,10 @@ def test_a_person_can_replace_a_kept_member(launches_first):
     world, member = overloaded_follower()
     if launches_first:
         world.group.launch_before_terminating()
-    live(world, 3)
+    run_on_schedule(world, minutes=3)
 
     world.group.mark_unhealthy(member)
-    live(world, 5)
+    run_on_schedule(world, minutes=5)
 
     assert member not in world.voters()
 
@@ -360,13 +360,13 @@ def campaign_without_reaching_the_leader(world, member):
 
 def run_out_of_files_after_a_steady_use(world, member):
     world.etcd.leak_connections(member, share=0.91)
-    live(world, 12)
+    run_on_schedule(world, minutes=12)
     world.etcd.exhaust_connections(member)
 
 
 def run_out_of_files_and_forget(world, member):
     run_out_of_files(world, member)
-    live(world, 1)
+    run_on_schedule(world, minutes=1)
     world.cold_start()
 
 
@@ -395,7 +395,7 @@ def time_of_replacement(fail):
 
     fail(world, member)
     for _ in range(12):
-        live(world, 1)
+        run_on_schedule(world, minutes=1)
         if marked_at:
             break
     return marked_at[0]
@@ -430,7 +430,7 @@ def test_a_member_is_replaced_if_each_snapshot_takes_a_minute_to_fail():
 
     for _ in range(15):
         fail_snapshots(world, member, 1)
-        live(world, 1)
+        run_on_schedule(world, minutes=1)
         if member not in world.voters():
             break
 
@@ -442,7 +442,7 @@ def test_an_overloaded_member_stays_if_a_few_snapshots_fail():
 
     for _ in range(9):
         fail_snapshots(world, member, 1)
-        live(world, 1)
+        run_on_schedule(world, minutes=1)
 
     assert member in world.voters()
 
@@ -451,7 +451,7 @@ def test_an_overloaded_member_stays_if_its_snapshots_have_failed_only_in_the_pas
     world, member = overloaded_follower()
     fail_snapshots(world, member, 1000)
 
-    live(world, 10)
+    run_on_schedule(world, minutes=10)
 
     assert member in world.voters()
 
@@ -482,7 +482,7 @@ def test_a_member_that_freezes_during_a_run_is_not_kept_for_what_it_sent_before(
 
 def test_the_status_says_that_a_member_that_times_out_may_be_kept(capsys):
     world, member = overloaded_follower()
-    live(world, 2)
+    run_on_schedule(world, minutes=2)
     version = record_version(world)
     began_at = world.clock.now()
 
@@ -495,9 +495,9 @@ def test_the_status_says_that_a_member_that_times_out_may_be_kept(capsys):
 
 def test_a_refusal_beside_a_kept_member_promises_no_replacement(capsys):
     world, _ = overloaded_follower()
-    live(world, 3)
+    run_on_schedule(world, minutes=3)
     world.group.desired = 4
-    live(world, 3)
+    run_on_schedule(world, minutes=3)
 
     text = " ".join(printed(capsys, status(world)).split())
 
@@ -510,14 +510,14 @@ def test_the_plan_predicts_no_replacement_of_a_kept_member():
     world, _ = overloaded_follower()
 
     for _ in range(5):
-        live(world, 1)
+        run_on_schedule(world, minutes=1)
         assert status(world)["plan"]["reason"] == "GRACE_PERIOD"
 
 
 def test_the_plan_has_a_reservation_if_the_grace_period_expires_before_the_controller_has_judged(capsys):
     world, member = overloaded_follower()
     with respond_with_version(world, member), send_metrics(world, member, when=lambda: True):
-        live(world, 4)
+        run_on_schedule(world, minutes=4)
 
     assert "UTC (unless the controller finds it overloaded), because" in printed(capsys, status(world))
 
@@ -564,14 +564,14 @@ def test_the_status_advises_a_pause_where_the_controller_keeps_no_member(capsys,
 
 def test_one_failed_connection_does_not_cost_a_member_that_has_been_overloaded_for_long():
     world, member = overloaded_follower()
-    live(world, 10)
+    run_on_schedule(world, minutes=10)
     world.cold_start()
-    live(world, 10)
+    run_on_schedule(world, minutes=10)
 
     world.etcd.processes[member].is_accept_queue_full = True
-    live(world, 2)
+    run_on_schedule(world, minutes=2)
     world.etcd.processes[member].is_accept_queue_full = False
-    live(world, 10)
+    run_on_schedule(world, minutes=10)
 
     assert member in world.voters()
     assert not replaced(world)
@@ -580,12 +580,12 @@ def test_one_failed_connection_does_not_cost_a_member_that_has_been_overloaded_f
 def test_the_hangs_at_the_start_of_an_overload_stop_counting_if_only_the_version_arrives():
     world, member = overloaded_follower()
     with patch.object(world.etcd, "responds_at_once", return_value=True):
-        live(world, 1)
+        run_on_schedule(world, minutes=1)
     assert world.store.record.faults[member].fault is Fault.NO_CONNECTIONS
 
     with respond_with_version(world, member):
-        live(world, 10)
+        run_on_schedule(world, minutes=10)
     world.etcd.processes[member].is_accept_queue_full = True
-    live(world, 2)
+    run_on_schedule(world, minutes=2)
 
     assert not replaced(world)

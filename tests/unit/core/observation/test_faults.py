@@ -14,9 +14,9 @@ from tests.support.failing_voters import (
     lack_voters,
     leak_quickly,
     leak_slowly,
-    live,
     many_open_files,
     replaced,
+    run_on_schedule,
     slow_down,
 )
 from tests.support.statuses import status
@@ -80,13 +80,13 @@ def another_member_without_metrics(world, member):
 
 def blocked_network_with_ordinary_load(world, member):
     world.etcd.leak_connections(member, share=0.89)
-    live(world, 1)
+    run_on_schedule(world, minutes=1)
     blocked_network(world, member)
 
 
 def blocked_network_with_steady_high_load(world, member):
     world.etcd.leak_connections(member, share=0.98)
-    live(world, 11)
+    run_on_schedule(world, minutes=11)
     blocked_network(world, member)
 
 
@@ -110,7 +110,7 @@ def blocked_network_during_two_requests(world, member):
     for _ in range(2):
         world.etcd.repair_network()
         blocked_network_during_a_request(world, member)
-        live(world, 1)
+        run_on_schedule(world, minutes=1)
 
 
 def blocked_network_during_a_request(world, member):
@@ -121,13 +121,13 @@ def blocked_network_during_a_request(world, member):
 def blocked_network_after_a_leak_has_ended(world, member):
     leak_quickly(world, member)
     world.etcd.restart(member)
-    live(world, 1)
+    run_on_schedule(world, minutes=1)
     blocked_network(world, member)
 
 
 def blocked_network_after_etcd_has_stopped(world, member):
     leak_slowly(world, member)
-    live(world, 1)
+    run_on_schedule(world, minutes=1)
     world.etcd.stop(member)
     world.run(run_s=0)
     world.let_hosts_act()
@@ -167,7 +167,7 @@ def test_a_similar_symptom_is_no_fault_and_costs_no_voter(cause):
     voters = world.voters()
     cause(world, world.followers()[0])
 
-    live(world, 8)
+    run_on_schedule(world, minutes=8)
 
     assert world.voters() == voters
     assert not replaced(world)
@@ -179,18 +179,18 @@ def test_one_fast_minute_begins_the_five_minutes_again():
     member = world.followers()[0]
     for _ in range(3):
         slow_down(world, member)
-        live(world, 4)
+        run_on_schedule(world, minutes=4)
         world.etcd.slow_disk(member, FAST_SYNC_S)
-        live(world, 1)
+        run_on_schedule(world, minutes=1)
     assert not replaced(world)
 
 
 def test_time_without_readings_does_not_count():
     world = formed()
     slow_down(world, world.followers()[0])
-    live(world, 3)
+    run_on_schedule(world, minutes=3)
     world.clock.advance(timedelta(minutes=10))
-    live(world, 4)
+    run_on_schedule(world, minutes=4)
     assert not replaced(world)
 
 
@@ -198,9 +198,9 @@ def test_a_member_that_only_hangs_is_left_to_its_grace_period():
     world = formed(policy=Policy(unresponsive_grace=timedelta(minutes=5)))
     member = world.followers()[0]
     world.etcd.leak_connections(member, share=0.95)
-    live(world, 1)
+    run_on_schedule(world, minutes=1)
     world.etcd.hang(world.endpoint(member))
-    live(world, 8)
+    run_on_schedule(world, minutes=8)
     assert member not in world.voters()
     assert world.store.record.fault_replacement is None
 
@@ -209,11 +209,11 @@ def test_the_five_minutes_begin_again_after_a_pause():
     world = formed()
     slow_down(world, world.followers()[0])
     world.pause(minutes=8)
-    live(world, 7)
+    run_on_schedule(world, minutes=7)
     assert status(world)["failing"][0]["obstacle"] == "the controller is paused"
-    live(world, 5)
+    run_on_schedule(world, minutes=5)
     assert not replaced(world)
-    live(world, 2)
+    run_on_schedule(world, minutes=2)
     assert replaced(world)
 
 
@@ -221,11 +221,11 @@ def test_a_disk_that_was_slow_for_long_needs_a_fresh_reading():
     world = formed(5)
     slow_down(world, world.followers()[0])
     lack_voters(world)
-    live(world, 8)
+    run_on_schedule(world, minutes=8)
 
     world.group.desired = 5
     world.cold_start()
-    live(world, 1)
+    run_on_schedule(world, minutes=1)
     assert not replaced(world)
-    live(world, 1)
+    run_on_schedule(world, minutes=1)
     assert replaced(world)

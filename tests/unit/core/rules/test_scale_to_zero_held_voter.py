@@ -6,7 +6,7 @@ import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.facts.policy import Policy
-from tests.support.failing_voters import live
+from tests.support.failing_voters import run_on_schedule
 from tests.support.held_voters import hold_voter, slow_down_final_snapshots, wait
 from tests.support.operations import count_running, with_data
 from tests.support.troubles import poll_every
@@ -21,17 +21,17 @@ def _rare_polls(monkeypatch):
 
 def pages_of_next_minute(world):
     world.telemetry.gauges.clear()
-    live(world, 1)
+    run_on_schedule(world, minutes=1)
     return {metric for metric in PAGES if world.telemetry.gauges.get(metric)}
 
 
 def stop_and_cancel(world):
     world.backups.failures = [RuntimeError("S3 refuses")] * 99
     world.group.desired = 0
-    live(world, 2)
+    run_on_schedule(world, minutes=2)
     world.group.desired = 3
     world.backups.failures = []
-    live(world, 1)
+    run_on_schedule(world, minutes=1)
     assert world.write()
 
 
@@ -76,7 +76,7 @@ def test_a_stop_reports_the_hook_deadline_of_the_held_voter():
     slow_down_final_snapshots(world, 5 * 60)
 
     world.group.desired = 0
-    live(world, 1)
+    run_on_schedule(world, minutes=1)
 
     deadline = datetime.fromtimestamp(leaving_since, UTC) + world.policy.longest_hook
     assert world.telemetry.decisions[-1].endswith(f"termination until {deadline:%Y-%m-%d %H:%M} UTC")
@@ -93,6 +93,6 @@ def test_after_a_cancelled_stop_a_held_voter_still_leaves_before_aws_terminates_
     while held in world.voters():
         assert world.clock.now() < leaving_since + world.policy.longest_hook.total_seconds()
         world.clock.advance(timedelta(minutes=5))
-        live(world, 1)
+        run_on_schedule(world, minutes=1)
 
     assert world.write()

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.failing_voters import leak_slowly, live, slow_down
+from tests.support.failing_voters import leak_slowly, run_on_schedule, slow_down
 from tests.support.operations import count_running, with_data
 from tests.support.statuses import status
 from tests.support.troubles import poll_every
@@ -28,12 +28,12 @@ def test_a_faulty_voter_stays_until_launches_resume(world, fail, status_key):
     member = world.followers()[0]
     fail(world, member)
 
-    live(world, 12)
+    run_on_schedule(world, minutes=12)
     assert not replaced(world)
     assert "Launch is suspended" in status(world)[status_key][0]["obstacle"]
 
     world.group.api.resume_processes(AutoScalingGroupName="etcd")
-    live(world, 8)
+    run_on_schedule(world, minutes=8)
     assert replaced(world) == [member]
     assert world.is_as_desired()
 
@@ -41,10 +41,10 @@ def test_a_faulty_voter_stays_until_launches_resume(world, fail, status_key):
 def test_a_cluster_with_a_slow_voter_survives_the_loss_of_another(world):
     slow, other = world.followers()
     slow_down(world, slow)
-    live(world, 20)
+    run_on_schedule(world, minutes=20)
 
     world.group.lose(other)
-    live(world, 2)
+    run_on_schedule(world, minutes=2)
 
     assert world.write()
 
@@ -62,19 +62,19 @@ def test_another_suspended_process_keeps_no_voter(world):
 def test_a_dead_member_is_still_removed(world):
     member = world.followers()[0]
     world.stop_for_good(member)
-    live(world, 5)
+    run_on_schedule(world, minutes=5)
     assert member not in world.voters()
 
 
 def test_an_instance_that_an_operator_terminates_still_leaves(world):
     member = world.followers()[0]
     world.group.terminate(member)
-    live(world, 12)
+    run_on_schedule(world, minutes=12)
     assert member not in world.voters()
 
 
 @pytest.mark.parametrize("size", [1, 0])
 def test_the_group_still_shrinks(world, size):
     world.group.desired = size
-    live(world, 4)
+    run_on_schedule(world, minutes=4)
     assert count_running(world) == size
